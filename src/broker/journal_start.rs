@@ -77,6 +77,12 @@ pub fn restart(
         );
         return Ok(Vec::new());
     }
+    match stored.set_damaged_rings_aside() {
+        Err(error) if error.shortage().is_some() => {
+            tracing::warn!(%error, "cannot set a damaged journal file aside; its intact records are in the segments");
+        }
+        moved => moved?,
+    }
     let prepare = || {
         let size_bytes = rings::ring_bytes(data, config.journal_bytes, shard_count)?;
         if size_bytes == 0 && config.journal_bytes != Some(0) {

@@ -310,6 +310,7 @@ impl Node {
         let log_dir = LogDir::with_journal(data.clone(), StoredJournal::read(&data)?);
         let mut doubtful =
             journal_start::report_losses(log_dir.stored_journal(), &image, config.node_id);
+        log_dir.high_watermarks().load(log_dir.path())?;
         let mut recovered = recovery::recover_all(
             &log_dir, &config, &image, &created, threads, readiness, progress,
         )?;
@@ -322,10 +323,6 @@ impl Node {
         config.note_in_force("log.journal.bytes", ring_bytes);
         config.note_in_force(SHARD_COUNT, shard_count);
         let (config, mut rings) = (Arc::new(config), rings.into_iter());
-        log_dir.high_watermarks().load(log_dir.path())?;
-        for partition in &mut recovered.partitions {
-            partition.restore_high_watermark(&log_dir)?;
-        }
         let strays = [strays.found, strays.earlier].concat();
         // One request for each replica, with the larger loss.
         doubtful.extend(recovered.doubtful());

@@ -11,7 +11,7 @@ use corelog_io::parallel;
 use corelog_metadata::{Loss, MetadataImage};
 use corelog_shard::command::UnopenedPartition;
 use corelog_shard::lifecycle::created_replicas::CreatedReplicas;
-use corelog_shard::lifecycle::opening::{OpenError, PartitionToOpen, RecoveredPartition};
+use corelog_shard::lifecycle::opening::{self, OpenError, PartitionToOpen, RecoveredPartition};
 use corelog_shard::log_dir::LogDir;
 use corelog_storage::recovery::recover::Recovered;
 
@@ -91,6 +91,7 @@ pub fn recover_all(
                 })
         })
         .collect();
+    opening::replay_journal(to_open.iter(), log_dir, thread_count);
     let all_count = to_open.len();
     let done_count = AtomicUsize::new(0);
     let opened = parallel::for_all(to_open, thread_count.max(THREADS_MIN), |to_open| {
@@ -132,7 +133,13 @@ fn open<'a>(
                 topic: topic.name.to_string(),
                 reason: error.to_string(),
             })?;
-    match to_open.open(log_dir, topic_config, 0, &mut found.displaced) {
+    let opened = to_open.open(log_dir, topic_config, 0, &mut found.displaced);
+    // At once, so that the uncommitted transaction changes of all partitions are never in memory together.
+    let opened = opened.and_then(|mut recovered| {
+        recovered.restore_high_watermark(log_dir)?;
+        Ok(recovered)
+    });
+    match opened {
         Ok(recovered) => {
             found.partitions.push(recovered);
             Ok(found.partitions.last().map(RecoveredPartition::recovered))

@@ -3,8 +3,8 @@
 //! Owns: segments, indexes, leader epochs, producer and transaction state, compaction and recovery.
 //! Must never know: requests, replicas, or which callers are waiting for a write.
 //! Runs on: the core that owns the partition. File operations that use `io::fs` run on that core's blocking threads.
-//! After a crash: the log keeps everything up to the recovery point, and every complete batch after that point up to the first damaged
-//! batch.
+//! After a crash: the log keeps everything up to the recovery point, and every complete batch after that point up to the first torn
+//! batch. A partition without other replicas also keeps the intact batches after damage.
 
 pub mod appender;
 pub mod cache;
@@ -15,6 +15,7 @@ pub mod copied_run;
 pub mod directory;
 #[cfg(test)]
 mod fault_sweep;
+mod flipped_bit;
 pub mod high_watermarks;
 pub mod index;
 pub mod journal;

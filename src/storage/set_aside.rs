@@ -57,12 +57,18 @@ impl SetAside {
 
     /// Moves a whole file, and returns its new path. `reason` is logged.
     pub fn move_file(&self, path: &Path, reason: &str) -> Result<PathBuf, FileError> {
-        let to = self.free_path(path, "")?;
         // The new name is durable before the old name goes, so no power loss leaves the file without a name.
-        fault_point::growth(|| fs::hard_link(path, &to)).map_err(FileError::of("link", path))?;
-        dir::sync_dir(&self.directory)?;
+        let to = self.link_file(path, reason)?;
         atomic_file::remove(path)?;
         dir::sync_dir(path.parent().unwrap_or(path))?;
+        Ok(to)
+    }
+
+    /// Keeps a whole file that the caller is about to remove or to replace by a rename. The caller must not write to the file.
+    pub fn link_file(&self, path: &Path, reason: &str) -> Result<PathBuf, FileError> {
+        let to = self.free_path(path, "")?;
+        fault_point::growth(|| fs::hard_link(path, &to)).map_err(FileError::of("link", path))?;
+        dir::sync_dir(&self.directory)?;
         tracing::warn!(from = %path.display(), path = %to.display(), reason, "set a file aside");
         Ok(to)
     }

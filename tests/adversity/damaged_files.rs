@@ -78,7 +78,7 @@ fn expect_batch(client: &mut Client, number: i64) {
 }
 
 #[test]
-fn a_damaged_batch_at_the_end_is_cut_with_all_behind_it_and_the_log_says_so() {
+fn a_damaged_batch_near_the_end_costs_only_its_own_records_and_the_log_says_so() {
     let data = new_directory();
     start_with_batches(data.path()).kill();
     let last_segment = files(data.path(), ".log").pop().unwrap();
@@ -99,25 +99,55 @@ fn a_damaged_batch_at_the_end_is_cut_with_all_behind_it_and_the_log_says_so() {
     broker.await_log("ready: ");
     let log = broker.log();
     assert!(
-        log.contains(last_segment.to_str().unwrap()) && log.contains("cut"),
+        log.contains(last_segment.to_str().unwrap()) && log.contains("records are lost"),
         "{log}"
     );
     let mut client = broker.client();
-    assert_eq!(log_end(&mut client, "t"), damaged);
-    for number in 0..damaged {
-        expect_batch(&mut client, number);
-    }
-    // New records take the place of what was cut, over its old bytes, and no old one comes back.
     assert_eq!(
-        produce(&mut client, "t", batch_of(&[&value(damaged)])).unwrap(),
-        damaged
+        produce(&mut client, "t", batch_of(&[&value(BATCHES)])).unwrap(),
+        BATCHES
     );
     broker.kill();
     let broker = Broker::start(data.path(), &[SEGMENT_BYTES]);
     let mut client = broker.client();
-    assert_eq!(log_end(&mut client, "t"), damaged + 1);
-    expect_batch(&mut client, damaged);
+    assert_eq!(log_end(&mut client, "t"), BATCHES + 1);
+    for number in (0..=BATCHES).filter(|number| *number != damaged) {
+        expect_batch(&mut client, number);
+    }
     broker.stop();
+}
+
+/// The first offset from `offset` on that a consumer gets a record for.
+fn next_record(client: &mut Client, mut offset: i64) -> i64 {
+    loop {
+        let records = fetch(client, "t", offset).unwrap().records.unwrap();
+        let (header, _) = batch_at(&records);
+        if header.record_count > 0 {
+            return header.base_offset.0;
+        }
+        offset = header.next_offset().0;
+    }
+}
+
+#[test]
+fn old_damage_and_a_missing_checkpoint_cost_only_the_damaged_records() {
+    let data = new_directory();
+    start_with_batches(data.path()).stop();
+    let segments = files(data.path(), ".log");
+    flip_bit(&segments[0], 1_000);
+    fs::remove_file(&segments[2]).unwrap();
+    fs::remove_file(data.path().join("t-0/partition.checkpoint")).unwrap();
+
+    let broker = Broker::start(data.path(), &[SEGMENT_BYTES]);
+    let mut client = broker.client();
+    assert_eq!(log_end(&mut client, "t"), BATCHES);
+    assert_eq!([0, 20].map(|lost| next_record(&mut client, lost)), [1, 30]);
+    for number in (1..20).chain(30..BATCHES) {
+        expect_batch(&mut client, number);
+    }
+    broker.stop();
+    let verified = corelog(&["log", "verify", data.path().to_str().unwrap()]);
+    assert_eq!(verified.status.code(), Some(0), "{verified:?}");
 }
 
 #[test]
@@ -218,9 +248,7 @@ fn a_reader_goes_on_after_what_is_missing_at_the_end_of_a_closed_segment() {
     // From the disk, and then from where an earlier read has left it in memory.
     for _ in 0..2 {
         for (missing, next) in [(bases[1] - 1, bases[1]), (bases[2], bases[3])] {
-            let data = fetch(&mut client, "t", missing).unwrap();
-            let records = data.records.unwrap();
-            assert_eq!(batch_at(&records).0.base_offset.0, next, "{}", broker.log());
+            assert_eq!(next_record(&mut client, missing), next, "{}", broker.log());
         }
     }
     for number in [0, bases[1], bases[3], BATCHES - 1] {

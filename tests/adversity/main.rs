@@ -14,6 +14,7 @@ mod clock_jump;
 mod cold_reads;
 mod compaction_disk_full;
 mod control_group;
+mod crash_recovery;
 mod damaged_files;
 mod damaged_offsets;
 mod deleted_topics;

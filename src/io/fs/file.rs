@@ -73,6 +73,20 @@ impl File {
         }
     }
 
+    /// Frees the disk space of a range, which then reads as zeros. The file keeps its length. Not every file system can do that.
+    pub fn deallocate(&self, range: std::ops::Range<u64>) -> io::Result<()> {
+        match &self.0 {
+            Handle::Real(file) => {
+                use rustix::fs::FallocateFlags;
+                let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
+                rustix::fs::fallocate(file, flags, range.start, range.end - range.start)
+                    .map_err(io::Error::from)
+            }
+            #[cfg(feature = "simulation")]
+            Handle::Simulated(_) => Err(io::ErrorKind::Unsupported.into()),
+        }
+    }
+
     /// Asks the kernel to drop the file's clean pages from the page cache. It is only a hint, so an error is ignored.
     pub fn drop_cached_pages(&self) {
         match &self.0 {

@@ -16,6 +16,7 @@ use crate::hosted::partition::HostedPartition;
 use crate::hosted::table::Occasion;
 use crate::lifecycle::created_replicas::{CreatedReplicas, TopicList};
 use crate::log_dir::LogDir;
+use crate::placement;
 use corelog_base::config::{ConfigError, TopicConfig};
 use corelog_base::model::limits::PAGE_BYTES;
 use corelog_base::model::{
@@ -28,12 +29,15 @@ use corelog_io::{dir, fs};
 use corelog_metadata::{Loss, Partition, Topic};
 use corelog_partition::replica::Replica;
 use corelog_storage::caching_mark;
-use corelog_storage::directory::partition_directory::{ClaimError, Expected, PartitionDirectory};
+use corelog_storage::directory::partition_directory::{
+    ClaimError, Expected, Identity, PartitionDirectory,
+};
 use corelog_storage::directory::partition_metadata::PartitionMetadata;
 use corelog_storage::index::offset_index::OFFSET_INDEX_ENTRY_BYTES;
+use corelog_storage::journal::stored::{ReplayTarget, StoredJournal};
 use corelog_storage::log::{Log, LogId, LogSettings};
 use corelog_storage::recovery::recover::{
-    FoundLog, Recovered, RecoveryError, RecoveryRules, recover,
+    FoundLog, Recovered, RecoveryError, RecoveryRules, recover, recover_only_replica,
 };
 use corelog_storage::segment::active_segment::RollRules;
 use corelog_storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
@@ -161,6 +165,27 @@ impl PartitionToOpen {
         &self.topic.partitions[self.partition.partition.0 as usize]
     }
 
+    fn directory(&self, log_dir: &LogDir) -> PartitionDirectory {
+        let assignment = self.state().assignment_epoch(self.node);
+        PartitionDirectory::new(log_dir.path(), &self.topic.name, self.partition)
+            .of_assignment(assignment.unwrap_or(AssignmentEpoch::INITIAL))
+    }
+
+    fn replay_target(&self, directory: &Path) -> ReplayTarget {
+        ReplayTarget {
+            partition: self.partition,
+            dir: directory.to_owned(),
+            is_only_replica: !self.state().is_replicated(),
+        }
+    }
+
+    /// Whether the ring that held the partition's entries is damaged.
+    fn may_have_lost_entries(&self, journal: &StoredJournal) -> bool {
+        let is_own = |(shard, count)| placement::owner_of(self.partition, count) == shard;
+        let mut losses = journal.losses().iter();
+        journal.may_cover(self.partition) && losses.any(|loss| loss.ring.is_none_or(is_own))
+    }
+
     /// Where a replicated log should begin, if it begins later: it has lost segments. Only the first recovery after that can tell by itself.
     fn missing_from(&self, recovered: &Recovered) -> Option<Offset> {
         let state = self.state();
@@ -209,9 +234,7 @@ impl PartitionToOpen {
             topic, partition, ..
         } = self;
 
-        let assignment = self.state().assignment_epoch(self.node);
-        let directory = PartitionDirectory::new(log_dir.path(), &topic.name, *partition)
-            .of_assignment(assignment.unwrap_or(AssignmentEpoch::INITIAL));
+        let directory = self.directory(log_dir);
         self.clear_earlier_replica(&directory, log_dir, displaced)?;
         let expected = match self.occasion {
             Occasion::Creation => Expected::Nothing,
@@ -226,9 +249,19 @@ impl PartitionToOpen {
             now_ns,
             may_lack_synced: expected != Expected::Directory,
         };
-        let replayed_bytes = log_dir.stored_journal().replay(*partition, &directory)?;
+        let journal = log_dir.stored_journal();
+        let replayed_bytes = journal.replay_into(self.replay_target(&directory))?;
         Reached::JournalReplayed.count_if(replayed_bytes > 0);
-        let mut recovered = recover(&directory, *partition, &rules)?;
+        let mut recovered = if self.state().is_replicated() {
+            recover(&directory, *partition, &rules)?
+        } else {
+            let may_have_lost_entries = self.may_have_lost_entries(journal);
+            let mut recovered =
+                recover_only_replica(&directory, *partition, &rules, may_have_lost_entries)?;
+            let transactions = recovered.producers.transactions_mut();
+            transactions.on_recovered(recovered.log_end_offset);
+            recovered
+        };
         recovered.is_unsynced |= replayed_bytes > 0;
         let missing_from = self.missing_from(&recovered);
         if let Some(from) = missing_from.filter(|_| self.is_counted_on()) {
@@ -262,6 +295,25 @@ impl PartitionToOpen {
             tail_page,
         })
     }
+}
+
+/// Replays the journal for all `partitions` in one pass, before they are opened. Opening reports each result, and replays the entries of a
+/// partition whose directory has to be claimed first. Blocks.
+pub fn replay_journal<'a>(
+    partitions: impl Iterator<Item = &'a PartitionToOpen>,
+    log_dir: &LogDir,
+    thread_count: usize,
+) {
+    let journal = log_dir.stored_journal();
+    let journaled = partitions.filter(|to_open| journal.has_entries(to_open.partition));
+    let targets = journaled.filter_map(|to_open| {
+        let (directory, id) = (to_open.directory(log_dir), to_open.partition);
+        let identity = Identity::of(directory.path(), id.partition).ok()?;
+        let is_claimed =
+            identity == Identity::Topic(id.topic) && !directory.awaits_creation().ok()?;
+        is_claimed.then(|| to_open.replay_target(directory.path()))
+    });
+    journal.replay_ahead(targets.collect(), thread_count);
 }
 
 /// Makes what was made and renamed in opening them, and what was found in them, survive a power cut, before anything is confirmed or shown.
@@ -322,6 +374,8 @@ impl RecoveredPartition {
         {
             self.high_watermark = mark;
         }
+        let transactions = self.recovered.producers.transactions_mut();
+        transactions.on_recovered(self.high_watermark.offset);
         Ok(())
     }
 
@@ -424,6 +478,7 @@ pub(super) fn open_all(
     let mut hosted = Vec::with_capacity(wanted.len());
     let mut hosted_of = Vec::with_capacity(wanted.len());
     let mut shortage: Option<Arc<str>> = None;
+    replay_journal(wanted.iter().map(|(partition, _)| partition), log_dir, 1);
     for (partition, config) in wanted {
         if let Some(why) = &shortage {
             opened.failed.push((partition, why.clone()));

@@ -23,9 +23,9 @@ use corelog_io::checksum_frame::checksum;
 use corelog_io::chunk::{Chunk, ChunkPool};
 use corelog_io::reached::Reached;
 
-const MAGIC: [u8; 3] = *b"CLJ";
-const HEAD_BYTES: usize = 48;
-const CRC_BYTES: usize = 4;
+pub(super) const MAGIC: [u8; 3] = *b"CLJ";
+pub(super) const HEAD_BYTES: usize = 48;
+pub(super) const CRC_BYTES: usize = 4;
 const APPEND: u8 = 1;
 const REVOKE: u8 = 2;
 const REVOKE_BYTES: usize = 21;
@@ -52,6 +52,25 @@ pub enum Entry<B> {
     },
     /// Voids all earlier entries of the partition.
     Revoke(TopicPartition),
+}
+
+impl<B> Entry<B> {
+    pub(super) fn with_bytes<C>(self, convert: impl FnOnce(B) -> C) -> Entry<C> {
+        match self {
+            Self::Append {
+                partition,
+                segment,
+                position,
+                bytes,
+            } => Entry::Append {
+                partition,
+                segment,
+                position,
+                bytes: convert(bytes),
+            },
+            Self::Revoke(partition) => Entry::Revoke(partition),
+        }
+    }
 }
 
 /// Collects the entries of one block.
@@ -161,29 +180,25 @@ impl Block {
         }
         let mut rest = covered.get(HEAD_BYTES..)?;
         let mut entries = Vec::new();
-        while let Ok(kind) = rest.try_get_u8() {
-            let partition = take_partition(&mut rest)?;
-            entries.push(match kind {
-                APPEND => {
-                    let segment = Offset(rest.try_get_i64_le().ok().filter(|it| *it >= 0)?);
-                    let position = rest.try_get_u64_le().ok();
-                    let position = position.filter(|it| *it <= u64::from(u32::MAX))?;
-                    let len_bytes = rest.try_get_u32_le().ok()? as usize;
-                    let start_bytes = length - rest.len();
-                    rest = rest.get(len_bytes..)?;
-                    Entry::Append {
-                        partition,
-                        segment,
-                        position: FilePosition(position),
-                        bytes: InBlock {
-                            start_bytes,
-                            len_bytes,
-                        },
-                    }
-                }
-                REVOKE => Entry::Revoke(partition),
-                _ => return None,
-            });
+        while let Some((&kind, mut after_kind)) = rest.split_first() {
+            if kind == REVOKE {
+                entries.push(Entry::Revoke(take_partition(&mut after_kind)?));
+                rest = after_kind;
+                continue;
+            }
+            let append = take_append(&mut rest)?;
+            let Entry::Append {
+                bytes: len_bytes, ..
+            } = append
+            else {
+                return None;
+            };
+            let start_bytes = length - rest.len();
+            rest = rest.get(len_bytes..)?;
+            entries.push(append.with_bytes(|_| InBlock {
+                start_bytes,
+                len_bytes,
+            }));
         }
         Some(Self {
             head,
@@ -191,6 +206,17 @@ impl Block {
             size_bytes: (length + CRC_BYTES).next_multiple_of(PAGE_BYTES),
         })
     }
+}
+
+/// Takes the head of an append. The entry holds the length of its bytes.
+pub(super) fn take_append(bytes: &mut &[u8]) -> Option<Entry<usize>> {
+    bytes.try_get_u8().ok().filter(|kind| *kind == APPEND)?;
+    Some(Entry::Append {
+        partition: take_partition(bytes)?,
+        segment: Offset(bytes.try_get_i64_le().ok().filter(|offset| *offset >= 0)?),
+        position: FilePosition(u32::try_from(bytes.try_get_u64_le().ok()?).ok()?.into()),
+        bytes: bytes.try_get_u32_le().ok()? as usize,
+    })
 }
 
 pub(super) fn put_partition(out: &mut Vec<u8>, partition: TopicPartition) {

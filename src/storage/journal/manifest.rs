@@ -7,6 +7,14 @@
 //!  0          16        32           34         35
 //! | identity | boot id | ring count | is held | if held: topic id and partition, 20 bytes each
 //! ```
+//!
+//! The file cannot grow on a full disk. So if more partitions are held than the list has room for, the body has a mark for each partition
+//! with entries in the rings, in their order. Releases that do not know this layout report a damaged manifest.
+//!
+//! ```text
+//!  0          16        32  34           36                             40
+//! | identity | boot id | 0 | ring count | CRC-32 of those partitions | one bit for each: whether it is held
+//! ```
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -18,6 +26,7 @@ use super::guard;
 use super::ring::RingId;
 use super::slots::{self, SlotsError};
 use corelog_base::model::{ShardId, TopicPartition};
+use corelog_io::checksum_frame::checksum;
 use corelog_io::file_error::{FileError, SYNC_LOG};
 use corelog_io::fs::File;
 use corelog_io::{atomic_file, dir, fault_point};
@@ -25,8 +34,11 @@ use corelog_io::{atomic_file, dir, fault_point};
 const MANIFEST_FILE: &str = "journal.manifest";
 const SLOT_BYTES: usize = 16 * 1024;
 
-/// The partitions whose entries can be kept for later. With more, the broker does not start.
+/// The held partitions that the manifest lists by name. With more, it has marks.
 pub const HELD_PARTITIONS_MAX: usize = 800;
+
+/// More than a cluster has partitions. If the rings have entries of more, and marks are needed, the broker does not start.
+pub(super) const MARKED_PARTITIONS_MAX: usize = 8 * (SLOT_BYTES - 128);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Manifest {
@@ -37,6 +49,33 @@ pub struct Manifest {
     pub ring_count: u16,
     /// If set, only the entries of these partitions are still valid.
     pub held: Option<BTreeSet<TopicPartition>>,
+    /// Stored in place of `held`, which is known once `resolve_marks` has run.
+    marks: Option<Marks>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Marks {
+    journaled_crc: u32,
+    bits: Vec<u8>,
+}
+
+impl Marks {
+    fn of(held: &BTreeSet<TopicPartition>, journaled: &BTreeSet<TopicPartition>) -> Self {
+        let (mut names, mut bits) = (Vec::new(), vec![0; journaled.len().div_ceil(8)]);
+        for (index, partition) in journaled.iter().enumerate() {
+            put_partition(&mut names, *partition);
+            bits[index / 8] |= u8::from(held.contains(partition)) << (index % 8);
+        }
+        Self {
+            journaled_crc: checksum(&[&names]),
+            bits,
+        }
+    }
+
+    fn has(&self, index: usize) -> bool {
+        let byte = self.bits.get(index / 8);
+        byte.is_some_and(|byte| byte & (1 << (index % 8)) != 0)
+    }
 }
 
 impl Manifest {
@@ -47,6 +86,7 @@ impl Manifest {
             boot_id,
             ring_count,
             held: None,
+            marks: None,
         }
     }
 
@@ -75,10 +115,37 @@ impl Manifest {
         guard::set(data)
     }
 
-    /// Voids the entries of all partitions but `held`. Needs no disk space.
+    /// Sets `held` from the marks, if there are any. False if they were made for other partitions than `journaled`.
+    pub(super) fn resolve_marks(&mut self, journaled: &BTreeSet<TopicPartition>) -> bool {
+        let Some(marks) = &self.marks else {
+            return true;
+        };
+        let marked = journaled
+            .iter()
+            .enumerate()
+            .filter(|(index, _)| marks.has(*index));
+        let held = marked.map(|(_, partition)| *partition).collect();
+        let fits = Marks::of(&held, journaled) == *marks;
+        self.held = Some(held);
+        fits
+    }
+
+    /// Voids the entries of all partitions but `held`, which are at most `HELD_PARTITIONS_MAX`. Needs no disk space.
     pub fn hold(&mut self, data: &Path, held: BTreeSet<TopicPartition>) -> Result<(), FileError> {
+        assert!(held.len() <= HELD_PARTITIONS_MAX, "the list fits its slot");
+        self.hold_among(data, held, &BTreeSet::new())
+    }
+
+    /// The same for any number of the `journaled` partitions.
+    pub(super) fn hold_among(
+        &mut self,
+        data: &Path,
+        held: BTreeSet<TopicPartition>,
+        journaled: &BTreeSet<TopicPartition>,
+    ) -> Result<(), FileError> {
         let path = Self::path(data);
         let mut next = Self {
+            marks: (held.len() > HELD_PARTITIONS_MAX).then(|| Marks::of(&held, journaled)),
             held: Some(held),
             ..*self
         };
@@ -108,6 +175,13 @@ impl Manifest {
         let mut body = Vec::new();
         body.put_u128_le(self.identity);
         body.put_u128_le(self.boot_id);
+        if let Some(marks) = &self.marks {
+            body.put_u16_le(0);
+            body.put_u16_le(self.ring_count);
+            body.put_u32_le(marks.journaled_crc);
+            body.put_slice(&marks.bits);
+            return body;
+        }
         body.put_u16_le(self.ring_count);
         body.put_u8(self.held.is_some().into());
         for partition in self.held.iter().flatten() {
@@ -119,14 +193,21 @@ impl Manifest {
     fn decode(generation: u64, mut body: &[u8]) -> Option<Self> {
         let identity = body.try_get_u128_le().ok()?;
         let boot_id = body.try_get_u128_le().ok()?;
+        let has_marks = body.starts_with(&[0, 0]);
+        body.advance(if has_marks { 2 } else { 0 });
         let ring_count = body.try_get_u16_le().ok().filter(|count| *count > 0)?;
-        let is_held = body.try_get_u8().ok()? != 0;
-        Some(Self {
+        let mut manifest = Self {
             generation,
-            identity,
-            boot_id,
-            ring_count,
-            held: is_held.then(|| std::iter::from_fn(|| take_partition(&mut body)).collect()),
-        })
+            ..Self::new(identity, boot_id, ring_count)
+        };
+        if has_marks {
+            manifest.marks = Some(Marks {
+                journaled_crc: body.try_get_u32_le().ok()?,
+                bits: body.to_vec(),
+            });
+        } else if body.try_get_u8().ok()? != 0 {
+            manifest.held = Some(std::iter::from_fn(|| take_partition(&mut body)).collect());
+        }
+        Some(manifest)
     }
 }

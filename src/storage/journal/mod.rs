@@ -21,21 +21,24 @@
 //! | 2 | Consecutive blocks from the header's tail | Their entries are replayed. |
 //! | 3 | A missing or torn block that no other block reports as written | It was not acknowledged. Later blocks are ignored. |
 //! | 4 | A missing block that was written but not synced, after a reboot | A power loss may drop it. Later blocks are ignored. |
-//! | 5 | Any other missing or damaged block | Data loss in that ring. The remaining blocks are replayed. |
-//! | 6 | A ring that is missing, has no valid header, or has another identity or size | Data loss in that ring. |
-//! | 7 | A damaged manifest, or a guard without a manifest | Data loss in all rings. |
+//! | 5 | Any other missing or damaged block | Data loss in that ring. The remaining blocks are replayed. A damaged block's entries are *unverified*. |
+//! | 6 | A ring that is missing, has no valid header, or has another identity or size | Data loss in that ring. Its blocks are replayed; without the header they are unverified. |
+//! | 7 | A damaged manifest, or a guard without a manifest | Data loss in all rings. Their entries are unverified. |
 //! | 8 | A block of an earlier lap or process | It is ignored. |
 //! | 9 | An entry before a revoke entry of its partition | It is ignored. |
 //! | 10 | An entry below the partition's recovery point | It is ignored: the segment may have been compacted or deleted. |
 //! | 11 | An entry whose segment file is missing after a power loss | The file is created. |
-//! | 12 | An entry after the end of its segment file | It is ignored, because earlier bytes are missing. |
+//! | 12 | An entry after the end of its segment file | It is ignored, because earlier bytes are missing, unless the ring is damaged and the partition has no other replica. |
 //! | 13 | An entry of a partition that this broker no longer has | It is dropped. |
 //! | 14 | Entries of a partition that cannot be opened yet | The manifest and the guard keep them, and the broker runs without a journal. |
 //! | 15 | A crash during replay | The next start replays the same entries again. |
 //! | 16 | A newer format version | The broker does not start. |
 //! | 17 | Entries of a replica that was removed, whose broker has the partition again | They are voided before the new directory is created. |
+//! | 18 | A block with one flipped bit | The bit is corrected. If the block was acknowledged, the ring still counts as damaged. |
+//! | 19 | An unverified entry | It is replayed only into a partition without other replicas. Like a corrected entry, it never replaces bytes of a segment. |
 
 pub mod block;
+mod damaged_block;
 pub mod guard;
 pub mod manifest;
 pub mod overlay;

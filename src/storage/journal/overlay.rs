@@ -5,8 +5,9 @@ use std::io::{self, Read};
 use std::ops::Range;
 use std::path::Path;
 
-use super::replay::{PartitionEntries, SegmentEntries};
-use super::scan;
+use super::block::Entry;
+use super::replay::Placement;
+use super::scan::{self, InRing, ScannedRing, Trust};
 use super::stored::{JournalError, JournalLoss, StoredJournal};
 use crate::segment::segment_name::{SegmentFileKind, SegmentFileName};
 use corelog_base::model::{FilePosition, Offset, TopicPartition};
@@ -18,18 +19,55 @@ use corelog_io::fs::File;
 pub struct JournalView {
     journal: StoredJournal,
     losses: Vec<JournalLoss>,
+    /// The intact entries. Unlike a broker, a tool keeps them all, so that it reads a ring only once for any number of partitions.
+    entries: BTreeMap<TopicPartition, Vec<JournaledBytes>>,
+}
+
+/// Bytes of a segment that the journal holds.
+#[derive(Clone, Copy, Debug)]
+struct JournaledBytes {
+    segment: Offset,
+    position: FilePosition,
+    place: InRing,
+    len_bytes: usize,
 }
 
 impl JournalView {
     pub fn read(data: &Path) -> Result<Self, JournalError> {
-        let mut journal = StoredJournal::read(data)?;
-        let mut losses = journal.losses().to_vec();
+        let mut view = Self::read_once(data)?;
         // A scan that races with a running broker can miss a block. Damage is in the same place the second time.
-        if !losses.is_empty() {
-            journal = StoredJournal::read(data)?;
-            losses.retain(|loss| journal.losses().contains(loss));
+        if !view.losses.is_empty() {
+            let first_losses = std::mem::take(&mut view).losses;
+            view = Self::read_once(data)?;
+            view.losses.retain(|loss| first_losses.contains(loss));
         }
-        Ok(Self { journal, losses })
+        Ok(view)
+    }
+
+    fn read_once(data: &Path) -> Result<Self, JournalError> {
+        let mut entries: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        let journal = StoredJournal::read_with(data, |entry| {
+            if let Entry::Append {
+                partition,
+                segment,
+                position,
+                bytes,
+            } = entry
+                && bytes.trust == Trust::Intact
+            {
+                entries.entry(partition).or_default().push(JournaledBytes {
+                    segment,
+                    position,
+                    place: bytes.place,
+                    len_bytes: bytes.bytes.len(),
+                });
+            }
+        })?;
+        Ok(Self {
+            losses: journal.losses().to_vec(),
+            journal,
+            entries,
+        })
     }
 
     pub fn losses(&self) -> &[JournalLoss] {
@@ -47,11 +85,17 @@ impl JournalView {
         partition: TopicPartition,
         dir: &Path,
     ) -> Result<PartitionOverlay, FileError> {
-        let entries = self.journal.entries_of(partition);
-        entries.map_or_else(
-            || Ok(PartitionOverlay::default()),
-            |entries| PartitionOverlay::load(&entries, dir),
-        )
+        let found = self.journal.entries_of(partition);
+        let Some(((ring, first), entries)) = found.zip(self.entries.get(&partition)) else {
+            return Ok(PartitionOverlay::default());
+        };
+        let mut placement = Placement::of(dir)?;
+        let applies = |entry: &&JournaledBytes| {
+            entry.place >= first
+                && placement.admits(entry.segment, entry.position, entry.len_bytes, 0)
+        };
+        let entries: Vec<_> = entries.iter().filter(applies).collect();
+        PartitionOverlay::load(ring, &entries, dir)
     }
 }
 
@@ -60,16 +104,21 @@ impl JournalView {
 pub struct PartitionOverlay(BTreeMap<Offset, SegmentOverlay>);
 
 impl PartitionOverlay {
-    fn load(entries: &PartitionEntries, dir: &Path) -> Result<Self, FileError> {
-        let ring_path = &*entries.ring;
+    fn load(
+        scanned: &ScannedRing,
+        entries: &[&JournaledBytes],
+        dir: &Path,
+    ) -> Result<Self, FileError> {
+        let ring_path = &*scanned.path;
         let ring = File::open(ring_path).map_err(FileError::of("open", ring_path))?;
         let mut missing = Vec::new();
-        for SegmentEntries { segment, entries } in entries.plan(dir)? {
+        for entries in entries.chunk_by(|one, next| one.segment == next.segment) {
+            let segment = entries[0].segment;
             let path = dir.join(SegmentFileName::new(segment, SegmentFileKind::Log).to_string());
             let file = open_if_present(&path)?;
             for entry in entries {
-                let mut bytes = vec![0; entry.bytes.len_bytes];
-                ring.read_exact_at(&mut bytes, entry.bytes.position.0)
+                let mut bytes = vec![0; entry.len_bytes];
+                ring.read_exact_at(&mut bytes, entry.place.position.0)
                     .map_err(FileError::of("read", ring_path))?;
                 let same_bytes = file
                     .as_ref()
@@ -81,10 +130,11 @@ impl PartitionOverlay {
             }
         }
         // A running broker may have reused the space of a block since the scan. It has then written that block's bytes to their segments.
-        let tail = scan::tail(ring_path, entries.ring_id)?;
+        let header = scan::header(ring_path)?.filter(|header| header.id == scanned.id);
+        let tail = header.map(|header| header.tail.sequence);
         let mut overlay = Self::default();
         for (entry, same_bytes, bytes) in missing {
-            if tail.is_some_and(|tail| tail <= entry.bytes.block) {
+            if tail.is_some_and(|tail| tail <= entry.place.block) {
                 let segment = overlay.0.entry(entry.segment).or_default();
                 segment.add(entry.position.0 + same_bytes as u64, bytes);
             }

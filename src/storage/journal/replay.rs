@@ -1,62 +1,117 @@
-//! Writes one partition's journal entries into its segment files. Replay only adds or repeats bytes. Recovery then checks the log as if
-//! those bytes had been written there directly, and has them synced.
+//! Writes journal entries into segment files, for any number of partitions in one pass over their ring. Replay only adds or repeats
+//! bytes. Recovery then checks each log as if those bytes had been written there directly, and has them synced.
 
+use std::collections::BTreeMap;
+use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
-use super::ring::RingId;
-use super::scan::InRing;
+use super::block::Entry;
+use super::scan::{InRing, ReadBytes, ScannedRing, Trust};
 use crate::checkpoint::PartitionCheckpoint;
 use crate::cleaner;
 use crate::directory::partition_files::PartitionFiles;
 use crate::segment::segment_name::{SegmentFileKind, SegmentFileName};
 use corelog_base::model::limits::SCAN_BUFFER_BYTES;
-use corelog_base::model::{FilePosition, Offset};
+use corelog_base::model::{FilePosition, Offset, TopicPartition};
 use corelog_io::fault_point;
 use corelog_io::file_error::FileError;
 use corelog_io::fs::File;
 
-/// Bytes of a segment that the journal holds.
-#[derive(Clone, Copy, Debug)]
-pub struct JournaledBytes {
-    pub segment: Offset,
-    pub position: FilePosition,
-    pub bytes: InRing,
+/// The memory in which the replay of one ring gathers entries into larger writes. At the limit it writes all of them.
+const GATHERED_BYTES_MAX: usize = 16 * 1024 * 1024;
+
+/// An unverified entry that lies further after the end of its segment file has a damaged position, and is ignored.
+const UNVERIFIED_HOLE_BYTES_MAX: u64 = 16 * 1024 * 1024;
+
+/// A partition whose entries are to be replayed.
+#[derive(Clone, Debug)]
+pub struct ReplayTarget {
+    pub partition: TopicPartition,
+    pub dir: PathBuf,
+    /// No leader can restore what a damaged journal has lost. So the entries after a lost one, and unverified entries, are replayed too.
+    pub is_only_replica: bool,
 }
 
-impl JournaledBytes {
-    fn end(&self) -> FilePosition {
-        self.position.plus(self.bytes.len_bytes as u64)
-    }
-}
+/// The number of bytes written.
+pub type Replayed = Result<u64, FileError>;
 
-/// The valid entries of one partition, in log order. They all lie in one ring.
-#[derive(Debug)]
-pub struct PartitionEntries {
-    pub ring: Arc<PathBuf>,
-    pub ring_id: RingId,
-    pub entries: Vec<JournaledBytes>,
-}
-
-/// The entries that replay writes into one segment.
-pub struct SegmentEntries<'a> {
-    pub segment: Offset,
-    pub entries: &'a [JournaledBytes],
-}
-
-impl PartitionEntries {
-    /// Returns the number of bytes written.
-    pub fn replay(&self, dir: &Path) -> Result<u64, FileError> {
-        let mut written_bytes = 0;
-        for SegmentEntries { segment, entries } in self.plan(dir)? {
-            let name = SegmentFileName::new(segment, SegmentFileKind::Log);
-            written_bytes += self.write(&dir.join(name.to_string()), entries)?;
+/// Replays each target's entries, from its first valid one on.
+pub fn replay(
+    ring: &ScannedRing,
+    targets: &[(ReplayTarget, InRing)],
+) -> Vec<(TopicPartition, Replayed)> {
+    let (mut writers, mut results) = (BTreeMap::new(), Vec::new());
+    for (target, first) in targets {
+        match SegmentWriter::new(target, *first, ring.damage.is_some()) {
+            Ok(writer) => drop(writers.insert(target.partition, writer)),
+            Err(error) => results.push((target.partition, Err(error))),
         }
-        Ok(written_bytes)
     }
+    let Some(from) = writers.values().map(|writer| writer.first.block).min() else {
+        return results;
+    };
+    let mut gathered_bytes = 0;
+    let read = ring.read(from, |entry| {
+        if let Entry::Append {
+            partition,
+            segment,
+            position,
+            bytes,
+        } = entry
+            && let Some(writer) = writers.get_mut(&partition)
+        {
+            gathered_bytes -= writer.memory_bytes();
+            match writer.add(segment, position, bytes) {
+                Ok(()) => gathered_bytes += writer.memory_bytes(),
+                Err(error) => {
+                    writers.remove(&partition);
+                    results.push((partition, Err(error)));
+                }
+            }
+            if gathered_bytes > GATHERED_BYTES_MAX {
+                flush_all(&mut writers, &mut results);
+                gathered_bytes = 0;
+            }
+        }
+        !writers.is_empty()
+    });
+    flush_all(&mut writers, &mut results);
+    results.extend(writers.into_iter().map(|(partition, writer)| {
+        let result = read.as_ref().map(|()| writer.written_bytes);
+        (partition, result.map_err(copy_of))
+    }));
+    results
+}
 
-    /// Selects the entries that apply to the files in `dir`, and changes nothing.
-    pub fn plan(&self, dir: &Path) -> Result<Vec<SegmentEntries<'_>>, FileError> {
+/// A partition whose write fails moves to `results`.
+fn flush_all(
+    writers: &mut BTreeMap<TopicPartition, SegmentWriter<'_>>,
+    results: &mut Vec<(TopicPartition, Replayed)>,
+) {
+    writers.retain(|partition, writer| {
+        let flushed = writer.flush();
+        flushed
+            .map_err(|error| results.push((*partition, Err(error))))
+            .is_ok()
+    });
+}
+
+fn copy_of(error: &FileError) -> FileError {
+    let source = error.source.raw_os_error();
+    let source = source.map_or_else(|| error.source.kind().into(), io::Error::from_raw_os_error);
+    FileError::of(error.operation, &error.path)(source)
+}
+
+/// Decides which of a partition's entries apply to its files. It sees the entries in the order of writing.
+pub struct Placement {
+    /// The recovery point.
+    from: (Offset, FilePosition),
+    /// The sizes that the entries so far give the segments.
+    segments: BTreeMap<Offset, u64>,
+}
+
+impl Placement {
+    pub fn of(dir: &Path) -> Result<Self, FileError> {
         let mut segments = PartitionFiles::list(dir)?.segments;
         let last_segment = segments.keys().next_back().copied();
         let from = match PartitionCheckpoint::read(dir)? {
@@ -70,58 +125,169 @@ impl PartitionEntries {
             }
             Err(_) => (Offset::ZERO, FilePosition::ZERO),
         };
-        let first = self
-            .entries
-            .partition_point(|entry| (entry.segment, entry.end()) <= from);
-        let mut planned = Vec::new();
-        for entries in self.entries[first..].chunk_by(|one, next| one.segment == next.segment) {
-            let segment = entries[0].segment;
-            // A power loss can only take the name of the newest segment, because a roll syncs the earlier names.
-            let may_create = match segments.keys().next_back() {
-                Some(last) => segment > *last,
-                None => segment == from.0,
-            };
-            let mut size_bytes = match segments.get(&segment) {
-                Some(size_bytes) => *size_bytes,
-                None if may_create && entries[0].position == FilePosition::ZERO => 0,
-                None => continue,
-            };
-            let leaves_no_hole = |entry: &&JournaledBytes| {
-                let fits = entry.position.0 <= size_bytes;
-                if fits {
-                    size_bytes = size_bytes.max(entry.end().0);
-                }
-                fits
-            };
-            let entries = &entries[..entries.iter().take_while(leaves_no_hole).count()];
-            planned.push(SegmentEntries { segment, entries });
-            segments.insert(segment, size_bytes);
-        }
-        Ok(planned)
+        let first_needed = last_segment.map_or(from.0, |last| last.min(from.0));
+        let segments = segments.split_off(&first_needed);
+        Ok(Self { from, segments })
     }
 
-    /// Writes consecutive entries together.
-    fn write(&self, path: &Path, mut entries: &[JournaledBytes]) -> Result<u64, FileError> {
-        let ring = File::open(&*self.ring).map_err(FileError::of("open", &self.ring))?;
-        let file = fault_point::growth(|| File::options().write(true).create(true).open(path));
-        let file = file.map_err(FileError::of("open", path))?;
-        let (mut buffer, mut written_bytes) = (Vec::new(), 0);
-        while let Some(start) = entries.first().map(|entry| entry.position) {
-            buffer.clear();
-            while let Some((entry, later)) = entries.split_first()
-                && entry.position == start.plus(buffer.len() as u64)
-                && buffer.len() < SCAN_BUFFER_BYTES
-            {
-                let filled_bytes = buffer.len();
-                buffer.resize(filled_bytes + entry.bytes.len_bytes, 0);
-                ring.read_exact_at(&mut buffer[filled_bytes..], entry.bytes.position.0)
-                    .map_err(FileError::of("read", &self.ring))?;
-                entries = later;
-            }
-            fault_point::write_all_at(&file, &buffer, start.0)
-                .map_err(FileError::of("write", path))?;
-            written_bytes += buffer.len() as u64;
+    /// Whether the entry applies. It may leave a hole of `hole_bytes_max` before it.
+    pub fn admits(
+        &mut self,
+        segment: Offset,
+        position: FilePosition,
+        len_bytes: usize,
+        hole_bytes_max: u64,
+    ) -> bool {
+        let end = position.plus(len_bytes as u64);
+        // A power loss can only take the name of the newest segment, because a roll syncs the earlier names.
+        let may_create = match self.segments.keys().next_back() {
+            Some(last) => segment > *last,
+            None => segment == self.from.0,
+        };
+        let size_bytes = self.segments.get(&segment).copied();
+        let Some(size_bytes) = size_bytes.or(may_create.then_some(0)) else {
+            return false;
+        };
+        let applies =
+            (segment, end) > self.from && position.0.saturating_sub(size_bytes) <= hole_bytes_max;
+        if applies {
+            self.segments.insert(segment, size_bytes.max(end.0));
         }
-        Ok(written_bytes)
+        applies
     }
+}
+
+/// Gathers the consecutive entries of one partition, and writes them together.
+struct SegmentWriter<'a> {
+    target: &'a ReplayTarget,
+    first: InRing,
+    is_ring_damaged: bool,
+    placement: Placement,
+    segment: Offset,
+    start: FilePosition,
+    gathered: Vec<u8>,
+    /// Where each gathered entry ends, if they are not intact. Such entries never replace bytes that a segment has.
+    doubtful_ends: Vec<usize>,
+    written_bytes: u64,
+}
+
+impl<'a> SegmentWriter<'a> {
+    fn new(
+        target: &'a ReplayTarget,
+        first: InRing,
+        is_ring_damaged: bool,
+    ) -> Result<Self, FileError> {
+        Ok(Self {
+            target,
+            first,
+            is_ring_damaged,
+            placement: Placement::of(&target.dir)?,
+            segment: Offset::ZERO,
+            start: FilePosition::ZERO,
+            gathered: Vec::new(),
+            doubtful_ends: Vec::new(),
+            written_bytes: 0,
+        })
+    }
+
+    fn memory_bytes(&self) -> usize {
+        self.gathered.capacity() + self.doubtful_ends.capacity() * size_of::<usize>()
+    }
+
+    fn add(
+        &mut self,
+        segment: Offset,
+        position: FilePosition,
+        read: ReadBytes<'_>,
+    ) -> Result<(), FileError> {
+        let hole_bytes_max = match (read.trust, self.target.is_only_replica) {
+            (Trust::Unverified, false) => return Ok(()),
+            (Trust::Unverified, true) => {
+                // A damaged entry must not invent a segment: its first batch has to confirm the base offset.
+                let is_first = position == FilePosition::ZERO
+                    && read.bytes.starts_with(&segment.0.to_be_bytes());
+                if !is_first && !self.placement.segments.contains_key(&segment) {
+                    return Ok(());
+                }
+                UNVERIFIED_HOLE_BYTES_MAX
+            }
+            (_, true) if self.is_ring_damaged => u64::MAX,
+            _ => 0,
+        };
+        let len_bytes = read.bytes.len();
+        if read.place < self.first
+            || !self
+                .placement
+                .admits(segment, position, len_bytes, hole_bytes_max)
+        {
+            return Ok(());
+        }
+        let is_intact = read.trust == Trust::Intact;
+        if (segment, position) != (self.segment, self.start.plus(self.gathered.len() as u64))
+            || is_intact != self.doubtful_ends.is_empty()
+            || self.gathered.len() >= SCAN_BUFFER_BYTES
+        {
+            self.flush()?;
+            (self.segment, self.start) = (segment, position);
+        }
+        self.gathered.extend_from_slice(read.bytes);
+        if !is_intact {
+            self.doubtful_ends.push(self.gathered.len());
+        }
+        Ok(())
+    }
+
+    /// Also frees the memory.
+    fn flush(&mut self) -> Result<(), FileError> {
+        let mut bytes = std::mem::take(&mut self.gathered);
+        let doubtful_ends = std::mem::take(&mut self.doubtful_ends);
+        if bytes.is_empty() {
+            return Ok(());
+        }
+        let name = SegmentFileName::new(self.segment, SegmentFileKind::Log);
+        let path = self.target.dir.join(name.to_string());
+        let open = || {
+            File::options()
+                .read(true)
+                .write(true)
+                .create(true)
+                .open(&path)
+        };
+        let file = fault_point::growth(open).map_err(FileError::of("open", &path))?;
+        if !doubtful_ends.is_empty() {
+            keep_stored(&file, self.start, &mut bytes, &doubtful_ends)
+                .map_err(FileError::of("read", &path))?;
+        }
+        fault_point::write_all_at(&file, &bytes, self.start.0)
+            .map_err(FileError::of("write", &path))?;
+        self.start = self.start.plus(bytes.len() as u64);
+        self.written_bytes += bytes.len() as u64;
+        Ok(())
+    }
+}
+
+/// Replaces each entry in `bytes` that contradicts the file by what the file has. Zeros in the file contradict nothing.
+fn keep_stored(
+    file: &File,
+    start: FilePosition,
+    bytes: &mut [u8],
+    ends: &[usize],
+) -> io::Result<()> {
+    let left_bytes = file.metadata()?.size_bytes().saturating_sub(start.0);
+    let mut stored = vec![0; left_bytes.min(bytes.len() as u64) as usize];
+    file.read_exact_at(&mut stored, start.0)?;
+    stored.resize(bytes.len(), 0);
+    let mut from = 0;
+    for &end in ends {
+        let (entry, stored) = (&mut bytes[from..end], &stored[from..end]);
+        if entry
+            .iter()
+            .zip(stored)
+            .any(|(new, old)| *old != 0 && old != new)
+        {
+            entry.copy_from_slice(stored);
+        }
+        from = end;
+    }
+    Ok(())
 }

@@ -1,18 +1,21 @@
-//! Reads the valid blocks of one ring after a crash, and decides whether an acknowledged block is missing.
+//! Finds the valid blocks of one ring after a crash, and decides whether an acknowledged block is missing. Entries are passed on as they
+//! are read, so the memory that a scan takes does not depend on their number.
 
-use std::collections::BTreeMap;
 use std::io;
-use std::path::Path;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
 
-use super::block::{Block, BlockHead, Entry};
-use super::ring::{BlockSequence, HEADER_BYTES, RingHeader, RingId, RingProgress};
+use super::block::{Block, BlockHead, Entry, InBlock};
+use super::damaged_block::{self, DamagedBlock};
+use super::ring::{BlockSequence, HEADER_BYTES, RingHeader, RingId, RingPlace, RingProgress};
 use corelog_base::model::FilePosition;
 use corelog_base::model::limits::{CHUNK_BYTES_MAX, PAGE_BYTES};
+use corelog_io::atomic_file;
 use corelog_io::file_error::FileError;
 use corelog_io::fs::File;
 use corelog_io::planted::Planted;
 
-/// The scan ends after this many bytes without a valid block, so a nearly empty ring is read quickly.
+/// The scan of an undamaged ring ends after this many bytes without a block, so a nearly empty ring is read quickly.
 const GAP_BYTES_MAX: u64 = 16 * 1024 * 1024;
 
 const WINDOW_BYTES: u64 = 8 * CHUNK_BYTES_MAX as u64;
@@ -39,153 +42,370 @@ pub enum RingDamage {
     Hole(BlockSequence),
 }
 
-/// Where the bytes of an append lie in their ring.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// How far an entry can be relied on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Trust {
+    /// Its block is damaged, or nothing shows that the entry is still valid.
+    Unverified,
+    /// Its block is whole once a flipped bit is corrected.
+    Corrected,
+    Intact,
+}
+
+/// Where the bytes of an append lie in their ring. The order is that of writing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct InRing {
     pub block: BlockSequence,
     pub position: FilePosition,
-    pub len_bytes: usize,
 }
 
-#[derive(Default)]
+/// The bytes of an append, as they are being read.
+#[derive(Clone, Copy, Debug)]
+pub struct ReadBytes<'a> {
+    pub place: InRing,
+    pub trust: Trust,
+    pub bytes: &'a [u8],
+}
+
+/// Blocks that follow each other in the file and in their sequence. A ring without damage has at most two such runs.
+#[derive(Clone, Debug)]
+struct Run {
+    blocks: Range<BlockSequence>,
+    positions: Range<u64>,
+    trust: Trust,
+    is_cut_short: bool,
+}
+
+#[derive(Debug)]
 pub struct ScannedRing {
-    /// In the order of writing.
-    pub entries: Vec<Entry<InRing>>,
+    pub path: PathBuf,
+    pub id: RingId,
     pub damage: Option<RingDamage>,
+    /// The valid blocks, in the order of writing.
+    runs: Vec<Run>,
+    /// No entry has more.
+    trust: Trust,
 }
 
-/// `has_rebooted`: blocks that were not synced may be gone without any damage.
-pub fn scan(path: &Path, id: RingId, has_rebooted: bool) -> Result<ScannedRing, FileError> {
-    let (file, header) = match open(path, id)? {
-        Ok(opened) => opened,
-        Err(RingDamage::Missing) if Planted::MissingRingIgnored.is_here() => {
-            return Ok(ScannedRing::default());
-        }
-        Err(damage) => {
-            return Ok(ScannedRing {
-                entries: Vec::new(),
-                damage: Some(damage),
-            });
-        }
-    };
-    let Found { blocks, progress } =
-        read_blocks(&file, &header).map_err(FileError::of("read", path))?;
-    let mut hole = header.tail.sequence;
-    while blocks.contains_key(&hole) {
-        hole.0 += 1;
-    }
-    let promised_below = if has_rebooted {
-        progress.synced_below
-    } else {
-        progress.written_below
-    };
-    let is_damaged = hole < promised_below;
-    let is_valid = |sequence| sequence < hole || is_damaged;
-    let valid = blocks.into_iter().filter(|block| is_valid(block.0));
-    Ok(ScannedRing {
-        entries: valid.flat_map(|(_, entries)| entries).collect(),
-        damage: is_damaged.then_some(RingDamage::Hole(hole)),
-    })
-}
-
-/// The oldest block that is not free, or `None` if the file is no longer that ring.
-pub fn tail(path: &Path, id: RingId) -> Result<Option<BlockSequence>, FileError> {
-    Ok(open(path, id)?.ok().map(|(_, header)| header.tail.sequence))
-}
-
-fn open(path: &Path, id: RingId) -> Result<Result<(File, RingHeader), RingDamage>, FileError> {
-    let file = match File::open(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            return Ok(Err(RingDamage::Missing));
-        }
-        opened => opened.map_err(FileError::of("open", path))?,
-    };
-    let metadata = file.metadata().map_err(FileError::of("look up", path))?;
-    let found_bytes = metadata.size_bytes();
-    let mut pages = vec![0; HEADER_BYTES.min(found_bytes) as usize];
-    file.read_exact_at(&mut pages, 0)
-        .map_err(FileError::of("read", path))?;
-    Ok(match RingHeader::decode(&pages) {
-        Err(_) => Err(RingDamage::Header),
-        Ok(header) if header.id != id => Err(RingDamage::Foreign),
-        Ok(header) if header.size_bytes != found_bytes => Err(RingDamage::Size {
-            found_bytes,
-            expected_bytes: header.size_bytes,
-        }),
-        Ok(header) => Ok((file, header)),
-    })
-}
-
-struct Found {
-    blocks: BTreeMap<BlockSequence, Vec<Entry<InRing>>>,
-    /// The most that the header or a block reports.
-    progress: RingProgress,
-}
-
-/// Looks for a block on every page, from the tail on, so that the blocks after a damaged one are found too.
-fn read_blocks(file: &File, header: &RingHeader) -> io::Result<Found> {
-    let mut found = Found {
-        blocks: BTreeMap::new(),
-        progress: header.progress,
-    };
-    let is_live = |head: &BlockHead| {
-        let is_ours = head.ring == header.id || Planted::StaleLapReplayed.is_here();
-        is_ours && head.sequence >= header.tail.sequence
-    };
-    let (mut window, mut window_start) = (Vec::new(), 0);
-    let mut position = header.position_of(header.tail).0;
-    let (mut scanned_bytes, mut gap_bytes) = (0, 0);
-    while scanned_bytes < header.capacity_bytes() && gap_bytes < GAP_BYTES_MAX {
-        let needed_end = header.size_bytes.min(position + CHUNK_BYTES_MAX as u64);
-        if position < window_start || needed_end > window_start + window.len() as u64 {
-            window.resize(WINDOW_BYTES.min(header.size_bytes - position) as usize, 0);
-            file.read_exact_at(&mut window, position)?;
-            window_start = position;
-        }
-        let bytes = &window[(position - window_start) as usize..];
-        let step_bytes = if let Some(block) = Block::decode(bytes, is_live) {
-            gap_bytes = 0;
-            let size_bytes = block.size_bytes;
-            found.add(block, position);
-            size_bytes as u64
-        } else {
+impl ScannedRing {
+    /// Passes the valid entries to `on_entry`, in the order of writing. `has_rebooted`: blocks that were not synced may be gone without any
+    /// damage. `trust` is that of the ring's `id`.
+    pub fn scan(
+        path: PathBuf,
+        (id, trust): (RingId, Trust),
+        has_rebooted: bool,
+        mut on_entry: impl FnMut(Entry<ReadBytes<'_>>),
+    ) -> Result<Self, FileError> {
+        let mut ring = Self {
+            path,
+            id,
+            damage: None,
+            runs: Vec::new(),
+            trust,
+        };
+        let Some(mut window) = Window::open(&ring.path)? else {
+            ring.damage = (!Planted::MissingRingIgnored.is_here()).then_some(RingDamage::Missing);
+            return Ok(ring);
+        };
+        let header = ring.check_header(window.size_bytes)?;
+        let promised_below = |progress: RingProgress| {
+            if has_rebooted {
+                progress.synced_below
+            } else {
+                progress.written_below
+            }
+        };
+        let (mut progress, mut hole) = (header.progress, header.tail.sequence);
+        let mut position = header.position_of(header.tail).0;
+        let (mut scanned_bytes, mut gap_bytes) = (0, 0);
+        // Looks for a block on every page, from the tail on, so that the blocks after a damaged one are found too.
+        while scanned_bytes < header.capacity_bytes()
+            && (gap_bytes < GAP_BYTES_MAX
+                || ring.damage.is_some()
+                || hole < promised_below(progress))
+        {
+            let bytes = window.at(position)?;
+            let found = ring.block_at(bytes, position, header.tail.sequence);
             gap_bytes += PAGE_BYTES as u64;
-            PAGE_BYTES as u64
+            // What a shortened file lacks is passed in one step.
+            let mut step_bytes = if bytes.is_empty() {
+                header.size_bytes - position
+            } else {
+                PAGE_BYTES as u64
+            };
+            if let Some(found) = found {
+                step_bytes = found.run.positions.end - position;
+                if let Some(reported) = found.progress {
+                    gap_bytes = 0;
+                    progress.written_below = progress.written_below.max(reported.written_below);
+                    progress.synced_below = progress.synced_below.max(reported.synced_below);
+                }
+                // Most rings are read only once: blocks in order from the tail are valid whatever follows.
+                if found.run.blocks.start == hole && found.run.trust == Trust::Intact {
+                    found.pass_on(bytes, ring.trust, &mut on_entry);
+                    hole.0 += 1;
+                }
+                ring.add(found.run);
+            }
+            scanned_bytes = step_bytes.saturating_add(scanned_bytes);
+            position += step_bytes;
+            if position >= header.size_bytes {
+                position = HEADER_BYTES;
+            }
+        }
+        let passed_below = hole;
+        ring.keep_valid(header.tail.sequence, promised_below(progress));
+        ring.read_runs(&mut window, passed_below, &mut |entry| {
+            on_entry(entry);
+            true
+        })?;
+        Ok(ring)
+    }
+
+    /// Without a header the tail is unknown. The whole file is then scanned, and the blocks that were freed count too.
+    fn check_header(&mut self, found_bytes: u64) -> Result<RingHeader, FileError> {
+        self.damage = Some(match header(&self.path)? {
+            Some(header) if header.id == self.id => {
+                self.damage = (header.size_bytes != found_bytes).then_some(RingDamage::Size {
+                    found_bytes,
+                    expected_bytes: header.size_bytes,
+                });
+                return Ok(header);
+            }
+            Some(_) => RingDamage::Foreign,
+            None => RingDamage::Header,
+        });
+        self.trust = Trust::Unverified;
+        let size_bytes = found_bytes.max(HEADER_BYTES + 1);
+        Ok(RingHeader {
+            id: self.id,
+            size_bytes: size_bytes.next_multiple_of(PAGE_BYTES as u64),
+            tail: RingPlace::default(),
+            progress: RingProgress::default(),
+        })
+    }
+
+    fn block_at(&self, bytes: &[u8], position: u64, tail: BlockSequence) -> Option<FoundBlock> {
+        let is_live = |head: &BlockHead| {
+            let is_ours = head.ring == self.id || Planted::StaleLapReplayed.is_here();
+            is_ours && (tail..BlockSequence(u64::MAX)).contains(&head.sequence)
         };
-        scanned_bytes += step_bytes;
-        position += step_bytes;
-        if position >= header.size_bytes {
-            position = HEADER_BYTES;
+        let run = |sequence: BlockSequence, size_bytes: usize, trust| Run {
+            blocks: sequence..BlockSequence(sequence.0 + 1),
+            positions: position..position + size_bytes as u64,
+            trust,
+            is_cut_short: false,
+        };
+        let whole = |block: Block, trust, corrected| FoundBlock {
+            run: run(block.head.sequence, block.size_bytes, trust),
+            progress: Some(block.head.progress),
+            entries: block.entries,
+            corrected,
+        };
+        if let Some(block) = Block::decode(bytes, is_live) {
+            return Some(whole(block, Trust::Intact, None));
+        }
+        if let Some((block, bytes)) = damaged_block::corrected(bytes, self.id, is_live) {
+            return Some(whole(block, Trust::Corrected, Some(bytes)));
+        }
+        let block = DamagedBlock::at(bytes, self.id)
+            .filter(|block| (tail..BlockSequence(u64::MAX)).contains(&block.sequence))?;
+        Some(FoundBlock {
+            run: Run {
+                is_cut_short: block.is_cut_short(),
+                ..run(block.sequence, PAGE_BYTES, Trust::Unverified)
+            },
+            progress: None,
+            entries: block.appends(),
+            corrected: None,
+        })
+    }
+
+    fn add(&mut self, run: Run) {
+        match self.runs.last_mut() {
+            Some(last)
+                if (last.trust, run.trust) == (Trust::Intact, Trust::Intact)
+                    && (last.blocks.end, last.positions.end)
+                        == (run.blocks.start, run.positions.start) =>
+            {
+                (last.blocks.end, last.positions.end) = (run.blocks.end, run.positions.end);
+            }
+            _ => self.runs.push(run),
         }
     }
-    Ok(found)
+
+    /// Drops the blocks that follow a torn one, unless the ring is damaged.
+    fn keep_valid(&mut self, tail: BlockSequence, promised_below: BlockSequence) {
+        self.runs.sort_by_key(|run| run.blocks.start);
+        let first_missing = |trust| {
+            let runs = self.runs.iter().filter(|run| run.trust >= trust);
+            runs.fold(tail, |next, run| {
+                if run.blocks.start == next {
+                    run.blocks.end
+                } else {
+                    next
+                }
+            })
+        };
+        let (damaged, hole) = (
+            first_missing(Trust::Intact),
+            first_missing(Trust::Corrected),
+        );
+        if damaged < promised_below {
+            self.damage.get_or_insert(RingDamage::Hole(damaged));
+        }
+        let has_lost = self
+            .damage
+            .is_some_and(|damage| hole < promised_below || !matches!(damage, RingDamage::Hole(_)));
+        self.runs.retain(|run| match run.trust {
+            // In place of its unwritten sectors, a torn block has the entries of an earlier lap.
+            Trust::Unverified => {
+                has_lost && (run.blocks.start < promised_below || run.is_cut_short)
+            }
+            Trust::Corrected | Trust::Intact => has_lost || run.blocks.start < hole,
+        });
+    }
+
+    /// Reads the valid entries from block `from` on again, until `on_entry` returns false. Fails if the file has changed since the scan.
+    pub fn read(
+        &self,
+        from: BlockSequence,
+        mut on_entry: impl FnMut(Entry<ReadBytes<'_>>) -> bool,
+    ) -> Result<(), FileError> {
+        let changed = || FileError::of("read again", &self.path)(io::ErrorKind::InvalidData.into());
+        let mut window = Window::open(&self.path)?.ok_or_else(changed)?;
+        let is_complete = self.read_runs(&mut window, from, &mut on_entry)?;
+        // Nothing reads the ring through the page cache again, and a container is charged for those pages.
+        window.file.drop_cached_pages();
+        if is_complete { Ok(()) } else { Err(changed()) }
+    }
+
+    /// Returns false if a block is gone, as it may be while a tool reads the ring of a running broker.
+    fn read_runs(
+        &self,
+        window: &mut Window,
+        from: BlockSequence,
+        on_entry: &mut impl FnMut(Entry<ReadBytes<'_>>) -> bool,
+    ) -> Result<bool, FileError> {
+        for run in self.runs.iter().filter(|run| run.blocks.end > from) {
+            let mut position = run.positions.start;
+            while position < run.positions.end {
+                let bytes = window.at(position)?;
+                let found = self.block_at(bytes, position, run.blocks.start);
+                let Some(found) = found.filter(|found| {
+                    found.run.trust == run.trust && found.run.blocks.end <= run.blocks.end
+                }) else {
+                    return Ok(false);
+                };
+                let mut continues = true;
+                if found.run.blocks.start >= from {
+                    found.pass_on(bytes, self.trust, &mut |entry| continues &= on_entry(entry));
+                }
+                if !continues {
+                    return Ok(true);
+                }
+                position = found.run.positions.end;
+            }
+        }
+        Ok(true)
+    }
+
+    /// Returns the disk space outside the valid blocks to the file system, so that replay can use it on a full disk. A damaged ring is
+    /// left as it is.
+    pub fn release_free_space(&self) -> io::Result<()> {
+        if self.damage.is_some() || self.trust != Trust::Intact {
+            return Ok(());
+        }
+        let file = File::options().write(true).open(&self.path)?;
+        let size_bytes = file.metadata()?.size_bytes();
+        let mut used: Vec<_> = self.runs.iter().map(|run| run.positions.clone()).collect();
+        used.push(size_bytes..size_bytes);
+        used.sort_by_key(|positions| positions.start);
+        let mut free_from = HEADER_BYTES;
+        for positions in used {
+            if free_from < positions.start {
+                file.deallocate(free_from..positions.start)?;
+            }
+            free_from = positions.end;
+        }
+        Ok(())
+    }
 }
 
-impl Found {
-    fn add(&mut self, block: Block, block_position: u64) {
-        let (known, reported) = (self.progress, block.head.progress);
-        self.progress = RingProgress {
-            written_below: known.written_below.max(reported.written_below),
-            synced_below: known.synced_below.max(reported.synced_below),
-        };
-        let entries = block.entries.into_iter().map(|entry| match entry {
-            Entry::Append {
-                partition,
-                segment,
-                position,
-                bytes,
-            } => Entry::Append {
-                partition,
-                segment,
-                position,
-                bytes: InRing {
-                    block: block.head.sequence,
-                    position: FilePosition(block_position + bytes.start_bytes as u64),
-                    len_bytes: bytes.len_bytes,
+struct FoundBlock {
+    run: Run,
+    /// `None` if no checksum covers it.
+    progress: Option<RingProgress>,
+    entries: Vec<Entry<InBlock>>,
+    corrected: Option<Vec<u8>>,
+}
+
+impl FoundBlock {
+    fn pass_on(
+        &self,
+        stored: &[u8],
+        trust: Trust,
+        on_entry: &mut impl FnMut(Entry<ReadBytes<'_>>),
+    ) {
+        let block = self.corrected.as_deref().unwrap_or(stored);
+        for entry in &self.entries {
+            on_entry(entry.with_bytes(|in_block| ReadBytes {
+                place: InRing {
+                    block: self.run.blocks.start,
+                    position: FilePosition(self.run.positions.start + in_block.start_bytes as u64),
                 },
-            },
-            Entry::Revoke(partition) => Entry::Revoke(partition),
-        });
-        self.blocks.insert(block.head.sequence, entries.collect());
+                trust: trust.min(self.run.trust),
+                bytes: &block[in_block.start_bytes..][..in_block.len_bytes],
+            }));
+        }
+    }
+}
+
+/// The header of a ring, if the file has a valid one.
+pub fn header(path: &Path) -> Result<Option<RingHeader>, FileError> {
+    let pages = atomic_file::read(path, HEADER_BYTES)?;
+    Ok(pages.and_then(|pages| RingHeader::decode(&pages).ok()))
+}
+
+/// The part of a ring's file that is in memory.
+struct Window {
+    path: PathBuf,
+    file: File,
+    size_bytes: u64,
+    start: u64,
+    bytes: Vec<u8>,
+}
+
+impl Window {
+    fn open(path: &Path) -> Result<Option<Self>, FileError> {
+        let file = match File::open(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            opened => opened.map_err(FileError::of("open", path))?,
+        };
+        let metadata = file.metadata().map_err(FileError::of("look up", path))?;
+        Ok(Some(Self {
+            path: path.to_owned(),
+            file,
+            size_bytes: metadata.size_bytes(),
+            start: 0,
+            bytes: Vec::new(),
+        }))
+    }
+
+    /// The bytes from `position` on: enough for any block, or all up to the end of the file.
+    fn at(&mut self, position: u64) -> Result<&[u8], FileError> {
+        if position >= self.size_bytes {
+            return Ok(&[]);
+        }
+        let needed_end = self.size_bytes.min(position + CHUNK_BYTES_MAX as u64);
+        if position < self.start || needed_end > self.start + self.bytes.len() as u64 {
+            let len_bytes = WINDOW_BYTES.min(self.size_bytes - position);
+            self.bytes.resize(len_bytes as usize, 0);
+            self.file
+                .read_exact_at(&mut self.bytes, position)
+                .map_err(FileError::of("read", &self.path))?;
+            self.start = position;
+        }
+        Ok(&self.bytes[(position - self.start) as usize..])
     }
 }

@@ -1,20 +1,26 @@
 //! The journal as an earlier process left it: the entries that wait for replay, and the rings that have lost some.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use super::block::Entry;
 use super::guard;
-use super::manifest::{HELD_PARTITIONS_MAX, Manifest};
-use super::replay::{JournaledBytes, PartitionEntries};
+use super::manifest::{HELD_PARTITIONS_MAX, MARKED_PARTITIONS_MAX, Manifest};
+use super::replay::{self, Replayed};
+use super::ring::RingId;
 use super::rings::ring_path;
-use super::scan::{RingDamage, scan};
+use super::scan::{self, InRing, ReadBytes, RingDamage, ScannedRing, Trust};
 use super::slots::SlotsError;
+use crate::set_aside::SetAside;
 use corelog_base::model::{ShardId, TopicPartition};
-use corelog_io::boot;
 use corelog_io::file_error::FileError;
+use corelog_io::{boot, parallel};
+
+pub use super::replay::ReplayTarget;
 
 #[derive(Debug, thiserror::Error)]
 pub enum JournalError {
@@ -23,7 +29,7 @@ pub enum JournalError {
     #[error("{} has journal format version {version}, which needs a newer release", path.display())]
     Version { path: PathBuf, version: u8 },
     #[error(
-        "{count} partitions have records in the journal and cannot be opened, more than the limit of {HELD_PARTITIONS_MAX}: free some disk \
+        "{count} partitions have records in the journal and cannot be opened, which is more than its manifest can list: free some disk \
          space and start again"
     )]
     TooManyHeld { count: usize },
@@ -38,94 +44,143 @@ pub struct JournalLoss {
     pub ring: Option<(ShardId, u16)>,
 }
 
-/// Shared by all threads that open partitions. The default is an empty journal.
+/// Shared by all threads that open partitions. The default is an empty journal. It holds no entries, only where each partition's start.
 #[derive(Debug, Default)]
 pub struct StoredJournal {
     data: PathBuf,
     ring_count: u16,
+    rings: Vec<ScannedRing>,
     losses: Vec<JournalLoss>,
+    /// The partitions with entries in the rings, whether or not the manifest has voided them.
+    journaled: BTreeSet<TopicPartition>,
     /// The manifest's list at start.
     held_before: Option<BTreeSet<TopicPartition>>,
     /// Never locked during I/O.
     waiting: Mutex<Waiting>,
     /// Locked while the file is updated. No thread waits for this lock.
     manifest: Mutex<Option<Manifest>>,
+    is_free_space_released: AtomicBool,
 }
 
-type Waiting = BTreeMap<TopicPartition, Arc<PartitionEntries>>;
+type Waiting = BTreeMap<TopicPartition, PartitionEntries>;
+
+/// The valid entries of one partition. They all lie in one ring.
+#[derive(Debug)]
+struct PartitionEntries {
+    ring: usize,
+    first: InRing,
+    /// `None` until they are replayed.
+    replayed: Option<Replayed>,
+}
 
 impl StoredJournal {
     /// Reads the rings of the data directory, and changes nothing. Blocks.
     pub fn read(data: &Path) -> Result<Self, JournalError> {
-        let mut journal = Self {
+        Self::read_with(data, |_| {})
+    }
+
+    /// Also passes every entry to `on_entry`, including those that turn out to be void.
+    pub(super) fn read_with(
+        data: &Path,
+        mut on_entry: impl FnMut(Entry<ReadBytes<'_>>),
+    ) -> Result<Self, JournalError> {
+        let empty = || Self {
             data: data.to_owned(),
             ..Self::default()
         };
-        let path = Manifest::path(data);
-        match Manifest::read(data)? {
-            None if guard::is_set(data)? => journal.losses.push(JournalLoss {
-                path,
-                damage: RingDamage::ManifestMissing,
-                ring: None,
-            }),
-            None => {}
-            Some(Ok(manifest)) => journal.read_rings(manifest)?,
+        let (mut journal, path) = (empty(), Manifest::path(data));
+        let damage = match Manifest::read(data)? {
+            None if guard::is_set(data)? => RingDamage::ManifestMissing,
+            None => return Ok(journal),
+            Some(Ok(manifest)) => {
+                if journal.read_rings(manifest, &mut on_entry)? {
+                    return Ok(journal);
+                }
+                journal = empty();
+                RingDamage::Manifest
+            }
             Some(Err(SlotsError::Version(version))) => {
                 return Err(JournalError::Version { path, version });
             }
-            Some(Err(SlotsError::Damaged)) => journal.losses.push(JournalLoss {
-                path,
-                damage: RingDamage::Manifest,
-                ring: None,
-            }),
+            Some(Err(SlotsError::Damaged)) => RingDamage::Manifest,
+        };
+        // Each ring's header has its identity too, but only the manifest knows which entries are void.
+        for shard in (0..u16::MAX).map(ShardId) {
+            let Some(header) = scan::header(&ring_path(data, shard))? else {
+                break;
+            };
+            journal.read_ring(shard, (header.id, Trust::Unverified), false, &mut on_entry)?;
         }
+        journal.losses = vec![JournalLoss {
+            path,
+            damage,
+            ring: None,
+        }];
         Ok(journal)
     }
 
-    fn read_rings(&mut self, manifest: Manifest) -> Result<(), FileError> {
-        let mut partitions: BTreeMap<TopicPartition, PartitionEntries> = BTreeMap::new();
+    /// Returns false if the manifest's marks do not fit the rings.
+    fn read_rings(
+        &mut self,
+        mut manifest: Manifest,
+        on_entry: &mut impl FnMut(Entry<ReadBytes<'_>>),
+    ) -> Result<bool, FileError> {
+        self.ring_count = manifest.ring_count;
         let is_void = manifest.held.as_ref().is_some_and(BTreeSet::is_empty);
         for shard in (0..manifest.ring_count).map(ShardId).filter(|_| !is_void) {
-            let path = Arc::new(ring_path(&self.data, shard));
-            let has_rebooted = manifest.boot_id != boot::id();
-            let scanned = scan(&path, manifest.ring_id(shard), has_rebooted)?;
-            self.losses.extend(scanned.damage.map(|damage| JournalLoss {
-                path: path.to_path_buf(),
-                damage,
-                ring: Some((shard, manifest.ring_count)),
-            }));
-            for entry in scanned.entries {
-                match entry {
-                    Entry::Append {
-                        partition,
-                        segment,
-                        position,
-                        bytes,
-                    } => {
-                        let found = partitions.entry(partition);
-                        let found = found.or_insert_with(|| PartitionEntries {
-                            ring: path.clone(),
-                            ring_id: manifest.ring_id(shard),
-                            entries: Vec::new(),
-                        });
-                        found.entries.push(JournaledBytes {
-                            segment,
-                            position,
-                            bytes,
-                        });
-                    }
-                    Entry::Revoke(partition) => drop(partitions.remove(&partition)),
-                }
-            }
+            let id = (manifest.ring_id(shard), Trust::Intact);
+            self.read_ring(shard, id, manifest.boot_id != boot::id(), on_entry)?;
+        }
+        let journaled = self.waiting_where(|_| true);
+        if !manifest.resolve_marks(&journaled) {
+            return Ok(false);
         }
         if let Some(held) = &manifest.held {
-            partitions.retain(|partition, _| held.contains(partition));
+            self.waiting()
+                .retain(|partition, _| held.contains(partition));
         }
-        let shared = partitions.into_iter().map(|(id, it)| (id, Arc::new(it)));
-        self.waiting = Mutex::new(shared.collect());
-        self.ring_count = manifest.ring_count;
+        self.journaled = journaled;
         self.held_before.clone_from(&manifest.held);
         self.manifest = Mutex::new(Some(manifest));
+        Ok(true)
+    }
+
+    fn read_ring(
+        &mut self,
+        shard: ShardId,
+        id: (RingId, Trust),
+        has_rebooted: bool,
+        on_entry: &mut impl FnMut(Entry<ReadBytes<'_>>),
+    ) -> Result<(), FileError> {
+        let (ring, mut waiting) = (self.rings.len(), self.waiting());
+        let path = ring_path(&self.data, shard);
+        let scanned = ScannedRing::scan(path, id, has_rebooted, |entry| {
+            match entry {
+                Entry::Append {
+                    partition, bytes, ..
+                } => {
+                    let found = PartitionEntries {
+                        ring,
+                        first: bytes.place,
+                        replayed: None,
+                    };
+                    let known = waiting.entry(partition).or_insert(found);
+                    // An unverified entry may have named a partition of another ring.
+                    if known.ring != ring && bytes.trust != Trust::Unverified {
+                        (known.ring, known.first) = (ring, bytes.place);
+                    }
+                }
+                Entry::Revoke(partition) => drop(waiting.remove(&partition)),
+            }
+            on_entry(entry);
+        })?;
+        drop(waiting);
+        self.losses.extend(scanned.damage.map(|damage| JournalLoss {
+            path: scanned.path.clone(),
+            damage,
+            ring: Some((shard, self.ring_count)),
+        }));
+        self.rings.push(scanned);
         Ok(())
     }
 
@@ -155,18 +210,118 @@ impl StoredJournal {
 
     /// Writes the partition's entries into the segments in `dir`, and returns the number of bytes. They are not synced yet. Blocks.
     pub fn replay(&self, partition: TopicPartition, dir: &Path) -> Result<u64, FileError> {
-        let entries = self.entries_of(partition);
-        entries.map_or(Ok(0), |entries| entries.replay(dir))
+        self.replay_into(ReplayTarget {
+            partition,
+            dir: dir.to_owned(),
+            is_only_replica: false,
+        })
     }
 
-    pub(super) fn entries_of(&self, partition: TopicPartition) -> Option<Arc<PartitionEntries>> {
-        self.waiting().get(&partition).cloned()
+    /// The same as [`Self::replay`]. It reads the partition's whole ring, unless [`Self::replay_ahead`] has done the work.
+    pub fn replay_into(&self, target: ReplayTarget) -> Result<u64, FileError> {
+        let partition = target.partition;
+        self.replay_new(vec![target], 1);
+        let mut waiting = self.waiting();
+        match waiting
+            .get_mut(&partition)
+            .map(|entries| &mut entries.replayed)
+        {
+            Some(Some(Ok(written_bytes))) => Ok(*written_bytes),
+            // An error is reported once. The next call tries again.
+            Some(failed) => failed.take().unwrap_or(Ok(0)),
+            None => Ok(0),
+        }
+    }
+
+    /// Replays many partitions in one pass over each ring, and keeps each result for [`Self::replay_into`]. Blocks.
+    pub fn replay_ahead(&self, targets: Vec<ReplayTarget>, thread_count: usize) {
+        self.forget_failures(&targets);
+        self.replay_new(targets, thread_count);
+    }
+
+    fn forget_failures(&self, targets: &[ReplayTarget]) {
+        let mut waiting = self.waiting();
+        for target in targets {
+            if let Some(entries) = waiting.get_mut(&target.partition) {
+                entries.replayed.take_if(|result| result.is_err());
+            }
+        }
+    }
+
+    /// Replays the targets that have no result yet. On a full disk, the rings give up their free space for that.
+    fn replay_new(&self, mut targets: Vec<ReplayTarget>, thread_count: usize) {
+        self.replay_rings(&targets, thread_count);
+        let waiting = self.waiting();
+        let lacks_space = |entries: &PartitionEntries| matches!(&entries.replayed, Some(Err(error)) if error.is_disk_full());
+        targets.retain(|target| waiting.get(&target.partition).is_some_and(lacks_space));
+        drop(waiting);
+        if targets.is_empty() || self.is_free_space_released.swap(true, Ordering::Relaxed) {
+            return;
+        }
+        self.forget_failures(&targets);
+        for ring in &self.rings {
+            if let Err(error) = ring.release_free_space() {
+                tracing::debug!(path = %ring.path.display(), %error, "cannot release the journal's free space");
+            }
+        }
+        self.replay_rings(&targets, thread_count);
+    }
+
+    fn replay_rings(&self, targets: &[ReplayTarget], thread_count: usize) {
+        let mut by_ring: BTreeMap<usize, Vec<_>> = BTreeMap::new();
+        let waiting = self.waiting();
+        for target in targets {
+            let entries = waiting.get(&target.partition);
+            if let Some(entries) = entries.filter(|entries| entries.replayed.is_none()) {
+                let of_ring = by_ring.entry(entries.ring).or_default();
+                of_ring.push((target.clone(), entries.first));
+            }
+        }
+        drop(waiting);
+        let replay_ring = |(ring, targets): (usize, Vec<_>)| {
+            let results = replay::replay(&self.rings[ring], &targets);
+            let mut waiting = self.waiting();
+            for (partition, result) in results {
+                waiting
+                    .entry(partition)
+                    .and_modify(|entries| entries.replayed = Some(result));
+            }
+        };
+        let thread_count = thread_count.min(by_ring.len());
+        if thread_count <= 1 {
+            return by_ring.into_iter().for_each(replay_ring);
+        }
+        let Ok(_) = parallel::for_all(by_ring.into_iter().collect(), thread_count, |ring| {
+            replay_ring(ring);
+            Ok::<(), Infallible>(())
+        });
+    }
+
+    /// The ring of the partition's valid entries, and where they start.
+    pub(super) fn entries_of(&self, partition: TopicPartition) -> Option<(&ScannedRing, InRing)> {
+        let waiting = self.waiting();
+        let entries = waiting.get(&partition)?;
+        Some((&self.rings[entries.ring], entries.first))
+    }
+
+    /// Moves the rings that have lost entries out of the way of new ones. No entry may be waiting. Blocks.
+    pub fn set_damaged_rings_aside(&self) -> Result<(), FileError> {
+        assert_eq!(self.waiting_count(), 0, "a waiting entry needs its ring");
+        for ring in &self.rings {
+            let affects_ring = |loss: &&JournalLoss| loss.ring.is_none() || loss.path == ring.path;
+            if let Some(loss) = self.losses.iter().find(affects_ring)
+                && loss.damage != RingDamage::Missing
+            {
+                SetAside::of_journal(&self.data).move_file(&ring.path, &loss.damage.to_string())?;
+            }
+        }
+        Ok(())
     }
 
     /// At start, once the opened partitions are synced: durably voids the entries of all partitions but `unopened`. Blocks.
     pub fn hold_only(&self, unopened: &BTreeSet<TopicPartition>) -> Result<(), JournalError> {
         let count = self.waiting_where(|it| unopened.contains(it)).len();
-        if count > HELD_PARTITIONS_MAX {
+        if count > HELD_PARTITIONS_MAX && self.journaled.len() > MARKED_PARTITIONS_MAX {
             return Err(JournalError::TooManyHeld { count });
         }
         Ok(self.hold(|partition| unopened.contains(partition))?)
@@ -190,7 +345,7 @@ impl StoredJournal {
         let is_void = held.is_empty();
         // Also before a removal: once the guard is clear, an older release may change the logs, and no entry may be replayed after that.
         if let Some(manifest) = &mut *manifest {
-            manifest.hold(&self.data, held)?;
+            manifest.hold_among(&self.data, held, &self.journaled)?;
         }
         if is_void {
             *manifest = None;

@@ -1,5 +1,6 @@
 //! One test for each case of the recovery table. Replay does not interpret bytes, so the segments hold letters.
 
+mod damage;
 mod faults;
 mod overlay;
 mod space;
@@ -445,9 +446,9 @@ fn case_14_entries_of_an_unopened_partition_stay_guarded_until_it_is_released() 
 }
 
 #[test]
-fn case_14_the_manifest_holds_as_many_partitions_as_the_limit_says() {
+fn case_14_the_manifest_holds_more_partitions_than_it_can_list() {
     let mut data = Data::new();
-    let mut unopened: BTreeSet<_> = (0..=HELD_PARTITIONS_MAX as i32).map(partition).collect();
+    let mut unopened: BTreeSet<_> = (0..HELD_PARTITIONS_MAX as i32 + 2).map(partition).collect();
     for some in Vec::from_iter(unopened.clone()).chunks(200) {
         let mut block = BlockBuilder::default();
         for partition in some {
@@ -455,10 +456,12 @@ fn case_14_the_manifest_holds_as_many_partitions_as_the_limit_says() {
         }
         data.write(block);
     }
-    let refused = data.read().hold_only(&unopened);
-    assert!(matches!(refused, Err(JournalError::TooManyHeld { .. })));
     unopened.remove(&A);
     data.read().hold_only(&unopened).unwrap();
+    let journal = data.read();
+    assert_eq!(journal.waiting_count(), HELD_PARTITIONS_MAX + 1);
+    assert!(journal.losses().is_empty() && !journal.has_entries(A));
+    journal.release(&[B].into()).unwrap();
     assert_eq!(data.read().waiting_count(), HELD_PARTITIONS_MAX);
 }
 

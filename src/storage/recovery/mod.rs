@@ -1,6 +1,6 @@
 //! Recovers a partition's directory after a crash into a log that accepts appends. Also truncates logs.
 //!
-//! Owns: deciding which batches are valid, where the log ends, what is rebuilt and what is discarded.
+//! Owns: deciding which batches are valid, where the log ends, what is rebuilt, salvaged or set aside.
 //! Must never know: other partitions.
 //! Runs on: blocking threads, for several partitions in parallel.
 //! After a crash during recovery: the next start reaches the same result.
@@ -9,6 +9,7 @@ pub mod recover;
 pub(super) mod recovered;
 mod recovery_start;
 mod replay;
+mod salvage;
 pub mod scan;
 pub mod sealed_scan;
 mod transaction_rewind;

@@ -18,9 +18,7 @@ use super::truncation;
 use super::unfinished::ends_at_damage;
 use crate::checkpoint::{CheckpointDamage, PartitionCheckpoint, RecoveryPoint};
 use crate::cleaner::swap;
-use crate::directory::partition_files::{self, PartitionFiles, remove_segment, written_at};
-use crate::index::index_files;
-use crate::index::offset_index::SegmentEnd;
+use crate::directory::partition_files::{self, PartitionFiles, remove_segment};
 use crate::leader_epochs::{LeaderEpochs, LeaderEpochsDamage};
 use crate::segment::abandoned_segments::{AbandonedSegment, holds_nothing};
 use crate::segment::segment_name::{SegmentFileKind, SegmentFileName};
@@ -28,7 +26,11 @@ use corelog_io::dir;
 use corelog_io::fault_point;
 use corelog_io::file_error::{FileError, SYNC_LOG};
 
+mod below;
+mod damage;
 mod new_point;
+
+use damage::Repair;
 
 #[derive(Clone, Copy, Debug)]
 pub struct RecoveryRules {
@@ -58,7 +60,7 @@ pub enum RecoveryError {
 /// Brings one partition's directory into the state that `Recovered` describes. Nothing else may have it open.
 ///
 /// Below the recovery point the segments are taken as they are; if the files do not bear that out, the whole log is read instead. From
-/// there on every batch is checked. The log ends in front of the first bad one: that file is cut, and later segments are removed, so
+/// there on every batch is checked. The log ends in front of the first bad one: that file is cut, and later segments are set aside, so
 /// that what lay behind never comes back. After a clean stop nothing lies behind the recovery point, and nothing is read.
 ///
 /// A second crash during recovery is harmless: until the new checkpoint is written, the old one leads to the same result.
@@ -66,6 +68,33 @@ pub fn recover(
     dir: &Path,
     partition: TopicPartition,
     rules: &RecoveryRules,
+) -> Result<Recovered, RecoveryError> {
+    recover_with(dir, partition, rules, Repair::FromLeader)
+}
+
+/// Like [`recover`], for a partition without other replicas: the log continues after damage, with every batch that verifies.
+/// `may_have_lost_entries`: the journal that held this log's newest bytes is damaged.
+pub fn recover_only_replica(
+    dir: &Path,
+    partition: TopicPartition,
+    rules: &RecoveryRules,
+    may_have_lost_entries: bool,
+) -> Result<Recovered, RecoveryError> {
+    recover_with(
+        dir,
+        partition,
+        rules,
+        Repair::Salvage {
+            may_have_lost_entries,
+        },
+    )
+}
+
+fn recover_with(
+    dir: &Path,
+    partition: TopicPartition,
+    rules: &RecoveryRules,
+    repair: Repair,
 ) -> Result<Recovered, RecoveryError> {
     let checkpoint = PartitionCheckpoint::read(dir)?;
     if let Ok(PartitionCheckpoint {
@@ -87,6 +116,7 @@ pub fn recover(
         dir,
         partition,
         rules,
+        repair,
         files,
         cuts: Vec::new(),
         indexes_rebuilt: Cell::new(0),
@@ -100,6 +130,7 @@ struct Recovery<'a> {
     dir: &'a Path,
     partition: TopicPartition,
     rules: &'a RecoveryRules,
+    repair: Repair,
     files: PartitionFiles,
     cuts: Vec<Cut>,
     indexes_rebuilt: Cell<usize>,
@@ -134,15 +165,16 @@ impl Recovery<'_> {
             let path = self.dir.to_owned();
             return Err(RecoveryError::LacksSynced { path, end });
         }
+        let first_read = replay.first_segment();
+        let mut below = self.check_below(first_read)?;
+        if self.salvage(checkpoint.as_ref().ok(), &replay, &below)? {
+            drop((replay, below));
+            return recover(self.dir, self.partition, self.rules);
+        }
         if lacks_synced {
             error!(path = %self.dir.display(), %end, "the log ends before its recovery point; records were lost");
         }
-        let first_read = replay.first_segment();
-        let Below {
-            mut sealed,
-            damaged,
-            bytes_read,
-        } = self.check_below(first_read)?;
+        let mut sealed = std::mem::take(&mut below.sealed);
         let last_bytes = self
             .files
             .segments
@@ -151,6 +183,7 @@ impl Recovery<'_> {
             .unwrap_or(0);
         let is_cut_short = lacks_synced
             || ends_at_damage(&self.path_of(replay.last_segment), last_bytes, &replay.end)?;
+        self.set_tail_aside(&replay, is_cut_short)?;
         self.cut_behind(&replay)?;
         sealed.append(&mut replay.sealed);
         let log_start_offset =
@@ -216,10 +249,10 @@ impl Recovery<'_> {
             producers: replay.producers,
             leader_epochs: replay.epochs,
             recovery_point,
-            bytes_scanned: replay.bytes_read + bytes_read,
+            bytes_scanned: replay.bytes_read + below.bytes_read,
             cuts: self.cuts,
             indexes_rebuilt: self.indexes_rebuilt.get(),
-            damaged,
+            damaged: below.damaged,
             distrust: distrust.filter(|_| !is_new),
             is_unsynced,
             is_cut_short,
@@ -308,6 +341,12 @@ impl Recovery<'_> {
             .next()
             .copied()
             .unwrap_or(lost_end);
+        if checkpoint.is_err() && self.files.segments.len() > 1 {
+            // Without a checkpoint, the indexes that the replay writes are what shows that a segment was synced.
+            for &base_offset in self.files.segments.keys() {
+                partition_files::sync_segment(self.dir, base_offset, FilePosition::ZERO)?;
+            }
+        }
         let start = RecoveryStart::at_segment(first_segment, stored_epochs.clone(), self.rules);
         let mut replay = Replay::run(self.dir, start, &self.files, self.rules)?;
         if let Ok(point) = point
@@ -334,71 +373,6 @@ impl Recovery<'_> {
         let replay = Replay::run(self.dir, start, &self.files, self.rules);
         self.files.segments.remove(&point.segment);
         Ok(Some(replay?).filter(|replay| replay.last_segment == point.segment))
-    }
-
-    /// What the segments in front of the first one that was read are; their index files are looked at only at their ends.
-    fn check_below(&self, first_read: Offset) -> Result<Below, FileError> {
-        let mut below = Below::default();
-        let ends = self
-            .files
-            .segments
-            .keys()
-            .copied()
-            .skip(1)
-            .filter(|&base_offset| base_offset < first_read);
-        for ((&base_offset, &size_bytes), end_offset) in self
-            .files
-            .segments
-            .range(..first_read)
-            .zip(ends.chain([first_read]))
-        {
-            let end = SegmentEnd {
-                position: FilePosition(size_bytes),
-                offset: end_offset,
-            };
-            let mut unstored_indexes = None;
-            let latest = match index_files::check_ends(self.dir, base_offset, end)? {
-                Ok(latest) => latest,
-                Err(damage) => {
-                    let path = self.path_of(base_offset);
-                    debug!(path = %path.display(), %damage, "rebuilding the indexes of a sealed segment");
-                    self.indexes_rebuilt.update(|count| count + 1);
-                    let index_files::Rebuilt {
-                        indexes,
-                        scanned,
-                        is_stored,
-                    } = index_files::rebuild_sealed(
-                        self.dir,
-                        base_offset,
-                        end,
-                        self.rules.index_interval_bytes,
-                    )?;
-                    below.bytes_read += scanned.bytes_read;
-                    if scanned.next_offset < end_offset {
-                        let (position, offset) = (scanned.position, scanned.next_offset);
-                        error!(path = %path.display(), %position, %offset, stop = ?scanned.stop, "a sealed segment is damaged");
-                        below.damaged.push(DamagedSegment {
-                            path,
-                            position,
-                            offset,
-                            stop: scanned.stop,
-                        });
-                    }
-                    let latest = indexes.latest();
-                    unstored_indexes = (!is_stored).then_some(indexes);
-                    latest
-                }
-            };
-            below.sealed.push(SealedSegmentInfo {
-                base_offset,
-                size_bytes,
-                end_offset,
-                latest,
-                written_at: written_at(self.dir, base_offset, latest)?,
-                unstored_indexes,
-            });
-        }
-        Ok(below)
     }
 
     /// Makes the files end where the log does. What is cut is gone for good before anything is appended in its place: else a power

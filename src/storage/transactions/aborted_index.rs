@@ -62,8 +62,7 @@ impl AbortedIndex {
     ) -> Option<Self> {
         let mut index = Self::default();
         index.digest.floor = digest.floor;
-        // After a compaction has merged segments, two files may hold the same entry.
-        let mut by_marker = BTreeMap::new();
+        let mut all = Vec::with_capacity(files.iter().map(|(_, entries)| entries.len()).sum());
         for (base_offset, mut entries) in files {
             let count = entries.len();
             entries.retain(|entry| (digest.floor..end).contains(&entry.marker_offset));
@@ -73,9 +72,14 @@ impl AbortedIndex {
                 last_marker: last.marker_offset,
             });
             index.saved.insert(base_offset, summary);
-            by_marker.extend(entries.iter().map(|entry| (entry.marker_offset, *entry)));
+            all.append(&mut entries);
         }
-        by_marker.into_values().for_each(|entry| index.push(entry));
+        // After a compaction has merged segments, two files may hold the same entry.
+        all.sort_unstable_by_key(|entry| entry.marker_offset);
+        all.dedup_by_key(|entry| entry.marker_offset);
+        index.digest.count = all.len() as u64;
+        index.digest.sum = all.iter().map(checksum_of).fold(0, u64::wrapping_add);
+        index.entries = all.into();
         (index.digest == digest).then_some(index)
     }
 

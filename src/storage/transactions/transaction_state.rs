@@ -280,6 +280,12 @@ impl TransactionState {
         }
     }
 
+    /// Like [`Self::on_committed`], and frees the memory of the changes that recovery has replayed.
+    pub fn on_recovered(&mut self, high_watermark: Offset) {
+        self.on_committed(high_watermark);
+        self.changes.shrink_to_fit();
+    }
+
     pub(crate) fn expire(&mut self, expiry: Expiry) {
         self.producers.retain(|_, row| !row.has_expired(expiry));
         self.producers.shrink_to(2 * self.producers.len());

@@ -1,0 +1,131 @@
+//! What is replayed from a damaged journal. These segments hold batches, because only their CRCs show what is intact.
+
+use super::*;
+use crate::journal::stored::ReplayTarget;
+use crate::set_aside;
+use corelog_base::model::TimestampMs;
+use corelog_base::record::encode::BatchBuilder;
+
+const BATCH_COUNT: usize = 6;
+
+fn batch(offset: usize) -> Vec<u8> {
+    let builder = BatchBuilder::new().base_offset(Offset(offset as i64));
+    builder.record(TimestampMs(1), None, Some(&[7; 40])).build()
+}
+
+fn batches(count: usize) -> Vec<u8> {
+    (0..count).flat_map(batch).collect()
+}
+
+/// One acknowledged block with an entry for each batch of `A`. Returns the block's position and its length up to the CRC.
+fn write_block(data: &mut Data) -> (u64, u64) {
+    let mut block = BlockBuilder::default();
+    for offset in 0..BATCH_COUNT {
+        let mut run = ByteRun::starting_at(FilePosition(batches(offset).len() as u64));
+        run.push(batch(offset).into());
+        block.append(A, Offset(0), run);
+    }
+    let length = block.size_bytes() as u64 - 4;
+    let position = data.write(block).0;
+    data.store_header(RingPlace::default());
+    (position, length)
+}
+
+/// Returns `A`'s segment.
+fn replay(data: &Data, is_only_replica: bool) -> Vec<u8> {
+    let journal = data.read();
+    assert_eq!(journal.losses().len(), 1, "the damage is reported");
+    let target = ReplayTarget {
+        partition: A,
+        dir: data.dir_of(A),
+        is_only_replica,
+    };
+    journal.replay_into(target).unwrap();
+    fs::read(data.segment(A, 0)).unwrap()
+}
+
+fn flip(data: &Data, position: u64, mask: u8) {
+    let mut byte = [0];
+    let ring = fs::File::open(data.ring_path()).unwrap();
+    ring.read_exact_at(&mut byte, position).unwrap();
+    overwrite(&data.ring_path(), position, &[byte[0] ^ mask]);
+}
+
+#[test]
+fn case_18_a_flipped_bit_anywhere_in_a_block_loses_nothing() {
+    let mut data = Data::new();
+    let (position, length) = write_block(&mut data);
+    for byte in 0..length + 4 {
+        fs::write(data.segment(A, 0), "").unwrap();
+        flip(&data, position + byte, 1 << (byte % 8));
+        assert_eq!(replay(&data, false), batches(BATCH_COUNT), "byte {byte}");
+        flip(&data, position + byte, 1 << (byte % 8));
+    }
+}
+
+#[test]
+fn case_06_a_ring_that_ends_inside_a_block_keeps_the_batches_before_its_end() {
+    let mut data = Data::new();
+    let (position, length) = write_block(&mut data);
+    let ring = fs::File::options().write(true).open(data.ring_path());
+    ring.unwrap().set_len(position + length - 10).unwrap();
+    assert_eq!(replay(&data, false), [], "a leader has them");
+    let all = batches(BATCH_COUNT);
+    assert_eq!(replay(&data, true), all[..all.len() - 10]);
+}
+
+#[test]
+fn case_05_damage_to_one_entry_spares_the_other_entries_of_its_block() {
+    let (entry_bytes, batch_bytes) = (41 + batch(0).len(), batch(0).len());
+    for byte in (0..entry_bytes - 8).step_by(3) {
+        let mut data = Data::new();
+        let (position, _) = write_block(&mut data);
+        let damaged = position + (48 + 2 * entry_bytes + byte) as u64;
+        overwrite(&data.ring_path(), damaged, &[0xa5; 8]);
+        let segment = replay(&data, true);
+        for offset in (0..BATCH_COUNT).filter(|offset| *offset != 2) {
+            let stored = &segment[offset * batch_bytes..][..batch_bytes];
+            assert_eq!(stored, batch(offset), "offset {offset}, byte {byte}");
+        }
+    }
+}
+
+#[test]
+fn case_19_without_its_header_or_manifest_a_ring_only_fills_in_what_a_segment_lacks() {
+    type Harm = fn(&Data);
+    let harms: [Harm; 3] = [
+        |data| overwrite(&data.ring_path(), 0, &[0; HEADER_BYTES as usize]),
+        |data| fs::write(Manifest::path(data.path()), "damage").unwrap(),
+        |data| fs::remove_file(Manifest::path(data.path())).unwrap(),
+    ];
+    for harm in harms {
+        let mut data = Data::new();
+        write_block(&mut data);
+        harm(&data);
+        fs::write(data.segment(A, 0), "newer").unwrap();
+        assert_eq!(replay(&data, false), b"newer");
+        let (segment, first_bytes) = (replay(&data, true), batch(0).len());
+        assert!(segment.starts_with(b"newer"));
+        assert_eq!(segment[first_bytes..], batches(BATCH_COUNT)[first_bytes..]);
+
+        let journal = data.read();
+        journal.hold_only(&BTreeSet::new()).unwrap();
+        journal.set_damaged_rings_aside().unwrap();
+        assert!(set_aside::file_count(data.path()).unwrap() > 0 && !data.ring_path().exists());
+    }
+}
+
+#[test]
+fn releasing_a_rings_free_space_keeps_its_entries() {
+    let mut data = Data::new();
+    data.write_letters("abc");
+    let journal = data.read();
+    journal
+        .entries_of(A)
+        .unwrap()
+        .0
+        .release_free_space()
+        .unwrap();
+    assert_eq!(data.replay(), []);
+    assert_eq!(data.text(A, 0), "abc");
+}

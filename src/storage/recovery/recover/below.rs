@@ -1,0 +1,77 @@
+//! Checks the segments that recovery does not have to replay.
+
+use tracing::{debug, error};
+
+use super::{Below, DamagedSegment, Recovery, SealedSegmentInfo};
+use crate::directory::partition_files::written_at;
+use crate::index::index_files;
+use crate::index::offset_index::SegmentEnd;
+use corelog_base::model::{FilePosition, Offset};
+use corelog_io::file_error::FileError;
+
+impl Recovery<'_> {
+    /// What the segments in front of the first one that was read are; their index files are looked at only at their ends.
+    pub(super) fn check_below(&self, first_read: Offset) -> Result<Below, FileError> {
+        let mut below = Below::default();
+        let ends = self
+            .files
+            .segments
+            .keys()
+            .copied()
+            .skip(1)
+            .filter(|&base_offset| base_offset < first_read);
+        for ((&base_offset, &size_bytes), end_offset) in self
+            .files
+            .segments
+            .range(..first_read)
+            .zip(ends.chain([first_read]))
+        {
+            let end = SegmentEnd {
+                position: FilePosition(size_bytes),
+                offset: end_offset,
+            };
+            let mut unstored_indexes = None;
+            let latest = match index_files::check_ends(self.dir, base_offset, end)? {
+                Ok(latest) => latest,
+                Err(damage) => {
+                    let path = self.path_of(base_offset);
+                    debug!(path = %path.display(), %damage, "rebuilding the indexes of a sealed segment");
+                    self.indexes_rebuilt.update(|count| count + 1);
+                    let index_files::Rebuilt {
+                        indexes,
+                        scanned,
+                        is_stored,
+                    } = index_files::rebuild_sealed(
+                        self.dir,
+                        base_offset,
+                        end,
+                        self.rules.index_interval_bytes,
+                    )?;
+                    below.bytes_read += scanned.bytes_read;
+                    if scanned.next_offset < end_offset {
+                        let (position, offset) = (scanned.position, scanned.next_offset);
+                        error!(path = %path.display(), %position, %offset, stop = ?scanned.stop, "a sealed segment is damaged");
+                        below.damaged.push(DamagedSegment {
+                            path,
+                            position,
+                            offset,
+                            stop: scanned.stop,
+                        });
+                    }
+                    let latest = indexes.latest();
+                    unstored_indexes = (!is_stored).then_some(indexes);
+                    latest
+                }
+            };
+            below.sealed.push(SealedSegmentInfo {
+                base_offset,
+                size_bytes,
+                end_offset,
+                latest,
+                written_at: written_at(self.dir, base_offset, latest)?,
+                unstored_indexes,
+            });
+        }
+        Ok(below)
+    }
+}

@@ -1,0 +1,99 @@
+//! What recovery does with damaged bytes: an only replica salvages its log, and any replica sets aside what it truncates.
+
+use tracing::warn;
+
+use super::{Below, Recovery};
+use crate::checkpoint::PartitionCheckpoint;
+use crate::recovery::replay::Replay;
+use crate::recovery::salvage::DamagedLog;
+use crate::recovery::scan::{ScanStart, ScanStop};
+use crate::segment::abandoned_segments::holds_nothing;
+use crate::set_aside::SetAside;
+use corelog_io::file_error::FileError;
+
+/// Who can restore what damage has taken from a log.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Repair {
+    /// The log is truncated at its first bad batch, and catches up with its leader.
+    FromLeader,
+    Salvage {
+        may_have_lost_entries: bool,
+    },
+}
+
+impl Recovery<'_> {
+    /// Returns whether the log was salvaged. Its files must then be recovered again.
+    pub(super) fn salvage(
+        &self,
+        checkpoint: Option<&PartitionCheckpoint>,
+        replay: &Replay,
+        below: &Below,
+    ) -> Result<bool, FileError> {
+        let Repair::Salvage {
+            may_have_lost_entries,
+        } = self.repair
+        else {
+            return Ok(false);
+        };
+        let log = DamagedLog {
+            dir: self.dir,
+            partition: self.partition,
+            files: &self.files,
+            checkpoint,
+            may_have_lost_entries,
+        };
+        let end = ScanStart {
+            segment: replay.last_segment,
+            position: replay.end.position,
+            next_offset: replay.end.next_offset,
+            leader_epoch: replay.end.leader_epoch,
+        };
+        let may_end_early = may_have_lost_entries
+            || matches!(replay.end.stop, ScanStop::BadBatch(_))
+            || !replay.unreachable.is_empty()
+            || checkpoint.is_some_and(|stored| stored.recovery_point.offset > end.next_offset);
+        let ends_early = may_end_early && log.is_damaged_after(end)?;
+        if !ends_early && below.damaged.is_empty() {
+            return Ok(false);
+        }
+        match log.rewrite(self.rules.now_ns) {
+            // Recovery truncates nothing for damage in a segment that it did not have to replay, so that damage can wait.
+            Err(error) if error.is_disk_full() && !ends_early => {
+                warn!(path = %self.dir.display(), %error, "no disk space to rewrite a damaged segment");
+                Ok(false)
+            }
+            Err(error) => Err(error),
+            Ok(None) => Ok(false),
+            Ok(Some(salvage)) => salvage.commit().map(|()| true),
+        }
+    }
+
+    /// Keeps what `cut_behind` is about to remove, unless it is only an interrupted write. A full disk does not keep the log closed for
+    /// this: the bytes were not known to be synced, or a leader restores them.
+    pub(super) fn set_tail_aside(
+        &self,
+        replay: &Replay,
+        is_cut_short: bool,
+    ) -> Result<(), FileError> {
+        let (set_aside, end) = (SetAside::of_partition(self.dir), replay.end);
+        let reason = format!("recovery truncated the log at offset {}", end.next_offset);
+        let keep = || {
+            if is_cut_short && self.files.segments.contains_key(&replay.last_segment) {
+                set_aside.copy_tail(&self.path_of(replay.last_segment), end.position, &reason)?;
+            }
+            for &base_offset in &replay.unreachable {
+                if !holds_nothing(self.dir, base_offset, self.files.segments[&base_offset])? {
+                    set_aside.link_file(&self.path_of(base_offset), &reason)?;
+                }
+            }
+            Ok::<(), FileError>(())
+        };
+        match keep() {
+            Err(error) if error.is_disk_full() => {
+                warn!(path = %self.dir.display(), %error, "no disk space to set truncated records aside; deleting them");
+                Ok(())
+            }
+            kept => kept,
+        }
+    }
+}

@@ -1,0 +1,202 @@
+//! Settles the transactions that are open where a hole starts. If the hole held such a transaction's marker, the transaction would stay
+//! open for ever, or get the outcome of its producer's next one. So new markers take some of the hole's offsets:
+//!
+//! | What is known of the transaction | In the hole |
+//! |---|---|
+//! | The hole held no marker of its producer, or it ends after the hole | Nothing |
+//! | It committed: an intact aborted-transaction index lacks it | A commit marker, unless its producer's next marker commits too |
+//! | It aborted in the hole, or nothing is known | An abort marker |
+//!
+//! If the hole has too few offsets for its markers, the batches of the remaining transactions are dropped from the log.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use super::walk::{Hole, LostMarkers};
+use super::{DamagedLog, empty_batch};
+use crate::producers::producer_snapshot;
+use crate::segment::segment_name::{SegmentFileKind, SegmentFileName};
+use crate::transactions::aborted_index::AbortedTransaction;
+use crate::transactions::index_file;
+use corelog_base::model::{
+    CoordinatorEpoch, Marker, Offset, ProducerEpoch, ProducerId, TimestampMs, TransactionOutcome,
+};
+use corelog_base::record::{RecordBatchHeader, header, marker};
+use corelog_io::file_error::FileError;
+
+/// The batches that one producer has written in one transaction.
+pub struct Transaction {
+    producer_id: ProducerId,
+    producer_epoch: ProducerEpoch,
+    offsets: Range<Offset>,
+    timestamp: TimestampMs,
+}
+
+impl Transaction {
+    pub fn has(&self, header: &RecordBatchHeader) -> bool {
+        header.producer_id == self.producer_id
+            && header.attributes.is_transactional()
+            && self.offsets.contains(&header.base_offset)
+    }
+}
+
+/// What an intact producer snapshot adds to the index files.
+struct Snapshot {
+    /// The index is complete below this offset.
+    end: Offset,
+    /// The first offset of each transaction that is open there.
+    open: BTreeMap<ProducerId, Offset>,
+}
+
+pub struct Transactions {
+    aborted: Vec<AbortedTransaction>,
+    snapshot: Option<Snapshot>,
+    open: BTreeMap<ProducerId, Transaction>,
+    /// Committed transactions that need a marker in the hole of that index, unless their producer's next marker commits.
+    committed: BTreeMap<ProducerId, Vec<(usize, Transaction)>>,
+    holes: Vec<(Hole, Vec<(Transaction, TransactionOutcome)>)>,
+}
+
+impl Transactions {
+    pub fn read(log: DamagedLog<'_>, now_ns: u64) -> Result<Self, FileError> {
+        let mut aborted = Vec::new();
+        for base_offset in index_file::listed(log.files) {
+            let name = SegmentFileName::new(base_offset, SegmentFileKind::TransactionIndex);
+            aborted.extend(index_file::read(&log.dir.join(name.to_string()))?.unwrap_or_default());
+        }
+        let mut snapshot = None;
+        if let Some(end) = log.checkpoint.map(|stored| stored.recovery_point.offset)
+            && let Ok(producers) = producer_snapshot::read(log.dir, end, now_ns)?
+        {
+            let open = producers.transactions().open_transactions().collect();
+            snapshot = Some(Snapshot { end, open });
+        }
+        Ok(Self {
+            aborted,
+            snapshot,
+            open: BTreeMap::new(),
+            committed: BTreeMap::new(),
+            holes: Vec::new(),
+        })
+    }
+
+    pub fn on_batch(&mut self, header: &RecordBatchHeader, marker: Option<Marker>) {
+        let producer_id = header.producer_id;
+        if let Some(marker) = marker {
+            self.open.remove(&producer_id);
+            match marker.outcome {
+                TransactionOutcome::Commit => drop(self.committed.remove(&producer_id)),
+                TransactionOutcome::Abort => self.place_commits(producer_id),
+            }
+        } else if header.attributes.is_transactional() && !header.attributes.is_control() {
+            let before = self.open.get(&producer_id);
+            let first_offset = before.map_or(header.base_offset, |open| open.offsets.start);
+            let transaction = Transaction {
+                producer_id,
+                producer_epoch: header.producer_epoch,
+                offsets: first_offset..header.next_offset(),
+                timestamp: header.max_timestamp,
+            };
+            self.open.insert(producer_id, transaction);
+        }
+    }
+
+    pub fn on_hole(&mut self, hole: Hole) {
+        let affected: Vec<_> = match hole.markers {
+            LostMarkers::None => Vec::new(),
+            LostMarkers::Of(id) if self.open.contains_key(&id) => vec![id],
+            LostMarkers::Of(_) | LostMarkers::Any => self.open.keys().copied().collect(),
+        };
+        let mut markers = Vec::new();
+        for id in affected {
+            let Some(outcome) = self.outcome(&self.open[&id], hole.offsets.end) else {
+                continue;
+            };
+            let transaction = self.open.remove(&id).expect("it is open");
+            match outcome {
+                TransactionOutcome::Commit => {
+                    let of_producer = self.committed.entry(id).or_default();
+                    of_producer.push((self.holes.len(), transaction));
+                }
+                TransactionOutcome::Abort => {
+                    self.place_commits(id);
+                    markers.push((transaction, outcome));
+                }
+            }
+        }
+        self.holes.push((hole, markers));
+    }
+
+    /// `None` if the transaction is known to continue after the hole.
+    fn outcome(&self, transaction: &Transaction, hole_end: Offset) -> Option<TransactionOutcome> {
+        let (id, first_offset) = (transaction.producer_id, transaction.offsets.start);
+        let aborted = self.aborted.iter().find(|entry| {
+            entry.producer_id == id
+                && (entry.first_offset..entry.marker_offset).contains(&first_offset)
+        });
+        let snapshot = self
+            .snapshot
+            .as_ref()
+            .filter(|snapshot| hole_end <= snapshot.end);
+        match (aborted, snapshot) {
+            // Without the snapshot, no checksum covers the entry's marker offset.
+            (Some(entry), Some(_)) if entry.marker_offset >= hole_end => None,
+            (Some(_), _) | (None, None) => Some(TransactionOutcome::Abort),
+            (None, Some(snapshot)) => {
+                let is_open = snapshot
+                    .open
+                    .get(&id)
+                    .is_some_and(|first| *first <= first_offset);
+                (!is_open).then_some(TransactionOutcome::Commit)
+            }
+        }
+    }
+
+    fn place_commits(&mut self, id: ProducerId) {
+        for (hole, transaction) in self.committed.remove(&id).unwrap_or_default() {
+            self.holes[hole]
+                .1
+                .push((transaction, TransactionOutcome::Commit));
+        }
+    }
+
+    /// The batches that fill each hole, and the transactions that have to be dropped.
+    pub fn finish(mut self) -> (Vec<(Hole, Vec<u8>)>, Vec<Transaction>) {
+        while let Some(&id) = self.committed.keys().next() {
+            self.place_commits(id);
+        }
+        let (mut filled, mut dropped) = (Vec::new(), Vec::new());
+        for (hole, mut markers) in self.holes {
+            markers.sort_by_key(|(_, outcome)| *outcome == TransactionOutcome::Abort);
+            let (mut bytes, mut offset) = (Vec::new(), hole.offsets.start);
+            for (transaction, outcome) in markers {
+                let (producer_id, first_offset) =
+                    (transaction.producer_id, transaction.offsets.start);
+                if offset == hole.offsets.end {
+                    tracing::error!(?producer_id, %first_offset, "dropping a transaction whose marker may be lost");
+                    dropped.push(transaction);
+                    continue;
+                }
+                tracing::warn!(?producer_id, %first_offset, ?outcome, "ending a transaction whose marker may be lost");
+                let marker = Marker {
+                    producer_id,
+                    producer_epoch: transaction.producer_epoch,
+                    // The lowest epoch fences no coordinator.
+                    coordinator_epoch: CoordinatorEpoch(0),
+                    outcome,
+                };
+                let mut batch = marker::encode(&marker, transaction.timestamp);
+                let head = batch.first_chunk_mut().expect("a batch has a header");
+                header::stamp(head, offset, hole.leader_epoch);
+                bytes.append(&mut batch);
+                offset = offset.plus(1);
+            }
+            bytes.append(&mut empty_batch(
+                offset..hole.offsets.end,
+                hole.leader_epoch,
+            ));
+            filled.push((hole, bytes));
+        }
+        (filled, dropped)
+    }
+}

@@ -1,0 +1,515 @@
+//! Walks a log batch by batch and past its damage, up to where it ends or is torn.
+//!
+//! A bad batch is damage, and not an interrupted write, if one of these holds:
+//!
+//! - It was synced: it lies below the recovery point or, without a checkpoint, in a segment that was sealed.
+//! - The journal has lost acknowledged entries.
+//! - One flipped bit explains its CRC.
+//! - All its sectors were written. An interrupted write leaves zeros, because segments are only ever written into new space.
+//!
+//! No CRC covers a batch's base offset, length, leader epoch and magic. Where the rest of the batch verifies, its neighbours restore them.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use super::segment_bytes::{HeaderBytes, SegmentBytes, WINDOW_BYTES};
+use super::{DamagedLog, Splice};
+use crate::flipped_bit::{Crc, FlippedBit};
+use crate::recovery::scan::ScanStart;
+use crate::recovery::truncation::log_path;
+use crate::segment::segment_name::SegmentFileKind;
+use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
+use corelog_base::model::{LeaderEpoch, Marker, Offset, ProducerId};
+use corelog_base::record::RecordBatchHeader;
+use corelog_base::record::header::{CRC_COVERS_FROM, MAGIC};
+use corelog_base::record::marker::{self, MARKER_BYTES_MAX};
+use corelog_io::file_error::FileError;
+
+const SECTOR_BYTES: u64 = 512;
+const HEADER_BYTES: u64 = RECORD_BATCH_HEADER_BYTES as u64;
+const LENGTH_AT: usize = 8;
+const MAGIC_AT: usize = 16;
+
+/// In a larger batch, other damage would pass for a flipped bit too often.
+const FLIPPED_BIT_BATCH_BYTES_MAX: u64 = 2 * 1024 * 1024;
+
+pub enum Piece {
+    Batch {
+        header: RecordBatchHeader,
+        position: u64,
+        marker: Option<Marker>,
+        /// Makes the file hold `header`, or the corrected marker.
+        repair: Option<Splice>,
+    },
+    Hole(Hole),
+}
+
+/// Offsets whose batches are damaged or missing. There is at least one.
+pub struct Hole {
+    pub segment: Offset,
+    pub bytes: Range<u64>,
+    pub offsets: Range<Offset>,
+    pub leader_epoch: LeaderEpoch,
+    pub markers: LostMarkers,
+}
+
+/// The transaction markers that may have been in a hole.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum LostMarkers {
+    None,
+    /// The damaged header looks like that of this producer's marker.
+    Of(ProducerId),
+    Any,
+}
+
+/// What follows a batch: an unverified header, or the next segment.
+#[derive(Clone, Copy)]
+struct Following {
+    base_offset: Offset,
+    leader_epoch: Option<LeaderEpoch>,
+}
+
+pub struct Walk<'a> {
+    log: DamagedLog<'a>,
+    /// With the segment of the recovery point, even if its file is missing.
+    segments: BTreeSet<Offset>,
+    place: ScanStart,
+    bytes: SegmentBytes,
+    /// The next segment's base offset.
+    segment_end: Option<Offset>,
+}
+
+impl<'a> Walk<'a> {
+    pub fn new(log: DamagedLog<'a>, from: ScanStart) -> Result<Self, FileError> {
+        let point = log.checkpoint.map(|stored| stored.recovery_point.segment);
+        let segments: BTreeSet<_> = log.files.segments.keys().copied().chain(point).collect();
+        Ok(Self {
+            log,
+            segment_end: segments.range(from.segment.plus(1)..).next().copied(),
+            segments,
+            place: from,
+            bytes: SegmentBytes::open(log_path(log.dir, from.segment))?,
+        })
+    }
+
+    /// The end of the last piece.
+    pub fn place(&self) -> ScanStart {
+        self.place
+    }
+
+    pub fn next_piece(&mut self) -> Result<Option<Piece>, FileError> {
+        if self.segment_end == Some(self.place.next_offset) {
+            self.place = ScanStart::of_segment(self.place.next_offset, self.place.leader_epoch);
+            let mut later = self.segments.range(self.place.segment.plus(1)..);
+            self.segment_end = later.next().copied();
+            self.bytes = SegmentBytes::open(log_path(self.log.dir, self.place.segment))?;
+        }
+        let stored = self.bytes.header_at(self.place.position.0)?;
+        let piece = match self.restored_header(&stored)? {
+            Some(header) => Some(self.batch(header, &stored)?),
+            None => self.pass_damage(&stored)?,
+        };
+        let (end, next_offset, leader_epoch) = match &piece {
+            Some(Piece::Batch {
+                header, position, ..
+            }) => (
+                position + header.size_bytes() as u64,
+                header.next_offset(),
+                header.leader_epoch,
+            ),
+            Some(Piece::Hole(hole)) => (hole.bytes.end, hole.offsets.end, hole.leader_epoch),
+            None => return Ok(None),
+        };
+        assert!(next_offset > self.place.next_offset, "a walk advances");
+        self.place.position.0 = end;
+        (self.place.next_offset, self.place.leader_epoch) = (next_offset, leader_epoch);
+        Ok(piece)
+    }
+
+    fn batch(
+        &mut self,
+        header: RecordBatchHeader,
+        stored: &HeaderBytes,
+    ) -> Result<Piece, FileError> {
+        let (position, restored) = (self.place.position.0, header.to_array());
+        let mut marker = None;
+        if marker::may_be_marker(&header) {
+            let batch = self.bytes.at(position, header.size_bytes())?;
+            marker = marker::decode(&[&restored[..], &batch[restored.len()..]].concat());
+        }
+        let repair = (restored != *stored).then(|| Splice {
+            bytes: position..position + HEADER_BYTES,
+            with: restored.to_vec(),
+        });
+        Ok(Piece::Batch {
+            header,
+            position,
+            marker,
+            repair,
+        })
+    }
+
+    /// The header of the log's next batch, if the bytes that its CRC covers are intact.
+    fn restored_header(
+        &mut self,
+        stored: &HeaderBytes,
+    ) -> Result<Option<RecordBatchHeader>, FileError> {
+        let Some(mut header) = self.verified_header(stored)? else {
+            return Ok(None);
+        };
+        let ScanStart {
+            position,
+            next_offset: expected,
+            leader_epoch: last_epoch,
+            ..
+        } = self.place;
+        let following = self.following(position.0 + header.size_bytes() as u64)?;
+        if header.base_offset != expected {
+            let restored = RecordBatchHeader {
+                base_offset: expected,
+                ..header
+            };
+            // Compaction leaves gaps in sealed segments. A raised base offset, in contrast, overlaps the next batch.
+            let is_gap = self.segment_end.is_some()
+                && header.base_offset > expected
+                && following.is_none_or(|next| {
+                    !(expected..header.next_offset()).contains(&next.base_offset)
+                });
+            let is_confirmed = match following {
+                Some(next) => next.base_offset == restored.next_offset(),
+                None if is_gap && self.fits_segment(header.next_offset()) => false,
+                None => ((header.base_offset.0 ^ expected.0) as u64).is_power_of_two(),
+            };
+            if is_confirmed {
+                header = restored;
+            } else if !is_gap {
+                return Ok(None);
+            }
+        }
+        let next_epoch = following.and_then(|next| next.leader_epoch);
+        if let Some(next_epoch) = next_epoch.filter(|epoch| *epoch >= last_epoch) {
+            header.leader_epoch = header.leader_epoch.min(next_epoch);
+        }
+        header.leader_epoch = header.leader_epoch.max(last_epoch);
+        Ok(self.fits_segment(header.next_offset()).then_some(header))
+    }
+
+    /// Tries the stored length, and each length that differs from it in one bit.
+    fn verified_header(
+        &mut self,
+        stored: &HeaderBytes,
+    ) -> Result<Option<RecordBatchHeader>, FileError> {
+        let position = self.place.position.0;
+        let length = u32::from_be_bytes(*stored[LENGTH_AT..].first_chunk().expect("in the header"));
+        let flips = (0..u32::BITS).map(|bit| length ^ (1 << bit));
+        for candidate in [length].into_iter().chain(flips) {
+            let mut bytes = *stored;
+            bytes[LENGTH_AT..][..4].copy_from_slice(&candidate.to_be_bytes());
+            bytes[MAGIC_AT] = MAGIC as u8;
+            let Ok(header) = RecordBatchHeader::from_array(&bytes) else {
+                continue;
+            };
+            let end = position + header.size_bytes() as u64;
+            // Preallocated space is not read again for every longer length.
+            let is_worth_checking = end <= self.bytes.size_bytes()
+                && (candidate <= length
+                    || self
+                        .following(end)?
+                        .is_some_and(|next| next.base_offset == header.next_offset()));
+            if is_worth_checking && self.verifies(&header, position)? {
+                return Ok(Some(header));
+            }
+        }
+        Ok(None)
+    }
+
+    fn verifies(&mut self, header: &RecordBatchHeader, position: u64) -> Result<bool, FileError> {
+        let end = position + header.size_bytes() as u64;
+        Ok(header.counts_fit()
+            && end <= self.bytes.size_bytes()
+            && self.bytes.crc_of(position + CRC_COVERS_FROM as u64..end)? == header.crc)
+    }
+
+    fn following(&mut self, position: u64) -> Result<Option<Following>, FileError> {
+        let bytes = self.bytes.header_at(position)?;
+        if let Ok(header) = RecordBatchHeader::from_array(&bytes) {
+            return Ok(Some(Following {
+                base_offset: header.base_offset,
+                leader_epoch: Some(header.leader_epoch),
+            }));
+        }
+        let Some(base_offset) = self
+            .segment_end
+            .filter(|_| position == self.bytes.size_bytes())
+        else {
+            return Ok(None);
+        };
+        let first = SegmentBytes::open(log_path(self.log.dir, base_offset))?.header_at(0)?;
+        let first = RecordBatchHeader::from_array(&first).ok();
+        Ok(Some(Following {
+            base_offset,
+            leader_epoch: first.map(|header| header.leader_epoch),
+        }))
+    }
+
+    /// Whether the next piece may end at `next_offset`.
+    fn fits_segment(&self, next_offset: Offset) -> bool {
+        next_offset > self.place.next_offset
+            && next_offset.since(self.place.segment) <= i64::from(i32::MAX)
+            && self.segment_end.is_none_or(|end| next_offset <= end)
+    }
+
+    /// `None` if the log ends here.
+    fn pass_damage(&mut self, stored: &HeaderBytes) -> Result<Option<Piece>, FileError> {
+        let ScanStart {
+            segment,
+            next_offset: expected,
+            ..
+        } = self.place;
+        let position = self.place.position.0;
+        let flipped = self.flipped_bit(stored)?;
+        let mut corrected = *stored;
+        if let Some(bit) = flipped {
+            bit.correct(&mut corrected[CRC_COVERS_FROM..]);
+        }
+        // In a compacted segment, a gap may lie before the damaged batch.
+        let declared = RecordBatchHeader::from_array(&corrected)
+            .ok()
+            .filter(|header| {
+                let may_follow = self.segment_end.is_some() && header.base_offset > expected;
+                (header.base_offset == expected || may_follow)
+                    && header.counts_fit()
+                    && self.fits_segment(header.next_offset())
+            });
+        if !(self.log.may_have_lost_entries
+            || self.is_synced()
+            || self.was_written(declared, flipped)?)
+        {
+            return Ok(None);
+        }
+        if let Some(marker) = declared
+            .zip(flipped)
+            .map(|(header, bit)| self.corrected_marker(header, bit))
+            && let Some(marker) = marker?
+        {
+            return Ok(Some(marker));
+        }
+        let Some((end, next_offset)) = self.end_of_hole(declared, flipped.is_some())? else {
+            return Ok(None);
+        };
+        let only_batch = declared.filter(|header| {
+            position + header.size_bytes() as u64 == end
+                && (header.next_offset() == next_offset || flipped.is_some())
+        });
+        // Damage may have changed one of the header's signs of a marker, but hardly all of them.
+        let markers = match only_batch {
+            Some(header) if header.size_bytes() > MARKER_BYTES_MAX => LostMarkers::None,
+            Some(header) if header.attributes.is_control() => LostMarkers::Of(header.producer_id),
+            Some(header) if header.base_sequence.0 >= 0 || !header.producer_id.is_some() => {
+                LostMarkers::None
+            }
+            _ => LostMarkers::Any,
+        };
+        let leader_epoch = self.place.leader_epoch;
+        Ok(self.fits_segment(next_offset).then_some(Piece::Hole(Hole {
+            segment,
+            bytes: position..end,
+            offsets: expected..next_offset,
+            leader_epoch,
+            markers,
+        })))
+    }
+
+    fn flipped_bit(&mut self, stored: &HeaderBytes) -> Result<Option<FlippedBit>, FileError> {
+        let Ok(header) = RecordBatchHeader::from_array(stored) else {
+            return Ok(None);
+        };
+        let (position, size_bytes) = (self.place.position.0, header.size_bytes() as u64);
+        if size_bytes > FLIPPED_BIT_BATCH_BYTES_MAX
+            || position + size_bytes > self.bytes.size_bytes()
+        {
+            return Ok(None);
+        }
+        let computed = self
+            .bytes
+            .crc_of(position + CRC_COVERS_FROM as u64..position + size_bytes)?;
+        let covered_bytes = header.size_bytes() - CRC_COVERS_FROM;
+        Ok(FlippedBit::locate(
+            Crc::Crc32c,
+            header.crc ^ computed,
+            covered_bytes,
+        ))
+    }
+
+    /// A marker is so short that a wrong correction is out of the question, and its loss would cost a whole transaction.
+    fn corrected_marker(
+        &mut self,
+        header: RecordBatchHeader,
+        bit: FlippedBit,
+    ) -> Result<Option<Piece>, FileError> {
+        if !marker::may_be_marker(&header) {
+            return Ok(None);
+        }
+        let position = self.place.position.0;
+        let mut batch = self.bytes.at(position, header.size_bytes())?.to_vec();
+        bit.correct(&mut batch[CRC_COVERS_FROM..]);
+        let header = RecordBatchHeader {
+            crc: crc32c::crc32c(&batch[CRC_COVERS_FROM..]),
+            leader_epoch: header.leader_epoch.max(self.place.leader_epoch),
+            ..header
+        };
+        batch[..RECORD_BATCH_HEADER_BYTES].copy_from_slice(&header.to_array());
+        Ok(marker::decode(&batch).map(|marker| Piece::Batch {
+            header,
+            position,
+            marker: Some(marker),
+            repair: Some(Splice {
+                bytes: position..position + batch.len() as u64,
+                with: batch,
+            }),
+        }))
+    }
+
+    /// Whether the log is known to have been synced beyond this place.
+    fn is_synced(&self) -> bool {
+        if let Some(checkpoint) = self.log.checkpoint {
+            return self.place.next_offset < checkpoint.recovery_point.offset;
+        }
+        // A segment is synced before it gets its exact length and its indexes. Direct writes leave a length of whole sectors.
+        let has_index = self.log.files.others.iter().any(|name| {
+            name.base_offset == self.place.segment
+                && matches!(
+                    name.kind,
+                    SegmentFileKind::OffsetIndex | SegmentFileKind::TimeIndex
+                )
+        });
+        self.segment_end.is_some()
+            && (has_index || !self.bytes.size_bytes().is_multiple_of(SECTOR_BYTES))
+    }
+
+    /// Whether the bad bytes show that they were written in full. Without a `declared` header, only the header's own bytes are judged.
+    fn was_written(
+        &mut self,
+        declared: Option<RecordBatchHeader>,
+        flipped: Option<FlippedBit>,
+    ) -> Result<bool, FileError> {
+        let start = self.place.position.0;
+        match flipped {
+            Some(FlippedBit::InChecksum) => return Ok(true),
+            // An unwritten byte is zero, and may have lacked only one bit.
+            Some(FlippedBit::InData { index, .. }) => {
+                let at = start + (CRC_COVERS_FROM + index) as u64;
+                if !self.bytes.is_zero(at..at + 1)? {
+                    return Ok(true);
+                }
+            }
+            None => {}
+        }
+        let end = start + declared.map_or(HEADER_BYTES, |header| header.size_bytes() as u64);
+        // A short write may end anywhere. An intact batch usually ends with one zero.
+        let is_end_unwritten = self
+            .bytes
+            .is_zero(end - 2..end.next_multiple_of(SECTOR_BYTES))?;
+        if end > self.bytes.size_bytes() || is_end_unwritten {
+            return Ok(false);
+        }
+        // The high bytes of a base offset that is right are zero without being unwritten.
+        let mut from = start
+            + if declared.is_some() {
+                LENGTH_AT as u64
+            } else {
+                0
+            };
+        while from < end {
+            let sector_end = (from + 1).next_multiple_of(SECTOR_BYTES);
+            if self.bytes.is_zero(from..sector_end)? {
+                return Ok(false);
+            }
+            from = sector_end;
+        }
+        Ok(true)
+    }
+
+    /// The position and the offset at which the log continues. `None` if nothing shows that offsets were used here.
+    fn end_of_hole(
+        &mut self,
+        declared: Option<RecordBatchHeader>,
+        is_corrected: bool,
+    ) -> Result<Option<(u64, Offset)>, FileError> {
+        let position = self.place.position.0;
+        let declared_end =
+            declared.map(|header| (position + header.size_bytes() as u64, header.next_offset()));
+        if let Some((end, next_offset)) = declared_end
+            && (is_corrected
+                || self
+                    .following(end)?
+                    .is_some_and(|next| next.base_offset == next_offset))
+        {
+            return Ok(declared_end);
+        }
+        // A record's value may itself be a batch, so the search starts inside a batch only if that batch's length is wrong.
+        if let Some((end, _)) = declared_end
+            && let Some(base_offset) = self.batch_at(end)?
+        {
+            return Ok(Some((end, base_offset)));
+        }
+        let mut start = position + 1;
+        while start + HEADER_BYTES <= self.bytes.size_bytes() {
+            let part = self.bytes.at(start + MAGIC_AT as u64, WINDOW_BYTES / 16)?;
+            let Some(index) = part.iter().position(|byte| *byte == MAGIC as u8) else {
+                start += part.len() as u64;
+                continue;
+            };
+            start += index as u64;
+            if let Some(base_offset) = self.batch_at(start)? {
+                return Ok(Some((start, base_offset)));
+            }
+            start += 1;
+        }
+        let end = self.bytes.size_bytes().max(position);
+        let point = self
+            .log
+            .checkpoint
+            .map(|stored| stored.recovery_point.offset);
+        let synced_end = point.filter(|offset| *offset > self.place.next_offset);
+        // In an uncompacted batch, the record count confirms the last offset.
+        let declared = declared
+            .filter(|header| header.record_count.checked_sub(1) == Some(header.last_offset_delta));
+        Ok(
+            match (
+                self.segment_end,
+                declared_end.filter(|_| declared.is_some()),
+            ) {
+                (Some(segment_end), _) => Some((end, segment_end)),
+                (None, Some((batch_end, next_offset)))
+                    if synced_end.is_none_or(|offset| offset <= next_offset) =>
+                {
+                    Some((batch_end, next_offset))
+                }
+                (None, _) => synced_end.map(|offset| (end, offset)),
+            },
+        )
+    }
+
+    /// The base offset of the intact batch at `position`, if the log can continue with that batch after a hole.
+    fn batch_at(&mut self, position: u64) -> Result<Option<Offset>, FileError> {
+        let Ok(header) = RecordBatchHeader::from_array(&self.bytes.header_at(position)?) else {
+            return Ok(None);
+        };
+        let is_in_order = header.base_offset > self.place.next_offset
+            && header.leader_epoch >= self.place.leader_epoch
+            && self.fits_segment(header.next_offset());
+        if !is_in_order || !self.verifies(&header, position)? {
+            return Ok(None);
+        }
+        // A batch inside a record is followed by the rest of that record, and not by a header or by unused space.
+        let after = self
+            .bytes
+            .header_at(position + header.size_bytes() as u64)?;
+        let is_delimited = after.iter().all(|byte| *byte == 0)
+            || after.starts_with(&header.next_offset().0.to_be_bytes())
+            || RecordBatchHeader::from_array(&after)
+                .is_ok_and(|next| next.base_offset >= header.next_offset());
+        Ok(is_delimited.then_some(header.base_offset))
+    }
+}

@@ -244,7 +244,7 @@ pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
         Planted::FollowerBeyondHighWatermark => (0, LACK),
         Planted::FollowerServesUncommitted => (0, &["shown above the high watermark"]),
         Planted::FollowerRejectsLaterOffset => (0, &["is out of range"]),
-        Planted::HungDiskKeepsLeading => (0, &["a broker whose disk hangs leaves"]),
+        Planted::HungDiskKeepsLeading => (2, &["a broker whose disk hangs leaves"]),
         Planted::TimedOutGroupWriteDropped => (3, &["a settled offset has changed"]),
         Planted::JournalFreedEarly => (2, LOSS),
         Planted::DurableAcrossHole => (22, LACK),

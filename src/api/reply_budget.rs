@@ -17,8 +17,7 @@ use std::rc::Rc;
 use corelog_base::model::limits::{REPLY_BYTES_PER_CONNECTION_MAX, REPLY_BYTES_PER_SHARD_MAX};
 use corelog_io::event::Event;
 
-/// What a fetch counts as at the least while it reads and as soon as it has brought any record, since a few bytes keep the memory that they
-/// were read into. Also what is assumed of another reply whose size nobody knows before it is made.
+/// What a fetch counts as at the least while it reads. Also the estimate for another response whose size is unknown until it is built.
 pub const REPLY_GRANT_BYTES_MIN: usize = 1024 * 1024;
 
 /// A grant leaves the other connections of the shard this many times as much.

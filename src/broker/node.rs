@@ -30,6 +30,7 @@ use corelog_storage::cache::CacheBudget;
 
 use corelog_shard::lifecycle::created_replicas::CreatedReplicas;
 use corelog_shard::lifecycle::opening;
+use corelog_shard::lifecycle::producer_allowance::ProducerAllowance;
 use corelog_shard::log_dir::LogDir;
 use corelog_shard::memory_share::MemoryShare;
 use corelog_shard::placement;
@@ -310,8 +311,10 @@ impl Node {
         let log_dir = LogDir::with_journal(data.clone(), StoredJournal::read(&data)?);
         let mut doubtful =
             journal_start::report_losses(log_dir.stored_journal(), &image, config.node_id);
+        let producers = ProducerAllowance::new(parts.cache.size_bytes(), parts.memory, threads);
+        let limits = (threads, &producers);
         let mut recovered = recovery::recover_all(
-            &log_dir, &config, &image, &created, threads, readiness, progress,
+            &log_dir, &config, &image, &created, limits, readiness, progress,
         )?;
         tell_of_strays(&recovered.displaced);
         strays.found.append(&mut recovered.displaced);

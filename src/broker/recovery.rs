@@ -12,6 +12,7 @@ use corelog_metadata::{Loss, MetadataImage};
 use corelog_shard::command::UnopenedPartition;
 use corelog_shard::lifecycle::created_replicas::CreatedReplicas;
 use corelog_shard::lifecycle::opening::{OpenError, PartitionToOpen, RecoveredPartition};
+use corelog_shard::lifecycle::producer_allowance::ProducerAllowance;
 use corelog_shard::log_dir::LogDir;
 use corelog_storage::recovery::recover::Recovered;
 
@@ -76,7 +77,7 @@ pub fn recover_all(
     config: &BrokerConfig,
     image: &MetadataImage,
     created: &CreatedReplicas,
-    thread_count: usize,
+    (thread_count, producers): (usize, &ProducerAllowance),
     readiness: &Readiness,
     progress: &dyn Progress,
 ) -> Result<RecoveredAll, RecoverAllError> {
@@ -102,6 +103,9 @@ pub fn recover_all(
             partitions_all: all_count,
         });
         progress.partition_done(done, all_count, recovered);
+        for partition in &mut found.partitions {
+            partition.limit_producers(producers, all_count);
+        }
         Ok(found)
     })?;
     let mut all = RecoveredAll::default();

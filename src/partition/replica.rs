@@ -111,7 +111,7 @@ pub enum ProducerRefusal {
     NoTransactionalId,
     /// POLICY_VIOLATION
     #[error(
-        "the partition has {OPEN_TRANSACTIONS_PER_PARTITION_MAX} open transactions, which is the limit"
+        "the partition has {OPEN_TRANSACTIONS_PER_PARTITION_MAX} open transactions, which is the limit, or its memory for aborted transactions is full"
     )]
     TooManyTransactions,
 }

@@ -176,10 +176,10 @@ async fn receive(
         presence.idle_since.set(None);
         for frame in frames {
             let frame_bytes = frame.len() + corelog_base::protocol::frame::SIZE_PREFIX_BYTES;
-            let (size, request) = match Request::decode(&frame) {
-                Ok(request) => (dispatch::reply_size(request.key), Ok(request)),
+            let (size, request, element_count) = match Request::decode_counting(&frame) {
+                Ok((request, count)) => (dispatch::reply_size(request.key), Ok(request), count),
                 Err(RequestError::UnknownApiVersions { correlation_id, .. }) => {
-                    (ReplySize::OfRequest, Err(correlation_id))
+                    (ReplySize::OfRequest, Err(correlation_id), 0)
                 }
                 Err(error) => return Err(error.into()),
             };
@@ -196,6 +196,7 @@ async fn receive(
             let ready = admission.ready_to_dispatch(router, size);
             presence.without_haste(context.shard.clock(), ready).await;
             let mut admitted = admission.take(&mut undispatched, frame.len(), size);
+            admitted.permit.cover_elements(element_count);
             let mut continues = true;
             let (id, dispatched) = match (request, &mut login) {
                 (Ok(request), Some(login)) if login.intercepts(&request, now) => {

@@ -155,9 +155,17 @@ impl FrameReceiver {
             ahead if self.pool.has_room_ahead(ahead) => ahead,
             _ => RECV_BUF_BYTES_MIN,
         };
-        let full = std::mem::replace(&mut self.buffer, self.pool.take(next_capacity)).freeze();
+        // A request is charged for its bytes, but pins its whole buffer while it waits. Larger buffers are more than half full, or were
+        // taken while the pool had room.
+        let is_wasteful =
+            self.buffer.len() < RECV_BUF_BYTES_MIN / 2 && !self.pool.has_room_ahead(0);
+        let full = std::mem::replace(&mut self.buffer, self.pool.take(next_capacity));
         let mut frames = Frames::new();
-        let mut rest = full;
+        let mut rest = if is_wasteful {
+            Bytes::copy_from_slice(full.bytes())
+        } else {
+            full.freeze()
+        };
         while let Next::Whole { size_bytes } = frame::next(&rest, self.frame_bytes_max)? {
             let mut frame = rest.split_to(size_bytes);
             let _prefix = frame.split_to(SIZE_PREFIX_BYTES);
@@ -213,6 +221,26 @@ mod tests {
             assert_eq!(frames.len(), 1);
             assert_eq!(receiver.buffer.capacity(), next_bytes);
         }
+    }
+
+    #[test]
+    fn small_requests_pin_no_more_buffers_than_the_pool_may_keep() {
+        const POOL_BYTES: usize = 4 * RECV_BUF_BYTES_MIN;
+        let mut receiver = FrameReceiver::new(RecvPool::new(POOL_BYTES), 100 << 20);
+        let mut waiting = Vec::new();
+        for value in 0..100 {
+            receiver.buffer.append(&100_i32.to_be_bytes());
+            receiver.buffer.append(&[value; 100]);
+            let address = receiver.buffer.bytes()[SIZE_PREFIX_BYTES..].as_ptr();
+            let frame = receiver.take_frames().unwrap().remove(0);
+            assert_eq!(frame[..], [value; 100]);
+            assert_eq!(frame.as_ptr() == address, value < 4, "request {value}");
+            waiting.push(frame);
+        }
+        assert_eq!(
+            receiver.pool.bytes_in_use(),
+            POOL_BYTES + RECV_BUF_BYTES_MIN
+        );
     }
 
     #[test]

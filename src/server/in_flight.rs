@@ -21,6 +21,9 @@ const REQUESTS_IN_FLIGHT_PER_SHARD_MAX: usize = 64 * 1024;
 /// A shard is crowded when more than one in this many of its bytes for requests are in use.
 const CROWDED_DIVISOR: usize = 4;
 
+/// What one element of a request's arrays, such as a partition, takes once it is decoded and has its place in the response.
+const DECODED_ELEMENT_BYTES: usize = 256;
+
 /// The quota that all connections of a shard share.
 #[derive(Clone)]
 pub struct ShardQuota {
@@ -49,6 +52,8 @@ pub struct Permit {
     connection: Rc<Usage>,
     shard: ShardQuota,
     bytes: usize,
+    /// What the decoded request takes beyond `bytes`.
+    decoded_bytes: usize,
     requests: usize,
 }
 
@@ -155,6 +160,7 @@ impl ConnectionQuota {
             connection: self.used.clone(),
             shard: self.shard.clone(),
             bytes,
+            decoded_bytes: 0,
             requests: 0,
         };
         permit.add(bytes, 0);
@@ -185,13 +191,21 @@ impl Permit {
             connection: self.connection.clone(),
             shard: self.shard.clone(),
             bytes,
+            decoded_bytes: 0,
             requests: 1,
         }
     }
 
+    /// Raises the charge to the size of the decoded request, if that exceeds the size on the wire.
+    pub(crate) fn cover_elements(&mut self, element_count: usize) {
+        assert_eq!(self.decoded_bytes, 0, "a request is decoded once");
+        self.decoded_bytes = (element_count * DECODED_ELEMENT_BYTES).saturating_sub(self.bytes);
+        self.add(self.decoded_bytes, 0);
+    }
+
     /// Gives back the bytes; the request still counts.
     pub fn release_bytes(&mut self) {
-        let bytes = std::mem::take(&mut self.bytes);
+        let bytes = std::mem::take(&mut self.bytes) + std::mem::take(&mut self.decoded_bytes);
         self.give_back(bytes, 0);
     }
 
@@ -222,7 +236,7 @@ impl Permit {
 
 impl Drop for Permit {
     fn drop(&mut self) {
-        self.give_back(self.bytes, self.requests);
+        self.give_back(self.bytes + self.decoded_bytes, self.requests);
     }
 }
 
@@ -346,6 +360,16 @@ mod tests {
         assert!(other.lack().is_none());
         drop(held);
         assert_eq!(shard.used_requests(), 0);
+    }
+
+    #[test]
+    fn a_request_with_many_small_elements_counts_as_its_decoded_size() {
+        let shard = ShardQuota::default();
+        let mut request = shard.connection().take_bytes(8_000).split_request(8_000);
+        request.cover_elements(1_000);
+        assert_eq!(shard.used_bytes(), 1_000 * DECODED_ELEMENT_BYTES);
+        drop(request);
+        assert_eq!(shard.used_bytes(), 0);
     }
 
     #[test]

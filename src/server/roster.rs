@@ -13,6 +13,9 @@ use corelog_api::reply_budget::ReplyBudget;
 use corelog_io::clock::{Clock, Monotonic};
 use corelog_io::net::Closer;
 
+/// While other clients wait for the memory for responses, a connection is closed if its client has read nothing for this long.
+const STALL_WHILE_FULL_MAX: Duration = Duration::from_secs(2);
+
 /// What a connection is doing, as the sweep sees it.
 pub struct Presence {
     closer: Closer,
@@ -150,6 +153,7 @@ impl Roster {
             sending.note(now);
             if over(&presence.receiving_since, request_timeout)
                 || replies_are_full && over(&sending.held_since, request_timeout)
+                || replies_are_full && over(&sending.stalled_since, STALL_WHILE_FULL_MAX)
             {
                 swept.slow_count += 1;
                 presence.closer.close();
@@ -271,6 +275,23 @@ mod tests {
                 "it is slow"
             );
             assert_eq!(roster.sweep(seconds(1_301), limits(false)), ONE_IDLE);
+        });
+    }
+
+    #[test]
+    fn a_stalled_client_is_closed_within_seconds_once_others_wait_for_its_memory() {
+        block_on(async {
+            let (connection, _peer) = connection().await;
+            let replies = ShardReplies::default().connection();
+            let roster = Roster::default();
+            let entry = roster.enter(connection.closer(), replies, seconds(0));
+            entry.presence.idle_since.set(None);
+            entry.presence.sending.begins();
+            assert_eq!(roster.sweep(seconds(1), limits(true)), NONE);
+            assert_eq!(roster.sweep(seconds(10), limits(false)), NONE);
+            entry.presence.sending.progressed();
+            assert_eq!(roster.sweep(seconds(11), limits(true)), NONE);
+            assert_eq!(roster.sweep(seconds(14), limits(true)), ONE_SLOW);
         });
     }
 

@@ -47,6 +47,11 @@ impl<T> ReplyTo<T> {
         (Self(Target::Outside(sender)), answer)
     }
 
+    /// Whether the call on a core has been dropped, so that nobody would read the answer.
+    pub(crate) fn is_abandoned(&self) -> bool {
+        matches!(&self.0, Target::Core { cell, .. } if Arc::strong_count(cell) == 1)
+    }
+
     /// Gives the answer. If it is for a core, and the call still waits there, that core must then be told that `slot` can go on.
     pub fn fill(self, value: T) -> Option<(ShardId, CallSlot)> {
         match self.0 {

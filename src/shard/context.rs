@@ -11,12 +11,14 @@ use crate::disk_scheduler::DiskScheduler;
 use crate::follower_reads::FollowerReads;
 use crate::lease::ShardLease;
 use crate::log_dir::LogDir;
-use crate::memory_share::MemoryShare;
+use crate::memory_share::{CacheLoans, MemoryShare};
 use crate::open_ring::OpenRing;
+use crate::pinned_buffers::PinnedBuffers;
 use crate::retention_clock::{ClockStep, RetentionClock};
 use crate::router::Router;
 use crate::send_turns::SendTurns;
 use crate::topic_traffic::TrafficTable;
+use crate::unanswered_batches::UnansweredBatches;
 use corelog_base::config::BrokerConfig;
 use corelog_base::metrics::{Counter, Gauge, ShardMetrics};
 use corelog_base::model::{NodeId, ShardId, TimestampMs, TopicPartition};
@@ -65,6 +67,9 @@ pub struct ShardContext {
     new_roles: Attention,
     reviews: Attention,
     memory: MemoryShare,
+    cache_loans: CacheLoans,
+    pinned: PinnedBuffers,
+    unanswered: UnansweredBatches,
     pool: ChunkPool,
     files: OpenFiles,
     cache: Cache,
@@ -87,7 +92,12 @@ impl ShardContext {
         let files = OpenFiles::new(setup.open_files_max, clock.clone());
         let pool = ChunkPool::new(memory.free_chunks_bytes);
         let cache = Cache::new(setup.cache_budget.share(), pool.clone(), metrics.clone());
+        let shard_count = usize::from(setup.router.shard_count());
+        let cache_loans = CacheLoans::new(setup.cache_budget.size_bytes() / shard_count, memory);
         Rc::new(Self {
+            cache_loans,
+            pinned: PinnedBuffers::new(cache_loans.pinned_bytes),
+            unanswered: UnansweredBatches::new(memory.request_bytes),
             router: setup.router,
             newest_image: RefCell::new(setup.image.clone()),
             me: setup.config.node_id,
@@ -115,7 +125,8 @@ impl ShardContext {
                 files.clone(),
                 metrics.clone(),
                 clock.clone(),
-            ),
+            )
+            .with_index_limit(cache_loans.index_bytes),
             is_stopping: Cell::new(false),
             clock,
             metrics,
@@ -139,6 +150,18 @@ impl ShardContext {
 
     pub fn memory(&self) -> MemoryShare {
         self.memory
+    }
+
+    pub(super) fn cache_loans(&self) -> CacheLoans {
+        self.cache_loans
+    }
+
+    pub(super) fn pinned(&self) -> &PinnedBuffers {
+        &self.pinned
+    }
+
+    pub(super) fn unanswered(&self) -> &UnansweredBatches {
+        &self.unanswered
     }
 
     /// What each batch is bounded by that this shard inflates.

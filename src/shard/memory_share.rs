@@ -1,5 +1,10 @@
 //! One shard's memory limits for everything that grows with its load. The memory is divided up once for the whole process.
 
+use corelog_storage::producers::producer_state::PRODUCERS_PER_PARTITION_MAX;
+
+/// One remembered producer, with its part of the hash table's free slots.
+pub(crate) const PRODUCER_BYTES: usize = 400;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemoryShare {
     /// Disk reads in flight. At the limit nothing is prefetched.
@@ -24,4 +29,31 @@ pub struct MemoryShare {
     pub inflate_window_bytes: usize,
     /// Keys of the log that is being compacted; more keys take several passes.
     pub cleaner_key_bytes: usize,
+}
+
+/// The limits of what has no part of the budget, because it is usually small. When it grows, the cache shrinks to make room.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct CacheLoans {
+    /// What unsent records pin beyond their own bytes. At the limit reads copy their records.
+    pub pinned_bytes: usize,
+    /// The indexes of sealed segments. At the limit the oldest are thinned out, and later dropped.
+    pub index_bytes: usize,
+    /// Idempotent producers. At the limit the least recent are forgotten.
+    pub producer_count: usize,
+    /// Aborted-transaction indexes. At the limit new transactions are refused.
+    pub aborted_bytes: usize,
+}
+
+impl CacheLoans {
+    /// `cache_bytes` is the shard's share of the cache. The request budget sets a floor, so that a small `log.tail.cache.bytes` on a large
+    /// machine does not lower the limits.
+    pub fn new(cache_bytes: usize, memory: MemoryShare) -> Self {
+        let base_bytes = cache_bytes.max(2 * memory.request_bytes);
+        Self {
+            pinned_bytes: base_bytes / 4,
+            index_bytes: base_bytes / 8,
+            producer_count: (base_bytes / 4 / PRODUCER_BYTES).max(PRODUCERS_PER_PARTITION_MAX),
+            aborted_bytes: base_bytes / 4,
+        }
+    }
 }

@@ -58,6 +58,13 @@ impl<T> ReplySlot<T> {
         }
     }
 
+    pub fn is_abandoned(&self) -> bool {
+        let reply = self.group.reply.take();
+        let is_abandoned = reply.as_ref().is_some_and(ReplyTo::is_abandoned);
+        self.group.reply.set(reply);
+        is_abandoned
+    }
+
     /// Gives the item its answer; the command's, if this was the last one.
     pub fn fill(self, answer: T) -> Option<Complete<T>> {
         let group = &self.group;

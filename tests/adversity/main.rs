@@ -28,6 +28,7 @@ mod list_offsets;
 mod log_output;
 mod machines;
 mod memory;
+mod memory_of_clients;
 mod peers;
 mod produce;
 mod retention;

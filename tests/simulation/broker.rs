@@ -32,6 +32,9 @@ pub const PORT: u16 = 9092;
 pub const PEER_PORT: u16 = 9093;
 pub const DATA: &str = "/data";
 
+/// The chunks of the last append below the limit: a replicated run of 1 MiB, and a partly filled chunk at each end.
+const APPEND_BYTES_MAX: usize = 2 << 20;
+
 /// Of each shard.
 const MEMORY: MemoryShare = MemoryShare {
     write_back_bytes: 1 << 20,
@@ -60,6 +63,15 @@ pub struct Setup {
 }
 
 impl Setup {
+    /// With the least write-back memory, appends wait for memory and reads copy their records.
+    fn request_bytes(&self) -> usize {
+        if self.write_back_bytes <= 64 << 10 {
+            128 << 10
+        } else {
+            MEMORY.request_bytes
+        }
+    }
+
     /// Draws the number of shards and the limits of the journal and the cache. Small rings wrap and fill; 0 bytes is a broker without a journal.
     pub fn draw(settings: &[(String, String)], shard_count_max: usize, rng: &mut StdRng) -> Self {
         let mut one_of = |values: &[usize]| values[rng.random_range(0..values.len())];
@@ -114,6 +126,7 @@ pub struct Broker {
     metrics: MetricsRegistry,
     cluster: ClusterWatch,
     tail_cache_bytes: usize,
+    unwritten_bytes_max: usize,
     pressure: Option<MemoryPressure>,
     traffic: TrafficWatch,
 }
@@ -151,6 +164,7 @@ impl Broker {
             cluster: ClusterWatch::default(),
             metrics: MetricsRegistry::new(0),
             tail_cache_bytes: 0,
+            unwritten_bytes_max: 0,
             pressure: None,
             traffic: TrafficWatch::default(),
         }
@@ -177,6 +191,7 @@ impl Broker {
             (Gauge::TailCacheBytes, self.tail_cache_bytes),
             (Gauge::CacheBlockBytes, self.tail_cache_bytes),
             (Gauge::GroupBytes, MEMORY.group_bytes),
+            (Gauge::WriteBackBytes, self.unwritten_bytes_max),
         ];
         for (gauge, budget_bytes) in each {
             let most = shards.iter().map(|it| it.gauge(gauge)).max().unwrap_or(0);
@@ -240,6 +255,8 @@ impl Broker {
         world.begin_life(self.node);
         world.tell(format_args!("{setup:?}"));
         self.tail_cache_bytes = setup.tail_cache_bytes;
+        self.unwritten_bytes_max =
+            setup.write_back_bytes + setup.request_bytes() + APPEND_BYTES_MAX;
         let parts = parts(setup, self.address());
         self.pressure = Some(MemoryPressure::on(parts.cache.clone()));
         self.traffic = TrafficWatch::default();
@@ -350,6 +367,7 @@ fn parts(setup: &Setup, address: SocketAddr) -> NodeParts {
         cluster: ClusterWatch::default(),
         memory: MemoryShare {
             write_back_bytes: setup.write_back_bytes,
+            request_bytes: setup.request_bytes(),
             ..MEMORY
         },
         cache: CacheBudget::new(setup.tail_cache_bytes, setup.shard_count),

@@ -26,6 +26,7 @@ use corelog_controller::{
 };
 use corelog_io::executor;
 use corelog_io::planted::Planted;
+use corelog_io::random::KeyedSet;
 use corelog_metadata::{MetadataImage, Nodes, Partition, Topic};
 
 /// From this version on null asks for all topics, and an empty list for none; before, an empty list asks for all.
@@ -54,9 +55,18 @@ const ELECTION_POLL: Duration = Duration::from_millis(5);
 
 pub async fn handle(
     context: impl AdminContext,
-    request: MetadataRequest,
+    mut request: MetadataRequest,
     version: i16,
 ) -> MetadataResponse {
+    // As in Kafka, a repeated topic is answered once. Its description can be much larger than its name.
+    if let Some(topics) = request.topics.as_mut().filter(|topics| topics.len() > 1) {
+        let mut seen = KeyedSet::default();
+        topics.retain(|topic| {
+            // An id takes precedence over the name.
+            let name = topic.name.clone().filter(|_| topic.topic_id.is_nil());
+            seen.insert((topic.topic_id, name))
+        });
+    }
     let asked = match &request.topics {
         None => None,
         Some(topics) if topics.is_empty() && version < NULL_IS_ALL_FROM => None,
@@ -461,7 +471,7 @@ mod tests {
         let context = TestContext::with_settings(&[("num.partitions", "3")]);
         let topics = vec![named("new"), named("new"), named("no/name")];
         let response = ask(&context, request(Some(topics), true), 4);
-        assert_eq!(codes(&response), [("new", 0), ("new", 0), ("no/name", 17)]);
+        assert_eq!(codes(&response), [("new", 0), ("no/name", 17)]);
         assert_eq!(response.topics[0].partitions.len(), 3);
         assert_eq!(context.image().topic_count(), 1);
     }

@@ -16,6 +16,7 @@ use crate::text::{message, text};
 use corelog_base::config::{BrokerConfig, DescribedSetting};
 use corelog_base::model::TopicName;
 use corelog_controller::ConfigResource;
+use corelog_io::random::KeyedSet;
 use corelog_metadata::MetadataImage;
 
 /// From this version on the answer names types, and documentation where it is asked for.
@@ -32,7 +33,18 @@ pub async fn handle(
         types: version >= TYPES_FROM,
         documentation: version >= TYPES_FROM && request.include_documentation,
     };
-    let results = request.resources.into_iter().map(|resource| {
+    // A repeated resource is answered once, because its configs are much larger than its name.
+    let mut seen = KeyedSet::default();
+    let resources = request.resources.into_iter().filter(|resource| {
+        // A broker id has many spellings.
+        let parsed = config_resource(resource.resource_type, &resource.resource_name);
+        let name = match parsed {
+            Ok(ConfigResource::Broker(node)) => text(node),
+            _ => resource.resource_name.clone(),
+        };
+        seen.insert((resource.resource_type, name))
+    });
+    let results = resources.map(|resource| {
         let result = DescribeConfigsResult::default().with_resource_type(resource.resource_type);
         let described = authorize(
             &context,

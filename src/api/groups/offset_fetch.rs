@@ -1,6 +1,8 @@
 //! OffsetFetch (key 9), versions 1 to 9. KIP-88 (all offsets of a group, from version 2 on), KIP-320 (leader epochs, from 5 on), KIP-447
 //! (stable offsets only, from 7 on), KIP-709 (batched groups, from 8 on).
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequest;
 use kafka_protocol::messages::offset_fetch_response::{
@@ -63,7 +65,8 @@ impl Place {
 
 pub fn dispatch(context: &ApiContext, id: RequestId, request: OffsetFetchRequest) -> PendingReply {
     let require_stable = request.require_stable;
-    let asked = asked(request, id.version);
+    let mut asked = asked(request, id.version);
+    asked.iter_mut().for_each(drop_repeated_partitions);
     let groups = allowed_groups(
         context,
         Operation::Describe,
@@ -111,6 +114,15 @@ fn asked(request: OffsetFetchRequest, version: i16) -> Vec<Asked> {
         }),
     });
     groups.collect()
+}
+
+/// The metadata of a committed offset can be much larger than its partition's index.
+fn drop_repeated_partitions(asked: &mut Asked) {
+    let mut seen: BTreeMap<&str, BTreeSet<i32>> = BTreeMap::new();
+    for (name, indexes) in asked.topics.iter_mut().flatten() {
+        let seen = seen.entry(name.as_str()).or_default();
+        indexes.retain(|index| seen.insert(*index));
+    }
 }
 
 fn partitions(

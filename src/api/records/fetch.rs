@@ -33,11 +33,10 @@ use corelog_shard::command::{
 };
 use corelog_shard::long_poll::LongPoll;
 
-/// What one partition of a fetch counts as at the least if it has brought any record.
-const REPLY_PARTITION_BYTES_MIN: usize = 64 * 1024;
+/// The heap memory that describes one piece of a response. The owners count the buffers that the pieces pin.
+const PIECE_OVERHEAD_BYTES: usize = 128;
 
-/// Pieces of memory in the answer to one fetch. At the limit it ends there, after a whole batch, and the client asks again. A
-/// piece of a few bytes holds on to a whole page, so this also bounds what small batches pin.
+/// Pieces of memory in the answer to one fetch. At the limit it ends there, after a whole batch, and the client asks again.
 const READ_PIECES_MAX: usize = 16 * 1024;
 
 /// What a fetch response may take besides `max_bytes` of records: clients (librdkafka) leave so much room for everything else in it. What
@@ -394,7 +393,6 @@ impl Fetch {
         if sent_bytes >= TAILING_RESPONSE_BYTES_MAX {
             context.is_tailing.set(false);
         }
-        let records_bytes = memory_bytes(&answers);
         let items = session.as_ref().map(|_| selection.items_by_slot());
         let mut response = response_of(&context, id.version, selection, answers);
         if let Some((mut session, items)) = session.zip(items) {
@@ -408,22 +406,9 @@ impl Fetch {
         let codes = partitions.map(|partition| partition.error_code);
         let codes: Vec<i16> = codes.filter(|code| *code != 0).collect();
         let mut reply = encode(id, response)?.with_error_codes(codes);
-        held.settle(records_bytes.max(reply.size_bytes()));
+        held.settle(reply.size_bytes() + reply.pieces.len() * PIECE_OVERHEAD_BYTES);
         reply.held = Some(held);
         Ok(reply)
-    }
-}
-
-/// What the records keep in memory: a few of them keep all that they were read with.
-fn memory_bytes(answers: &[Option<ReadReply>]) -> usize {
-    let records = answers.iter().flatten().flatten();
-    let partitions = records.filter(|done| done.records_bytes > 0);
-    let bytes: usize = partitions
-        .map(|done| done.records_bytes.max(REPLY_PARTITION_BYTES_MIN))
-        .sum();
-    match bytes {
-        0 => 0,
-        _ => bytes.max(REPLY_GRANT_BYTES_MIN),
     }
 }
 

@@ -91,7 +91,8 @@ pub fn dispatch(context: &ApiContext, id: RequestId, request: ProduceRequest) ->
         });
     for topic in request.topic_data {
         let mut slots = TopicSlots {
-            name: topic.name,
+            // A copy, so that the receive buffer is freed when the batches are appended.
+            name: WireTopicName(StrBytes::from_string(topic.name.as_str().to_owned())),
             id: topic.topic_id,
             slots: Vec::new(),
         };

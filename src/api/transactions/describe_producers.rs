@@ -1,5 +1,8 @@
 //! DescribeProducers (key 61), version 0. KIP-664.
 
+use std::collections::{BTreeMap, BTreeSet};
+
+use kafka_protocol::messages::TopicName;
 use kafka_protocol::messages::describe_producers_request::DescribeProducersRequest;
 use kafka_protocol::messages::describe_producers_response::{
     DescribeProducersResponse, PartitionResponse, ProducerState, TopicResponse,
@@ -21,7 +24,11 @@ pub fn dispatch(
 ) -> PendingReply {
     let mut questions = Questions::default();
     let mut topics = Vec::with_capacity(request.topics.len());
-    for topic in request.topics {
+    // A repeated partition is answered once, because it may have thousands of producers.
+    let mut seen: BTreeMap<TopicName, BTreeSet<i32>> = BTreeMap::new();
+    for mut topic in request.topics {
+        let seen = seen.entry(topic.name.clone()).or_default();
+        topic.partition_indexes.retain(|index| seen.insert(*index));
         let found = context.topic_for(Operation::Read, &topic.name);
         for index in &topic.partition_indexes {
             questions.add_if_allowed(context, &found, PartitionIndex(*index), Ok);

@@ -35,7 +35,7 @@ pub const REQUEST_BYTES_IN_FLIGHT_PER_SHARD_MAX: usize = 256 * 1024 * 1024;
 pub const REPLY_BYTES_PER_CONNECTION_MAX: usize = 64 * 1024 * 1024;
 
 /// The same over all connections of a shard. At the limit requests wait whose reply can be large (a fetch, all topics, all offsets of a
-/// group); connections that do not take their replies are closed after `socket.request.timeout.ms`.
+/// group); connections that do not take their replies are closed.
 pub const REPLY_BYTES_PER_SHARD_MAX: usize = 256 * 1024 * 1024;
 
 /// Memory for the fetch sessions of one shard's connections. At the limit stale sessions are evicted. If none is stale, a new session is

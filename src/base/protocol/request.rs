@@ -46,6 +46,12 @@ impl Request {
     /// | api key 2 | version 2 | correlation id 4 | client id: length 2, -1: null | bytes | flexible: tagged fields | body
     /// ```
     pub fn decode(frame: &Bytes) -> Result<Self, RequestError> {
+        Self::decode_counting(frame).map(|(request, _)| request)
+    }
+
+    /// Like `decode`, and returns how many elements the body's arrays have.
+    #[doc(hidden)]
+    pub fn decode_counting(frame: &Bytes) -> Result<(Self, usize), RequestError> {
         let cut_short = RequestError::CutShort {
             frame_bytes: frame.len(),
         };
@@ -64,21 +70,23 @@ impl Request {
                 shape,
             })?;
         }
-        shape::walk(api.key, version, rest).map_err(|shape| RequestError::Shape {
-            key: api.key,
-            version,
-            shape,
-        })?;
+        let element_count =
+            shape::count_elements(api.key, version, rest).map_err(|shape| RequestError::Shape {
+                key: api.key,
+                version,
+                shape,
+            })?;
         let client_id = StrBytes::from_utf8(frame.slice_ref(client_id)).unwrap_or_else(|_| {
             StrBytes::from_string(String::from_utf8_lossy(client_id).into_owned())
         });
-        Ok(Self {
+        let request = Self {
             key: api.key,
             version,
             correlation_id,
             client_id,
             body: frame.slice_ref(rest),
-        })
+        };
+        Ok((request, element_count))
     }
 }
 

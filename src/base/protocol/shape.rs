@@ -14,6 +14,10 @@ use super::varint;
 /// beyond its own size. More: the connection is closed.
 pub const REQUEST_ELEMENTS_MAX: usize = 200_000;
 
+/// Numbers in the arrays of one request. Most are partition indexes, each of which gets a struct in the response. More: the connection is
+/// closed.
+const REQUEST_NUMBERS_MAX: usize = 500_000;
+
 /// Why a body is not the request that its header names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ShapeError {
@@ -58,9 +62,18 @@ const TAGGED_FIELD_BYTES_MIN: usize = 2;
 /// Checks that `body`, what follows the header of a request, is a request of `key` and `version`. Bytes behind it are let through, as in
 /// Kafka, and nobody reads them: librdkafka 2.15 leaves three behind each of its Metadata requests.
 pub fn walk(key: ApiKey, version: i16, body: &[u8]) -> Result<(), ShapeError> {
+    count_elements(key, version, body).map(drop)
+}
+
+/// Like [`walk`], and returns how many elements the arrays and tagged fields have.
+pub(super) fn count_elements(key: ApiKey, version: i16, body: &[u8]) -> Result<usize, ShapeError> {
     let shape = shape_of(key).ok_or(ShapeError::NoShape)?;
     let mut walk = Walk::new(shape, version, body);
-    walk.fields(shape.fields)
+    walk.fields(shape.fields)?;
+    if walk.number_count > REQUEST_NUMBERS_MAX {
+        return Err(ShapeError::TooManyElements);
+    }
+    Ok(REQUEST_ELEMENTS_MAX - walk.elements_left + walk.number_count)
 }
 
 /// The same for a struct that its caller has the shape of, such as a response that a client received.
@@ -76,6 +89,7 @@ pub fn walk_fields(
         is_flexible,
         rest: body,
         elements_left: elements_max,
+        number_count: 0,
     };
     walk.fields(fields)
 }
@@ -87,6 +101,7 @@ pub fn skip_tagged_fields(rest: &mut &[u8]) -> Result<(), ShapeError> {
         is_flexible: true,
         rest,
         elements_left: REQUEST_ELEMENTS_MAX,
+        number_count: 0,
     };
     walk.tagged_fields(&[])?;
     *rest = walk.rest;
@@ -99,6 +114,7 @@ struct Walk<'a> {
     rest: &'a [u8],
     /// Structs, strings and unknown tags that may still come. In memory each is larger than on the wire.
     elements_left: usize,
+    number_count: usize,
 }
 
 impl<'a> Walk<'a> {
@@ -109,6 +125,7 @@ impl<'a> Walk<'a> {
             is_flexible,
             rest: body,
             elements_left: REQUEST_ELEMENTS_MAX,
+            number_count: 0,
         }
     }
 
@@ -188,6 +205,7 @@ impl<'a> Walk<'a> {
         }
         if let Kind::Fixed { size_bytes, .. } = *element {
             self.rest = &self.rest[count * size_bytes..];
+            self.number_count += count;
             return Ok(());
         }
         self.claim_elements(count)?;

@@ -38,10 +38,14 @@ pub enum Reached {
     ConsumerRedirected,
     /// A follower served records to a consumer.
     ReadFromFollower,
+    /// A batch had to wait until earlier batches were written.
+    AppendAwaitedMemory,
+    /// A read copied its records, because unsent records pinned too much memory.
+    PinnedRecordsCopied,
 }
 
 impl Reached {
-    pub const ALL: [Self; 19] = [
+    pub const ALL: [Self; 21] = [
         Self::RingWrapped,
         Self::RingFull,
         Self::JournalBypassed,
@@ -61,6 +65,8 @@ impl Reached {
         Self::StaleEntriesVoided,
         Self::ConsumerRedirected,
         Self::ReadFromFollower,
+        Self::AppendAwaitedMemory,
+        Self::PinnedRecordsCopied,
     ];
 
     #[inline(always)]

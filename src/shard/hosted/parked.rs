@@ -31,11 +31,25 @@ pub struct UncheckedBatch {
 pub enum Parked {
     /// Waits for its check: it takes long, or there were others before it.
     Unchecked(UncheckedBatch),
-    /// Waits for room in the log.
+    /// Waits for room in the log, or for memory.
     Checked {
         batch: CheckedBatch,
         token: AppendToken,
     },
+}
+
+impl Parked {
+    fn token(&self) -> &AppendToken {
+        match self {
+            Self::Unchecked(UncheckedBatch { token, .. }) | Self::Checked { token, .. } => token,
+        }
+    }
+
+    fn into_token(self) -> AppendToken {
+        match self {
+            Self::Unchecked(UncheckedBatch { token, .. }) | Self::Checked { token, .. } => token,
+        }
+    }
 }
 
 /// One batch is checked at a time, so that a quick check does not overtake a slow one: while that lasts the batch is not in the queue, and
@@ -100,6 +114,14 @@ impl ParkedBatches {
         }
     }
 
+    /// Whether the next batch to append must wait while the shard's memory for appends is full.
+    pub fn first_needs_memory(&self) -> bool {
+        match self.queue.borrow().front() {
+            Some(Parked::Checked { token, .. }) => !token.is_of_broker(),
+            _ => !self.copied.borrow().is_empty(),
+        }
+    }
+
     pub fn push_copied(&self, run: CopiedRun) {
         self.copied.borrow_mut().push_back(run);
     }
@@ -143,10 +165,16 @@ impl ParkedBatches {
     /// Everyone who waits, but for the batch that is being checked: whoever checks it looks whether it may still be appended.
     pub fn take_tokens(&self) -> impl Iterator<Item = AppendToken> {
         let parked = std::mem::take(&mut *self.queue.borrow_mut());
-        parked.into_iter().map(|parked| match parked {
-            Parked::Unchecked(UncheckedBatch { token, .. }) | Parked::Checked { token, .. } => {
-                token
-            }
-        })
+        parked.into_iter().map(Parked::into_token)
+    }
+
+    /// Removes the batches whose connections have closed.
+    pub fn take_abandoned(&self) -> Vec<AppendToken> {
+        let mut queue = self.queue.borrow_mut();
+        let abandoned: VecDeque<_>;
+        (abandoned, *queue) = std::mem::take(&mut *queue)
+            .into_iter()
+            .partition(|parked| parked.token().is_abandoned());
+        abandoned.into_iter().map(Parked::into_token).collect()
     }
 }

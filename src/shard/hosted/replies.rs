@@ -76,6 +76,19 @@ impl Replies {
         }
     }
 
+    /// Drops the parked batches and the pending acks of closed connections.
+    pub fn drop_abandoned(&self, partition: &HostedPartition) {
+        let mut tokens = partition.parked.take_abandoned();
+        if let Ok(leader) = partition.replica.borrow_mut().leader_mut() {
+            for acks in [Acks::Leader, Acks::All] {
+                tokens.extend(leader.take_acks(acks, AppendToken::is_abandoned));
+            }
+        }
+        for token in tokens {
+            self.refuse(token, PartitionError::TimedOut);
+        }
+    }
+
     /// Refuses the batches of `waiting`, and wakes the long polls.
     pub fn dismiss(
         &self,

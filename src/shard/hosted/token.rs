@@ -7,6 +7,7 @@ use crate::command::{AppendReply, PartitionError};
 use crate::context::ShardContext;
 use crate::growth_budget::Growth;
 use crate::reply_group::ReplySlot;
+use crate::unanswered_batches::BatchCost;
 use corelog_base::metrics::{Gauge, Stage};
 use corelog_base::model::Offset;
 use corelog_base::model::api_key::PRODUCE;
@@ -30,6 +31,7 @@ pub struct AppendToken {
     deadline: Monotonic,
     /// The memory that recompression has added to its batch, until the batch is appended.
     growth: Option<Growth>,
+    cost: BatchCost,
     receipt: Option<AppendReceipt>,
     transaction: TransactionalAppend,
 }
@@ -52,7 +54,22 @@ impl AppendToken {
             receipt: None,
             transaction: TransactionalAppend::None,
             growth: None,
+            cost: BatchCost::default(),
         }
+    }
+
+    /// `cost` is released when the token is answered.
+    pub fn with_cost(self, cost: BatchCost) -> Self {
+        Self { cost, ..self }
+    }
+
+    pub fn is_of_broker(&self) -> bool {
+        self.cost.is_of_broker
+    }
+
+    /// Whether the batch came from a producer whose connection has closed.
+    pub fn is_abandoned(&self) -> bool {
+        !self.is_of_broker() && self.slot.is_abandoned()
     }
 
     pub fn with_growth(self, growth: Option<Growth>) -> Self {
@@ -121,6 +138,7 @@ impl AppendToken {
     pub fn answer(self, context: &ShardContext) {
         let metrics = context.metrics();
         metrics.lower_gauge(Gauge::AcksWaiting, 1);
+        context.unanswered().remove(self.cost);
         if let Some(appended_at) = self.appended_at {
             let waited = context.clock().monotonic().since(appended_at);
             metrics.record_stage(PRODUCE, Stage::Disk, waited.as_nanos() as u64);

@@ -11,6 +11,8 @@ pub mod created_replicas;
 pub(super) mod deleter;
 pub(super) mod hosting;
 pub mod opening;
+#[doc(hidden)]
+pub mod producer_allowance;
 mod queue;
 pub(super) mod roles;
 pub(super) mod test_role;

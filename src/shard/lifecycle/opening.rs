@@ -15,6 +15,7 @@ use crate::hosted::checkpoints::Checkpointed;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::table::Occasion;
 use crate::lifecycle::created_replicas::{CreatedReplicas, TopicList};
+use crate::lifecycle::producer_allowance::ProducerAllowance;
 use crate::log_dir::LogDir;
 use corelog_base::config::{ConfigError, TopicConfig};
 use corelog_base::model::limits::PAGE_BYTES;
@@ -308,6 +309,11 @@ impl RecoveredPartition {
     /// Whether the last process ended while it acknowledged this partition's records from memory.
     pub fn had_cached_writes(&self) -> bool {
         self.had_cached_writes
+    }
+
+    #[doc(hidden)]
+    pub fn limit_producers(&mut self, allowance: &ProducerAllowance, partition_count: usize) {
+        allowance.apply(&mut self.recovered.producers, partition_count);
     }
 
     /// What recovery did, for the log.

@@ -307,6 +307,7 @@ impl Reader {
                 }));
             }
         };
+        let run = self.context.pinned().lend(run);
         progress.add(Ok(with_records(&partition, &item, run)));
         None
     }
@@ -348,7 +349,8 @@ impl Reader {
                 }
                 // With the index, the batches may be found among the recent writes.
                 ReadPlan::Disk(read)
-                    if std::mem::take(&mut may_load_index) && read.floor.load_index().await =>
+                    if std::mem::take(&mut may_load_index)
+                        && self.context.read_ahead().load_index(&read.floor).await =>
                 {
                     None
                 }
@@ -420,7 +422,8 @@ impl Reader {
             }
             Ok(()) => {
                 progress.is_full |= got.is_empty() && is_limited;
-                progress.add(Ok(with_records(&partition, &item, got)));
+                let run = self.context.pinned().lend(got);
+                progress.add(Ok(with_records(&partition, &item, run)));
             }
             Err(error)
                 if error.shortage().is_none()

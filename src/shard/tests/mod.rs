@@ -1,10 +1,11 @@
-//! Tests of transactions in a partition's log, on a test shard whose coordinator is a stub.
+//! Tests of transactions in a partition's log and of memory limits, on a test shard whose coordinator is a stub.
 //!
 //! Owns: the stub, and a consumer that filters aborted records as Kafka's clients do.
 //! Must never know: the real coordinator.
 //! Runs on: a simulated core.
 //! After a crash: nothing remains.
 
+mod memory;
 mod transaction_appends;
 mod transaction_model;
 mod transaction_reads;

@@ -17,6 +17,7 @@ use crate::hosted::list::PartitionList;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::places::ListKind;
 use crate::write::activity::Activity;
+use crate::write::append_memory::AppendMemory;
 use crate::write::caching::Caching;
 use crate::write::journal::Journal;
 use crate::write::queue::WriteQueue;
@@ -42,6 +43,7 @@ pub struct Flusher {
     segments: Rc<SegmentWriter>,
     syncer: Rc<Syncer>,
     activity: Rc<Activity>,
+    memory: AppendMemory,
     /// Partitions whose newest bytes wait for a journal block or for write-back memory, oldest first.
     unjournaled: PartitionList,
     /// Any smaller entry fits into a block.
@@ -63,7 +65,13 @@ impl Flusher {
     pub fn new(context: &Rc<ShardContext>, parts: FlusherParts) -> Rc<Self> {
         let block_bytes_max = parts.journal.as_ref().map(|it| it.ring().block_bytes_max());
         let entry_bytes_max = block_bytes_max.map_or(u64::MAX, |bytes| bytes as u64 / 2);
+        let share = context.memory();
         Rc::new(Self {
+            memory: AppendMemory::new(
+                &parts.write_back,
+                share.write_back_bytes,
+                share.request_bytes,
+            ),
             context: context.clone(),
             queue: parts.queue,
             journal: parts.journal,
@@ -75,6 +83,10 @@ impl Flusher {
             unjournaled: PartitionList::new(ListKind::Unjournaled),
             entry_bytes_max,
         })
+    }
+
+    pub(super) fn memory(&self) -> &AppendMemory {
+        &self.memory
     }
 
     /// The partition has something to write.
@@ -102,6 +114,7 @@ impl Flusher {
             }
             self.journal_waiting();
             self.start_background_writes();
+            self.memory.on_counted();
         }
     }
 

@@ -1,18 +1,20 @@
 //! The produce path: validates and appends a partition's batches in arrival order, and answers each batch once its acks are satisfied.
 //!
-//! A batch that must wait, for a slow validation or for space in the log, is *parked*. Every later batch of its partition is parked too.
+//! A batch that must wait, for a slow validation, for space in the log or for memory, is *parked*. Every later batch of its partition is
+//! parked too.
 
 use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_lite::future;
 
 use crate::call::{Call, ReplyTo};
 use crate::command::{AppendDone, AppendReply, AppendRequest, PartitionError};
 use crate::context::ShardContext;
 use crate::growth_budget::Growth;
 use crate::hosted::parked::{BatchSource, Parked, UncheckedBatch};
-use crate::hosted::partition::HostedPartition;
+use crate::hosted::partition::{HostedPartition, HostedReplica};
 use crate::hosted::replies::Replies;
 use crate::hosted::table::PartitionTable;
 use crate::hosted::token::{AppendReceipt, AppendToken};
@@ -20,18 +22,22 @@ use crate::reply_group::{Complete, ReplyGroup, ReplySlot};
 use crate::write::checker::Checker;
 use crate::write::flusher::Flusher;
 use crate::write::preparer::Preparer;
+use crate::write::producer_memory::{self, ProducerMemory};
 use corelog_base::metrics::{Counter, Stage};
 use corelog_base::model::api_key::PRODUCE;
 use corelog_base::model::{Offset, TopicPartition};
 use corelog_io::clock::Monotonic;
 use corelog_io::executor;
 use corelog_io::planted::Planted;
+use corelog_io::turns::Turn;
 use corelog_partition::checked_batch::CheckedBatch;
 use corelog_partition::leader::Acks;
 use corelog_partition::replica::{Outcome, ProducerRefusal};
 use corelog_storage::copied_run::CopiedRun;
 use corelog_storage::log::Admission;
 
+#[cfg(test)]
+mod tests;
 mod transactions;
 
 /// What the checks of one produce request's batches cost at once, in bytes of a CRC: less than a millisecond. What costs more, or cannot be
@@ -48,6 +54,7 @@ pub struct Intake {
     preparer: Rc<Preparer>,
     flusher: Rc<Flusher>,
     checker: Checker,
+    producer_memory: ProducerMemory,
     verifications: transactions::Verifications,
 }
 
@@ -66,6 +73,7 @@ impl Intake {
             preparer: preparer.clone(),
             flusher: flusher.clone(),
             checker: Checker::new(context),
+            producer_memory: ProducerMemory::new(context, table),
             verifications: transactions::Verifications::default(),
         })
     }
@@ -85,12 +93,17 @@ impl Intake {
             Stage::Queue,
             started.since(sent_at).as_nanos() as u64,
         );
+        self.producer_memory.enforce();
+        if self.context.unanswered().begin_sweep() {
+            self.drop_abandoned();
+        }
 
         match ReplyGroup::open(items.len(), reply) {
             Ok(slots) => {
                 let mut at_once_bytes = CHECKED_AT_ONCE_BYTES_MAX;
                 for (item, slot) in items.into_iter().zip(slots) {
-                    let token = AppendToken::new(slot, acks, started + timeout, &self.context);
+                    let token = AppendToken::new(slot, acks, started + timeout, &self.context)
+                        .with_cost(self.context.unanswered().add(false, item.records.len()));
                     match self.admit(item.partition, acks) {
                         Ok(partition) => {
                             let batch = UncheckedBatch {
@@ -118,6 +131,14 @@ impl Intake {
         }
         let executed = self.context.clock().monotonic().since(started);
         metrics.record_stage(PRODUCE, Stage::Execute, executed.as_nanos() as u64);
+    }
+
+    fn drop_abandoned(self: &Rc<Self>) {
+        for partition in self.table.all() {
+            self.replies.drop_abandoned(&partition);
+            // The batch that is first now may not have been checked.
+            self.check_parked(&partition);
+        }
     }
 
     /// Appends a batch that the broker itself wrote, if its partition can take one; what a topic asks of its producers does not hold
@@ -152,12 +173,16 @@ impl Intake {
         source: BatchSource,
         token: AppendToken,
     ) {
+        let unanswered = self.context.unanswered();
+        let has_memory = unanswered.takes_broker_batch() && self.flusher.memory().has_reserve();
+        let token = token.with_cost(unanswered.add(true, records.len()));
         match self
             .checker
             .check_takes(partition, source)
             .and_then(|()| self.checker.check_copies(partition, Acks::All))
         {
             Err(why) => self.replies.refuse(token, why),
+            Ok(()) if !has_memory => self.replies.refuse(token, PartitionError::TimedOut),
             Ok(()) => {
                 let batch = UncheckedBatch {
                     records,
@@ -172,6 +197,7 @@ impl Intake {
 
     /// Appends what continues a follower's log, now or when there is room. Where there will be none, the copy has a setback.
     pub fn append_copied(self: &Rc<Self>, partition: &Rc<HostedPartition>, run: CopiedRun) {
+        self.producer_memory.enforce();
         partition.appends.set_paced(run.makes_way);
         partition.parked.push_copied(run);
         // It may use the reserve, so that of equally full disks the leader's refuses first.
@@ -184,16 +210,35 @@ impl Intake {
 
     fn append_waiting_copies(&self, partition: &Rc<HostedPartition>) {
         partition.parked.append_copied(|run| {
-            if partition.preparation.is_rolling() {
+            if partition.preparation.is_rolling() || !self.flusher.memory().has_room() {
                 return Err(run);
             }
             let (now, wall) = (self.context.clock().monotonic(), self.context.append_time());
             let size_bytes = run.headers.iter().map(|header| header.size_bytes()).sum();
             let mut replica = partition.replica.borrow_mut();
-            replica.append_copied(run, wall, now.as_ns())?;
+            self.counting_memory(&mut replica, |replica| {
+                replica.append_copied(run, wall, now.as_ns())
+            })?;
             self.on_appended(partition, size_bytes, now);
             Ok(())
         });
+    }
+
+    fn counting_memory<T>(
+        &self,
+        replica: &mut HostedReplica,
+        append: impl FnOnce(&mut HostedReplica) -> T,
+    ) -> T {
+        let chunk_bytes = replica.log().held_bytes();
+        let state_bytes = producer_memory::memory_bytes(replica.producers());
+        let outcome = append(replica);
+        self.flusher
+            .memory()
+            .on_allocated(replica.log().held_bytes().saturating_sub(chunk_bytes));
+        self.producer_memory.on_grown(
+            producer_memory::memory_bytes(replica.producers()).saturating_sub(state_bytes),
+        );
+        outcome
     }
 
     /// The partition, if it takes a producer's batch at present.
@@ -240,13 +285,17 @@ impl Intake {
         }
     }
 
-    /// Hands the partition's next batch to its replica. False where the log has no room: the batch is the first of the parked ones then.
+    /// Hands the partition's next batch to its replica. False if it must wait for room or memory: it is then the first parked batch.
     fn append_checked(
         &self,
         partition: &Rc<HostedPartition>,
         batch: CheckedBatch,
         mut token: AppendToken,
     ) -> bool {
+        if !token.is_of_broker() && !self.flusher.memory().has_room() {
+            partition.parked.put_back(batch, token);
+            return false;
+        }
         let (now, wall) = (self.context.clock().monotonic(), self.context.append_time());
         let end_before = partition.replica.borrow().log().end().offset;
         let outcome = if partition.preparation.is_rolling() {
@@ -256,7 +305,9 @@ impl Intake {
             replica
                 .producers_mut()
                 .forget_if_expired(batch.header(), || self.context.producer_expiry());
-            replica.append(&batch, token.transaction(), wall, now.as_ns())
+            self.counting_memory(&mut replica, |replica| {
+                replica.append(&batch, token.transaction(), wall, now.as_ns())
+            })
         };
         let may_be_replaced = partition.may_be_replaced(&self.context);
         let mut replica = partition.replica.borrow_mut();
@@ -417,6 +468,7 @@ impl Intake {
     ) -> Result<(), PartitionError> {
         loop {
             self.preparer.prepare(partition).await?;
+            let _turn = self.await_memory(partition).await;
             partition.check_usable()?;
             while let Some((batch, token)) = partition.parked.take_checked() {
                 if !self.append_checked(partition, batch, token) {
@@ -429,6 +481,21 @@ impl Intake {
                 return Ok(());
             }
         }
+    }
+
+    /// Completes when the first parked batch may be appended, or the partition has become unusable.
+    async fn await_memory(&self, partition: &HostedPartition) -> Option<Turn> {
+        let memory = self.flusher.memory();
+        if memory.has_room() || !partition.parked.first_needs_memory() {
+            return None;
+        }
+        let unneeded = async {
+            let _unusable = partition
+                .until(|partition| !partition.parked.first_needs_memory())
+                .await;
+            None
+        };
+        future::or(memory.wait(), unneeded).await
     }
 
     fn lacks_room(&self, partition: &HostedPartition) -> bool {
@@ -446,146 +513,4 @@ fn release_when_written(growth: Growth, partition: Rc<HostedPartition>, end: Off
         drop(growth);
     })
     .detach();
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::disk_guard::Room;
-    use crate::test_shard::{TestShard, batch, builder};
-    use corelog_base::metrics::Gauge;
-    use corelog_base::model::{ProducerEpoch, ProducerId, Sequence, TimestampMs};
-    use corelog_base::record::Codec;
-    use corelog_base::record::encode::BatchBuilder;
-
-    #[test]
-    fn batches_keep_their_order_through_long_checks_and_waits_for_room() {
-        TestShard::run(async |shard| {
-            let partition = shard.create("t", &[]).await;
-            let compressed = builder(900_000).codec(Codec::Lz4).build().into();
-            let large = batch(TestShard::LARGE_BYTES);
-            let batches = [compressed, batch(10), large.clone(), large, batch(10)];
-            for (ack, offset) in batches
-                .map(|it| shard.append(&partition, it))
-                .into_iter()
-                .zip(0..)
-            {
-                assert_eq!(ack.await.unwrap(), Offset(offset));
-            }
-            assert_eq!(shard.figures.gauge(Gauge::AcksWaiting), 0);
-        });
-    }
-
-    #[test]
-    fn batches_after_one_that_found_the_disk_full_are_refused_with_it() {
-        TestShard::run(async |shard| {
-            let partition = shard.create("t", &[]).await;
-            let acks = [10; 3].map(|bytes| shard.produce(&partition, bytes));
-            shard.parts.context.log_dir().set_room(Room::Reserve);
-            let [checked_before, second, third] = acks;
-            assert!(checked_before.await.is_ok());
-            assert!(matches!(second.await, Err(PartitionError::NoRoom(_))));
-            shard.parts.context.log_dir().set_room(Room::Free);
-            assert!(matches!(third.await, Err(PartitionError::NoRoom(_))));
-        });
-    }
-
-    #[test]
-    fn acks_all_is_refused_below_min_insync_replicas() {
-        TestShard::run(async |shard| {
-            let partition = shard.create("t", &[("min.insync.replicas", "2")]).await;
-            shard
-                .produce(&partition, 10)
-                .await
-                .expect("never more are needed than there are copies");
-            shard
-                .change_partition(&partition, |it| {
-                    it.replicas.push(corelog_base::model::NodeId(2))
-                })
-                .await;
-            assert!(matches!(
-                shard.produce(&partition, 10).await,
-                Err(PartitionError::NotEnoughReplicas { .. })
-            ));
-        });
-    }
-
-    #[test]
-    fn recovery_does_not_revive_a_producer_whose_last_batch_has_expired() {
-        TestShard::run(async |shard| {
-            let two_days_ago = TimestampMs(shard.parts.context.clock().now().0 - 2 * 86_400_000);
-            let old_batch = |sequence| {
-                let builder = BatchBuilder::new().record(two_days_ago, None, None);
-                let builder = builder.producer(ProducerId(1), ProducerEpoch(0), Sequence(sequence));
-                Bytes::from(builder.build())
-            };
-            let written = shard.create("t", &[]).await;
-            shard.append(&written, old_batch(0)).await.unwrap();
-            assert!(shard.append(&written, old_batch(5)).await.is_err());
-
-            let shard = shard.restart().await;
-            let partition = shard.parts.table.get(written.partition).unwrap();
-            assert_eq!(
-                shard
-                    .parts
-                    .lookups
-                    .active_producers(written.partition)
-                    .unwrap(),
-                []
-            );
-            for (sequence, offset) in [(0, 0), (5, 1)] {
-                let appended = shard.append(&partition, old_batch(sequence)).await;
-                assert_eq!(appended.unwrap(), Offset(offset));
-            }
-        });
-    }
-
-    #[test]
-    fn recompressed_batches_keep_their_order_and_their_retries_are_recognised() {
-        TestShard::run(async |shard| {
-            let partition = shard
-                .create("t", &[("compression.type", "uncompressed")])
-                .await;
-            // Together they grow by more than the shard's budget.
-            let send = |sequence: i32| {
-                let builder = builder([900_000, 10][sequence as usize % 2])
-                    .codec([Codec::Lz4, Codec::None, Codec::Zstd][sequence as usize % 3])
-                    .producer(ProducerId(1), ProducerEpoch(0), Sequence(sequence));
-                (sequence, shard.append(&partition, builder.build().into()))
-            };
-            let acks: Vec<_> = (0..32).chain(28..32).map(send).collect();
-            for (sequence, ack) in acks {
-                assert_eq!(ack.await.unwrap(), Offset(sequence.into()));
-            }
-            assert!(partition.replica.borrow().log().size_bytes() > 16 * 900_000);
-            assert_eq!(shard.figures.counter(Counter::BatchesRecompressed), 23);
-        });
-    }
-
-    #[test]
-    fn jitter_rolls_segments_early_and_at_different_ages() {
-        TestShard::run(async |shard| {
-            let configs = [("segment.ms", "1000"), ("segment.jitter.ms", "500")];
-            let partition = shard.create("t", &configs).await;
-            let start = shard.parts.context.clock().now().0;
-            for step in 0..200 {
-                let builder =
-                    BatchBuilder::new().record(TimestampMs(start + 50 * step), None, None);
-                shard
-                    .append(&partition, builder.build().into())
-                    .await
-                    .unwrap();
-            }
-            let replica = partition.replica.borrow();
-            let sealed = replica.log().sealed().iter();
-            let counts: Vec<_> = sealed
-                .map(|segment| segment.next_offset().since(segment.base_offset()))
-                .collect();
-            assert!(
-                counts.iter().all(|count| (11..=21).contains(count)),
-                "{counts:?}"
-            );
-            assert!(counts.iter().any(|count| *count != counts[0]), "{counts:?}");
-        });
-    }
 }

@@ -4,6 +4,8 @@
 //! intake          keeps a partition's batches in order, and appends them
 //!   transactions    holds a transaction's first batch until its coordinator has verified it; appends markers
 //!   checker         validates the batch
+//!   append_memory   limits the memory of bytes that are appended but not in their segments
+//!   producer_memory limits the memory of producer state and aborted transactions
 //!   preparer        preallocates space in the segment, or creates the next segment
 //!     preallocation   limits that space
 //!     space_check     measures the file system for the disk guard
@@ -27,6 +29,7 @@
 //! After a crash: every acknowledged batch remains, except with `write.caching`. After a power loss, every synced batch remains.
 
 pub(super) mod activity;
+mod append_memory;
 pub(super) mod caching;
 mod checker;
 pub(super) mod checkpointer;
@@ -36,6 +39,7 @@ pub(super) mod intake;
 pub(super) mod journal;
 pub(super) mod preallocation;
 pub(super) mod preparer;
+mod producer_memory;
 pub(super) mod queue;
 pub(super) mod reclaimer;
 pub(super) mod sealer;

@@ -100,6 +100,9 @@ impl Sealer {
             .borrow_mut()
             .log_mut()
             .on_sealed(base_offset, matches!(stored, Ok(true)));
+        if let Some(sealed) = partition.replica.borrow().log().sealed().find(base_offset) {
+            self.context.read_ahead().count_indexes(sealed);
+        }
         drop(turn);
         partition.changes.notify();
         self.context.metrics().count(Counter::SegmentsSealed, 1);

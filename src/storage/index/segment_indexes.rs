@@ -6,9 +6,12 @@ use corelog_base::model::{FilePosition, Offset, TimestampMs};
 
 use super::index_builder::{IndexBuilder, IndexLengths};
 use super::index_files::{self, IndexTail};
-use super::offset_index::{OffsetIndex, OffsetIndexEntry, SegmentEnd};
-use super::time_index::TimeIndex;
+use super::offset_index::{OFFSET_INDEX_ENTRY_BYTES, OffsetIndex, OffsetIndexEntry, SegmentEnd};
+use super::time_index::{TIME_INDEX_ENTRY_BYTES, TimeIndex};
 use corelog_io::file_error::FileError;
+
+/// The least distance between two entries of a thinned index.
+const THINNED_INTERVAL_BYTES: u64 = 64 * 1024;
 
 #[derive(Clone, Debug)]
 pub struct SegmentIndexes {
@@ -40,6 +43,38 @@ impl SegmentIndexes {
     /// All of them, as their files are to hold them.
     pub fn to_files(&self) -> IndexTail {
         IndexTail::of_both(&self.offsets, &self.times, IndexLengths::default())
+    }
+
+    #[cfg(test)]
+    pub(crate) fn of_both(offsets: OffsetIndex, times: TimeIndex) -> Self {
+        Self { offsets, times }
+    }
+
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.offsets.len() * OFFSET_INDEX_ENTRY_BYTES + self.times.len() * TIME_INDEX_ENTRY_BYTES
+    }
+
+    /// Indexes with fewer entries, whose floors are at most a few intervals lower. They are for lookups only, never for the files.
+    pub(crate) fn thinned(&self) -> Self {
+        let mut offsets = OffsetIndex::new(self.offsets.base_offset());
+        let mut next_position = THINNED_INTERVAL_BYTES;
+        for entry in self.offsets.iter() {
+            if entry.position.0 >= next_position {
+                offsets.append(entry);
+                next_position = entry.position.0 + THINNED_INTERVAL_BYTES;
+            }
+        }
+        let mut times = TimeIndex::new(self.times.base_offset());
+        let mut floors = offsets.iter().peekable();
+        for entry in self.times.iter() {
+            let passed =
+                std::iter::from_fn(|| floors.next_if(|floor| floor.offset <= entry.offset));
+            if passed.count() > 0 {
+                times.append_if_later(entry);
+            }
+        }
+        drop(floors);
+        Self { offsets, times }
     }
 
     /// Where to read forward from to find `offset`.

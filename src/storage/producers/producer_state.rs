@@ -293,9 +293,7 @@ impl ProducerState {
                 || self.transactions.is_open(*id)
         });
         self.transactions.expire(expiry);
-        if self.producers.is_empty() {
-            self.producers = FxHashMap::default();
-        }
+        self.producers.shrink_to(2 * self.producers.len());
         before - self.producers.len()
     }
 
@@ -384,17 +382,29 @@ impl ProducerState {
 
     /// A sixteenth at once, so that a flood of new producers costs each of them little.
     fn forget_least_recent(&mut self) {
+        self.forget_oldest(PRODUCERS_PER_PARTITION_MAX / 16 + 1);
+    }
+
+    /// Forgets the producers that wrote least recently until `count` are left, and frees their memory. Keeps open transactions.
+    #[doc(hidden)]
+    pub fn keep_most_recent(&mut self, count: usize) {
+        if self.producers.len() > count {
+            self.forget_oldest(self.producers.len() - count);
+            self.producers.shrink_to_fit();
+        }
+    }
+
+    fn forget_oldest(&mut self, count: usize) {
         let mut last_offsets: Vec<Offset> = self
             .producers
             .iter()
             .filter(|(id, _)| !self.transactions.is_open(**id))
             .map(|(_, entry)| entry.last().last_offset)
             .collect();
-        if last_offsets.len() <= PRODUCERS_PER_PARTITION_MAX / 16 {
+        let Some(last) = count.min(last_offsets.len()).checked_sub(1) else {
             return;
-        }
-        let (_, &mut newest_forgotten, _) =
-            last_offsets.select_nth_unstable(PRODUCERS_PER_PARTITION_MAX / 16);
+        };
+        let (_, &mut newest_forgotten, _) = last_offsets.select_nth_unstable(last);
         self.producers.retain(|id, entry| {
             entry.last().last_offset > newest_forgotten || self.transactions.is_open(*id)
         });

@@ -10,6 +10,7 @@ pub struct ByteRun {
     start: FilePosition,
     end: FilePosition,
     pieces: SmallVec<[Bytes; 4]>,
+    buffer_bytes: usize,
 }
 
 impl ByteRun {
@@ -18,14 +19,41 @@ impl ByteRun {
             start,
             end: start,
             pieces: SmallVec::new(),
+            buffer_bytes: 0,
         }
     }
 
     /// Adds the bytes that follow.
     pub fn push(&mut self, piece: Bytes) {
+        let buffer_bytes = piece.len();
+        self.push_part(piece, buffer_bytes);
+    }
+
+    /// Like `push`, for a piece that keeps a buffer of `buffer_bytes` alive.
+    #[doc(hidden)]
+    pub fn push_part(&mut self, piece: Bytes, buffer_bytes: usize) {
         self.end = self.end.plus(piece.len() as u64);
         if !piece.is_empty() {
             self.pieces.push(piece);
+            self.buffer_bytes += buffer_bytes;
+        }
+    }
+
+    /// An upper bound of the memory that the run keeps alive. A cut does not lower it.
+    #[doc(hidden)]
+    #[inline]
+    pub fn buffer_bytes(&self) -> usize {
+        self.buffer_bytes
+    }
+
+    /// Puts the last piece into an owner, which is dropped with the last reference to that piece.
+    #[doc(hidden)]
+    pub fn wrap_last_piece<T: AsRef<[u8]> + Send + 'static>(
+        &mut self,
+        wrap: impl FnOnce(Bytes) -> T,
+    ) {
+        if let Some(last) = self.pieces.last_mut() {
+            *last = Bytes::from_owner(wrap(std::mem::take(last)));
         }
     }
 
@@ -61,6 +89,7 @@ impl ByteRun {
     /// Adds the bytes of another run, wherever in the log they lie.
     pub fn append(&mut self, other: Self) {
         self.end = self.end.plus(other.len() as u64);
+        self.buffer_bytes += other.buffer_bytes;
         self.pieces.extend(other.pieces);
     }
 
@@ -72,7 +101,7 @@ impl ByteRun {
         );
         let mut skip = (start.0 - self.start.0) as usize;
         let mut take = (end.0 - start.0) as usize;
-        let mut pieces = SmallVec::new();
+        let mut pieces: SmallVec<[Bytes; 4]> = SmallVec::new();
         for mut piece in self.pieces.drain(..) {
             let front = skip.min(piece.len());
             let _ = piece.split_to(front);
@@ -83,7 +112,16 @@ impl ByteRun {
                 pieces.push(piece);
             }
         }
-        Self { start, end, pieces }
+        Self {
+            start,
+            end,
+            buffer_bytes: if pieces.is_empty() {
+                0
+            } else {
+                self.buffer_bytes
+            },
+            pieces,
+        }
     }
 
     /// Takes its first `size_bytes` away; it must have them.

@@ -8,6 +8,7 @@
 pub mod batch_selection;
 pub mod byte_run;
 mod descriptor_queue;
+mod loaded_indexes;
 pub mod newest_record;
 mod offset_order;
 pub mod open_files;

@@ -15,15 +15,21 @@ use rustc_hash::FxHashMap;
 use smallvec::SmallVec;
 
 use crate::cache::{Block, BlockKey, Cache, Retention};
-use crate::log::SegmentKey;
+use crate::index::segment_indexes::SegmentIndexes;
+use crate::log::{Floor, SegmentKey};
 use crate::reading::byte_run::ByteRun;
+use crate::reading::loaded_indexes::LoadedIndexes;
 use crate::reading::open_files::{OpenFiles, SegmentFile};
+use crate::segment::sealed_segment::SealedSegment;
 use corelog_base::metrics::{Counter, ShardMetrics};
 use corelog_base::model::FilePosition;
 use corelog_base::model::limits::{PAGE_BYTES, READ_BLOCK_BYTES};
 use corelog_io::clock::Clock;
 use corelog_io::disk::{DiskError, DiskOperation, OpenMode};
+use corelog_io::event::Event;
 use corelog_io::executor;
+use corelog_io::file_error::FileError;
+use corelog_io::page_allocator::block_bytes;
 
 /// Reads from the disk that tell how many segments are read at present. More segments than that share what is kept as if they were so many.
 const RECENT_READS_MAX: usize = 1024;
@@ -42,8 +48,10 @@ struct Shared {
     cache: Cache,
     readers: RefCell<RecentReaders>,
     loading_bytes: Cell<usize>,
-    /// At the limit nothing is prefetched.
+    /// At the limit nothing is prefetched. Above twice the limit, a read that misses the cache waits.
     loading_bytes_max: usize,
+    loaded: Event,
+    indexes: RefCell<LoadedIndexes>,
     files: OpenFiles,
     metrics: ShardMetrics,
     clock: Clock,
@@ -73,6 +81,8 @@ impl ReadAhead {
             readers: RefCell::default(),
             loading_bytes: Cell::new(0),
             loading_bytes_max,
+            loaded: Event::new(),
+            indexes: RefCell::new(LoadedIndexes::new(usize::MAX)),
             files,
             metrics,
             clock,
@@ -81,6 +91,41 @@ impl ReadAhead {
             shared: Rc::new(shared),
             retention: Retention::Kept,
         }
+    }
+
+    /// Limits the memory of the indexes of sealed segments.
+    #[doc(hidden)]
+    pub fn with_index_limit(self, limit_bytes: usize) -> Self {
+        self.shared.indexes.replace(LoadedIndexes::new(limit_bytes));
+        self
+    }
+
+    /// Counts the indexes that a sealed segment has just got in memory.
+    #[doc(hidden)]
+    pub fn count_indexes(&self, segment: &Rc<SealedSegment>) {
+        self.shared.indexes.borrow_mut().add(segment);
+    }
+
+    /// Like [`Floor::load_index`], and counts the index.
+    #[doc(hidden)]
+    pub async fn load_index(&self, floor: &Floor) -> bool {
+        let is_loaded = floor.load_index().await;
+        if is_loaded && let Floor::InIndexOf(segment) = floor {
+            self.count_indexes(segment);
+        }
+        is_loaded
+    }
+
+    pub(super) async fn indexes(
+        &self,
+        segment: &Rc<SealedSegment>,
+    ) -> Result<Rc<SegmentIndexes>, FileError> {
+        if let Some(indexes) = segment.indexes_in_memory() {
+            return Ok(indexes);
+        }
+        let indexes = segment.indexes().await?;
+        self.count_indexes(segment);
+        Ok(indexes)
     }
 
     /// For background work, which leaves no blocks in the cache behind it.
@@ -113,6 +158,15 @@ impl ReadAhead {
         let key_of = |number| BlockKey { segment, number };
         let first = BlockKey::holding(segment, wanted.start).number;
         let last = BlockKey::holding(segment, FilePosition(wanted.end.0 - 1)).number;
+        let is_cached = |key: BlockKey| {
+            let block = cache.block(key);
+            block.is_some_and(|block| block.covers(&key.part_of(&wanted)))
+        };
+        while self.shared.loading_bytes.get() / 2 > self.shared.loading_bytes_max
+            && !(first..=last).map(key_of).all(is_cached)
+        {
+            self.shared.loaded.wait().await;
+        }
         let is_sequential =
             (first.saturating_sub(1)..=first).any(|number| cache.block(key_of(number)).is_some());
         let reader_count = self.shared.readers.borrow().count_with(segment);
@@ -155,14 +209,14 @@ impl ReadAhead {
         for block in &mut blocks.0 {
             let part = block.key().part_of(&wanted);
             if let Some(bytes) = block.bytes(&part).await {
-                run.push(bytes);
+                run.push_part(bytes, block_bytes(block.len_bytes()));
                 continue;
             }
             // The reader gets the error from a read of its own.
             *block = Rc::new(Block::loading(block.key(), part, self.retention));
             let bytes = self.read_from_disk(&file, block).await?;
             block.end_loading(Some(bytes.clone()));
-            run.push(bytes);
+            run.push_part(bytes, block_bytes(block.len_bytes()));
         }
         Ok((run, blocks))
     }
@@ -226,6 +280,7 @@ impl ReadAhead {
                 this.shared.cache.forget_block(&loading);
             }
             loading.end_loading(bytes);
+            this.shared.loaded.notify();
         })
         .detach();
         block

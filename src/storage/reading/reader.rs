@@ -66,7 +66,7 @@ pub async fn read_batches(read: SegmentRead, ahead: &ReadAhead) -> Result<ByteRu
         Floor::AfterBatch { end, next } => (end, next, next),
         Floor::Indexed(entry) => (entry.position, key.segment, entry.offset),
         Floor::InIndexOf(segment) => {
-            let entry = segment.indexes().await?.floor_entry(wanted.offset);
+            let entry = ahead.indexes(&segment).await?.floor_entry(wanted.offset);
             (entry.position, key.segment, entry.offset)
         }
     };
@@ -177,9 +177,11 @@ pub async fn find_by_time(
     for view in views {
         let mut next = match &view.floor {
             Floor::At(_) | Floor::AfterBatch { .. } | Floor::Indexed(_) => from,
-            Floor::InIndexOf(segment) => {
-                segment.indexes().await?.floor_by_time(timestamp).max(from)
-            }
+            Floor::InIndexOf(segment) => ahead
+                .indexes(segment)
+                .await?
+                .floor_by_time(timestamp)
+                .max(from),
         };
         let mut floor = view.floor;
         loop {

@@ -162,6 +162,15 @@ impl SealedSegment {
         }
     }
 
+    /// Keeps fewer entries in memory, if the files have all of them.
+    pub(crate) fn thin_indexes(&self) {
+        if self.are_indexes_stored.get()
+            && let Some(indexes) = &mut *self.indexes.borrow_mut()
+        {
+            *indexes = Rc::new(indexes.thinned());
+        }
+    }
+
     /// Indexes that only memory has.
     pub fn unstored_indexes(&self) -> Option<Rc<SegmentIndexes>> {
         let is_stored = self.are_indexes_stored.get();

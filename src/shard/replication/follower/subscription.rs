@@ -146,6 +146,8 @@ impl Subscription {
 
     /// Ends the subscription. Waiting consumers are woken, because no more records will arrive for them.
     pub fn end(self, replies: &Replies) -> Ticket {
+        // The leader's window no longer covers the parked runs. The next subscription receives them again.
+        self.partition.parked.drop_copied();
         let mut replica = self.partition.replica.borrow_mut();
         let waiters = replica.on_unsubscribed(self.ticket().number);
         waiters.iter().for_each(|waiter| replies.wake(waiter));

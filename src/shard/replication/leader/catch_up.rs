@@ -209,7 +209,7 @@ impl CatchUp {
         };
         self.subscriptions.with(id, |subscription, sender| {
             if is_unchanged(subscription) {
-                subscription.send_run(run, sender);
+                subscription.send_run(run, &self.context, sender);
                 self.subscriptions.due().call(id);
             }
         });

@@ -112,7 +112,7 @@ impl Subscription {
         if self.state.may_send_live(written, is_awaited)
             && let Some(run) = self.read_from_memory(sender.run_bytes(Lane::Live))
         {
-            self.send_run(run, sender);
+            self.send_run(run, context, sender);
             LiveStep::Sent
         } else if self.next() < written {
             let lane = if is_throttled {
@@ -141,10 +141,10 @@ impl Subscription {
     }
 
     /// Queues `run` in the current lane. Afterwards `send_live` chooses the lane again.
-    pub fn send_run(&mut self, run: Run, sender: &mut Sender) {
+    pub fn send_run(&mut self, run: Run, context: &ShardContext, sender: &mut Sender) {
         let log_end = self.partition.replica.borrow().log().end().offset;
         self.state.on_run_sent(run.end, run.bytes.len(), log_end);
-        self.send(Some(run.bytes), sender);
+        self.send(Some(context.pinned().lend(run.bytes)), sender);
         self.state.end_catch_up();
     }
 

@@ -145,6 +145,13 @@ impl Intake {
             Ok(guard) if guard.verified_at.is_none() && !is_verifying => {
                 return self.append_unchecked(partition, guarded(batch, guard), at_once_bytes);
             }
+            Ok(guard)
+                if guard.verified_at.is_some()
+                    && !self.producer_memory.takes_transaction(partition) =>
+            {
+                let why = PartitionError::Producer(ProducerRefusal::TooManyTransactions);
+                return self.replies.refuse(batch.token, why);
+            }
             Ok(_) => {}
         }
         if verifications.waiting_count.get() >= WAITING_BATCHES_MAX {
@@ -215,6 +222,10 @@ impl Intake {
         let (id, epoch) = (request.producer_id, request.producer_epoch);
         let (key, verifications) = ((request.partition, id), &self.verifications);
         let admitted = answer.and_then(|guard| {
+            // The parked batches before it may have been dropped.
+            if batch.token.is_abandoned() {
+                return Err(PartitionError::TimedOut);
+            }
             let partition = self.admit(request.partition, batch.token.acks())?;
             if !partition.replica.borrow().producers().knows(id) {
                 verifications.check_no_gap(key, epoch, sequence)?;

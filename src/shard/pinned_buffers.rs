@@ -1,0 +1,111 @@
+//! Limits the memory that unsent records keep alive beyond their own bytes.
+//!
+//! A fetch response or a replication message refers to the cache's chunks and blocks. A few bytes pin a whole buffer, also after the cache
+//! has evicted it, and a peer that stops reading pins it for minutes. At the limit, reads copy their records instead. So a stalled peer
+//! costs other readers a copy, and never makes them wait.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use bytes::Bytes;
+
+use corelog_io::reached::Reached;
+use corelog_storage::reading::byte_run::ByteRun;
+
+/// A run that pins no more than this part of its size in addition is neither counted nor copied.
+const FREE_EXCESS_PART: usize = 4;
+
+pub struct PinnedBuffers {
+    limit_bytes: usize,
+    /// Only the shard adds. The core that sends the records subtracts.
+    used_bytes: Arc<AtomicUsize>,
+}
+
+/// The last piece of a run, which is sent last and carries the charge for the whole run.
+struct ChargedPiece {
+    piece: Bytes,
+    excess_bytes: usize,
+    used_bytes: Arc<AtomicUsize>,
+}
+
+impl PinnedBuffers {
+    pub fn new(limit_bytes: usize) -> Self {
+        Self {
+            limit_bytes,
+            used_bytes: Arc::default(),
+        }
+    }
+
+    /// The same bytes, in a form that may wait for a peer.
+    pub fn lend(&self, mut run: ByteRun) -> ByteRun {
+        let excess_bytes = run.buffer_bytes().saturating_sub(run.len());
+        if run.is_empty() || excess_bytes <= run.len() / FREE_EXCESS_PART {
+            return run;
+        }
+        if self.used_bytes() + excess_bytes > self.limit_bytes {
+            Reached::PinnedRecordsCopied.count();
+            let mut copy = ByteRun::starting_at(run.start());
+            copy.push(run.to_vec().into());
+            return copy;
+        }
+        self.used_bytes.fetch_add(excess_bytes, Ordering::Relaxed);
+        run.wrap_last_piece(|piece| ChargedPiece {
+            piece,
+            excess_bytes,
+            used_bytes: self.used_bytes.clone(),
+        });
+        run
+    }
+
+    /// An upper bound: a buffer that several runs share counts for each of them.
+    pub fn used_bytes(&self) -> usize {
+        self.used_bytes.load(Ordering::Relaxed)
+    }
+}
+
+impl AsRef<[u8]> for ChargedPiece {
+    fn as_ref(&self) -> &[u8] {
+        &self.piece
+    }
+}
+
+impl Drop for ChargedPiece {
+    fn drop(&mut self) {
+        self.used_bytes
+            .fetch_sub(self.excess_bytes, Ordering::Relaxed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use corelog_base::model::FilePosition;
+
+    fn part_of(buffer: &Bytes, len_bytes: usize) -> ByteRun {
+        let mut run = ByteRun::starting_at(FilePosition(7));
+        run.push_part(buffer.slice(..len_bytes), buffer.len());
+        run
+    }
+
+    #[test]
+    fn records_are_copied_only_while_other_runs_hold_the_limit() {
+        let (pinned, buffer) = (PinnedBuffers::new(1_000), Bytes::from(vec![1; 1_000]));
+        let is_shared = |run: &ByteRun| run.to_contiguous().as_ptr() == buffer.as_ptr();
+        let stalled = pinned.lend(part_of(&buffer, 100));
+        assert!(is_shared(&stalled));
+        assert_eq!(pinned.used_bytes(), 900);
+
+        let copied = pinned.lend(part_of(&buffer, 100));
+        assert!(!is_shared(&copied));
+        assert_eq!(copied.start(), stalled.start());
+        assert_eq!(copied.to_vec(), stalled.to_vec());
+        assert!(
+            is_shared(&pinned.lend(part_of(&buffer, 800))),
+            "it is dense"
+        );
+
+        drop(stalled);
+        assert_eq!(pinned.used_bytes(), 0);
+        assert!(is_shared(&pinned.lend(part_of(&buffer, 100))));
+    }
+}

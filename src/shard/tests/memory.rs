@@ -1,0 +1,235 @@
+//! A shard stays within its memory limits while its disk is slow and its clients misbehave.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use super::{Abort, Classic, Fixture, ReadUncommitted, transactional};
+use crate::call::Call;
+use crate::command::{AppendItem, AppendReply, AppendRequest, PartitionError, ReadItem};
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::token::AppendReceipt;
+use crate::test_shard::{TestShard, batch, builder};
+use corelog_base::model::limits::CHUNK_BYTES_MAX;
+use corelog_base::model::{
+    CoordinatorEpoch, LogMark, Marker, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs,
+};
+use corelog_base::record::RecordBatchHeader;
+use corelog_io::clock::Monotonic;
+use corelog_io::executor;
+use corelog_io::simulation::DiskFaults;
+use corelog_partition::leader::Acks;
+use corelog_partition::replica::ProducerRefusal;
+
+const BATCH_BYTES: usize = 500_000;
+const LARGE_SEGMENTS: [(&str, &str); 1] = [("segment.bytes", "104857600")];
+
+fn stall_segment_writes(shard: &TestShard, stall: Duration) {
+    shard.disk.set_faults(DiskFaults {
+        segment_write_stalls: 1.0,
+        stall,
+        ..DiskFaults::default()
+    });
+}
+
+fn held_bytes(partition: &HostedPartition) -> usize {
+    partition.replica.borrow().log().held_bytes()
+}
+
+/// The limit for producers' batches, and the chunks of the last append below it.
+fn held_bytes_max(shard: &TestShard) -> usize {
+    let memory = shard.parts.context.memory();
+    memory.write_back_bytes + memory.request_bytes / 2 + 2 * CHUNK_BYTES_MAX
+}
+
+/// Dropping the call is what a closed connection does.
+fn send(shard: &TestShard, partition: &HostedPartition) -> Call<Vec<AppendReply>> {
+    let (reply, call) = shard.parts.context.router().open_call();
+    let request = AppendRequest {
+        items: vec![AppendItem {
+            partition: partition.partition,
+            records: batch(BATCH_BYTES),
+        }],
+        transaction: None,
+        acks: Acks::All,
+        timeout: Duration::from_secs(1),
+        sent_at: Monotonic::ZERO,
+    };
+    shard.parts.intake.append(request, reply);
+    call
+}
+
+#[test]
+fn batches_wait_in_order_for_a_slow_disk_and_no_partition_starves() {
+    TestShard::run(async |shard| {
+        let busy = shard.create("busy", &LARGE_SEGMENTS).await;
+        let quiet = shard.create("quiet", &[]).await;
+        stall_segment_writes(&shard, Duration::from_secs(2));
+        let calls: Vec<_> = (0..60).map(|_| send(&shard, &busy)).collect();
+        executor::sleep(Duration::from_millis(500)).await;
+        assert!(busy.parked.first_needs_memory());
+        shard.produce(&quiet, 10).await.unwrap();
+        assert!(busy.parked.first_needs_memory(), "the quiet one overtook");
+        while !busy.parked.is_empty() {
+            assert!(held_bytes(&busy) <= held_bytes_max(&shard));
+            executor::sleep(Duration::from_millis(50)).await;
+        }
+        for (call, offset) in calls.into_iter().zip(0..) {
+            assert_eq!(call.await.remove(0).unwrap().base_offset, Offset(offset));
+        }
+        assert_eq!(shard.parts.context.unanswered().producer_bytes(), 0);
+    });
+}
+
+#[test]
+fn batches_of_closed_connections_do_not_pile_up_while_the_disk_hangs() {
+    TestShard::run(async |shard| {
+        let partition = shard.create("t", &LARGE_SEGMENTS).await;
+        let context = &shard.parts.context;
+        stall_segment_writes(&shard, Duration::from_secs(1_000_000));
+        let mut open = None;
+        for round in 0..80 {
+            let call = send(&shard, &partition);
+            if round == 40 {
+                open = Some(call);
+            }
+            executor::sleep(Duration::from_millis(50)).await;
+            assert!(held_bytes(&partition) <= held_bytes_max(&shard));
+            let limit_bytes = context.memory().request_bytes + 2 * BATCH_BYTES;
+            assert!(context.unanswered().producer_bytes() <= limit_bytes);
+        }
+        let mut open = open.unwrap();
+        let answer = futures_lite::future::poll_once(&mut open).await;
+        assert!(answer.is_none(), "an open connection's batch keeps waiting");
+        shard.parts.replies.fail(&partition, &"broken");
+        let answer = open.await.remove(0);
+        assert!(matches!(answer, Err(PartitionError::LogDirOffline(_))));
+        shard.pass(1).await;
+        assert!(!partition.preparation.is_running());
+    });
+}
+
+#[test]
+fn coordinator_writes_pass_waiting_producers_and_have_a_limit_of_their_own() {
+    TestShard::run(async |shard| {
+        let busy = shard.create("busy", &LARGE_SEGMENTS).await;
+        let state = shard.create("state", &LARGE_SEGMENTS).await;
+        stall_segment_writes(&shard, Duration::from_secs(1_000_000));
+        let _calls: Vec<_> = (0..30).map(|_| send(&shard, &busy)).collect();
+        shard.pass(1).await;
+        assert!(busy.parked.first_needs_memory());
+        let mut appended_count = 0;
+        for _ in 0..30 {
+            let (intake, receipt) = (&shard.parts.intake, AppendReceipt::default());
+            let call = intake.append_own(&state, batch(BATCH_BYTES), receipt.clone());
+            shard.pass(1).await;
+            if receipt.get().is_some() {
+                appended_count += 1;
+            } else {
+                assert!(matches!(call.await[0], Err(PartitionError::TimedOut)));
+            }
+        }
+        let reserve_bytes = shard.parts.context.memory().request_bytes / 2;
+        assert!(appended_count > 0);
+        assert!(held_bytes(&busy) + held_bytes(&state) <= held_bytes_max(&shard) + reserve_bytes);
+    });
+}
+
+#[test]
+fn unsent_records_pin_no_more_than_the_limit_and_further_reads_are_still_served() {
+    TestShard::run(async |shard| {
+        let fixture = Fixture::new(shard, Classic, &LARGE_SEGMENTS).await;
+        for _ in 0..100 {
+            fixture
+                .shard
+                .produce(&fixture.partition, 10_000)
+                .await
+                .unwrap();
+        }
+        // After a restart the batches come from a block of 1 MiB.
+        let fixture = fixture.restart().await;
+        let context = &fixture.shard.parts.context;
+        let item = ReadItem {
+            max_bytes: 1,
+            ..fixture.item(0, ReadUncommitted)
+        };
+        let mut unsent = Vec::new();
+        for _ in 0..20 {
+            unsent.push(fixture.fetch(item).await.records.remove(0));
+        }
+        assert!(unsent.iter().all(|records| records == &unsent[0]));
+        let is_shared = |records: &&bytes::Bytes| records.as_ptr() == unsent[0].as_ptr();
+        let block_count = context.cache_loans().pinned_bytes >> 20;
+        assert_eq!(unsent.iter().filter(is_shared).count(), block_count);
+        drop(unsent);
+        assert_eq!(context.pinned().used_bytes(), 0);
+    });
+}
+
+#[test]
+fn a_flood_of_producers_is_forgotten_across_partitions_and_spares_small_ones() {
+    TestShard::run(async |shard| {
+        let from = |id| {
+            let builder = builder(1).producer(ProducerId(id), ProducerEpoch(0), Sequence(0));
+            bytes::Bytes::from(builder.build())
+        };
+        let count = |partition: &Rc<HostedPartition>| partition.replica.borrow().producers().len();
+        let quiet = shard.create("quiet", &[]).await;
+        shard.append(&quiet, from(0)).await.unwrap();
+        let flooded = [shard.create("a", &[]).await, shard.create("b", &[]).await];
+        for partition in &flooded {
+            let acks: Vec<_> = (0..7_000)
+                .map(|id| shard.append(partition, from(id)))
+                .collect();
+            for ack in acks {
+                ack.await.unwrap();
+            }
+        }
+        shard.produce(&quiet, 1).await.unwrap();
+        assert!(flooded.iter().map(count).sum::<usize>() < 12_000);
+        assert_eq!(count(&quiet), 1);
+        for partition in &flooded {
+            let retried = shard.append(partition, from(6_999)).await;
+            assert_eq!(retried.unwrap(), Offset(6_999), "the newest are kept");
+        }
+    });
+}
+
+#[test]
+fn a_partition_with_too_many_aborted_transactions_refuses_new_ones_until_they_leave() {
+    TestShard::run(async |shard| {
+        let fixture = Fixture::new(shard, Classic, &[]).await;
+        let limit_bytes = fixture.shard.parts.context.cache_loans().aborted_bytes;
+        let header = RecordBatchHeader::parse(&transactional((9, 0), 0, b"k", 1)).unwrap();
+        let marker = Marker {
+            producer_id: ProducerId(9),
+            producer_epoch: ProducerEpoch(0),
+            coordinator_epoch: CoordinatorEpoch(0),
+            outcome: Abort,
+        };
+        let mut end = Offset::ZERO;
+        {
+            let mut replica = fixture.partition.replica.borrow_mut();
+            let state = replica.producers_mut().transactions_mut();
+            while state.aborted().memory_bytes() <= limit_bytes {
+                state.on_batch(&header, LogMark::segment_start(end), TimestampMs(0));
+                state.on_marker(&marker, end.plus(1), TimestampMs(0));
+                end = end.plus(2);
+                state.on_committed(end);
+            }
+        }
+        assert!(matches!(
+            fixture.send((1, 0), 0).await,
+            Err(PartitionError::Producer(
+                ProducerRefusal::TooManyTransactions
+            ))
+        ));
+        fixture.shard.produce(&fixture.partition, 1).await.unwrap();
+        {
+            let mut replica = fixture.partition.replica.borrow_mut();
+            let state = replica.producers_mut().transactions_mut();
+            state.aborted_mut().forget_below(end);
+        }
+        fixture.shard.pass(2).await;
+        fixture.send((1, 0), 0).await.unwrap();
+    });
+}

@@ -1,0 +1,73 @@
+//! Limits the memory of batches that are appended but not in their segments yet.
+//!
+//! The request budget cannot do that, because a request may end while its batch is unwritten: it times out, the leader loses contact, or
+//! the connection closes. At the limit, the batches of producers and of other leaders stay parked. Their requests stay in flight, so the
+//! broker stops reading from their connections.
+
+use std::cell::Cell;
+use std::rc::Rc;
+
+use crate::write::write_back::WriteBack;
+use corelog_io::event::Event;
+use corelog_io::reached::Reached;
+use corelog_io::turns::{Turn, Turns};
+
+pub struct AppendMemory {
+    write_back: Rc<WriteBack>,
+    limit_bytes: usize,
+    /// Above the limit, for markers and coordinator records, so that producers cannot crowd them out.
+    reserve_bytes: usize,
+    /// What appends have allocated since the flusher last counted the logs' memory.
+    uncounted_bytes: Cell<usize>,
+    freed: Event,
+    waiters: Turns,
+}
+
+impl AppendMemory {
+    /// Acknowledged bytes may fill `write_back_bytes`. The limit and the reserve each add half of `request_bytes`.
+    pub fn new(write_back: &Rc<WriteBack>, write_back_bytes: usize, request_bytes: usize) -> Self {
+        Self {
+            write_back: write_back.clone(),
+            limit_bytes: write_back_bytes + request_bytes / 2,
+            reserve_bytes: request_bytes / 2,
+            uncounted_bytes: Cell::new(0),
+            freed: Event::new(),
+            waiters: Turns::default(),
+        }
+    }
+
+    fn used_bytes(&self) -> usize {
+        self.write_back.held_bytes() + self.uncounted_bytes.get()
+    }
+
+    /// Whether one more batch of any size may be appended.
+    pub fn has_room(&self) -> bool {
+        self.used_bytes() < self.limit_bytes
+    }
+
+    pub fn has_reserve(&self) -> bool {
+        self.used_bytes() < self.limit_bytes + self.reserve_bytes
+    }
+
+    pub fn on_allocated(&self, bytes: usize) {
+        self.uncounted_bytes.update(|before| before + bytes);
+    }
+
+    /// The flusher has counted every log that was appended to or written.
+    pub fn on_counted(&self) {
+        self.uncounted_bytes.set(0);
+        if self.has_room() {
+            self.freed.notify();
+        }
+    }
+
+    /// Completes when there is room, in the order of the calls. The next waiter continues when the result is dropped.
+    pub async fn wait(&self) -> Option<Turn> {
+        Reached::AppendAwaitedMemory.count();
+        let turn = self.waiters.take().await;
+        while !self.has_room() {
+            self.freed.wait().await;
+        }
+        turn
+    }
+}

@@ -1,0 +1,161 @@
+//! Limits the producer state and the aborted-transaction indexes of all partitions of a shard together.
+//!
+//! ```text
+//! producers              the partitions that remember the most forget those that wrote least recently
+//! aborted transactions   a partition with more than an equal share of the limit refuses new transactions
+//! ```
+
+use std::cell::Cell;
+use std::rc::Rc;
+use std::time::Duration;
+
+use crate::context::ShardContext;
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::table::PartitionTable;
+use crate::memory_share::PRODUCER_BYTES;
+use corelog_io::clock::Monotonic;
+use corelog_storage::producers::producer_state::ProducerState;
+
+/// Adding up the partitions waits until they have grown by this part of the smaller limit.
+const GROWTH_PART: usize = 8;
+
+/// While transactions are refused, the partitions are added up this often, because retention and compaction shrink their indexes.
+const RECOUNT_INTERVAL: Duration = Duration::from_secs(1);
+
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
+
+pub struct ProducerMemory {
+    context: Rc<ShardContext>,
+    table: Rc<PartitionTable>,
+    producer_count_max: usize,
+    aborted_bytes_max: usize,
+    grown_bytes: Cell<usize>,
+    /// `None` until the first count, which covers what recovery has loaded.
+    counted_at: Cell<Option<Monotonic>>,
+    /// Set while the aborted-transaction indexes are over their limit: one partition's share of it.
+    aborted_share_bytes: Cell<Option<usize>>,
+    warned_at: Cell<Option<Monotonic>>,
+}
+
+/// The memory that the limits cover, of one partition.
+pub fn memory_bytes(state: &ProducerState) -> usize {
+    state.len() * PRODUCER_BYTES + state.transactions().aborted().memory_bytes()
+}
+
+impl ProducerMemory {
+    pub fn new(context: &Rc<ShardContext>, table: &Rc<PartitionTable>) -> Self {
+        let limits = context.cache_loans();
+        Self {
+            context: context.clone(),
+            table: table.clone(),
+            producer_count_max: limits.producer_count,
+            aborted_bytes_max: limits.aborted_bytes,
+            grown_bytes: Cell::new(0),
+            counted_at: Cell::new(None),
+            aborted_share_bytes: Cell::new(None),
+            warned_at: Cell::new(None),
+        }
+    }
+
+    pub fn on_grown(&self, bytes: usize) {
+        self.grown_bytes.update(|before| before + bytes);
+    }
+
+    /// Call this before appends, with no replica borrowed.
+    pub fn enforce(&self) {
+        let smaller_bytes = (self.producer_count_max * PRODUCER_BYTES).min(self.aborted_bytes_max);
+        if self.grown_bytes.get() > smaller_bytes / GROWTH_PART || self.counted_at.get().is_none() {
+            self.recount();
+        }
+    }
+
+    pub fn takes_transaction(&self, partition: &HostedPartition) -> bool {
+        let is_over = || {
+            let share_bytes = self.aborted_share_bytes.get();
+            share_bytes.is_some_and(|share_bytes| aborted_bytes(partition) > share_bytes)
+        };
+        if is_over() && self.has_passed(&self.counted_at, RECOUNT_INTERVAL) {
+            self.recount();
+        }
+        !is_over()
+    }
+
+    fn recount(&self) {
+        self.grown_bytes.set(0);
+        self.counted_at.set(Some(self.context.clock().monotonic()));
+        let partitions = self.table.all();
+
+        let index_bytes: usize = partitions.iter().map(|hosted| aborted_bytes(hosted)).sum();
+        let is_over = index_bytes > self.aborted_bytes_max;
+        self.aborted_share_bytes
+            .set(is_over.then(|| self.aborted_bytes_max / partitions.len()));
+        if is_over && self.may_warn() {
+            tracing::warn!(
+                index_bytes,
+                limit_bytes = self.aborted_bytes_max,
+                "the memory for aborted transactions is full: the partitions with the most of them refuse new transactions; shorten their retention or give the broker more memory"
+            );
+        }
+
+        let count_of = |hosted: &Rc<HostedPartition>| hosted.replica.borrow().producers().len();
+        let counts: Vec<usize> = partitions.iter().map(count_of).collect();
+        if counts.iter().sum::<usize>() <= self.producer_count_max {
+            return;
+        }
+        let kept_count = cap_for(counts, self.producer_count_max / 4 * 3);
+        for partition in &partitions {
+            let mut replica = partition.replica.borrow_mut();
+            replica.producers_mut().keep_most_recent(kept_count);
+        }
+        if self.may_warn() {
+            tracing::warn!(
+                limit_count = self.producer_count_max,
+                kept_per_partition = kept_count,
+                "the memory for idempotent producers is full: forgetting those that wrote least recently; reuse producers or give the broker more memory"
+            );
+        }
+    }
+
+    fn has_passed(&self, since: &Cell<Option<Monotonic>>, interval: Duration) -> bool {
+        let now = self.context.clock().monotonic();
+        since.get().is_none_or(|at| now.since(at) >= interval)
+    }
+
+    fn may_warn(&self) -> bool {
+        let is_due = self.has_passed(&self.warned_at, WARNING_INTERVAL);
+        if is_due {
+            self.warned_at.set(Some(self.context.clock().monotonic()));
+        }
+        is_due
+    }
+}
+
+fn aborted_bytes(partition: &HostedPartition) -> usize {
+    let replica = partition.replica.borrow();
+    replica.producers().transactions().aborted().memory_bytes()
+}
+
+/// The largest cap on each of `counts` that brings their sum within `total`, and at least 1.
+fn cap_for(mut counts: Vec<usize>, mut total: usize) -> usize {
+    counts.sort_unstable();
+    for (index, count) in counts.iter().enumerate() {
+        let share = total / (counts.len() - index);
+        if *count > share {
+            return share.max(1);
+        }
+        total -= count;
+    }
+    usize::MAX
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_partitions_with_the_most_producers_are_capped() {
+        assert_eq!(cap_for(vec![100, 2, 8, 50], 70), 30);
+        assert_eq!(cap_for(vec![100, 2, 8, 50], 160), usize::MAX);
+        assert_eq!(cap_for(vec![5, 5, 5], 2), 1);
+    }
+}

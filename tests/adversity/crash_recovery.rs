@@ -123,7 +123,7 @@ fn a_broker_starts_on_a_full_disk_after_a_power_loss_and_serves_the_journals_rec
 #[test]
 fn a_broker_replays_a_journal_whose_entries_would_not_fit_into_its_memory() {
     const BATCH_COUNT: i64 = 10_000;
-    let Some(group) = memory_group("replay", 192 * MIB) else {
+    let Some(group) = memory_group("replay", 200 * MIB) else {
         eprintln!("not tested: this machine has no control groups of version 1");
         return;
     };

@@ -254,7 +254,8 @@ mod tests {
             shard
                 .change_partition(&partition, |it| it.replicas.push(NodeId(2)))
                 .await;
-            let first = read(&shard.parts.context, &partition, Offset(0), 1).await;
+            // Offset 0 keeps an empty batch, as the start of its leader epoch.
+            let first = read(&shard.parts.context, &partition, Offset(1), 1).await;
             assert!(first.unwrap().had_gap);
             assert!(partition.health.damage().is_none());
         });

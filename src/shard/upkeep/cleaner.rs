@@ -506,8 +506,11 @@ mod tests {
             shard.append(&partition, batch.into()).await.unwrap();
             shard.elect(&partition, Some(TestShard::NODE)).await;
         }
-        shard.pass(2).await;
-        shard.parts.cleaner.round().await;
+        // The first round rolls the segment, which may not be synced yet.
+        for _ in 0..2 {
+            shard.pass(2).await;
+            shard.parts.cleaner.round().await;
+        }
         assert_eq!(shard.offsets(&partition, 0).await.unwrap(), [1, 2]);
         partition
     }
@@ -531,6 +534,7 @@ mod tests {
         TestShard::run(async |shard| {
             let partition = with_tombstone(&shard).await;
             shard.pass(6).await;
+            shard.parts.context.grant_lease();
             let (id, both) = (partition.partition, [TestShard::NODE, NodeId(2)]);
             for (compacted_end, isr_count, expected) in
                 [(1, 2, &[1, 2][..]), (2, 1, &[1, 2]), (2, 2, &[2])]

@@ -310,6 +310,15 @@ fn an_unfenced_broker_with_an_offline_disk_is_replaced_and_is_no_target() {
         let fault = Some(BrokerFault::DiskOffline);
         world.apply(NodeRecord::FaultChanged { node, fault });
     }
+    // An offline broker gives up its leaderships.
+    let image = world.image.clone();
+    for (id, before) in partitions(&image).filter(|(_, state)| state.leader == Some(NodeId(1))) {
+        let successor = before.replicas[1];
+        world.set(
+            id,
+            &before.changed(|state| state.set_leader(Some(successor))),
+        );
+    }
     assert_eq!((world.pass(DELAY_S), world.heal()), (0, 9));
     assert_eq!([1, 5].map(|id| world.replica_count(id)), [0, 0]);
 }

@@ -304,10 +304,12 @@ fn a_batch_inside_a_torn_record_is_not_taken_for_the_logs_next_batch() {
     let mut inner = data(b"inner");
     stamp(inner.first_chunk_mut().unwrap(), Offset(2), LeaderEpoch(3));
     let log = TestLog::unsynced(
-        vec![data(b"first"), data(&[inner, vec![7; 2_000]].concat())],
+        vec![data(b"first"), data(&[inner, vec![7; 10_000]].concat())],
         4,
     );
-    log.damage(0, |bytes| bytes[512..].fill(0));
+    let mut torn = fs::read(log.path(0)).unwrap()[..4096].to_vec();
+    torn.resize(4 * 4096, 0);
+    fs::write(log.path(0), torn).unwrap();
     assert_eq!(log.recover(), (1, vec![1]));
     assert_eq!(log.set_aside_count(), 0);
 }

@@ -310,7 +310,12 @@ impl<'a> Walk<'a> {
             }
             _ => LostMarkers::Any,
         };
-        let leader_epoch = self.place.leader_epoch;
+        let mut leader_epoch = self.place.leader_epoch;
+        if !leader_epoch.is_known() {
+            // A hole at the start of the log joins the epoch that follows it.
+            let next_epoch = self.following(end)?.and_then(|next| next.leader_epoch);
+            leader_epoch = next_epoch.unwrap_or(leader_epoch).max(LeaderEpoch::FIRST);
+        }
         Ok(self.fits_segment(next_offset).then_some(Piece::Hole(Hole {
             segment,
             bytes: position..end,

@@ -15,6 +15,10 @@ pub struct FileError {
 /// The operation of an fsync of a directory.
 pub const SYNC_DIRECTORY: &str = "sync directory";
 
+/// The operation that rewrites the damaged segments of one log. It needs far more room than the opening of another log.
+#[doc(hidden)]
+pub const SALVAGE: &str = "salvage";
+
 /// The operation of a syncfs.
 pub const SYNC_FILE_SYSTEM: &str = "sync the file system of";
 

@@ -27,6 +27,9 @@ use corelog_metadata::{
     TopicChange,
 };
 
+/// The longest pause after a slow attempt to open the pending partitions.
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(10);
+
 /// How long after one attempt to open the partitions that could not be opened the next one follows.
 const PENDING_PARTITIONS_RETRY_MS: u64 = 1_000;
 
@@ -125,8 +128,11 @@ impl MetadataApplier {
                 self.context.router().answer(report, applied);
             }
             if clock.monotonic() >= retry_at {
+                let started = clock.monotonic();
                 self.hosting.open_pending().await;
-                retry_at = clock.monotonic() + retry_after;
+                // An attempt may read a whole log, and updates wait meanwhile.
+                let now = clock.monotonic();
+                retry_at = now + (4 * now.since(started)).clamp(retry_after, RETRY_PAUSE_MAX);
             }
         }
     }

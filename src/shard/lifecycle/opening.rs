@@ -24,7 +24,7 @@ use corelog_base::model::limits::PAGE_BYTES;
 use corelog_base::model::{
     AssignmentEpoch, LogMark, NodeId, Offset, ShardId, TopicName, TopicPartition,
 };
-use corelog_io::file_error::FileError;
+use corelog_io::file_error::{FileError, SALVAGE};
 use corelog_io::planted::Planted;
 use corelog_io::reached::Reached;
 use corelog_io::{dir, fs};
@@ -532,7 +532,11 @@ pub(super) fn open_all(
                 let why: Arc<str> = error.to_string().into();
                 if error.is_of_a_broken_disk() {
                     log_dir.fail(&error);
-                } else if error.is_shortage() {
+                } else if error.is_shortage()
+                    && error
+                        .file_error()
+                        .is_none_or(|error| error.operation != SALVAGE)
+                {
                     shortage = Some(why.clone());
                 }
                 opened.failed.push((partition, why));

@@ -63,6 +63,10 @@ impl JournalView {
                 });
             }
         })?;
+        // The rings may have been read once before the manifest turned out not to fit them.
+        if journal.losses().iter().any(|loss| loss.ring.is_none()) {
+            entries.clear();
+        }
         Ok(Self {
             losses: journal.losses().to_vec(),
             journal,

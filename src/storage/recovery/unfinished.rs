@@ -46,6 +46,29 @@ pub(super) fn ends_at_damage(
     Ok(rest.iter().any(|it| *it != 0))
 }
 
+/// Whether data follows a long run of zeros at `from`. It samples pages at doubling distances, so it finds data that is at least as long
+/// as the run, without reading all the preallocated space.
+pub(super) fn has_distant_data(path: &Path, size_bytes: u64, from: u64) -> Result<bool, FileError> {
+    let distances = std::iter::successors(Some(ZEROS_CHECKED_BYTES), |bytes| bytes.checked_mul(2));
+    let mut positions = distances
+        .map(|distance_bytes| from + distance_bytes)
+        .take_while(|position| position + PAGE_BYTES as u64 <= size_bytes)
+        .peekable();
+    if positions.peek().is_none() {
+        return Ok(false);
+    }
+    let file = File::open(path).map_err(FileError::of("open", path))?;
+    let mut page = vec![0; PAGE_BYTES];
+    for position in positions {
+        file.read_exact_at(&mut page, position)
+            .map_err(FileError::of("read", path))?;
+        if page.iter().any(|byte| *byte != 0) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -7,6 +7,7 @@ use crate::checkpoint::PartitionCheckpoint;
 use crate::recovery::replay::Replay;
 use crate::recovery::salvage::DamagedLog;
 use crate::recovery::scan::{ScanStart, ScanStop};
+use crate::recovery::unfinished::has_distant_data;
 use crate::segment::abandoned_segments::holds_nothing;
 use crate::set_aside::SetAside;
 use corelog_io::file_error::FileError;
@@ -78,8 +79,15 @@ impl Recovery<'_> {
         let (set_aside, end) = (SetAside::of_partition(self.dir), replay.end);
         let reason = format!("recovery truncated the log at offset {}", end.next_offset);
         let keep = || {
-            if is_cut_short && self.files.segments.contains_key(&replay.last_segment) {
-                set_aside.copy_tail(&self.path_of(replay.last_segment), end.position, &reason)?;
+            let (path, is_only_replica) = (
+                self.path_of(replay.last_segment),
+                matches!(self.repair, Repair::Salvage { .. }),
+            );
+            if let Some(&size_bytes) = self.files.segments.get(&replay.last_segment)
+                && (is_cut_short
+                    || is_only_replica && has_distant_data(&path, size_bytes, end.position.0)?)
+            {
+                set_aside.copy_tail(&path, end.position, &reason)?;
             }
             for &base_offset in &replay.unreachable {
                 if !holds_nothing(self.dir, base_offset, self.files.segments[&base_offset])? {

@@ -12,7 +12,8 @@
 //! appended. `walk` tells the two cases apart, and `transactions` settles the transactions whose markers may be lost.
 //!
 //! After a crash during a salvage: before its checkpoint is written, the log is unchanged. That checkpoint puts the whole log below the
-//! recovery point, so the journal no longer writes to it and the next start salvages what is left.
+//! recovery point, so the journal no longer writes to it and the next start salvages what is left. That start has no producer
+//! snapshot, so it aborts each transaction whose marker is still lost.
 
 mod segment_bytes;
 #[cfg(test)]
@@ -33,7 +34,8 @@ use crate::directory::partition_files::{self, PartitionFiles};
 use crate::set_aside::SetAside;
 use corelog_base::model::{FilePosition, LeaderEpoch, Offset, TopicPartition};
 use corelog_base::record::RecordBatchHeader;
-use corelog_io::file_error::FileError;
+use corelog_io::disk::FileSystemSpace;
+use corelog_io::file_error::{FileError, SALVAGE};
 use corelog_io::fs::{self, File};
 use corelog_io::{atomic_file, dir, fault_point};
 use segment_bytes::SegmentBytes;
@@ -156,6 +158,7 @@ impl<'a> DamagedLog<'a> {
 
 impl Salvage<'_> {
     fn write_segments(&self) -> Result<(), FileError> {
+        self.check_room()?;
         for (&segment, splices) in &self.segments {
             let path = cleaned_log_path(self.log.dir, segment);
             let mut source = SegmentBytes::open(log_path(self.log.dir, segment))?;
@@ -178,6 +181,21 @@ impl Salvage<'_> {
             };
             source.for_each_part(position..end, &mut write)?;
             fault_point::change(|| file.sync_all()).map_err(FileError::of("sync", &path))?;
+        }
+        Ok(())
+    }
+
+    /// A copy that cannot fit must not fill the disk for the other partitions.
+    fn check_room(&self) -> Result<(), FileError> {
+        let (dir, sizes) = (self.log.dir, &self.log.files.segments);
+        let rewritten = self
+            .segments
+            .keys()
+            .filter_map(|segment| sizes.get(segment));
+        let space = FileSystemSpace::of(dir).map_err(FileError::of("measure", dir))?;
+        if rewritten.sum::<u64>() > space.free_bytes {
+            let full = std::io::Error::from_raw_os_error(libc::ENOSPC);
+            return Err(FileError::of(SALVAGE, dir)(full));
         }
         Ok(())
     }
@@ -218,6 +236,16 @@ impl Salvage<'_> {
         for (&segment, _) in files.segments.range(unsynced_from..) {
             partition_files::sync_segment(dir, segment, FilePosition::ZERO)?;
         }
+        // Before the snapshot goes: after a failure here, the next attempt still knows how each transaction ended.
+        for &segment in self.segments.keys() {
+            if files
+                .segments
+                .get(&segment)
+                .is_some_and(|size_bytes| *size_bytes > 0)
+            {
+                set_aside.link_file(&log_path(dir, segment), SET_ASIDE_REASON)?;
+            }
+        }
         partition_files::create_if_missing(dir, end.next_offset)?;
         partition_files::remove_producers(dir, end.next_offset)?;
         dir::sync_dir(dir)?;
@@ -236,13 +264,6 @@ impl Salvage<'_> {
         .write(dir)?;
         for &segment in self.segments.keys() {
             let (rewritten, path) = (cleaned_log_path(dir, segment), log_path(dir, segment));
-            if files
-                .segments
-                .get(&segment)
-                .is_some_and(|size_bytes| *size_bytes > 0)
-            {
-                set_aside.link_file(&path, SET_ASIDE_REASON)?;
-            }
             fault_point::growth(|| fs::rename(&rewritten, &path))
                 .map_err(FileError::of("rename", &rewritten))?;
             dir::sync_dir(dir)?;

@@ -315,6 +315,27 @@ fn a_batch_inside_a_torn_record_is_not_taken_for_the_logs_next_batch() {
 }
 
 #[test]
+fn a_misdirected_batch_costs_only_the_batches_that_it_has_overwritten() {
+    let log = TestLog::checkpointed(plain(40), 20);
+    log.erase(2);
+    log.damage(3, |bytes| {
+        let later = &log.batches[15].2;
+        bytes[..later.len()].copy_from_slice(later);
+    });
+    log.erase(4);
+    log.remove(".index");
+    assert_eq!(log.recover(), (40, vec![2, 3, 4]));
+}
+
+#[test]
+fn batches_after_a_long_run_of_zeros_are_set_aside() {
+    let log = TestLog::unsynced(plain(400), 400);
+    log.damage(10, |bytes| bytes[..80 * 1024].fill(0));
+    assert_eq!(log.recover().0, 10);
+    assert_eq!(log.set_aside_count(), 1);
+}
+
+#[test]
 fn a_replica_with_a_leader_is_truncated_at_its_damage_and_sets_the_rest_aside() {
     let log = TestLog::unsynced(plain(10), 4);
     log.damage(1, |bytes| bytes[100] ^= 1);

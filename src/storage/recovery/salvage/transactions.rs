@@ -65,11 +65,16 @@ impl Transactions {
             aborted.extend(index_file::read(&log.dir.join(name.to_string()))?.unwrap_or_default());
         }
         let mut snapshot = None;
-        if let Some(end) = log.checkpoint.map(|stored| stored.recovery_point.offset)
-            && let Ok(producers) = producer_snapshot::read(log.dir, end, now_ns)?
-        {
-            let open = producers.transactions().open_transactions().collect();
-            snapshot = Some(Snapshot { end, open });
+        if let Some(point) = log.checkpoint.map(|stored| stored.recovery_point) {
+            let end = point.offset;
+            if point.producer_count == 0 {
+                // No snapshot is written while no transaction is open or aborted.
+                let open = BTreeMap::new();
+                snapshot = Some(Snapshot { end, open });
+            } else if let Ok(producers) = producer_snapshot::read(log.dir, end, now_ns)? {
+                let open = producers.transactions().open_transactions().collect();
+                snapshot = Some(Snapshot { end, open });
+            }
         }
         Ok(Self {
             aborted,

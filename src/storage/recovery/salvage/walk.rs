@@ -33,6 +33,9 @@ const MAGIC_AT: usize = 16;
 /// In a larger batch, other damage would pass for a flipped bit too often.
 const FLIPPED_BIT_BATCH_BYTES_MAX: u64 = 2 * 1024 * 1024;
 
+/// How far the walk looks for the log's own batches after the first intact batch that follows a hole.
+const LOOK_AHEAD_BYTES: u64 = 2 * 1024 * 1024;
+
 pub enum Piece {
     Batch {
         header: RecordBatchHeader,
@@ -515,6 +518,28 @@ impl<'a> Walk<'a> {
             || after.starts_with(&header.next_offset().0.to_be_bytes())
             || RecordBatchHeader::from_array(&after)
                 .is_ok_and(|next| next.base_offset >= header.next_offset());
-        Ok(is_delimited.then_some(header.base_offset))
+        Ok((is_delimited && !self.is_misplaced(&header, position)?).then_some(header.base_offset))
+    }
+
+    /// Whether an intact batch with lower offsets follows `found`. A misdirected write has then put `found` here.
+    fn is_misplaced(
+        &mut self,
+        found: &RecordBatchHeader,
+        position: u64,
+    ) -> Result<bool, FileError> {
+        let skipped = self.place.next_offset.plus(1)..found.base_offset;
+        if skipped.is_empty() {
+            return Ok(false);
+        }
+        let from = position + found.size_bytes() as u64;
+        for start in from..(from + LOOK_AHEAD_BYTES).min(self.bytes.size_bytes()) {
+            if let Ok(header) = RecordBatchHeader::from_array(&self.bytes.header_at(start)?)
+                && skipped.contains(&header.base_offset)
+                && self.verifies(&header, start)?
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 }

@@ -408,8 +408,19 @@ impl Ledger {
             return (start > deleted_to).then(|| format!("nobody deleted beyond {deleted_to}"));
         };
         let mut gone = partition.known.range(deleted_to..start.max(deleted_to));
-        let (offset, _) = gone.find(|(_, id)| {
-            let sent = self.values[id].sent;
+        let (offset, _) = gone.find(|(offset, id)| {
+            let value = &self.values[id];
+            // A segment expires by the records that compaction has left in it.
+            let is_replaced = || {
+                let mut later = partition.known.range(**offset + 1..);
+                later.any(|(_, other)| self.values[other].key == value.key)
+            };
+            let is_old_tombstone =
+                value.len.is_none() && value.sent + topic.rules.delete_retention <= now;
+            if topic.rules.is_compacted && (is_old_tombstone || is_replaced()) {
+                return false;
+            }
+            let sent = value.sent;
             let is_judged = self.clock_jumped.is_none_or(|at| at < sent);
             is_judged && now + LATE_MAX + DRIFT_MAX < sent + retention
         })?;

@@ -12,6 +12,10 @@ pub const ONCE_FAILED: &[(u64, &str)] = &[
     (46, "directory-name-unsynced"),
     (48, "recovery-without-sync"),
     (298, "recovery-without-sync, of a topic made later"),
+    (
+        271,
+        "the checker held a record that compaction had removed to retention",
+    ),
     (348, "metadata-behind-hole"),
     (422, "the checker took two clients' commits for ordered"),
     (

@@ -22,6 +22,7 @@ use corelog_api::reply::RequestId;
 use corelog_api::reply_budget::ReplySize;
 use corelog_api::throttle::QuotaExhausted;
 use corelog_base::metrics::Gauge;
+use corelog_base::model::limits::RECV_BUF_BYTES_MIN;
 use corelog_base::protocol::request::{Request, RequestError};
 use corelog_io::executor;
 use corelog_io::net::{Connection, NetError, Reader, Writer};
@@ -196,7 +197,10 @@ async fn receive(
             let ready = admission.ready_to_dispatch(router, size);
             presence.without_haste(context.shard.clock(), ready).await;
             let mut admitted = admission.take(&mut undispatched, frame.len(), size);
-            admitted.permit.cover_elements(element_count);
+            // The quota never refuses a small fetch, so charging its long poll would only block larger requests.
+            if size != ReplySize::OfGrant || frame.len() > RECV_BUF_BYTES_MIN {
+                admitted.permit.cover_elements(element_count);
+            }
             let mut continues = true;
             let (id, dispatched) = match (request, &mut login) {
                 (Ok(request), Some(login)) if login.intercepts(&request, now) => {

@@ -55,6 +55,8 @@ pub struct Sending {
     held_since: Cell<Option<Monotonic>>,
     /// Since when the connection has been busy without a reply.
     unanswered_since: Cell<Option<Monotonic>>,
+    /// The kernel's send queue at the last sweep that looked at it.
+    queued_bytes: Cell<Option<usize>>,
 }
 
 impl Sending {
@@ -65,6 +67,7 @@ impl Sending {
             stalled_since: Cell::new(None),
             held_since: Cell::new(None),
             unanswered_since: Cell::new(None),
+            queued_bytes: Cell::new(None),
         }
     }
 
@@ -155,6 +158,14 @@ impl Roster {
         };
         for (_, presence) in &*self.present.borrow() {
             let sending = &presence.sending;
+            // A socket becomes writable only after a third of its buffer has drained, which takes a slow client many seconds.
+            if replies_are_full && sending.is_under_way.get() {
+                let queued_bytes = presence.closer.queued_bytes();
+                let before = sending.queued_bytes.replace(queued_bytes);
+                if before.is_some() && before != queued_bytes {
+                    sending.progressed();
+                }
+            }
             sending.note(presence.idle_since.get().is_none(), now);
             if over(&presence.receiving_since, request_timeout)
                 || replies_are_full && over(&sending.held_since, request_timeout)

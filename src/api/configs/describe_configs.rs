@@ -33,7 +33,7 @@ pub async fn handle(
         types: version >= TYPES_FROM,
         documentation: version >= TYPES_FROM && request.include_documentation,
     };
-    // A repeated resource is answered once, because its configs are much larger than its name.
+    // All configs of a resource are listed only once, because they are much larger than its name.
     let mut seen = KeyedSet::default();
     let resources = request.resources.into_iter().filter(|resource| {
         // A broker id has many spellings.
@@ -42,7 +42,8 @@ pub async fn handle(
             Ok(ConfigResource::Broker(node)) => text(node),
             _ => resource.resource_name.clone(),
         };
-        seen.insert((resource.resource_type, name))
+        let keys = resource.configuration_keys.as_ref();
+        keys.is_some_and(|keys| !keys.is_empty()) || seen.insert((resource.resource_type, name))
     });
     let results = resources.map(|resource| {
         let result = DescribeConfigsResult::default().with_resource_type(resource.resource_type);

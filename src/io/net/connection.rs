@@ -355,6 +355,21 @@ pub struct Closer {
 }
 
 impl Closer {
+    /// The bytes in the kernel's send queue, if known.
+    #[doc(hidden)]
+    pub fn queued_bytes(&self) -> Option<usize> {
+        let stream = self.stream.upgrade()?;
+        let descriptor = match &stream.socket {
+            Socket::Real(tcp) => Some(tcp.as_raw_fd()),
+            #[cfg(feature = "simulation")]
+            Socket::Simulated(_) => None,
+        }?;
+        let mut bytes: libc::c_int = 0;
+        // SAFETY: the descriptor is open as long as the stream, and the call writes one int.
+        let result = unsafe { libc::ioctl(descriptor, libc::TIOCOUTQ, &raw mut bytes) };
+        (result == 0).then_some(bytes as usize)
+    }
+
     pub fn close(&self) {
         if let Some(stream) = self.stream.upgrade() {
             stream.socket.shutdown(Shutdown::Both);

@@ -1,7 +1,7 @@
 //! Limits the producer state and the aborted-transaction indexes of all partitions of a shard together.
 //!
 //! ```text
-//! producers              the partitions that remember the most forget those that wrote least recently
+//! producers              the shard forgets those that wrote least recently, in whichever partition
 //! aborted transactions   a partition with more than an equal share of the limit refuses new transactions
 //! ```
 
@@ -98,19 +98,26 @@ impl ProducerMemory {
         }
 
         let count_of = |hosted: &Rc<HostedPartition>| hosted.replica.borrow().producers().len();
-        let counts: Vec<usize> = partitions.iter().map(count_of).collect();
-        if counts.iter().sum::<usize>() <= self.producer_count_max {
+        let count: usize = partitions.iter().map(count_of).sum();
+        if count <= self.producer_count_max {
             return;
         }
-        let kept_count = cap_for(counts, self.producer_count_max / 4 * 3);
+        let mut writes = Vec::with_capacity(count);
+        for partition in &partitions {
+            writes.extend(partition.replica.borrow().producers().last_writes());
+        }
+        let excess_count = count - self.producer_count_max / 4 * 3;
+        let Some(last) = excess_count.min(writes.len()).checked_sub(1) else {
+            return;
+        };
+        let (_, &mut newest_forgotten, _) = writes.select_nth_unstable(last);
         for partition in &partitions {
             let mut replica = partition.replica.borrow_mut();
-            replica.producers_mut().keep_most_recent(kept_count);
+            replica.producers_mut().forget_up_to(newest_forgotten);
         }
         if self.may_warn() {
             tracing::warn!(
                 limit_count = self.producer_count_max,
-                kept_per_partition = kept_count,
                 "the memory for idempotent producers is full: forgetting those that wrote least recently; reuse producers or give the broker more memory"
             );
         }
@@ -133,29 +140,4 @@ impl ProducerMemory {
 fn aborted_bytes(partition: &HostedPartition) -> usize {
     let replica = partition.replica.borrow();
     replica.producers().transactions().aborted().memory_bytes()
-}
-
-/// The largest cap on each of `counts` that brings their sum within `total`, and at least 1.
-fn cap_for(mut counts: Vec<usize>, mut total: usize) -> usize {
-    counts.sort_unstable();
-    for (index, count) in counts.iter().enumerate() {
-        let share = total / (counts.len() - index);
-        if *count > share {
-            return share.max(1);
-        }
-        total -= count;
-    }
-    usize::MAX
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_the_partitions_with_the_most_producers_are_capped() {
-        assert_eq!(cap_for(vec![100, 2, 8, 50], 70), 30);
-        assert_eq!(cap_for(vec![100, 2, 8, 50], 160), usize::MAX);
-        assert_eq!(cap_for(vec![5, 5, 5], 2), 1);
-    }
 }

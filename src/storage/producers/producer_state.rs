@@ -114,6 +114,15 @@ pub(crate) struct ProducerEntry {
     is_live: bool,
 }
 
+/// Orders producers of different partitions by their last batch. The offset breaks ties.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum LastWrite {
+    Replayed(TimestampMs, Offset),
+    /// In nanoseconds of the monotonic clock.
+    Live(u64, Offset),
+}
+
 /// What one partition knows of its idempotent producers.
 ///
 /// Rules: a batch counts from its append on, written or not, so that a repeat in flight is recognised. A producer that is
@@ -394,6 +403,22 @@ impl ProducerState {
         }
     }
 
+    /// Of the producers that have no open transaction.
+    #[doc(hidden)]
+    pub fn last_writes(&self) -> impl Iterator<Item = LastWrite> {
+        let producers = self.producers.iter();
+        let closed = producers.filter(|(id, _)| !self.transactions.is_open(**id));
+        closed.map(|(_, entry)| entry.last_write())
+    }
+
+    /// Keeps open transactions.
+    #[doc(hidden)]
+    pub fn forget_up_to(&mut self, newest: LastWrite) {
+        self.producers
+            .retain(|id, entry| entry.last_write() > newest || self.transactions.is_open(*id));
+        self.producers.shrink_to_fit();
+    }
+
     fn forget_oldest(&mut self, count: usize) {
         let mut last_offsets: Vec<Offset> = self
             .producers
@@ -412,6 +437,15 @@ impl ProducerState {
 }
 
 impl ProducerEntry {
+    fn last_write(&self) -> LastWrite {
+        let last = self.last();
+        if self.is_live {
+            LastWrite::Live(self.seen_ns, last.last_offset)
+        } else {
+            LastWrite::Replayed(last.timestamp, last.last_offset)
+        }
+    }
+
     pub(crate) fn restored(
         epoch: ProducerEpoch,
         batches: SmallVec<[RememberedBatch; PRODUCER_BATCHES_REMEMBERED]>,

@@ -378,3 +378,22 @@ fn a_producer_whose_new_epoch_was_cut_off_begins_it_again_at_0() {
     assert_eq!(append(&mut state, batch_of(7, 1, 0, 1), 1), Verdict::Append);
     assert_eq!(append(&mut state, batch_of(7, 1, 0, 1), 2), duplicate(1, 1));
 }
+
+#[test]
+fn producers_of_different_partitions_are_forgotten_by_the_time_of_their_last_write() {
+    let mut partitions = [ProducerState::default(), ProducerState::default()];
+    for (id, partition) in (0..).zip([0, 1, 0, 1, 1, 1]) {
+        let batch = ProducerBatch {
+            producer_id: ProducerId(id),
+            epoch: ProducerEpoch(0),
+            first_sequence: Sequence(0),
+            last_sequence: Sequence(0),
+        };
+        partitions[partition].record(&batch, Offset(id), Offset(id), TimestampMs(0), id as u64);
+    }
+    let newest_forgotten = partitions[0].last_writes().max().unwrap();
+    for state in &mut partitions {
+        state.forget_up_to(newest_forgotten);
+    }
+    assert_eq!(partitions.map(|state| state.len()), [0, 3]);
+}

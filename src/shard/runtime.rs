@@ -198,9 +198,12 @@ impl Shard {
                 })
             }
             Command::DeleteRecords(items, reply) => {
-                self.answer_each(items, reply, async |parts, (id, before)| {
-                    parts.retention.delete_before(id, before).await
+                let parts = parts.clone();
+                executor::spawn_local(async move {
+                    let replies = parts.retention.delete_each_before(items).await;
+                    parts.context.router().answer(reply, replies);
                 })
+                .detach();
             }
             Command::HandOver(reply) => {
                 let parts = parts.clone();

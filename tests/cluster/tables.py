@@ -126,8 +126,10 @@ def a_copy_that_lacks_records_leads_only_where_the_operator_says_so(cluster, _re
     corelog(cluster, 3, "cluster", "elect", by_command.topic, 0, "--unclean")
     assert [it.state(3).leader for it in (off, by_tool, by_command)] == [-1, 3, 3]
     cluster.script("restart", 2)
-    expect_consumed(off, 2, "abcd")
+    until("an eligible replica leads", lambda: off.state(3).leader == 2)
+    # Both eligible replicas were killed, so the partition is writable only when their logs have been compared.
     cluster.script("restart", 1)
+    expect_consumed(off, off.await_isr(1, 2, 3), "abcd")
     for p0 in (on, by_tool, by_command):
         p0.confirm(3, "e")
         expect_row(p0, "abce", "abce", "abce")

@@ -249,7 +249,9 @@ impl Healer {
         let running = partitions(image).filter(|(id, partition)| {
             (self.started.contains(id) || includes_any(&partition.removing, lost))
                 && !includes_any(partition.target_replicas(), lost)
-                && partition.leader.is_some()
+                && partition
+                    .leader
+                    .is_some_and(|leader| image.nodes().fault(leader).is_none())
         });
         running.count()
     }
@@ -275,6 +277,15 @@ impl Healer {
     /// Returns the partitions in the order in which the plan refers to them, and the plan.
     fn plan(&self, check: Check<'_>, work: &Work, moves_max: usize) -> (Vec<TopicPartition>, Plan) {
         let nodes = check.image.nodes();
+        // A move from a faulty leader may never complete, so such moves have their own limit.
+        let has_faulty_leader = |partition: &Partition| {
+            partition
+                .leader
+                .is_some_and(|node| nodes.fault(node).is_some())
+        };
+        let from_faulty_count = partitions(check.image)
+            .filter(|(_, partition)| partition.is_reassigning() && has_faulty_leader(partition))
+            .count();
         let (mut ids, mut inputs) = (Vec::new(), Vec::new());
         let mut incoming_bytes: BTreeMap<NodeId, u64> = BTreeMap::new();
         for (topic, all) in check.image.topics().enumerate() {
@@ -293,6 +304,8 @@ impl Healer {
                 let is_valid =
                     |node: &NodeId| nodes.broker(*node).is_some() || work.lost.contains(node);
                 let may_move = report.is_some()
+                    && (!has_faulty_leader(partition)
+                        || from_faulty_count < check.config.moves_max)
                     && replicas.iter().all(is_valid)
                     && (is_steady || includes_any(replicas, &work.lost));
                 ids.push(id);

@@ -119,6 +119,23 @@ impl Retention {
         }
     }
 
+    /// [`Self::delete_before`] for each item. One request gives the controller the new offsets of all single replicas.
+    pub(crate) async fn delete_each_before(
+        self: &Rc<Self>,
+        items: Vec<(TopicPartition, DeleteBefore)>,
+    ) -> Vec<DeleteRecordsReply> {
+        let (mut replies, mut starts) = (Vec::with_capacity(items.len()), Vec::new());
+        for (id, before) in items {
+            replies.push(self.delete_before(id, before).await);
+            if let Some(partition) = self.table.get(id) {
+                starts.extend(single_start::request(&partition, &self.context));
+            }
+            executor::yield_if_needed().await;
+        }
+        single_start::send(starts, &self.context).await;
+        replies
+    }
+
     /// DeleteRecords. Completes when the new log start offset would survive a crash.
     pub async fn delete_before(
         self: &Rc<Self>,
@@ -178,8 +195,6 @@ impl Retention {
         };
         partition.report_to_sessions();
         self.delete_due_segments(&partition);
-        let request = single_start::request(&partition, &self.context);
-        single_start::send(Vec::from_iter(request), &self.context).await;
         Ok(start)
     }
 

@@ -51,7 +51,8 @@ def gaps_of_an_interrupted_first_cleaning_are_not_damage(binary: str, folder: pa
             append(p0, keyed(key))
         time.sleep(0.3)
         append(p0, keyed("c"))
-        until("all replicas are compacted", lambda: all(offsets(p0, node) == [2, 3, 4] for node in (1, 2, 3)))
+        # Offset 0 keeps an empty batch, as the start of its leader epoch.
+        until("all replicas are compacted", lambda: all(offsets(p0, node) == [0, 2, 3, 4] for node in (1, 2, 3)))
         corelog(cluster, 1, "topic", "alter", "t", "--set", "cleanup.policy=delete")
         cluster.script("stop")
         for node in (1, 2, 3):

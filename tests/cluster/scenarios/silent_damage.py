@@ -48,7 +48,9 @@ def flip_bit(path: pathlib.Path, position: int) -> None:
 def damage_newest_journal_block(cluster: LocalCluster) -> None:
     content = ring(cluster, 1).read_bytes()
     written = [at for at in range(FIRST_BLOCK_POSITION, len(content), PAGE_BYTES) if any(content[at : at + PAGE_BYTES])]
-    flip_bit(ring(cluster, 1), written[-1] + 40)
+    # Recovery would correct a single bit.
+    for position in (40, 41):
+        flip_bit(ring(cluster, 1), written[-1] + position)
 
 
 def start_damaged_broker_alone(cluster: LocalCluster, damage: Callable[[], object]) -> None:
@@ -89,7 +91,7 @@ def a_flipped_bit_in_a_last_batch_that_ends_in_zeros_truncates_no_other_replica(
         expect_all_records(p0, (1, 2), 3)
 
 
-def a_flipped_bit_in_the_newest_journal_block_truncates_no_other_replica(binary: str, folder: pathlib.Path) -> None:
+def damage_to_the_newest_journal_block_truncates_no_other_replica(binary: str, folder: pathlib.Path) -> None:
     with LocalCluster(binary, folder, 3, SETTINGS, controllers=1) as cluster:
         p0 = Replicated(cluster, "t", settings=["min.insync.replicas=1"])
         p0.confirm(1, "abc")
@@ -188,7 +190,7 @@ def a_volume_that_fails_without_a_reboot_truncates_no_other_replica(binary: str,
 
 CHECKS = [
     a_flipped_bit_in_a_last_batch_that_ends_in_zeros_truncates_no_other_replica,
-    a_flipped_bit_in_the_newest_journal_block_truncates_no_other_replica,
+    damage_to_the_newest_journal_block_truncates_no_other_replica,
     a_volume_that_fails_without_a_reboot_truncates_no_other_replica,
     the_broker_that_was_killed_last_truncates_no_replica_that_has_left_the_isr,
     the_wait_ends_by_timeout_or_command_and_the_lost_records_are_set_aside,

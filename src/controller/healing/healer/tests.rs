@@ -324,6 +324,17 @@ fn an_unfenced_broker_with_an_offline_disk_is_replaced_and_is_no_target() {
 }
 
 #[test]
+fn moves_from_a_faulty_leader_do_not_use_up_the_limit_of_other_repairs() {
+    let mut world = World::new(4, 4, 3);
+    let (node, fault) = (NodeId(1), Some(BrokerFault::DiskOffline));
+    world.apply(NodeRecord::FaultChanged { node, fault });
+    for index in [0, 4, 8] {
+        world.reassign(index, &[2, 3, 4].map(NodeId));
+    }
+    assert_eq!(world.pass(DELAY_S + 10), world.config.moves_max);
+}
+
+#[test]
 fn the_registrations_of_a_broker_in_a_crash_loop_do_not_restart_the_delay() {
     let mut world = World::new(4, 4, 3);
     let (node, fault) = (NodeId(1), Some(BrokerFault::CrashLoop));

@@ -48,9 +48,9 @@ pub fn journal(input: &[u8]) {
     parts[usize::from(*choice) % 3] = part.to_vec();
     let is_valid = parts == valid_parts();
     let [mut manifest, header, mut block] = parts;
-    // Looking for thousands of rings would take most of the time.
-    if let Some(ring_count_high_byte) = manifest.get_mut(33) {
-        *ring_count_high_byte = 0;
+    // Looking for hundreds of rings would take most of the time.
+    if let Some([ring_count_low_byte, high_byte]) = manifest.get_mut(32..34) {
+        (*ring_count_low_byte, *high_byte) = (*ring_count_low_byte % 4, 0);
     }
     seal(&mut block);
     check_block(&block);

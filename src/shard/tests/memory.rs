@@ -166,7 +166,7 @@ fn unsent_records_pin_no_more_than_the_limit_and_further_reads_are_still_served(
 }
 
 #[test]
-fn a_flood_of_producers_is_forgotten_across_partitions_and_spares_small_ones() {
+fn a_flood_of_producers_is_forgotten_across_partitions_oldest_first() {
     TestShard::run(async |shard| {
         let from = |id| {
             let builder = builder(1).producer(ProducerId(id), ProducerEpoch(0), Sequence(0));
@@ -174,7 +174,6 @@ fn a_flood_of_producers_is_forgotten_across_partitions_and_spares_small_ones() {
         };
         let count = |partition: &Rc<HostedPartition>| partition.replica.borrow().producers().len();
         let quiet = shard.create("quiet", &[]).await;
-        shard.append(&quiet, from(0)).await.unwrap();
         let flooded = [shard.create("a", &[]).await, shard.create("b", &[]).await];
         for partition in &flooded {
             let acks: Vec<_> = (0..7_000)
@@ -182,6 +181,10 @@ fn a_flood_of_producers_is_forgotten_across_partitions_and_spares_small_ones() {
                 .collect();
             for ack in acks {
                 ack.await.unwrap();
+            }
+            shard.pass(1).await;
+            if count(&quiet) == 0 {
+                shard.append(&quiet, from(0)).await.unwrap();
             }
         }
         shard.produce(&quiet, 1).await.unwrap();

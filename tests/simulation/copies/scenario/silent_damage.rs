@@ -123,6 +123,9 @@ fn damage_newest_block(files: &mut Files<'_>, partition: TopicPartition, rng: &m
     };
     let newest = ring.blocks_from(files, ring.tail()).last();
     if let Some((position, ..)) = newest {
-        files.flip_bit(&ring.path, position + rng.random_range(0..BLOCK_BYTES_MIN));
+        // Recovery can correct one bit.
+        for _ in 0..rng.random_range(1..4) {
+            files.flip_bit(&ring.path, position + rng.random_range(0..BLOCK_BYTES_MIN));
+        }
     }
 }

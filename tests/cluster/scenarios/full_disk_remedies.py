@@ -45,24 +45,44 @@ def grow_disks(_cluster, disks):
         run(*AS_ROOT, "resize2fs", device)
 
 
-def frees_three_full_brokers(remedy, *configs):
-    def check(binary, folder):
-        with on_small_disks(binary, folder) as (cluster, disks):
-            Replicated(cluster, OTHER_TOPIC)
-            assert send(cluster, OTHER_TOPIC, LOG_BYTES)
-            partition = block(cluster, disks, 0.995, *configs)
-            fill(cluster, disks, 1, 0.995, 2)
-            for disk in disks.values():
-                fill_completely(disk)
-            remedy(cluster, disks)
-            if remedy is delete_records:
-                # The leader's segment also had uncommitted records, which are committed once the followers have room.
-                partition.await_isr(1, 2, 3)
-                delete_records(cluster, disks)
-            expect_recovery(cluster, partition)
+def expect_three_full_brokers_freed(binary, folder, remedy, *configs):
+    with on_small_disks(binary, folder) as (cluster, disks):
+        Replicated(cluster, OTHER_TOPIC)
+        assert send(cluster, OTHER_TOPIC, LOG_BYTES)
+        partition = block(cluster, disks, 0.995, *configs)
+        fill(cluster, disks, 1, 0.995, 2)
+        for disk in disks.values():
+            fill_completely(disk)
+        remedy(cluster, disks)
+        if remedy is delete_records:
+            # The leader's segment also had uncommitted records, which are committed once the followers have room.
+            partition.await_isr(1, 2, 3)
+            delete_records(cluster, disks)
+        expect_recovery(cluster, partition)
 
-    check.__name__ = f"{remedy.__name__}_frees_three_full_brokers"
-    return check
+
+def a_lower_retention_ms_frees_three_full_brokers(binary, folder):
+    expect_three_full_brokers_freed(binary, folder, lower_retention_ms)
+
+
+def a_lower_retention_bytes_frees_three_full_brokers(binary, folder):
+    expect_three_full_brokers_freed(binary, folder, lower_retention_bytes, f"segment.bytes={2 * MIB}")
+
+
+def deleting_records_frees_three_full_brokers(binary, folder):
+    expect_three_full_brokers_freed(binary, folder, delete_records)
+
+
+def deleting_a_topic_frees_three_full_brokers(binary, folder):
+    expect_three_full_brokers_freed(binary, folder, delete_topic)
+
+
+def moving_a_partition_frees_three_full_brokers(binary, folder):
+    expect_three_full_brokers_freed(binary, folder, move_partition)
+
+
+def growing_the_disks_frees_three_full_brokers(binary, folder):
+    expect_three_full_brokers_freed(binary, folder, grow_disks)
 
 
 def deleting_records_frees_a_single_replica(binary, folder):
@@ -76,11 +96,11 @@ def deleting_records_frees_a_single_replica(binary, folder):
 
 
 CHECKS = [
-    frees_three_full_brokers(lower_retention_ms),
-    frees_three_full_brokers(lower_retention_bytes, f"segment.bytes={2 * MIB}"),
-    frees_three_full_brokers(delete_records),
-    frees_three_full_brokers(delete_topic),
-    frees_three_full_brokers(move_partition),
-    frees_three_full_brokers(grow_disks),
+    a_lower_retention_ms_frees_three_full_brokers,
+    a_lower_retention_bytes_frees_three_full_brokers,
+    deleting_records_frees_three_full_brokers,
+    deleting_a_topic_frees_three_full_brokers,
+    moving_a_partition_frees_three_full_brokers,
+    growing_the_disks_frees_three_full_brokers,
     deleting_records_frees_a_single_replica,
 ]

@@ -133,6 +133,8 @@ pub const ONCE_FAILED_WITH_SINGLE_BROKER_TRANSACTIONS: &[(u64, &str)] = &[
 
 /// Records that were confirmed are gone, or do not read.
 const LOSS: &[&str] = &["lost: value", "answers nothing but 56", "content changed"];
+/// Recovery has kept the records after the lost ones.
+const GAP: &[&str] = &["lost: value", " is due", " records from "];
 const WRONG_PRODUCER: &[&str] = &["is remembered up to", "content changed", "sequence"];
 const LACK: &[&str] = &[
     "an electable copy lacks a record",
@@ -229,7 +231,7 @@ pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
         Planted::MetadataOutOfOrder => (9, &["are applied in order"]),
         Planted::LongPollSleepsOn => (1, &["slept over a record"]),
         Planted::DirectoryTakenOver => (1, &["belongs to partition"]),
-        Planted::FailedRollStays => (200, LOSS),
+        Planted::FailedRollStays => (420, GAP),
         Planted::FullDiskIsBroken => (21, &["the disk had been full"]),
         Planted::TombstoneTooEarly => (0, &["the tombstone"]),
         Planted::LaggingCleanerIgnored => (0, &["a deleted key returns"]),

@@ -49,8 +49,14 @@ pub fn journal(input: &[u8]) {
     let is_valid = parts == valid_parts();
     let [mut manifest, header, mut block] = parts;
     // Looking for hundreds of rings would take most of the time.
-    if let Some([ring_count_low_byte, high_byte]) = manifest.get_mut(32..34) {
-        (*ring_count_low_byte, *high_byte) = (*ring_count_low_byte % 4, 0);
+    for at in [32, 34] {
+        if let Some([ring_count_low_byte, high_byte]) = manifest.get_mut(at..at + 2) {
+            (*ring_count_low_byte, *high_byte) = (*ring_count_low_byte % 4, 0);
+            // Only a zero here selects the layout with the count in the second place.
+            if *ring_count_low_byte != 0 {
+                break;
+            }
+        }
     }
     seal(&mut block);
     check_block(&block);

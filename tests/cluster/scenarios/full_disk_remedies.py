@@ -3,10 +3,10 @@
 import os
 
 from harness.cluster import corelog
-from harness.local_cluster import run, until
+from harness.local_cluster import until
 from harness.replicated import Replicated, batch
 
-from .disks import AS_ROOT, DISK_BYTES, MIB, fill, on_small_disks, send
+from .disks import MIB, fill, on_small_disks, send
 from .full_followers import LOG_BYTES, TOPIC, block, delete_records, expect_recovery, lower_retention_ms
 
 ONLY_WHEN_NAMED = True
@@ -29,7 +29,7 @@ def lower_retention_bytes(cluster, _disks):
 
 
 def delete_topic(cluster, _disks):
-    corelog(cluster, 1, "topic", "delete", OTHER_TOPIC, "--yes")
+    corelog(cluster, 1, "topic", "delete", OTHER_TOPIC)
 
 
 def move_partition(cluster, disks):
@@ -37,12 +37,10 @@ def move_partition(cluster, disks):
     corelog(cluster, 1, "partition", "move", OTHER_TOPIC, 0, "--to", 1, "--yes")
 
 
-def grow_disks(_cluster, disks):
+def remove_other_files(_cluster, disks):
+    """To a broker this looks like a larger disk. Resizing a mounted file system needs a capability that containers lack."""
     for disk in disks.values():
-        device = run("findmnt", "--noheadings", "--output", "SOURCE", disk.path).strip()
-        os.truncate(disk.path.with_suffix(".img"), 2 * DISK_BYTES)
-        run(*AS_ROOT, "losetup", "--set-capacity", device)
-        run(*AS_ROOT, "resize2fs", device)
+        disk.clear()
 
 
 def expect_three_full_brokers_freed(binary, folder, remedy, *configs):
@@ -81,8 +79,8 @@ def moving_a_partition_frees_three_full_brokers(binary, folder):
     expect_three_full_brokers_freed(binary, folder, move_partition)
 
 
-def growing_the_disks_frees_three_full_brokers(binary, folder):
-    expect_three_full_brokers_freed(binary, folder, grow_disks)
+def removing_other_files_frees_three_full_brokers(binary, folder):
+    expect_three_full_brokers_freed(binary, folder, remove_other_files)
 
 
 def deleting_records_frees_a_single_replica(binary, folder):
@@ -101,6 +99,6 @@ CHECKS = [
     deleting_records_frees_three_full_brokers,
     deleting_a_topic_frees_three_full_brokers,
     moving_a_partition_frees_three_full_brokers,
-    growing_the_disks_frees_three_full_brokers,
+    removing_other_files_frees_three_full_brokers,
     deleting_records_frees_a_single_replica,
 ]

@@ -147,7 +147,7 @@ def the_wait_ends_by_timeout_or_command_and_the_lost_records_are_set_aside(binar
 
 @contextmanager
 def mounted(image: pathlib.Path, place: pathlib.Path) -> Iterator[None]:
-    run(*AS_ROOT, "mount", "-o", "loop", image, place)
+    run(*AS_ROOT, "mount", "-o", "loop,commit=600", image, place)
     try:
         run(*AS_ROOT, "chmod", "777", place)
         yield
@@ -161,7 +161,10 @@ def a_volume_that_fails_without_a_reboot_truncates_no_other_replica(binary: str,
     with open(image, "wb") as file:
         file.truncate(1 << 30)
     run("mkfs.ext4", "-q", "-F", image)
-    with LocalCluster(binary, folder / "cluster", 3, [*SETTINGS, "log.flush.interval.ms=3600000"], controllers=1) as cluster:
+    # Any sync on the volume would save the newest records too.
+    rare = ["log.flush.interval.ms", "log.dirs.hang.timeout.ms", "replica.high.watermark.checkpoint.interval.ms"]
+    settings = [*SETTINGS, "log.flush.ahead.bytes=1073741824", *(f"{name}=600000" for name in rare)]
+    with LocalCluster(binary, folder / "cluster", 3, settings, controllers=1) as cluster:
         data = cluster.path(1, "data")
         with mounted(image, volume):
             cluster.script("stop", 1)
@@ -174,8 +177,8 @@ def a_volume_that_fails_without_a_reboot_truncates_no_other_replica(binary: str,
             p0.confirm(1, "ab")
             for offset in range(2, 21):
                 assert p0.produce(1, large) == (0, offset)
-            cluster.freeze(CONTROLLER)
             cluster.freeze(1)
+            cluster.freeze(CONTROLLER)
             run(*AS_ROOT, sys.executable, "-c", FAIL_VOLUME, volume)
             kill(cluster, CONTROLLER, 1, 2, 3)
         with mounted(image, volume):

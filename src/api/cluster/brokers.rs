@@ -24,7 +24,7 @@ impl<'a> Brokers<'a> {
         }
     }
 
-    /// The one that answers is listed even if it is fenced: a client that is told of none has nobody to ask again.
+    /// The answering broker is listed even if it is fenced, because a client needs at least one broker to ask again.
     pub fn is_listed(&self, broker: &Registration) -> bool {
         if broker.is_fenced && self.image.nodes().keeps_single_replicas(broker.node) {
             // Its disk hangs, so clients should use it only for the partitions that it still leads.

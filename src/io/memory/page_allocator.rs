@@ -5,37 +5,58 @@
 //! the alignment identifies these buffers. With 4 KiB pages, first touching the cache's memory costs about as much CPU as receiving the
 //! bytes that fill it. Every 1 MB read would pay the same cost, because the system allocator maps and unmaps its buffer each time.
 //!
+//! Each thread splits huge pages in an arena of its own, so shards do not wait for each other. A block returns to the arena that it came
+//! from, whichever thread frees it. Whole huge pages move between the arenas without a lock:
+//!
+//! ```text
+//!          touched            split
+//! absent <---------> spare <--------> in an arena, or allocated as one block
+//!         discarded          merged
+//! ```
+//!
 //! Freed memory stays resident until [`return_spare`] gives it back to the kernel. `page_toucher` makes new memory resident in advance.
 
 use std::alloc::{GlobalAlloc, Layout, System};
+use std::cell::Cell;
 use std::ptr;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::thread::{self, Thread};
 
 use corelog_base::model::limits::{PAGE_BYTES, TOUCHED_AHEAD_BYTES_MIN};
+use crossbeam::utils::CachePadded;
 
 use blocks::{Block, Blocks, ORDER_MAX};
-use region::HUGE_PAGE_BYTES;
+use page_stack::PageStack;
+use region::{HUGE_PAGE_BYTES, REGION_BYTES};
 
 mod blocks;
+mod page_stack;
 mod region;
+
+/// Further threads share an arena with an earlier thread.
+const ARENAS_MAX: usize = 512;
 
 #[global_allocator]
 static ALLOCATOR: PageAllocator = PageAllocator::new();
 
 struct PageAllocator {
-    blocks: Mutex<Blocks>,
-    /// A copy of [`Blocks::spare_bytes`] that needs no lock.
-    spare_bytes: AtomicUsize,
+    /// Another thread takes an arena's lock only to free one of that arena's blocks.
+    arenas: [CachePadded<Mutex<Blocks>>; ARENAS_MAX],
+    /// Resident and entirely free.
+    spare: PageStack,
+    /// Mapped, but not resident.
+    absent: PageStack,
+    resident_bytes: AtomicUsize,
     /// The most that is made resident in advance.
     ahead_bytes_max: AtomicUsize,
-    /// Notified when the toucher may have work.
-    is_short: Condvar,
+    toucher: OnceLock<Thread>,
 }
 
 /// The resident huge pages that are entirely free.
 pub fn spare_bytes() -> usize {
-    ALLOCATOR.spare_bytes.load(Ordering::Relaxed)
+    ALLOCATOR.spare.size_bytes()
 }
 
 /// Gives spare memory back to the kernel: `bytes`, or all that there is.
@@ -45,13 +66,8 @@ pub fn return_spare(bytes: usize) {
 
 /// From now on no more than this is made resident in advance.
 pub fn limit_ahead(bytes_max: usize) {
-    let blocks = ALLOCATOR.lock();
-    ALLOCATOR
-        .ahead_bytes_max
-        .store(bytes_max, Ordering::Relaxed);
-    if ALLOCATOR.lacks_spare(&blocks) {
-        ALLOCATOR.is_short.notify_one();
-    }
+    ALLOCATOR.ahead_bytes_max.store(bytes_max, Relaxed);
+    ALLOCATOR.wake_toucher();
 }
 
 #[deprecated(note = "has no effect: sockets copy what they send")]
@@ -60,11 +76,14 @@ pub fn limit_parked(_bytes_max: usize) {}
 #[deprecated(note = "has no effect: sockets copy what they send")]
 pub fn allow_lending(_is_allowed: bool) {}
 
-/// Waits until too little memory is spare, and makes one more huge page resident. Returns false if no address space is left.
+/// Waits until too little memory is spare, and makes one more huge page resident. Returns false if no address space is left. Only one
+/// thread may call this.
 pub(crate) fn touch_ahead() -> bool {
-    let has_enough = |blocks: &mut Blocks| !ALLOCATOR.lacks_spare(blocks);
-    drop(ALLOCATOR.is_short.wait_while(ALLOCATOR.lock(), has_enough));
-    ALLOCATOR.add_resident_page()
+    ALLOCATOR.toucher.get_or_init(thread::current);
+    while !ALLOCATOR.lacks_spare() {
+        thread::park();
+    }
+    ALLOCATOR.add_spare()
 }
 
 /// The memory that a page-aligned buffer of this size takes.
@@ -78,82 +97,111 @@ fn order_of(layout: &Layout) -> Option<usize> {
     is_block.then(|| (block_bytes(layout.size()) / PAGE_BYTES).trailing_zeros() as usize)
 }
 
-/// No page is touched or discarded while the lock is held.
+fn own_arena() -> usize {
+    static THREAD_COUNT: AtomicUsize = AtomicUsize::new(0);
+    thread_local! {
+        // It has no destructor, so using it allocates nothing and works while the thread exits.
+        static ARENA: Cell<Option<usize>> = const { Cell::new(None) };
+    }
+    let next = || THREAD_COUNT.fetch_add(1, Relaxed) % ARENAS_MAX;
+    let arena = ARENA.get().unwrap_or_else(next);
+    ARENA.set(Some(arena));
+    arena
+}
+
+/// No page is touched or discarded while a lock is held.
 impl PageAllocator {
     const fn new() -> Self {
         Self {
-            blocks: Mutex::new(Blocks::EMPTY),
-            spare_bytes: AtomicUsize::new(0),
+            arenas: [const { CachePadded::new(Mutex::new(Blocks::EMPTY)) }; ARENAS_MAX],
+            spare: PageStack::new(),
+            absent: PageStack::new(),
+            resident_bytes: AtomicUsize::new(0),
             ahead_bytes_max: AtomicUsize::new(0),
-            is_short: Condvar::new(),
+            toucher: OnceLock::new(),
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Blocks> {
-        self.blocks.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self, arena: usize) -> MutexGuard<'_, Blocks> {
+        let blocks = self.arenas[arena].lock();
+        blocks.unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn change<T>(&self, change: impl FnOnce(&mut Blocks) -> T) -> T {
-        let mut blocks = self.lock();
-        let (result, spare_before) = (
-            change(&mut blocks),
-            self.spare_bytes.load(Ordering::Relaxed),
-        );
-        self.spare_bytes
-            .store(blocks.spare_bytes(), Ordering::Relaxed);
-        let wakes_toucher = blocks.spare_bytes() < spare_before && self.lacks_spare(&blocks);
-        drop(blocks);
-        if wakes_toucher {
-            self.is_short.notify_one();
-        }
-        result
+    /// The huge pages that are not entirely free.
+    fn used_bytes(&self) -> usize {
+        let resident_bytes = self.resident_bytes.load(Relaxed);
+        resident_bytes.saturating_sub(self.spare.size_bytes())
     }
 
     /// As much is kept spare as is in use, so that an idle broker stays small.
-    fn lacks_spare(&self, blocks: &Blocks) -> bool {
-        let wanted_bytes = blocks.used_bytes().max(TOUCHED_AHEAD_BYTES_MIN);
-        blocks.spare_bytes() < wanted_bytes.min(self.ahead_bytes_max.load(Ordering::Relaxed))
+    fn lacks_spare(&self) -> bool {
+        let wanted_bytes = self.used_bytes().max(TOUCHED_AHEAD_BYTES_MIN);
+        self.spare.size_bytes() < wanted_bytes.min(self.ahead_bytes_max.load(Relaxed))
     }
 
-    fn take(&self, order: usize) -> *mut u8 {
-        loop {
-            if let Some(block) = self.change(|blocks| blocks.take(order)) {
-                return block.address as *mut u8;
-            }
-            if !self.add_resident_page() {
-                return ptr::null_mut();
-            }
+    fn wake_toucher(&self) {
+        if let Some(toucher) = self.toucher.get().filter(|_| self.lacks_spare()) {
+            toucher.unpark();
         }
     }
 
-    fn add_resident_page(&self) -> bool {
-        let page = self.change(Blocks::take_absent).or_else(|| {
-            let region = region::map()?;
-            self.change(|blocks| {
-                blocks.add_region(region);
-                blocks.take_absent()
-            })
-        });
-        let Some(page) = page else { return false };
-        // SAFETY: the page was taken above.
-        unsafe { region::touch(page.address, page.size_bytes()) };
-        self.give_back(page);
-        true
+    /// Null if no address space is left.
+    fn take(&self, order: usize) -> *mut u8 {
+        let block = self.take_from(own_arena(), order);
+        block.map_or(ptr::null_mut(), |block| block.address as *mut u8)
+    }
+
+    fn take_from(&self, arena: usize, order: usize) -> Option<Block> {
+        if let Some(block) = self.lock(arena).take(order) {
+            return Some(block);
+        }
+        let page = self.spare.pop().or_else(|| self.make_resident())?;
+        self.wake_toucher();
+        page.page().arena.store(arena, Relaxed);
+        Some(self.lock(arena).split(page, order))
     }
 
     fn give_back(&self, block: Block) {
-        self.change(|blocks| blocks.give_back(block));
+        // The page stays in its arena while any of its blocks is in use.
+        let arena = block.page().arena.load(Relaxed);
+        let whole_page = self.lock(arena).give_back(block);
+        if let Some(page) = whole_page {
+            self.spare.push(page);
+        }
+    }
+
+    fn add_spare(&self) -> bool {
+        let page = self.make_resident();
+        page.map(|page| self.spare.push(page)).is_some()
+    }
+
+    fn make_resident(&self) -> Option<Block> {
+        let page = self.absent.pop().or_else(|| self.add_region())?;
+        // SAFETY: the page was taken above.
+        unsafe { region::touch(page.address, page.size_bytes()) };
+        self.resident_bytes.fetch_add(HUGE_PAGE_BYTES, Relaxed);
+        Some(page)
+    }
+
+    /// Returns the first page of a new region. The other pages become absent.
+    fn add_region(&self) -> Option<Block> {
+        let start = region::map()?;
+        let others = (start + HUGE_PAGE_BYTES..start + REGION_BYTES).step_by(HUGE_PAGE_BYTES);
+        for address in others.rev() {
+            self.absent.push(Block::huge_page(address));
+        }
+        Some(Block::huge_page(start))
     }
 
     fn return_spare(&self, bytes: usize) {
-        for _ in 0..bytes.div_ceil(HUGE_PAGE_BYTES) {
-            let Some(page) = self.change(|blocks| blocks.take(ORDER_MAX)) else {
-                return;
-            };
+        let pages = std::iter::from_fn(|| self.spare.pop());
+        for page in pages.take(bytes.div_ceil(HUGE_PAGE_BYTES)) {
+            self.resident_bytes.fetch_sub(HUGE_PAGE_BYTES, Relaxed);
             // SAFETY: the page was taken above. A failure only leaves it resident.
             unsafe { region::discard(page.address, page.size_bytes()) };
-            self.change(|blocks| blocks.put_absent(page));
+            self.absent.push(page);
         }
+        self.wake_toucher();
     }
 }
 

@@ -1,16 +1,10 @@
-//! The buddy allocator's lists. A block splits into two halves, and two free halves merge again, up to a huge page.
-//!
-//! ```text
-//! absent   a huge page that is not resident
-//! free     resident, and in the list of its order
-//! used     allocated, or taken by a thread that touches or discards it
-//! ```
+//! The buddy lists of one arena. A block splits into two halves, and two free halves merge again. A whole huge page leaves the arena.
 
 use std::ptr;
 use std::sync::atomic::AtomicU8;
 use std::sync::atomic::Ordering::Relaxed;
 
-use super::region::{HUGE_PAGE_BYTES, HugePage, REGION_BYTES, huge_page_of};
+use super::region::{HUGE_PAGE_BYTES, HugePage, huge_page_of};
 use corelog_base::model::limits::PAGE_BYTES;
 
 pub const ORDER_MAX: usize = (HUGE_PAGE_BYTES / PAGE_BYTES).trailing_zeros() as usize;
@@ -32,24 +26,27 @@ struct Links {
 
 pub struct Blocks {
     /// The most recently freed block of each order.
-    free: [*mut Links; ORDER_MAX + 1],
-    /// Of the free blocks that are whole huge pages.
-    spare_bytes: usize,
-    used_bytes: usize,
-    /// The first absent huge page, or 0.
-    absent: usize,
+    free: [*mut Links; ORDER_MAX],
 }
 
 // SAFETY: the pointers lead to free blocks, which have no other owner.
 unsafe impl Send for Blocks {}
 
 impl Block {
+    pub fn huge_page(address: usize) -> Self {
+        Self {
+            address,
+            order: ORDER_MAX,
+        }
+    }
+
     pub fn size_bytes(self) -> usize {
         PAGE_BYTES << self.order
     }
 
-    fn page(self) -> &'static HugePage {
-        page_at(self.address)
+    pub fn page(self) -> &'static HugePage {
+        // SAFETY: every block is a part of a region.
+        unsafe { huge_page_of(self.address) }
     }
 
     fn mark(self) -> &'static AtomicU8 {
@@ -57,97 +54,48 @@ impl Block {
     }
 }
 
-fn page_at(address: usize) -> &'static HugePage {
-    // SAFETY: every address in this module comes from `add_region`.
-    unsafe { huge_page_of(address) }
-}
-
 impl Blocks {
     pub const EMPTY: Self = Self {
-        free: [ptr::null_mut(); ORDER_MAX + 1],
-        spare_bytes: 0,
-        used_bytes: 0,
-        absent: 0,
+        free: [ptr::null_mut(); ORDER_MAX],
     };
 
-    /// The resident huge pages that are entirely free.
-    pub fn spare_bytes(&self) -> usize {
-        self.spare_bytes
-    }
-
-    pub fn used_bytes(&self) -> usize {
-        self.used_bytes
-    }
-
-    pub fn add_region(&mut self, region: usize) {
-        for address in (region..region + REGION_BYTES)
-            .step_by(HUGE_PAGE_BYTES)
-            .rev()
-        {
-            page_at(address).next.store(self.absent, Relaxed);
-            self.absent = address;
-        }
-    }
-
-    /// A resident block.
     pub fn take(&mut self, order: usize) -> Option<Block> {
-        let found = (order..=ORDER_MAX).find(|&order| !self.free[order].is_null())?;
-        let address = self.free[found] as usize;
-        self.unlink(Block {
-            address,
+        let found = (order..ORDER_MAX).find(|&order| !self.free[order].is_null())?;
+        let block = Block {
+            address: self.free[found] as usize,
             order: found,
-        });
-        for half in (order..found).rev() {
+        };
+        self.unlink(block);
+        Some(self.split(block, order))
+    }
+
+    /// Returns the start of `block`, which the caller owns, and keeps the rest as free blocks.
+    pub fn split(&mut self, block: Block, order: usize) -> Block {
+        for half in (order..block.order).rev() {
             self.link(Block {
-                address: address + (PAGE_BYTES << half),
+                address: block.address + (PAGE_BYTES << half),
                 order: half,
             });
         }
-        Some(self.count_used(Block { address, order }))
+        Block { order, ..block }
     }
 
-    /// A huge page to be touched and then given back.
-    pub fn take_absent(&mut self) -> Option<Block> {
-        let address = Some(self.absent).filter(|&address| address != 0)?;
-        self.absent = page_at(address).next.load(Relaxed);
-        Some(self.count_used(Block {
-            address,
-            order: ORDER_MAX,
-        }))
-    }
-
-    /// Takes back a huge page that was discarded.
-    pub fn put_absent(&mut self, block: Block) {
-        assert_eq!(block.order, ORDER_MAX);
-        self.count_unused(block);
-        block.page().next.store(self.absent, Relaxed);
-        self.absent = block.address;
-    }
-
-    pub fn give_back(&mut self, mut block: Block) {
-        self.count_unused(block);
+    /// Returns the block's huge page if all of it is free now.
+    pub fn give_back(&mut self, mut block: Block) -> Option<Block> {
         while block.order < ORDER_MAX {
             let buddy = Block {
                 address: block.address ^ block.size_bytes(),
                 ..block
             };
             if buddy.mark().load(Relaxed) != FREE | block.order as u8 {
-                break;
+                self.link(block);
+                return None;
             }
             self.unlink(buddy);
             block.address = block.address.min(buddy.address);
             block.order += 1;
         }
-        self.link(block);
-    }
-
-    fn count_used(&mut self, block: Block) -> Block {
-        self.used_bytes += block.size_bytes();
-        block
-    }
-
-    fn count_unused(&mut self, block: Block) {
-        self.used_bytes -= block.size_bytes();
+        Some(block)
     }
 
     fn link(&mut self, block: Block) {
@@ -164,9 +112,6 @@ impl Blocks {
         }
         block.mark().store(FREE | block.order as u8, Relaxed);
         self.free[block.order] = links;
-        if block.order == ORDER_MAX {
-            self.spare_bytes += HUGE_PAGE_BYTES;
-        }
     }
 
     fn unlink(&mut self, block: Block) {
@@ -183,8 +128,5 @@ impl Blocks {
             }
         }
         block.mark().store(0, Relaxed);
-        if block.order == ORDER_MAX {
-            self.spare_bytes -= HUGE_PAGE_BYTES;
-        }
     }
 }

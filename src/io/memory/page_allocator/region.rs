@@ -6,7 +6,7 @@
 //! ```
 
 use std::ptr;
-use std::sync::atomic::{AtomicU8, AtomicUsize};
+use std::sync::atomic::{AtomicU8, AtomicU32, AtomicUsize};
 
 use corelog_base::model::limits::PAGE_BYTES;
 
@@ -16,11 +16,13 @@ pub const HUGE_PAGE_BYTES: usize = 2 << 20;
 /// A multiple of every architecture's page size.
 const HEADER_BYTES: usize = 64 << 10;
 
-/// All zeros is its initial state. The allocator's lock guards the fields.
+/// All zeros is its initial state.
 #[repr(C)]
 pub struct HugePage {
-    /// The address of the next absent huge page, or 0.
-    pub next: AtomicUsize,
+    /// While the page is on a stack: the number of the page below it, or 0.
+    pub below: AtomicU32,
+    /// While the page is in use: the arena whose lock guards `marks`.
+    pub arena: AtomicUsize,
     /// For each 4 KiB: the state of the block that starts there.
     pub marks: [AtomicU8; HUGE_PAGE_BYTES / PAGE_BYTES],
 }

@@ -35,10 +35,10 @@ fn freed_small_blocks_merge_into_huge_pages_that_go_back_to_the_kernel() {
     let allocator = PageAllocator::new();
     let small: Vec<_> = (0..2048).map(|_| take(&allocator, 0)).collect();
     small.iter().for_each(|block| allocator.give_back(*block));
-    assert_eq!(allocator.lock().spare_bytes(), 4 * HUGE_PAGE_BYTES);
+    assert_eq!(allocator.spare.size_bytes(), 4 * HUGE_PAGE_BYTES);
     assert!(small.iter().all(|block| is_resident(*block)));
     allocator.return_spare(usize::MAX);
-    assert_eq!(allocator.lock().spare_bytes(), 0);
+    assert_eq!(allocator.spare.size_bytes(), 0);
     assert!(!small.iter().any(|block| is_resident(*block)));
     assert!(
         small.contains(&take(&allocator, 0)),
@@ -72,20 +72,69 @@ fn blocks_do_not_overlap() {
     }
     held.into_iter()
         .for_each(|(block, _)| allocator.give_back(block));
-    assert_eq!(allocator.lock().used_bytes(), 0);
+    assert_eq!(allocator.used_bytes(), 0);
+}
+
+#[test]
+fn a_thread_allocates_and_frees_while_another_arena_is_locked() {
+    let allocator = PageAllocator::new();
+    take(&allocator, 0);
+    let _locked = allocator.lock(own_arena());
+    let other_arena = (own_arena() + 1) % ARENAS_MAX;
+    for order in 0..=ORDER_MAX {
+        allocator.give_back(allocator.take_from(other_arena, order).unwrap());
+    }
+    assert!(allocator.add_spare());
+    allocator.return_spare(usize::MAX);
+    assert_eq!(allocator.used_bytes(), HUGE_PAGE_BYTES);
+}
+
+#[test]
+fn a_huge_page_that_one_arena_has_emptied_serves_another() {
+    let allocator = PageAllocator::new();
+    let block = allocator.take_from(1, ORDER_512K).unwrap();
+    allocator.give_back(block);
+    assert_eq!(allocator.take_from(2, ORDER_512K), Some(block));
+}
+
+#[test]
+fn threads_that_free_each_others_blocks_never_share_or_lose_one() {
+    let (allocator, seed) = (PageAllocator::new(), crate::random::test_seed());
+    let passed = crossbeam::queue::ArrayQueue::new(8);
+    let free = |(block, stamp): (Block, [u8; 8])| {
+        assert!(bytes_of(block).starts_with(&stamp) && bytes_of(block).ends_with(&stamp));
+        allocator.give_back(block);
+    };
+    let work = |thread: u64| {
+        let mut random = rand::rngs::StdRng::seed_from_u64(seed ^ thread);
+        for _ in 0..20_000 {
+            let block = take(&allocator, random.random_range(ORDER_MAX - 3..=ORDER_MAX));
+            let (bytes, stamp) = (bytes_of(block), random.random::<[u8; 8]>());
+            *bytes.first_chunk_mut().unwrap() = stamp;
+            *bytes.last_chunk_mut().unwrap() = stamp;
+            passed.force_push((block, stamp)).into_iter().for_each(free);
+        }
+    };
+    thread::scope(|scope| {
+        for thread in 0..4 {
+            scope.spawn(move || work(thread));
+        }
+    });
+    passed.into_iter().for_each(free);
+    assert_eq!(allocator.used_bytes(), 0);
+    allocator.return_spare(usize::MAX);
+    assert_eq!(allocator.resident_bytes.load(Relaxed), 0);
 }
 
 #[test]
 fn as_much_is_touched_ahead_as_is_in_use_within_the_limits() {
     let allocator = PageAllocator::new();
     let spare_with = |ahead_bytes_max: usize| {
-        allocator
-            .ahead_bytes_max
-            .store(ahead_bytes_max, Ordering::Relaxed);
-        while allocator.lacks_spare(&allocator.lock()) {
-            assert!(allocator.add_resident_page());
+        allocator.ahead_bytes_max.store(ahead_bytes_max, Relaxed);
+        while allocator.lacks_spare() {
+            assert!(allocator.add_spare());
         }
-        allocator.lock().spare_bytes()
+        allocator.spare.size_bytes()
     };
     assert_eq!(spare_with(4 * HUGE_PAGE_BYTES), 4 * HUGE_PAGE_BYTES);
     assert_eq!(spare_with(usize::MAX), TOUCHED_AHEAD_BYTES_MIN);

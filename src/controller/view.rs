@@ -1,7 +1,9 @@
 //! Publishes this node's view of the cluster to readers on any thread.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
+
+use arc_swap::ArcSwapOption;
 
 use super::disconnects::Disconnects;
 use super::disk_health::DiskHealth;
@@ -41,7 +43,7 @@ impl ClusterView {
 /// Holds the controller's latest view. Clones share the same state.
 #[derive(Clone, Debug, Default)]
 pub struct ClusterWatch {
-    view: Arc<Mutex<Option<Arc<ClusterView>>>>,
+    view: Arc<ArcSwapOption<ClusterView>>,
     refusals: RefusalCounts,
     disconnects: Disconnects,
     disk_health: DiskHealth,
@@ -75,14 +77,11 @@ impl ClusterWatch {
 
     /// Returns `None` while the node is not in a cluster.
     pub fn view(&self) -> Option<Arc<ClusterView>> {
-        self.view
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.view.load_full()
     }
 
     pub fn show(&self, view: ClusterView) {
-        *self.view.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(view));
+        self.view.store(Some(Arc::new(view)));
     }
 
     pub fn disconnects(&self) -> &Disconnects {

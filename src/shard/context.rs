@@ -198,7 +198,7 @@ impl ShardContext {
     }
 
     /// The node's committed metadata, which says whether a topic exists. The shard's own images may be behind it, and they lack a
-    /// recreated topic until the old directories are gone. This takes a lock.
+    /// recreated topic until the old directories are gone.
     pub fn committed_image(&self) -> Arc<MetadataImage> {
         let view = self.cluster.view();
         view.map_or_else(|| self.newest_image(), |view| view.image.clone())

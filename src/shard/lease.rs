@@ -37,7 +37,7 @@ impl ShardLease {
         self.is_unrivalled.get()
     }
 
-    /// Takes what the controller has got, for a shard whose roles are those of `version`. This takes a lock, and so is not for every batch.
+    /// Takes what the controller has got, for a shard whose roles are those of `version`.
     pub fn renew(&self, cluster: &ClusterWatch, version: ImageVersion, now: Monotonic) {
         let Some(view) = cluster.view() else {
             return;

@@ -1,7 +1,7 @@
 //! The memory budget of the cache, shared by all shards. A busy shard may use the part that the other shards leave unused.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use corelog_io::answer::{Answer, AnswerSender, answer};
 
@@ -79,15 +79,16 @@ impl CacheBudget {
         let limit_bytes = bytes.min(self.0.size_bytes);
         self.0.limit_bytes.store(limit_bytes, Ordering::Relaxed);
         if self.held_bytes() > limit_bytes {
-            self.wake_shards();
+            let sleepers = self.0.sleepers.lock();
+            wake(sleepers.unwrap_or_else(PoisonError::into_inner));
         }
     }
+}
 
-    fn wake_shards(&self) {
-        let sleepers = self.0.sleepers.lock();
-        let woken = std::mem::take(&mut *sleepers.unwrap_or_else(PoisonError::into_inner));
-        woken.into_iter().for_each(|sleeper| sleeper.send(()));
-    }
+fn wake(mut sleepers: MutexGuard<'_, Vec<AnswerSender<()>>>) {
+    let woken = std::mem::take(&mut *sleepers);
+    drop(sleepers);
+    woken.into_iter().for_each(|sleeper| sleeper.send(()));
 }
 
 impl CacheShare {
@@ -129,11 +130,14 @@ impl CacheShare {
         self.own_bytes > self.fair_bytes() && self.budget.held_bytes() > self.budget.limit_bytes()
     }
 
-    /// Wakes the shards if the total is well above the limit, so that those that have borrowed give the memory back.
+    /// Wakes the shards if the total is well above the limit, so that those that have borrowed give the memory back. It runs for
+    /// each cached block, so it never waits for the lock: the next block tries again.
     pub fn recall_loans(&self) {
         let limit_bytes = self.budget.limit_bytes();
-        if self.budget.held_bytes() > limit_bytes + limit_bytes / SLACK_PART {
-            self.budget.wake_shards();
+        if self.budget.held_bytes() > limit_bytes + limit_bytes / SLACK_PART
+            && let Ok(sleepers) = self.budget.0.sleepers.try_lock()
+        {
+            wake(sleepers);
         }
     }
 

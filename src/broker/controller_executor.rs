@@ -173,7 +173,9 @@ impl ControllerExecutor {
         if let Action::Publish(image) = &action {
             let brokers = image.nodes().brokers();
             let shard_count = brokers.map(|broker| usize::from(broker.shard_count)).sum();
-            self.network.borrow().set_cluster_shard_count(shard_count);
+            let network = self.network.borrow();
+            network.set_cluster_shard_count(shard_count);
+            network.set_broker_count(image.nodes().brokers().count());
         }
         match (action, self.publisher.get()) {
             (Action::Send(to, message), _) => self.network.borrow_mut().send(to, &message, now),

@@ -1,12 +1,15 @@
 //! Runs the peer listener and serves the connections that other nodes open to it.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::convert::Infallible;
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures_lite::future;
+
+use super::eviction::{self, Candidate};
 use super::frame::FrameKind;
 use super::hello::{Hello, Target};
 use super::local::{LocalEnd, PeerEvent, Sender};
@@ -16,6 +19,7 @@ use super::stream::{StreamEnd, read_frame, write_frame, write_verdict};
 use corelog_base::model::limits::SHORTAGE_RETRY_MS;
 use corelog_io::clock::Clock;
 use corelog_io::descriptors::DescriptorShare;
+use corelog_io::event::Event;
 use corelog_io::mesh::ForeignSender;
 use corelog_io::net::{Closer, Connection, Listener, Reader, Writer};
 use corelog_io::{archive, executor};
@@ -28,9 +32,11 @@ const RECEIPT_INTERVAL: Duration = Duration::from_millis(500);
 pub(super) struct Acceptor {
     local: Rc<LocalEnd>,
     refusals: RefusalCounts,
-    /// At the limit the oldest connection that has not named the cluster makes room; if all have, the new one is closed.
+    /// At the limit a connection that has not named the cluster makes room (`eviction`); if all have, the new one is closed.
     connections_max: usize,
     connections: RefCell<BTreeMap<u64, Open>>,
+    /// The addresses from which nodes of the cluster have connected, at most `connections_max`. The oldest is forgotten first.
+    known_sources: RefCell<VecDeque<IpAddr>>,
     unfinished_bytes: Cell<usize>,
     shards: RefCell<Vec<ForeignSender<ShardStream>>>,
     /// For the connections that were passed on to shards. One more than `streams_max` is refused.
@@ -40,7 +46,9 @@ pub(super) struct Acceptor {
 }
 
 struct Open {
+    source: IpAddr,
     closer: Closer,
+    evicted: Event,
     is_of_cluster: bool,
 }
 
@@ -51,6 +59,7 @@ impl Acceptor {
             refusals,
             connections_max,
             connections: RefCell::default(),
+            known_sources: RefCell::default(),
             unfinished_bytes: Cell::new(0),
             shards: RefCell::default(),
             shard_streams: DescriptorShare::new(usize::MAX),
@@ -81,15 +90,20 @@ impl Acceptor {
             };
             let from = accepted.peer_addr();
             if self.make_room(from.ip()) {
-                let connection = accepted.into_connection();
+                let (connection, evicted) = (accepted.into_connection(), Event::new());
+                let eviction = evicted.wait();
                 self.connections.borrow_mut().insert(
                     number,
                     Open {
+                        source: from.ip(),
                         closer: connection.closer(),
+                        evicted,
                         is_of_cluster: false,
                     },
                 );
-                executor::spawn_local(self.clone().serve(connection, from, number)).detach();
+                // Closing the socket would not end a handshake that waits for its next step. It would keep its descriptor and its place in line.
+                let serving = self.clone().serve(connection, from, number);
+                executor::spawn_local(future::or(eviction, serving)).detach();
             }
             executor::yield_now().await;
         }
@@ -101,12 +115,29 @@ impl Acceptor {
             return true;
         }
         self.refusals.note(source, &Refusal::Connections);
-        let stranger = connections
+        let known_sources = self.known_sources.borrow();
+        let candidates: Vec<_> = connections
             .iter()
-            .find(|(_, it)| !it.is_of_cluster)
-            .map(|(number, _)| *number);
-        let stranger = stranger.and_then(|it| connections.remove(&it));
-        stranger.inspect(|it| it.closer.close()).is_some()
+            .filter(|(_, open)| !open.is_of_cluster)
+            .map(|(&number, open)| Candidate {
+                number,
+                source: open.source,
+                is_from_known_source: known_sources.contains(&open.source),
+                has_sent_bytes: open.closer.has_received(),
+            })
+            .collect();
+        let chosen = eviction::choose(&candidates).and_then(|number| connections.remove(&number));
+        chosen.inspect(|open| open.evicted.notify()).is_some()
+    }
+
+    fn remember_source(&self, source: IpAddr) {
+        let mut known_sources = self.known_sources.borrow_mut();
+        if !known_sources.contains(&source) {
+            if known_sources.len() >= self.connections_max {
+                known_sources.pop_front();
+            }
+            known_sources.push_back(source);
+        }
     }
 
     async fn serve(self: Rc<Self>, connection: Connection, from: SocketAddr, number: u64) {
@@ -140,6 +171,7 @@ impl Acceptor {
             }
             Ok(hello) => {
                 if let Some(open) = self.connections.borrow_mut().get_mut(&number) {
+                    // Only a connection of the cluster may send pieces, so an eviction never leaves unfinished bytes counted.
                     open.is_of_cluster = hello.from.cluster.is_some();
                 }
                 let sender = Sender {
@@ -166,6 +198,9 @@ impl Acceptor {
         let (_, body) = read_frame(reader, &[FrameKind::Hello]).await?;
         let hello = Hello::decode(&body)?;
         hello.judge(&self.local.identity(), source)?;
+        if hello.from.cluster.is_some() {
+            self.remember_source(source);
+        }
         Ok(hello)
     }
 

@@ -9,8 +9,10 @@
 mod acceptor;
 mod disk_report;
 mod disk_trouble;
+mod eviction;
 mod flow;
 pub mod frame;
+mod handshake_permits;
 mod hello;
 mod link;
 mod local;

@@ -76,6 +76,12 @@ impl PeerNetwork {
         self.acceptor.set_cluster_shard_count(count);
     }
 
+    /// The registered brokers. The more there are, the fewer TLS handshakes this node has in flight to each.
+    #[doc(hidden)]
+    pub fn set_broker_count(&self, count: usize) {
+        self.local.transport.set_broker_count(count);
+    }
+
     /// A node that has got a cluster says hello anew.
     pub fn set_identity(&mut self, identity: &Identity) {
         if self.local.identity().cluster != identity.cluster {

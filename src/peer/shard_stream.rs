@@ -69,17 +69,18 @@ impl ShardStream {
         metrics: &ShardMetrics,
         transport: &PeerTransport,
     ) -> Result<Flow, StreamEnd> {
-        let host = to.host.clone();
-        let addresses = match to.host.parse::<IpAddr>() {
-            Ok(ip) => vec![(ip, to.port).into()],
-            Err(_) => blocking::run(move || net::resolve(&to.host, to.port))
+        let HostPort { host, port } = to.clone();
+        let addresses = match host.parse::<IpAddr>() {
+            Ok(ip) => vec![(ip, port).into()],
+            Err(_) => blocking::run(move || net::resolve(&host, port))
                 .await
                 .unwrap_or_default(),
         };
+        let _permit = transport.permit_for(&to).await?;
         for address in addresses {
             if let Ok(Ok(connection)) = timeout(CONNECT_TIMEOUT, Connection::connect(address)).await
             {
-                transport.connect(&connection, &host, address).await?;
+                transport.connect(&connection, &to.host, address).await?;
                 let (mut reader, mut writer) = connection.split();
                 greet(&mut reader, &mut writer, &Hello { from, target }).await?;
                 return Ok(Flow::new(reader, writer, metrics));

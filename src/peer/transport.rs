@@ -5,9 +5,12 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use tokio::sync::OwnedSemaphorePermit;
+
+use super::handshake_permits::HandshakePermits;
 use super::refusal::Refusal;
 use super::stream::{SILENCE_MAX, StreamEnd};
-use corelog_base::config::PeerTlsConfig;
+use corelog_base::config::{HostPort, PeerTlsConfig};
 use corelog_io::executor::timeout;
 use corelog_io::net::Connection;
 use corelog_io::tls::{
@@ -22,17 +25,46 @@ pub struct PeerTransport(Option<Arc<MutualTls>>);
 struct MutualTls {
     config: PeerTlsConfig,
     stores: Arc<ServerTls>,
+    permits: HandshakePermits,
 }
 
 impl PeerTransport {
     /// Reads the stores, so it blocks.
     pub fn with_tls(config: PeerTlsConfig) -> Result<Self, TlsError> {
         let stores = ServerTls::load("peer", config.settings.clone())?;
-        Ok(Self(Some(Arc::new(MutualTls { config, stores }))))
+        Ok(Self(Some(Arc::new(MutualTls {
+            config,
+            stores,
+            permits: HandshakePermits::default(),
+        }))))
     }
 
     pub fn tls(&self) -> Option<&Arc<ServerTls>> {
         self.0.as_ref().map(|tls| &tls.stores)
+    }
+
+    pub(super) fn set_broker_count(&self, count: usize) {
+        if let Some(tls) = &self.0 {
+            tls.permits.set_broker_count(count);
+        }
+    }
+
+    /// Waits until a shard may connect to `listener`. The shard holds the permit until its hello is answered. Plaintext needs no permit.
+    pub(super) async fn permit_for(
+        &self,
+        listener: &HostPort,
+    ) -> Result<Option<OwnedSemaphorePermit>, StreamEnd> {
+        let Some(tls) = self.outgoing_tls() else {
+            return Ok(None);
+        };
+        let permit = tls.permits.acquire(listener).await;
+        permit.map(Some).ok_or(StreamEnd::Closed)
+    }
+
+    fn outgoing_tls(&self) -> Option<&MutualTls> {
+        self.0
+            .as_deref()
+            .filter(|tls| !tls.config.connects_in_plaintext)
     }
 
     /// Secures a connection that the peer listener has accepted.
@@ -70,11 +102,7 @@ impl PeerTransport {
         host: &str,
         to: SocketAddr,
     ) -> Result<(), StreamEnd> {
-        let Some(tls) = self
-            .0
-            .as_ref()
-            .filter(|tls| !tls.config.connects_in_plaintext)
-        else {
+        let Some(tls) = self.outgoing_tls() else {
             return Ok(());
         };
         let config = tls

@@ -370,6 +370,18 @@ impl Closer {
         (result == 0).then_some(bytes as usize)
     }
 
+    /// Whether a read has completed on the connection. Always false in the simulation.
+    #[doc(hidden)]
+    pub fn has_received(&self) -> bool {
+        self.stream
+            .upgrade()
+            .is_some_and(|stream| match &stream.socket {
+                Socket::Real(tcp) => tcp.has_received(),
+                #[cfg(feature = "simulation")]
+                Socket::Simulated(_) => false,
+            })
+    }
+
     pub fn close(&self) {
         if let Some(stream) = self.stream.upgrade() {
             stream.socket.shutdown(Shutdown::Both);

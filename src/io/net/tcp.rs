@@ -22,6 +22,7 @@ pub(super) struct TcpStream {
     writable: RefCell<Option<Readiness>>,
     /// The socket is new or the last read emptied it, so the next read waits before it tries.
     is_drained: Cell<bool>,
+    has_received: Cell<bool>,
 }
 
 impl TcpStream {
@@ -31,6 +32,7 @@ impl TcpStream {
             readable: RefCell::default(),
             writable: RefCell::default(),
             is_drained: Cell::new(true),
+            has_received: Cell::new(false),
         }
     }
 
@@ -58,6 +60,10 @@ impl TcpStream {
         self.socket
     }
 
+    pub fn has_received(&self) -> bool {
+        self.has_received.get()
+    }
+
     pub fn shutdown(&self, how: Shutdown) {
         let _already_reset = self.socket.shutdown(how);
     }
@@ -74,6 +80,7 @@ impl TcpStream {
         let received_bytes = ready!(poll_attempts(cx, &mut readable, wait, receive))?;
         self.is_drained
             .set((1..buffer.len()).contains(&received_bytes));
+        self.has_received.set(true);
         Poll::Ready(Ok(received_bytes))
     }
 

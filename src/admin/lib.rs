@@ -19,6 +19,7 @@ mod process;
 mod readiness;
 mod series;
 mod server;
+mod shard_series;
 mod tls_figures;
 mod viewer;
 mod worker;

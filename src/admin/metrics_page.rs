@@ -4,55 +4,23 @@ use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::SystemTime;
 
-use kafka_protocol::ResponseError;
 use kafka_protocol::messages::ApiKey;
 use prometheus_client::collector::Collector;
-use prometheus_client::encoding::{
-    DescriptorEncoder, EncodeLabelSet, EncodeMetric, MetricEncoder, NoLabelSet,
-};
+use prometheus_client::encoding::{DescriptorEncoder, EncodeLabelSet, EncodeMetric, MetricEncoder};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 
 use super::disk_growth::DiskGrowth;
 use super::process::ProcessFigures;
-use corelog_base::metrics::{
-    ApiFigures, Counter, Deletion, Gauge, LOG_LINES_DROPPED, LOG_LINES_SUPPRESSED, Latency,
-    LatencyHistogram, MetricsRegistry, ShardFigures, Stage,
-};
-
-/// The buckets of every latency: powers of two of a nanosecond, 16 us to 69 s, where the counts are exact.
-const OCTAVE_FIRST: u32 = 14;
-const OCTAVE_LAST: u32 = 36;
-
-/// The gauges in milliseconds, each with the name and help text of its twin in seconds.
-const GAUGES_IN_SECONDS: [(Gauge, &str, &str); 4] = [
-    (
-        Gauge::ClockHeldMs,
-        "corelog_clock_held_seconds",
-        "The part of a forward clock jump that time-based retention is currently ignoring",
-    ),
-    (
-        Gauge::FollowerLagMsMax,
-        "corelog_follower_lag_max_seconds",
-        "Longest time since a follower of this shard was fully caught up",
-    ),
-    (
-        Gauge::FollowerLastFetchMsMax,
-        "corelog_follower_last_fetch_max_seconds",
-        "Longest time since this shard heard from one of its followers",
-    ),
-    (
-        Gauge::MetadataLagMs,
-        "corelog_metadata_lag_seconds",
-        "Age of the oldest metadata update that this shard has not yet applied",
-    ),
-];
+use super::shard_series::{ShardSeries, ShardView};
+use corelog_base::metrics::{LOG_LINES_DROPPED, LOG_LINES_SUPPRESSED, MetricsRegistry};
 
 /// Turns the figures of all shards into Prometheus' families on each scrape; it keeps none itself.
 #[derive(Debug)]
 pub(super) struct Figures {
     pub(super) metrics: MetricsRegistry,
+    pub(super) view: ShardView,
     pub(super) started: SystemTime,
     pub(super) growth: Arc<Mutex<DiskGrowth>>,
 }
@@ -63,9 +31,7 @@ impl Collector for Figures {
         encode_log_lines(&mut encoder)?;
         self.encode_budgets(&mut encoder)?;
         self.encode_directory(&mut encoder)?;
-        self.encode_shards(&mut encoder)?;
-        self.encode_twins_in_seconds(&mut encoder)?;
-        self.encode_apis(&mut encoder)
+        ShardSeries::new(&self.metrics, self.view).encode(&mut encoder)
     }
 }
 
@@ -211,206 +177,11 @@ impl Figures {
             space.seconds_until_full(growth),
         )
     }
-
-    fn encode_shards(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
-        for &counter in Counter::ALL {
-            let name = format!("corelog_{}", counter.name());
-            let mut family =
-                encoder.encode_descriptor(&name, counter.help(), None, MetricType::Counter)?;
-            for shard in self.metrics.shards() {
-                write_counter(
-                    family.encode_family(&shard_label(shard))?,
-                    shard.counter(counter),
-                )?;
-            }
-        }
-        for &gauge in Gauge::ALL {
-            let name = format!("corelog_{}", gauge.name());
-            let mut family =
-                encoder.encode_descriptor(&name, gauge.help(), None, MetricType::Gauge)?;
-            for shard in self.metrics.shards() {
-                ConstGauge::new(shard.gauge(gauge))
-                    .encode(family.encode_family(&shard_label(shard))?)?;
-            }
-        }
-        type ReadDeleted = fn(&ShardFigures, Deletion) -> u64;
-        let deleted: [(&str, &str, ReadDeleted); 2] = [
-            (
-                "corelog_segments_deleted",
-                "Segments deleted",
-                ShardFigures::deleted_segments,
-            ),
-            (
-                "corelog_deleted_bytes",
-                "Bytes of deleted segments",
-                ShardFigures::deleted_bytes,
-            ),
-        ];
-        let reasons: Vec<String> = Deletion::ALL
-            .iter()
-            .map(|why| format!("{}: {}", why.name(), lower_first(why.help())))
-            .collect();
-        for (name, what, read) in deleted {
-            let help = format!("{what}, by reason. {}", reasons.join(". "));
-            let mut family = encoder.encode_descriptor(name, &help, None, MetricType::Counter)?;
-            for shard in self.metrics.shards() {
-                for &why in Deletion::ALL {
-                    let [shard_label] = shard_label(shard);
-                    let labels = [shard_label, ("reason", why.name().to_owned())];
-                    write_counter(family.encode_family(&labels)?, read(shard, why))?;
-                }
-            }
-        }
-        for &latency in Latency::ALL {
-            let name = format!("corelog_{}_seconds", latency.name());
-            let mut family =
-                encoder.encode_descriptor(&name, latency.help(), None, MetricType::Histogram)?;
-            for shard in self.metrics.shards() {
-                write_histogram(
-                    family.encode_family(&shard_label(shard))?,
-                    shard.latency(latency),
-                )?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Prometheus expects base units. The metrics in milliseconds stay, because their names are released.
-    fn encode_twins_in_seconds(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
-        for (gauge, name, help) in GAUGES_IN_SECONDS {
-            let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
-            for shard in self.metrics.shards() {
-                ConstGauge::new(shard.gauge(gauge) as f64 / 1e3)
-                    .encode(family.encode_family(&shard_label(shard))?)?;
-            }
-        }
-        let name = "corelog_cleaner_seconds";
-        let help = "Time spent in compaction, including waits";
-        let mut family = encoder.encode_descriptor(name, help, None, MetricType::Counter)?;
-        for shard in self.metrics.shards() {
-            ConstCounter::new(shard.counter(Counter::CleanerMs) as f64 / 1e3)
-                .encode(family.encode_family(&shard_label(shard))?)?;
-        }
-        Ok(())
-    }
-
-    fn encode_apis(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
-        type Read = fn(&ApiFigures) -> u64;
-        let counters: [(&str, &str, Read); 3] = [
-            (
-                "corelog_requests",
-                "Requests answered",
-                ApiFigures::requests,
-            ),
-            (
-                "corelog_request_bytes",
-                "Bytes of requests received",
-                ApiFigures::bytes_in,
-            ),
-            (
-                "corelog_response_bytes",
-                "Bytes of responses sent",
-                ApiFigures::bytes_out,
-            ),
-        ];
-        for (name, help, read) in counters {
-            let mut family = encoder.encode_descriptor(name, help, None, MetricType::Counter)?;
-            for (shard, key, api) in self.apis() {
-                write_counter(family.encode_family(&api_labels(shard, key))?, read(api))?;
-            }
-        }
-
-        let help =
-            "Error codes in produce, fetch, offset and group responses, counting every occurrence";
-        let mut family =
-            encoder.encode_descriptor("corelog_request_errors", help, None, MetricType::Counter)?;
-        for (shard, key, api) in self.apis() {
-            for (code, count) in api.errors() {
-                let [shard, api] = api_labels(shard, key);
-                let labels = [
-                    shard,
-                    api,
-                    ("code", code.to_string()),
-                    ("error", error_name(code)),
-                ];
-                write_counter(family.encode_family(&labels)?, count)?;
-            }
-        }
-
-        let stages: Vec<String> = Stage::ALL
-            .iter()
-            .map(|stage| format!("{}: {}", stage.name(), lower_first(stage.help())))
-            .collect();
-        let help = format!("Request duration by stage. {}", stages.join(". "));
-        let name = "corelog_request_duration_seconds";
-        let mut family = encoder.encode_descriptor(name, &help, None, MetricType::Histogram)?;
-        for (shard, key, api) in self.apis() {
-            for &stage in Stage::ALL {
-                // An API without, say, a disk stage would fill the page with zeros.
-                if stage == Stage::Total || api.stage(stage).count() > 0 {
-                    let [shard, api_name] = api_labels(shard, key);
-                    let labels = [shard, api_name, ("stage", stage.name().to_owned())];
-                    write_histogram(family.encode_family(&labels)?, api.stage(stage))?;
-                }
-            }
-        }
-        Ok(())
-    }
-
-    fn apis(&self) -> impl Iterator<Item = (&ShardFigures, i16, &ApiFigures)> {
-        self.metrics
-            .shards()
-            .iter()
-            .flat_map(|shard| shard.apis().map(|(key, api)| (shard.as_ref(), key, api)))
-    }
-}
-
-type Label = (&'static str, String);
-
-fn shard_label(shard: &ShardFigures) -> [Label; 1] {
-    [("shard", shard.shard().to_string())]
-}
-
-fn api_labels(shard: &ShardFigures, api_key: i16) -> [Label; 2] {
-    [
-        ("shard", shard.shard().to_string()),
-        ("api", api_name(api_key)),
-    ]
 }
 
 /// The name of an API, as Kafka spells it.
 pub(super) fn api_name(api_key: i16) -> String {
     ApiKey::try_from(api_key).map_or_else(|()| "other".to_owned(), |api| format!("{api:?}"))
-}
-
-/// The name of an error code as Kafka spells it, such as `NOT_LEADER_OR_FOLLOWER`.
-fn error_name(code: i16) -> String {
-    let Some(error) = ResponseError::try_from_code(code) else {
-        return "NONE".to_owned();
-    };
-    let camel = match error {
-        ResponseError::Unknown(_) => return "OTHER".to_owned(),
-        known => format!("{known:?}"),
-    };
-    let mut name = String::with_capacity(camel.len() + 8);
-    for letter in camel.chars() {
-        if letter.is_ascii_uppercase() && !name.is_empty() {
-            name.push('_');
-        }
-        name.push(letter.to_ascii_uppercase());
-    }
-    name
-}
-
-fn lower_first(text: &str) -> String {
-    let mut letters = text.chars();
-    letters.next().map_or_else(String::new, |first| {
-        first.to_lowercase().chain(letters).collect()
-    })
-}
-
-fn write_counter(encoder: MetricEncoder<'_>, value: u64) -> fmt::Result {
-    ConstCounter::new(value).encode(encoder)
 }
 
 fn write_gauge(
@@ -421,32 +192,23 @@ fn write_gauge(
     ConstGauge::new(value).encode(family.encode_family(labels)?)
 }
 
-fn write_histogram(mut encoder: MetricEncoder<'_>, histogram: &LatencyHistogram) -> fmt::Result {
-    let (octaves, rest) = histogram.octaves(OCTAVE_FIRST, OCTAVE_LAST);
-    let count = octaves.iter().map(|&(_, count)| count).sum::<u64>() + rest;
-    let buckets: Vec<(f64, u64)> = octaves
-        .iter()
-        .map(|&(bound_ns, count)| (seconds(bound_ns), count))
-        .collect();
-    encoder.encode_histogram::<NoLabelSet>(seconds(histogram.sum_ns()), count, &buckets, None)
-}
-
-fn seconds(ns: u64) -> f64 {
-    ns as f64 / 1e9
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use corelog_base::metrics::DirectorySpace;
+    use corelog_base::metrics::{Counter, Deletion, DirectorySpace, Gauge};
     use corelog_base::model::ShardId;
     use prometheus_client::encoding::prometheus_text;
     use prometheus_client::registry::Registry;
 
     fn page(metrics: &MetricsRegistry) -> String {
+        page_of(metrics, ShardView::Each)
+    }
+
+    fn page_of(metrics: &MetricsRegistry, view: ShardView) -> String {
         let mut registry = Registry::default();
         registry.register_collector(Box::new(Figures {
             metrics: metrics.clone(),
+            view,
             started: SystemTime::now(),
             growth: Arc::default(),
         }));
@@ -571,10 +333,52 @@ mod tests {
     }
 
     #[test]
-    fn error_codes_have_kafkas_names() {
-        assert_eq!(error_name(3), "UNKNOWN_TOPIC_OR_PARTITION");
-        assert_eq!(error_name(-1), "UNKNOWN_SERVER_ERROR");
-        assert_eq!(error_name(0), "NONE");
-        assert_eq!(error_name(158), "OTHER");
+    fn the_totals_have_every_metric_once_whatever_the_number_of_shards() {
+        let registry = MetricsRegistry::new(3);
+        for (shard, value) in [(0, 2), (1, 7), (2, 4)] {
+            let metrics = registry.shard(ShardId(shard));
+            for &gauge in Gauge::ALL {
+                metrics.set_gauge(gauge, value);
+            }
+            metrics.record_request(0, value as usize, 60, 10_000 * value);
+            metrics.record_error(0, 6);
+            metrics.count_deleted(Deletion::RetentionMs, 2, 5_000);
+        }
+        registry.shard(ShardId(2)).record_request(1, 1, 1, 1);
+        let totals = page_of(&registry, ShardView::Total);
+        for line in [
+            "corelog_partitions 13",
+            "corelog_follower_lag_offsets_max 7",
+            "corelog_oldest_open_transaction_age_seconds 7",
+            "corelog_metadata_lag_seconds 0.007",
+            "corelog_log_directories_offline 7",
+            "corelog_direct_io 2",
+            "corelog_requests_total{api=\"Fetch\"} 1",
+            "corelog_request_bytes_total{api=\"Produce\"} 13",
+            "corelog_request_errors_total{api=\"Produce\",code=\"6\",error=\"NOT_LEADER_OR_FOLLOWER\"} 3",
+            "corelog_segments_deleted_total{reason=\"retention_ms\"} 6",
+            "corelog_disk_write_seconds_bucket{le=\"+Inf\"} 0",
+            "corelog_request_duration_seconds_count{api=\"Produce\",stage=\"total\"} 3",
+            "corelog_request_duration_seconds_bucket{api=\"Produce\",stage=\"total\",le=\"6.5536e-05\"} 2",
+        ] {
+            let is_there = totals.lines().any(|found| found == line);
+            assert!(is_there, "{line} is missing in:\n{totals}");
+        }
+        let series_without_shards = |page: &str| -> Vec<String> {
+            let series = page.lines().filter_map(|line| line.rsplit_once(' '));
+            let others = ["shard=\"0\"", "shard=\"1\""];
+            series
+                .filter(|(name, _)| !others.iter().any(|label| name.contains(label)))
+                .map(|(name, _)| {
+                    name.replace("{shard=\"2\"}", "")
+                        .replace("shard=\"2\",", "")
+                })
+                .collect()
+        };
+        assert!(!totals.contains("shard=\""));
+        assert_eq!(
+            series_without_shards(&totals),
+            series_without_shards(&page(&registry))
+        );
     }
 }

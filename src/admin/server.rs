@@ -28,6 +28,7 @@ use super::metrics_page::Figures;
 use super::process::ProcessFigures;
 use super::readiness::{Phase, Readiness};
 use super::series::Series;
+use super::shard_series::ShardView;
 use super::tls_figures::TlsFigures;
 use super::viewer::Viewer;
 use corelog_base::config::{BrokerConfig, HostPort};
@@ -63,6 +64,8 @@ struct Pages {
     /// The static config of this node.
     config: BrokerConfig,
     registry: Registry,
+    /// The same metrics without the `shard` label.
+    totals_registry: Registry,
     series: Series,
     liveness: Mutex<Liveness>,
     growth: Arc<Mutex<DiskGrowth>>,
@@ -180,28 +183,33 @@ impl Pages {
         config: BrokerConfig,
         access: &Access,
     ) -> Self {
-        let mut registry = Registry::default();
-        registry.register(
-            "corelog_admin_refusals",
-            "Requests to the admin listener that were refused for a failed login or a missing ACL",
-            access.refusals.clone(),
-        );
-        let growth = Arc::default();
-        registry.register_collector(Box::new(Figures {
-            metrics: metrics.clone(),
-            started: SystemTime::now(),
-            growth: Arc::clone(&growth),
-        }));
-        registry.register_collector(Box::new(ClusterFigures(cluster.clone())));
-        registry.register_collector(Box::new(TlsFigures(cluster.clone())));
+        let (growth, started) = (Arc::default(), SystemTime::now());
         let series = Series::new(&metrics, &cluster, &config);
-        registry.register_collector(series.collector());
+        let [registry, totals_registry] = [ShardView::Each, ShardView::Total].map(|view| {
+            let mut registry = Registry::default();
+            registry.register(
+                "corelog_admin_refusals",
+                "Requests to the admin listener that were refused for a failed login or a missing ACL",
+                access.refusals.clone(),
+            );
+            registry.register_collector(Box::new(Figures {
+                metrics: metrics.clone(),
+                view,
+                started,
+                growth: Arc::clone(&growth),
+            }));
+            registry.register_collector(Box::new(ClusterFigures(cluster.clone())));
+            registry.register_collector(Box::new(TlsFigures(cluster.clone())));
+            registry.register_collector(series.collector());
+            registry
+        });
         Self {
             metrics,
             readiness,
             cluster,
             config,
             registry,
+            totals_registry,
             series,
             liveness: Mutex::default(),
             growth,
@@ -232,10 +240,22 @@ fn routes(pages: Arc<Pages>, console: Arc<Console>, access: Arc<Access>) -> Rout
         .layer(middleware::from_fn_with_state(access, access::guard))
 }
 
-async fn metrics(State(pages): State<Arc<Pages>>) -> impl IntoResponse {
+async fn metrics(State(pages): State<Arc<Pages>>, uri: Uri) -> impl IntoResponse {
+    let registry = match ShardView::of_query(uri.query().unwrap_or_default()) {
+        Some(ShardView::Each) => &pages.registry,
+        Some(ShardView::Total) => &pages.totals_registry,
+        None => {
+            let message = "the parameter shards must be each or total\n".to_owned();
+            return (
+                StatusCode::BAD_REQUEST,
+                [(header::CONTENT_TYPE, "text/plain")],
+                message,
+            );
+        }
+    };
     pages.series.refresh().await;
     let mut page = String::new();
-    match prometheus_text::encode(&mut page, &pages.registry) {
+    match prometheus_text::encode(&mut page, registry) {
         Ok(()) => (
             StatusCode::OK,
             [(header::CONTENT_TYPE, prometheus_text::CONTENT_TYPE)],
@@ -377,6 +397,9 @@ mod tests {
             metrics.contains("corelog_build_info{version=\""),
             "{metrics}"
         );
+        assert!(metrics.contains("\ncorelog_partitions{shard=\"0\"} 0\n"));
+        assert!(request(&server, "GET /metrics?shards=total").contains("\ncorelog_partitions 0\n"));
+        assert!(request(&server, "GET /metrics?shards=sum").starts_with("HTTP/1.1 400 "));
         assert!(request(&server, "GET /").contains("<!DOCTYPE html>"));
         assert!(request(&server, "GET /nowhere").starts_with("HTTP/1.1 404 "));
         assert!(request(&server, "POST /metrics").starts_with("HTTP/1.1 405 "));

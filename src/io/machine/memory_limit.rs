@@ -94,11 +94,26 @@ fn limits_of(group: &Group) -> impl Iterator<Item = MemoryLimit> {
     let files = group
         .directories()
         .flat_map(move |directory| names.iter().map(move |name| directory.join(name)));
-    files.filter_map(|file| {
+    let visible = files.filter_map(|file| {
         let bytes = limit_in(&file)?;
         let source = Some(file);
         Some(MemoryLimit { bytes, source })
-    })
+    });
+    visible.chain(inherited_limit(group))
+}
+
+/// A container does not see the directories of its parent groups, but version 1 reports their lowest limit. Version 2 has no such report.
+fn inherited_limit(group: &Group) -> Option<MemoryLimit> {
+    if group.hierarchy != Hierarchy::V1 {
+        return None;
+    }
+    let file = group.directories().next()?.join("memory.stat");
+    let bytes = field(
+        &fs::read_to_string(&file).ok()?,
+        "hierarchical_memory_limit",
+    )?;
+    let source = Some(file);
+    Some(MemoryLimit { bytes, source })
 }
 
 #[cfg(test)]
@@ -140,6 +155,22 @@ mod tests {
         assert_eq!(limit(Hierarchy::V1, 100 * MIB), machine(100 * MIB));
         write("memory.limit_in_bytes", &format!("{}\n", 30 * MIB));
         assert_eq!(limit(Hierarchy::V1, 100 * MIB).bytes, 30 * MIB);
+    }
+
+    #[test]
+    fn a_version_1_limit_on_a_parent_outside_the_container_counts() {
+        let mount = tempfile::tempdir().unwrap();
+        let write = |path: &str, text: &str| fs::write(mount.path().join(path), text).unwrap();
+        write("meminfo", "MemTotal:  100 kB\nMemAvailable:  50 kB\n");
+        write("memory.limit_in_bytes", "9223372036854771712\n");
+        write("memory.usage_in_bytes", "2000\n");
+        write("memory.stat", "rss 2000\nhierarchical_memory_limit 9000\n");
+        let groups = vec![Group::new(Hierarchy::V1, mount.path(), "")];
+        let limit = machine(MIB).narrowed_by(&groups);
+        assert_eq!(limit.bytes, 9000);
+        assert_eq!(limit.source, Some(mount.path().join("memory.stat")));
+        let meminfo = mount.path().join("meminfo");
+        assert_eq!(AvailableMemory { meminfo, groups }.bytes(), Some(7000));
     }
 
     #[test]

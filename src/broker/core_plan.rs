@@ -1,6 +1,7 @@
 //! Assigns CPU cores to the shards and the controller.
 
 use super::StartError;
+use super::shard_limit::ShardLimit;
 use corelog_base::config::{BrokerConfig, Cores};
 use corelog_base::model::counted;
 use corelog_io::cpu_quota::CpuQuota;
@@ -20,7 +21,28 @@ pub struct CorePlan {
 
 impl CorePlan {
     pub fn of_process(config: &BrokerConfig) -> Result<Self, StartError> {
-        Self::new(config, &executor::available_cores(), CpuQuota::in_force())
+        Self::with_shortage(config).map(|(plan, _)| plan)
+    }
+
+    /// Also names the resource because of which `cores=auto` runs fewer shards than the CPUs allow.
+    #[doc(hidden)]
+    pub fn with_shortage(config: &BrokerConfig) -> Result<(Self, Option<String>), StartError> {
+        let plan = Self::new(config, &executor::available_cores(), CpuQuota::in_force())?;
+        let limit = match config.cores {
+            Cores::Auto => ShardLimit::of_process(config, plan.shards.len()),
+            Cores::List(_) => None,
+        };
+        let Some(ShardLimit { count, resource }) = limit else {
+            return Ok((plan, None));
+        };
+        let shortage = format!("{resource} is too low for {} shards", plan.shards.len());
+        // As under a quota, the process shares the machine's cores with others.
+        let reduced = Self {
+            shards: vec![Core::Unpinned; count],
+            controller: Core::Unpinned,
+            ..plan
+        };
+        Ok((reduced, Some(shortage)))
     }
 
     fn new(

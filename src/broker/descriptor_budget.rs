@@ -77,6 +77,46 @@ pub struct Demand {
     pub connections_max: u64,
 }
 
+impl Demand {
+    pub(crate) fn of(config: &BrokerConfig, shard_count: usize, already_open: u64) -> Self {
+        // Accepted and made by the controller, and those of shards. The few of a single node are in the reserve.
+        let of_peers = if config.cluster.is_single {
+            0
+        } else {
+            (2 * config.cluster.peer_connections_max() + STREAMS_PER_SHARD * shard_count) as u64
+        };
+        Self {
+            already_open: already_open + of_peers,
+            shard_count,
+            listener_count: config.listeners.len(),
+            connections_max: u64::from(config.connections_max),
+        }
+    }
+
+    /// The lowest limit with which a broker starts.
+    pub(crate) fn needed(&self) -> u64 {
+        self.reserve()
+            + ADMIN_MIN
+            + CONNECTIONS_MIN
+            + self.shard_count as u64 * SEGMENTS_PER_SHARD_MIN
+    }
+
+    fn reserve(&self) -> u64 {
+        let per_shard = EXECUTOR_DESCRIPTORS
+            + self.listener_count as u64
+            + BLOCKING_THREADS_PER_EXECUTOR as u64 * BLOCKING_CALL_DESCRIPTORS
+            + JOURNAL_DESCRIPTORS
+            + TURNOVER_DESCRIPTORS;
+        self.already_open + PROCESS_RESERVE + self.shard_count as u64 * per_shard
+    }
+}
+
+/// 0 without /proc. The reserve has room for what a shell hands on.
+pub(crate) fn already_open() -> u64 {
+    let count = OpenDescriptors::new().and_then(|open| open.count());
+    count.unwrap_or_default()
+}
+
 impl DescriptorBudget {
     /// Raises this process's limit as far as it may and divides it. To be called before anything large is opened.
     pub fn of_process(
@@ -84,20 +124,7 @@ impl DescriptorBudget {
         shard_count: usize,
     ) -> Result<Self, TooFewDescriptors> {
         let limit = descriptors::raise_limit();
-        // Where /proc is not there to tell, the reserve has room for what a shell hands on.
-        let already_open = OpenDescriptors::new().and_then(|open| open.count());
-        // Accepted and made by the controller, and those of shards. The few of a single node are in the reserve.
-        let of_peers = if config.cluster.is_single {
-            0
-        } else {
-            (2 * config.cluster.peer_connections_max() + STREAMS_PER_SHARD * shard_count) as u64
-        };
-        let demand = Demand {
-            already_open: already_open.unwrap_or_default() + of_peers,
-            shard_count,
-            listener_count: config.listeners.len(),
-            connections_max: u64::from(config.connections_max),
-        };
+        let demand = Demand::of(config, shard_count, already_open());
         let budget = Self::divide(limit, demand)?;
         tracing::debug!(
             limit,
@@ -112,13 +139,7 @@ impl DescriptorBudget {
 
     pub fn divide(limit: u64, demand: Demand) -> Result<Self, TooFewDescriptors> {
         let shards = demand.shard_count as u64;
-        let per_shard = EXECUTOR_DESCRIPTORS
-            + demand.listener_count as u64
-            + BLOCKING_THREADS_PER_EXECUTOR as u64 * BLOCKING_CALL_DESCRIPTORS
-            + JOURNAL_DESCRIPTORS
-            + TURNOVER_DESCRIPTORS;
-        let reserve = demand.already_open + PROCESS_RESERVE + shards * per_shard;
-        let needed = reserve + ADMIN_MIN + CONNECTIONS_MIN + shards * SEGMENTS_PER_SHARD_MIN;
+        let (reserve, needed) = (demand.reserve(), demand.needed());
         if limit < needed {
             return Err(TooFewDescriptors {
                 limit,

@@ -22,6 +22,7 @@ mod node_life;
 mod recovery;
 mod shard_executor;
 mod shard_lanes;
+mod shard_limit;
 mod tls_stores;
 
 use std::net::SocketAddr;
@@ -124,8 +125,10 @@ impl Broker {
         let data = config.log_dir.clone();
         dir::create_dir_all(&data)?;
         let lock = DirLock::acquire(&data)?;
-        let plan = CorePlan::of_process(&config)?;
-        if plan.quota.is_some() {
+        let (plan, shortage) = CorePlan::with_shortage(&config)?;
+        if let Some(shortage) = shortage {
+            tracing::info!("cores: {}; {shortage}", plan.describe());
+        } else if plan.quota.is_some() {
             tracing::info!("cores: {}", plan.describe());
         }
         let shard_count = if config.cluster.roles.is_broker() {

@@ -164,11 +164,26 @@ impl MemoryBudget {
         shard_count: usize,
         connections_max: usize,
     ) -> Result<Self, TooLittleMemory> {
+        let demand = Self::demand(config, shard_count, connections_max);
+        Self::divide(MemoryLimit::in_force(), demand)
+    }
+
+    /// The part of `limit_bytes` that a broker takes if every component has its minimum size.
+    pub(crate) fn needed_bytes(config: &BrokerConfig, shard_count: usize, limit_bytes: u64) -> u64 {
+        let demand = Self::demand(config, shard_count, config.connections_max as usize);
+        Wishes::of(limit_bytes, demand).needed_bytes()
+    }
+
+    pub(crate) fn demand(
+        config: &BrokerConfig,
+        shard_count: usize,
+        connections_max: usize,
+    ) -> Demand {
         let uses_tls = config
             .listeners
             .iter()
             .any(|listener| listener.protocol.uses_tls());
-        let demand = Demand {
+        Demand {
             bytes_per_connection: RECV_BUF_BYTES_MIN
                 + usize::from(uses_tls) * TLS_BYTES_PER_CONNECTION,
             shard_count,
@@ -176,8 +191,7 @@ impl MemoryBudget {
             connections_max: connections_max as u64,
             cleaner_key_bytes: config.cleaner_dedupe_buffer_bytes as u64,
             offsets_partition_count: config.groups.offsets_partition_count.max(0) as u64,
-        };
-        Self::divide(MemoryLimit::in_force(), demand)
+        }
     }
 
     pub fn divide(limit: MemoryLimit, demand: Demand) -> Result<Self, TooLittleMemory> {

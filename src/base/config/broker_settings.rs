@@ -100,12 +100,13 @@ pub(super) const GENERAL_SETTINGS: &[Setting] = &[
         "The cores that run shards: auto, or a list such as 0-3,6. With auto, the broker uses \
          every core available to the process, but reserves one for the controller if there are 4 \
          or more. Under a lower cgroup CPU quota, auto uses the quota, rounded up, as the core \
-         count and pins no thread. Kafka has no such config.",
+         count and pins no thread. If the memory or the open file limit is too low for that many \
+         shards, auto runs fewer and pins no thread. Kafka has no such config.",
     ),
     Setting::boolean("cores.pinned", "true")
         .doc("Whether each shard's thread is pinned to its core. Set it to false when several \
-             brokers share a machine. It has no effect when cores=auto follows a CPU quota. Kafka \
-             has no such config."),
+             brokers share a machine. It has no effect when cores=auto follows a CPU quota or \
+             another limit. Kafka has no such config."),
     Setting::int("default.replication.factor", "")
         .unset()
         .check(Check::Between(1, MEMBERS_MAX as i64))

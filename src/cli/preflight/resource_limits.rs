@@ -78,16 +78,20 @@ pub(super) fn memory(config: &BrokerConfig) -> Finding {
 pub(super) fn cores(config: &BrokerConfig) -> Finding {
     const CHECK: &str = "cores";
     const AUTO: &str = "set cores=auto, or list fewer cores";
-    match CorePlan::of_process(config) {
+    const RAISE: &str = "to use every core, raise that limit";
+    match CorePlan::with_shortage(config) {
         Err(error) => Finding::fail(CHECK, error.to_string(), AUTO),
-        Ok(plan) if plan.quota.is_some() && config.cores != Cores::Auto => {
+        Ok((plan, Some(shortage))) => {
+            Finding::warn(CHECK, format!("{}; {shortage}", plan.describe()), RAISE)
+        }
+        Ok((plan, None)) if plan.quota.is_some() && config.cores != Cores::Auto => {
             let found = format!(
                 "{}: the kernel will throttle a busy broker",
                 plan.describe()
             );
             Finding::warn(CHECK, found, AUTO)
         }
-        Ok(plan) => Finding::ok(CHECK, plan.describe()),
+        Ok((plan, None)) => Finding::ok(CHECK, plan.describe()),
     }
 }
 

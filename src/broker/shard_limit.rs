@@ -1,0 +1,111 @@
+//! Finds how many shards `cores=auto` may run within the process's memory and file descriptors.
+//!
+//! A broker with as many shards as barely fit would have no cache and would accept few connections. So the minimum needs of the broker may
+//! take two thirds of each limit.
+
+use super::descriptor_budget::{self, Demand};
+use super::memory_budget::MemoryBudget;
+use corelog_base::config::BrokerConfig;
+use corelog_io::descriptors;
+use corelog_io::memory_limit::MemoryLimit;
+
+/// This many shards may take a whole limit, so that a small machine uses both of its cores.
+const SHARDS_WITHOUT_HEADROOM: usize = 2;
+
+#[derive(Debug, PartialEq, Eq)]
+pub struct ShardLimit {
+    /// At least 1. If even one shard does not fit, the budget refuses the start and states what it needs.
+    pub count: usize,
+    /// The limit that allows no more shards, for messages.
+    pub resource: String,
+}
+
+impl ShardLimit {
+    /// `None` if `wanted_count` shards fit.
+    pub fn of_process(config: &BrokerConfig, wanted_count: usize) -> Option<Self> {
+        let (memory_bytes, files_max) = (MemoryLimit::in_force().bytes, descriptors::raise_limit());
+        let files_open = descriptor_budget::already_open();
+        Self::within(config, wanted_count, memory_bytes, files_max, files_open)
+    }
+
+    fn within(
+        config: &BrokerConfig,
+        wanted_count: usize,
+        memory_bytes: u64,
+        files_max: u64,
+        files_open: u64,
+    ) -> Option<Self> {
+        let by_memory = Self {
+            count: most_shards(wanted_count, memory_bytes, |count| {
+                MemoryBudget::needed_bytes(config, count, memory_bytes)
+            }),
+            resource: format!("the memory limit of {} MiB", memory_bytes >> 20),
+        };
+        let by_files = Self {
+            count: most_shards(wanted_count, files_max, |count| {
+                Demand::of(config, count, files_open).needed()
+            }),
+            resource: format!("the open file limit of {files_max}"),
+        };
+        [by_memory, by_files]
+            .into_iter()
+            .filter(|limit| limit.count < wanted_count)
+            .min_by_key(|limit| limit.count)
+    }
+}
+
+fn most_shards(wanted_count: usize, limit: u64, needed_by: impl Fn(usize) -> u64) -> usize {
+    let fits = |&count: &usize| {
+        let headroom = if count > SHARDS_WITHOUT_HEADROOM {
+            limit / 3
+        } else {
+            0
+        };
+        needed_by(count) <= limit - headroom
+    };
+    (1..=wanted_count).rev().find(fits).unwrap_or(1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::descriptor_budget::DescriptorBudget;
+
+    const MIB: u64 = 1024 * 1024;
+
+    #[test]
+    fn the_shards_fit_every_memory_limit_that_one_shard_fits_and_leave_room_for_a_cache() {
+        let (config, mut previous_count) = (BrokerConfig::default(), 1);
+        for bytes in (250..40_000).step_by(50).map(|mib| mib * MIB) {
+            let limit = ShardLimit::within(&config, 127, bytes, u64::MAX, 0);
+            let count = limit.map_or(127, |limit| limit.count);
+            assert!(count >= previous_count, "{bytes}");
+            previous_count = count;
+            let demand = MemoryBudget::demand(&config, count, 10_000);
+            let budget = MemoryBudget::divide(
+                MemoryLimit {
+                    bytes,
+                    source: None,
+                },
+                demand,
+            )
+            .unwrap();
+            assert!(
+                count <= 2 || budget.tail_cache_bytes as u64 > bytes / 5,
+                "{budget:?}"
+            );
+        }
+        assert_eq!(previous_count, 127);
+        assert_eq!(ShardLimit::within(&config, 2, 300 * MIB, u64::MAX, 0), None);
+        assert_eq!(ShardLimit::within(&config, 1, 0, 0, 0), None);
+    }
+
+    #[test]
+    fn the_shards_fit_the_open_file_limit_and_leave_room_for_connections() {
+        let config = BrokerConfig::default();
+        let limit = ShardLimit::within(&config, 127, 1 << 40, 1_024, 5).unwrap();
+        assert_eq!(limit.resource, "the open file limit of 1024");
+        let budget = DescriptorBudget::divide(1_024, Demand::of(&config, limit.count, 5)).unwrap();
+        assert!(limit.count > 2 && budget.connections > 100, "{budget:?}");
+    }
+}

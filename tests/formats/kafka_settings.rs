@@ -40,7 +40,7 @@ class Main {
 }"#;
 
 /// Runs a Java program with Kafka's jars; its one argument is a file that holds `input`.
-fn run_java(program: &str, input: &str) -> String {
+pub(super) fn run_java(program: &str, input: &str) -> String {
     let libs = std::env::var("CORELOG_KAFKA_LIBS").expect(
         "CORELOG_KAFKA_LIBS names a directory with Kafka's jars; scripts/test installs them and sets it",
     );

@@ -21,6 +21,7 @@ mod disk_rates;
 mod environment;
 mod error;
 mod healing;
+mod java_pattern;
 mod kafka_settings;
 mod layers;
 mod listener;
@@ -58,6 +59,8 @@ pub use error::ConfigError;
 pub use healing::{
     CORDONED_LOG_DIRS, HealingConfig, check_cordoned_dirs, check_not_cordoned, is_cordoned,
 };
+#[doc(hidden)]
+pub use java_pattern::{JavaPattern, Replacement, UnsupportedText};
 pub use layers::{Candidate, Source};
 pub use listener::{HostName, HostPort, Listener};
 pub use listener_override::listener_override;

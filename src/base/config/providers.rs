@@ -6,9 +6,8 @@
 use std::collections::BTreeMap;
 use std::path::{Component, Path};
 
-use regex_lite::Regex;
-
 use super::check::parse_list;
+use super::java_pattern::JavaPattern;
 use super::load::read_text;
 use super::properties::parse_properties;
 
@@ -99,9 +98,9 @@ impl Provider {
 
     fn variable(&self, name: &str) -> Result<String, String> {
         if let Some(pattern) = &self.allowed_variables {
-            let allowed = Regex::new(&format!("^(?:{pattern})$"));
+            let allowed = JavaPattern::compile(pattern);
             let allowed = allowed.map_err(|error| format!("param.allowlist.pattern: {error}"))?;
-            if !allowed.is_match(name) {
+            if allowed.matches(name) != Ok(true) {
                 return Err("the variable does not match param.allowlist.pattern".into());
             }
         }

@@ -28,6 +28,8 @@ pub use failure::{FailureCause, TlsFailure, explain};
 pub use handshake_threads::HandshakePriority;
 #[doc(hidden)]
 pub use http::agent as http_agent;
+#[doc(hidden)]
+pub use principal_rules::PrincipalRules;
 pub use server::ServerTls;
 pub use stores::trusted_certificates;
 pub use subject::CertificateFacts;

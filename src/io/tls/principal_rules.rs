@@ -1,14 +1,17 @@
-//! Parses and applies `ssl.principal.mapping.rules`.
+//! Parses and applies `ssl.principal.mapping.rules` as Kafka's `SslPrincipalMapper` does. A rule that could give another name is refused.
 
-use regex_lite::{Captures, Regex};
+use corelog_base::config::{JavaPattern, Replacement, UnsupportedText};
 
-pub(super) struct PrincipalRules(Vec<Rule>);
+/// Java's `\s`.
+const BLANKS: [char; 6] = [' ', '\t', '\n', '\x0b', '\x0c', '\r'];
+
+pub struct PrincipalRules(Vec<Rule>);
 
 enum Rule {
     Default,
     Replace {
-        pattern: Regex,
-        replacement: String,
+        pattern: JavaPattern,
+        replacement: Replacement,
         change_case: fn(&str) -> String,
     },
 }
@@ -16,38 +19,40 @@ enum Rule {
 impl PrincipalRules {
     /// `DEFAULT` or `RULE:pattern/replacement/[LU]`, separated by commas. Patterns and replacements may contain commas.
     pub fn parse(text: &str) -> Result<Self, String> {
-        let mut rules = Vec::new();
-        let mut rest = text.trim();
-        while !rest.is_empty() {
+        let (mut rules, mut rest) = (Vec::new(), text);
+        loop {
+            rest = rest.trim_start_matches(|next| next == ',' || BLANKS.contains(&next));
+            if rest.is_empty() {
+                return Ok(Self(rules));
+            }
             let (rule, after) = match rest.strip_prefix("DEFAULT") {
                 Some(after) => (Rule::Default, after),
                 None => replacing_rule(rest)?,
             };
             rules.push(rule);
-            rest = match after.trim_start() {
-                "" => "",
-                after => after
-                    .strip_prefix(',')
-                    .ok_or_else(|| format!("expected a comma before {after:?}"))?
-                    .trim_start(),
-            };
+            rest = after.trim_start_matches(BLANKS);
+            if !rest.is_empty() && !rest.starts_with(',') {
+                return Err(format!("expected a comma before {rest:?}"));
+            }
         }
-        Ok(Self(rules))
     }
 
     /// The user name from the first rule that matches the whole subject.
-    pub fn apply(&self, subject: &str) -> Option<String> {
-        self.0.iter().find_map(|rule| match rule {
-            Rule::Default => Some(subject.to_owned()),
-            Rule::Replace {
+    pub fn apply(&self, subject: &str) -> Result<Option<String>, UnsupportedText> {
+        for rule in &self.0 {
+            let Rule::Replace {
                 pattern,
                 replacement,
                 change_case,
-            } => Some(change_case(&expand(
-                replacement,
-                &pattern.captures(subject)?,
-            ))),
-        })
+            } = rule
+            else {
+                return Ok(Some(subject.to_owned()));
+            };
+            if let Some(name) = pattern.replace_if_matches(subject, replacement)? {
+                return Ok(Some(change_case(&name)));
+            }
+        }
+        Ok(None)
     }
 }
 
@@ -63,65 +68,33 @@ fn replacing_rule(text: &str) -> Result<(Rule, &str), String> {
         Some(("U", rest)) => (str::to_uppercase, rest),
         _ => (str::to_owned, rest),
     };
-    // The pattern is compiled alone first, so that a stray parenthesis cannot escape the anchors.
-    let anchored = Regex::new(pattern).and_then(|_| Regex::new(&format!("^(?:{pattern})$")));
-    let rule = Rule::Replace {
-        pattern: anchored
-            .map_err(|error| format!("the pattern {pattern:?} is not supported: {error}"))?,
-        replacement: replacement.into(),
-        change_case,
-    };
-    Ok((rule, rest))
+    let pattern = JavaPattern::compile(pattern)
+        .map_err(|error| format!("cannot use the pattern {pattern:?}: {error}"))?;
+    let replacement = Replacement::parse(replacement, &pattern)
+        .map_err(|error| format!("cannot use the replacement {replacement:?}: {error}"))?;
+    Ok((
+        Rule::Replace {
+            pattern,
+            replacement,
+            change_case,
+        },
+        rest,
+    ))
 }
 
-/// Splits at the first slash that has no backslash before it.
+/// Splits at the first slash that has no backslash before it. As in Kafka, a backslash cannot escape a line break.
 fn until_slash(text: &str) -> Option<(&str, &str)> {
     let mut characters = text.char_indices();
     loop {
         match characters.next()? {
             (index, '/') => return Some((&text[..index], &text[index + 1..])),
-            (_, '\\') => drop(characters.next()),
+            (_, '\\') => match characters.next()? {
+                (_, '\n' | '\r' | '\u{85}' | '\u{2028}' | '\u{2029}') => return None,
+                _escaped => {}
+            },
             _ => {}
         }
     }
-}
-
-/// Java's syntax: `$1`, `${name}`, and a backslash before a literal character. A reference to a missing group stays as text.
-fn expand(replacement: &str, groups: &Captures<'_>) -> String {
-    let mut name = String::new();
-    let mut characters = replacement.chars();
-    while let Some(character) = characters.next() {
-        match (character, group(characters.as_str(), groups)) {
-            ('\\', _) => name.extend(characters.next()),
-            ('$', Some((text, rest))) => {
-                name.push_str(text);
-                characters = rest.chars();
-            }
-            _ => name.push(character),
-        }
-    }
-    name
-}
-
-/// The text of the group that `reference` starts with, and the rest of `reference`. As many digits count as name a group.
-fn group<'g, 'r>(reference: &'r str, groups: &Captures<'g>) -> Option<(&'g str, &'r str)> {
-    if let Some((name, rest)) = reference
-        .strip_prefix('{')
-        .and_then(|named| named.split_once('}'))
-    {
-        return Some((groups.name(name)?.as_str(), rest));
-    }
-    let digit_count = reference.bytes().take_while(u8::is_ascii_digit).count();
-    (1..=digit_count).rev().find_map(|count| {
-        let index = reference[..count]
-            .parse()
-            .ok()
-            .filter(|index| *index < groups.len())?;
-        Some((
-            groups.get(index).map_or("", |found| found.as_str()),
-            &reference[count..],
-        ))
-    })
 }
 
 #[cfg(test)]
@@ -141,12 +114,13 @@ mod tests {
             ("O=a/b", Some("/B$7")),
             ("CN=Ann,OU=Ops,O=More", None),
         ] {
-            assert_eq!(rules.apply(subject).as_deref(), name, "{subject}");
+            assert_eq!(rules.apply(subject).unwrap().as_deref(), name, "{subject}");
         }
         assert_eq!(
             PrincipalRules::parse("RULE:x/y/,DEFAULT")
                 .unwrap()
                 .apply("CN=a")
+                .unwrap()
                 .unwrap(),
             "CN=a"
         );
@@ -175,7 +149,7 @@ mod tests {
             subject in "[aé,=]{0,4}",
         ) {
             if let Ok(parsed) = PrincipalRules::parse(&format!("{rules}DEFAULT")) {
-                prop_assert!(parsed.apply(&subject).is_some());
+                prop_assert!(parsed.apply(&subject).unwrap().is_some());
             }
         }
     }

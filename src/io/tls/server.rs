@@ -202,11 +202,16 @@ impl ServerTls {
     }
 
     pub fn principal_of(&self, subject: &str) -> Result<Principal, TlsFailure> {
-        let name = self.rules.apply(subject).ok_or_else(|| {
-            TlsFailure::new(
-                FailureCause::Principal,
-                format!("no rule in ssl.principal.mapping.rules matches {subject:?}"),
-            )
+        let refused = |reason| TlsFailure::new(FailureCause::Principal, reason);
+        let name = self.rules.apply(subject).map_err(|error| {
+            refused(format!(
+                "ssl.principal.mapping.rules cannot map {subject:?}: {error}"
+            ))
+        })?;
+        let name = name.ok_or_else(|| {
+            refused(format!(
+                "no rule in ssl.principal.mapping.rules matches {subject:?}"
+            ))
         })?;
         Ok(Principal::user(&name))
     }

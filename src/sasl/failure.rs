@@ -11,9 +11,7 @@ pub enum LoginFailure {
     WrongPassword(String),
     #[error("the client asked to act as another user (authzid)")]
     OtherAuthorizationId,
-    #[error(
-        "the final SCRAM message has the wrong nonce: it is a replay, or the client is librdkafka older than 2.6.1"
-    )]
+    #[error("the final SCRAM message has the wrong nonce, so it may be a replay")]
     WrongNonce,
     #[error("delegation tokens are not supported")]
     DelegationToken,

@@ -20,7 +20,9 @@ pub struct Challenged {
     is_known: bool,
     credential: ScramCredential,
     channel_binding: String,
+    /// The client's nonce, and then the server's.
     nonce: String,
+    client_nonce_bytes: usize,
     /// The client's first message without its header, a comma, and the server's first message.
     transcript: String,
 }
@@ -65,6 +67,7 @@ impl Challenged {
             credential,
             channel_binding: BASE64_STANDARD.encode(&text[..text.len() - bare.len()]),
             nonce,
+            client_nonce_bytes: client_nonce.len(),
             transcript: format!("{bare},{challenge}"),
         };
         Ok((exchange, challenge.into_bytes()))
@@ -87,7 +90,10 @@ impl Challenged {
         if binding != Some(&self.channel_binding) && binding != Some(NO_CHANNEL_BINDING) {
             return Err(Malformed("the channel binding differs from the header"));
         }
-        if fields.next().and_then(|field| field.strip_prefix("r=")) != Some(&self.nonce) {
+        // librdkafka before 2.6.1 puts its own nonce in front once more. The proof still covers the server's nonce, so this allows no replay.
+        let prefix = (fields.next())
+            .and_then(|field| field.strip_prefix("r=")?.strip_suffix(self.nonce.as_str()));
+        if prefix != Some("") && prefix != Some(&self.nonce[..self.client_nonce_bytes]) {
             return Err(LoginFailure::WrongNonce);
         }
         let transcript = format!("{},{signed}", self.transcript).into_bytes();

@@ -116,8 +116,20 @@ def a_replayed_or_incomplete_scram_exchange_is_refused(binary, folder):
         with broker.connect() as wire:
             recorded = exchange.final(wire.start(SHA_256, exchange.first).message)
             assert wire.authenticate(recorded).error == 0
+
+        def with_nonce(prefix, suffix=b""):
+            return lambda challenge: exchange.final(challenge, nonce=prefix + challenge.split(b",")[0].removeprefix(b"r=") + suffix)
+
+        # librdkafka before 2.6.1 repeats its own nonce.
+        with broker.connect() as wire:
+            repeated = with_nonce(exchange.nonce)(wire.start(SHA_256, exchange.first).message)
+            assert wire.authenticate(repeated).error == 0 and wire.is_served()
         for final in [
             lambda _: recorded,
+            lambda _: repeated,
+            with_nonce(b"x"),
+            with_nonce(exchange.nonce * 2),
+            with_nonce(b"", exchange.nonce),
             lambda challenge: exchange.final(challenge, nonce=exchange.nonce),
             lambda challenge: exchange.final(challenge)[:-4],
             lambda challenge: exchange.final(challenge).split(b",p=")[0],

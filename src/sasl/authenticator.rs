@@ -1,5 +1,7 @@
 //! Checks passwords and tokens by the settings of one listener.
 
+use std::time::Duration;
+
 use super::failure::{LoginFailure, TokenError};
 use super::jwt::{self, ClaimRules};
 use super::key_source::KeySource;
@@ -7,6 +9,12 @@ use super::mechanism::Mechanism;
 use super::plain::PlainUsers;
 use super::scram;
 use corelog_base::model::{Principal, ScramCredential, ScramMechanism, TimestampMs};
+
+/// How long after a reload of the key set has begun a login still waits for it. Then the token is refused, and the reload continues.
+const RELOAD_WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// The same limit for a caller whose thread is blocked meanwhile.
+const RELOAD_BLOCKING_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// Finds the stored credential of a user.
 pub trait ScramLookup: Fn(&str, ScramMechanism) -> Option<ScramCredential> {}
@@ -73,15 +81,33 @@ impl Authenticator {
 
     /// Validates a bearer token. Blocks for up to 2 s if the token names an unknown key and the key set is reloaded.
     pub fn check_token(&self, token: &str, now: TimestampMs) -> Result<Identity, LoginFailure> {
-        let (source, rules) = self.tokens.as_ref().ok_or(LoginFailure::TokensDisabled)?;
-        let validate = || jwt::validate(token, &source.keys(), rules, now);
-        match validate() {
-            Err(TokenError::UnknownKey) => {
-                source.reload_for_unknown_key();
-                Ok(validate()?)
+        match (self.check_token_at_once(token, now), &self.tokens) {
+            (Err(LoginFailure::Token(TokenError::UnknownKey)), Some((source, _))) => {
+                source.wait_for_reload(RELOAD_BLOCKING_WAIT_MAX);
+                self.check_token_at_once(token, now)
             }
-            validated => Ok(validated?),
+            (checked, _) => checked,
         }
+    }
+
+    /// Uses the keys that are loaded. An unknown key starts a reload in the background.
+    pub(super) fn check_token_at_once(
+        &self,
+        token: &str,
+        now: TimestampMs,
+    ) -> Result<Identity, LoginFailure> {
+        let (source, rules) = self.tokens.as_ref().ok_or(LoginFailure::TokensDisabled)?;
+        let validated = jwt::validate(token, &source.keys(), rules, now);
+        if validated == Err(TokenError::UnknownKey) {
+            source.request_reload();
+        }
+        Ok(validated?)
+    }
+
+    /// A login that failed with [`TokenError::UnknownKey`] should wait while this is true, and then be checked once more. Does not block.
+    #[doc(hidden)]
+    pub fn is_reloading_keys(&self) -> bool {
+        (self.tokens.as_ref()).is_some_and(|(source, _)| source.is_reloading(RELOAD_WAIT_MAX))
     }
 
     pub(super) fn scram_mechanisms(&self) -> impl Iterator<Item = ScramMechanism> {

@@ -1,97 +1,123 @@
-//! Keeps a token issuer's key set up to date. A failed reload leaves the previous keys in use.
+//! Keeps a token issuer's key set up to date on a thread of its own. A failed load is retried, and leaves the previous keys in use.
 
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use super::key_schedule::KeySchedule;
 use super::key_set::KeySet;
 use corelog_base::config::OauthSettings;
-use corelog_io::clock::{Clock, Monotonic};
+use corelog_io::clock::Clock;
 use corelog_io::download::Download;
 use corelog_io::periodic_thread::PeriodicThread;
 
 /// A larger key set is refused.
 const KEY_SET_BYTES_MAX: u64 = 1024 * 1024;
 
-const SCHEDULED_LOAD_TIMEOUT: Duration = Duration::from_secs(10);
+/// The first load delays the broker's start. After this time the broker starts without keys.
+const FIRST_LOAD_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Tokens with an unknown key cause at most one reload in this time, so clients cannot flood the issuer through the broker.
-const UNKNOWN_KEY_RELOAD_INTERVAL: Duration = Duration::from_secs(10);
-
-/// Other logins wait for such a reload, so it gets less time.
-const UNKNOWN_KEY_LOAD_TIMEOUT: Duration = Duration::from_secs(2);
+/// A load that takes longer counts as failed.
+const RELOAD_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) struct KeySource {
     shared: Arc<Shared>,
-    clock: Clock,
-    reloaded_for_unknown_key_at: Mutex<Option<Monotonic>>,
-    _refresher: PeriodicThread,
+    loader: PeriodicThread,
 }
 
 struct Shared {
     download: Download,
-    keys: Mutex<Arc<KeySet>>,
+    clock: Clock,
+    /// Never held during a load.
+    state: Mutex<State>,
+    load_ended: Condvar,
+}
+
+struct State {
+    keys: Arc<KeySet>,
+    schedule: KeySchedule,
 }
 
 impl KeySource {
     /// Blocks for the first load. A file must be readable now. An issuer that is down must not keep a broker from starting, so the
     /// broker logs the cause, refuses tokens and retries.
     pub fn start(download: Download, settings: &OauthSettings) -> io::Result<Self> {
+        let backoff = settings.retry_backoff..=settings.retry_backoff_max;
         let shared = Arc::new(Shared {
             download,
-            keys: Mutex::default(),
-        });
-        let loaded = match shared.load(SCHEDULED_LOAD_TIMEOUT) {
-            Err(error) if shared.download.is_file() => return Err(error),
-            loaded => loaded,
-        };
-        let (refresh, backoff_max) = (settings.refresh, settings.retry_backoff_max);
-        let (backoff_min, mut backoff) = (settings.retry_backoff, settings.retry_backoff);
-        let (refreshed, mut first) = (shared.clone(), Some(loaded));
-        let refresher = PeriodicThread::start("jwks", move || {
-            let loaded = (first.take()).unwrap_or_else(|| refreshed.load(SCHEDULED_LOAD_TIMEOUT));
-            if let Err(error) = loaded {
-                warn(&error);
-                let pause = backoff.min(backoff_max);
-                backoff = pause * 2;
-                return pause;
-            }
-            backoff = backoff_min;
-            refresh
-        })?;
-        Ok(Self {
-            shared,
             clock: Clock::system(),
-            reloaded_for_unknown_key_at: Mutex::default(),
-            _refresher: refresher,
-        })
+            state: Mutex::new(State {
+                keys: Arc::default(),
+                schedule: KeySchedule::new(settings.refresh, backoff),
+            }),
+            load_ended: Condvar::new(),
+        });
+        match shared.load(FIRST_LOAD_TIMEOUT) {
+            Err(error) if shared.download.is_file() => return Err(error),
+            Err(error) => warn(&error),
+            Ok(()) => {}
+        }
+        let own = shared.clone();
+        let loader = PeriodicThread::start("jwks", move || {
+            if own.time_until_due().is_zero()
+                && let Err(error) = own.load(RELOAD_TIMEOUT)
+            {
+                warn(&error);
+            }
+            own.time_until_due()
+        })?;
+        Ok(Self { shared, loader })
     }
 
     pub fn keys(&self) -> Arc<KeySet> {
-        let keys = self.shared.keys.lock();
-        keys.unwrap_or_else(PoisonError::into_inner).clone()
+        self.shared.state().keys.clone()
     }
 
-    /// The issuer may have rotated its keys. Blocks while this or another thread reloads them.
-    pub fn reload_for_unknown_key(&self) {
-        let last = self.reloaded_for_unknown_key_at.lock();
-        let mut last = last.unwrap_or_else(PoisonError::into_inner);
-        let now = self.clock.monotonic();
-        if last.is_some_and(|at| now.since(at) < UNKNOWN_KEY_RELOAD_INTERVAL) {
-            return;
-        }
-        *last = Some(now);
-        if let Err(error) = self.shared.load(UNKNOWN_KEY_LOAD_TIMEOUT) {
-            warn(&error);
+    /// A token names an unknown key, so the issuer may have rotated its keys. Does not block.
+    pub fn request_reload(&self) {
+        let now = self.shared.clock.monotonic();
+        self.shared.state().schedule.request(now);
+        self.loader.wake();
+    }
+
+    /// Whether a requested reload is in flight, and has been for less than `wait_max`.
+    pub fn is_reloading(&self, wait_max: Duration) -> bool {
+        let now = self.shared.clock.monotonic();
+        let wait = self.shared.state().schedule.remaining_wait(now, wait_max);
+        !wait.is_zero()
+    }
+
+    /// Blocks while [`Self::is_reloading`].
+    pub fn wait_for_reload(&self, wait_max: Duration) {
+        let mut state = self.shared.state();
+        loop {
+            let wait = (state.schedule).remaining_wait(self.shared.clock.monotonic(), wait_max);
+            if wait.is_zero() {
+                return;
+            }
+            let woken = self.shared.load_ended.wait_timeout(state, wait);
+            (state, _) = woken.unwrap_or_else(PoisonError::into_inner);
         }
     }
 }
 
 impl Shared {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn time_until_due(&self) -> Duration {
+        self.state().schedule.due_at().since(self.clock.monotonic())
+    }
+
     fn load(&self, timeout: Duration) -> io::Result<()> {
-        let json = self.download.read(KEY_SET_BYTES_MAX, timeout)?;
-        let keys = Arc::new(KeySet::parse(&json).map_err(io::Error::other)?);
-        *self.keys.lock().unwrap_or_else(PoisonError::into_inner) = keys;
+        let started_at = self.clock.monotonic();
+        let loaded = (self.download.read(KEY_SET_BYTES_MAX, timeout))
+            .and_then(|json| KeySet::parse(&json).map_err(io::Error::other));
+        let mut state = self.state();
+        (state.schedule).note_load(started_at..self.clock.monotonic(), loaded.is_ok());
+        self.load_ended.notify_all();
+        state.keys = Arc::new(loaded?);
         Ok(())
     }
 }

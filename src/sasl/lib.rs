@@ -10,6 +10,7 @@ mod client_login;
 mod failure;
 pub mod jaas;
 mod jwt;
+mod key_schedule;
 mod key_set;
 mod key_source;
 mod mechanism;

@@ -81,7 +81,7 @@ fn check_bearer(
     now: TimestampMs,
 ) -> Result<Step, LoginFailure> {
     let (authorization_id, token) = oauth_bearer::parse(message)?;
-    let identity = match authenticator.check_token(token, now) {
+    let identity = match authenticator.check_token_at_once(token, now) {
         Ok(identity) => identity,
         Err(failure) => return Ok(Step::TokenRefused(failure, oauth_bearer::REFUSAL)),
     };

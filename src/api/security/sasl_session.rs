@@ -28,8 +28,11 @@ use corelog_base::model::{Principal, ScramCredential, ScramMechanism};
 use corelog_base::protocol::request::Request;
 use corelog_controller::ScramChange;
 use corelog_io::clock::Monotonic;
+use corelog_io::executor;
 use corelog_io::worker_pool::WorkerPool;
-use corelog_sasl::{Authenticator, Identity, LoginFailure, Mechanism, ServerLogin, Step};
+use corelog_sasl::{
+    Authenticator, Identity, LoginFailure, Mechanism, ServerLogin, Step, TokenError,
+};
 
 /// Password and token checks that may wait for a worker. At the limit the connection is closed without an error code, so that the
 /// client retries.
@@ -37,6 +40,9 @@ const CHECKS_QUEUED_MAX: usize = 256;
 
 /// The limit for re-authentication is higher, so that a flood of new connections cannot end established sessions.
 const RECHECKS_QUEUED_MAX: usize = 1024;
+
+/// How often a login whose token names an unknown key looks whether the key set has been reloaded.
+const KEY_RELOAD_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// As in Kafka.
 const REAUTHENTICATION_INTERVAL_MIN: Duration = Duration::from_secs(1);
@@ -321,13 +327,33 @@ impl Session {
         }
     }
 
-    /// Runs one step of the mechanism, on a worker if it is slow. Returns `None` if the workers' queue is full.
+    /// Runs one step of the mechanism. A token with an unknown key is checked again after the reload of the key set, for which no worker
+    /// waits. Returns `None` if the workers' queue is full.
     async fn check(
         &self,
         context: &ApiContext,
         mechanism: Mechanism,
         login: ServerLogin,
         message: Bytes,
+    ) -> Option<Step> {
+        let step = self.check_once(context, mechanism, login, &message).await?;
+        let Step::TokenRefused(LoginFailure::Token(TokenError::UnknownKey), _) = step else {
+            return Some(step);
+        };
+        while self.listener.authenticator.is_reloading_keys() {
+            executor::sleep(KEY_RELOAD_POLL_INTERVAL).await;
+        }
+        self.check_once(context, mechanism, ServerLogin::new(mechanism), &message)
+            .await
+    }
+
+    /// Uses a worker if the mechanism is slow.
+    async fn check_once(
+        &self,
+        context: &ApiContext,
+        mechanism: Mechanism,
+        login: ServerLogin,
+        message: &[u8],
     ) -> Option<Step> {
         let (image, listener) = (context.image(), self.listener.clone());
         let (credentials, now) = (

@@ -6,7 +6,7 @@ use std::{io, thread};
 
 /// The thread ends when this is dropped.
 pub struct PeriodicThread {
-    _stop: mpsc::Sender<()>,
+    waker: mpsc::SyncSender<()>,
 }
 
 impl PeriodicThread {
@@ -15,9 +15,17 @@ impl PeriodicThread {
         name: &str,
         mut step: impl FnMut() -> Duration + Send + 'static,
     ) -> io::Result<Self> {
-        let (stop, stopped) = mpsc::channel();
-        let run = move || while stopped.recv_timeout(step()) == Err(RecvTimeoutError::Timeout) {};
+        let (waker, woken) = mpsc::sync_channel(1);
+        let run =
+            move || while woken.recv_timeout(step()) != Err(RecvTimeoutError::Disconnected) {};
         thread::Builder::new().name(name.to_owned()).spawn(run)?;
-        Ok(Self { _stop: stop })
+        Ok(Self { waker })
+    }
+
+    /// Ends the current pause, or the next one if a step is running. Does not block.
+    #[doc(hidden)]
+    pub fn wake(&self) {
+        // A full channel already holds a wake-up.
+        let _ = self.waker.try_send(());
     }
 }

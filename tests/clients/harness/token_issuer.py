@@ -32,10 +32,14 @@ class TokenIssuer(http.server.HTTPServer):
         self.url = f"{'https' if key_store else 'http'}://127.0.0.1:{self.server_port}/keys"
         self.key, self.key_id, self.key_set = folder / "issuer.key", 0, b""
         self.request_count, self.is_down = 0, False
+        # A request waits while this is cleared.
+        self.may_answer = threading.Event()
+        self.may_answer.set()
         self.rotate()
         threading.Thread(target=self.serve_forever, args=(0.02,), daemon=True).start()
 
     def __exit__(self, *_: object) -> None:
+        self.may_answer.set()
         self.shutdown()
         self.server_close()
 
@@ -64,6 +68,7 @@ class KeySetHandler(http.server.BaseHTTPRequestHandler):
 
     def do_GET(self) -> None:
         self.server.request_count += 1
+        self.server.may_answer.wait()
         self.send_response(503 if self.server.is_down else 200)
         self.send_header("Content-Length", str(len(self.server.key_set)))
         self.end_headers()

@@ -7,7 +7,9 @@ import pty
 import select
 import struct
 import subprocess
+import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 from certificates import Authority
 from confluent_kafka import Producer
@@ -109,8 +111,7 @@ def keys_come_only_from_a_trusted_https_server_and_outlast_its_outage(binary, fo
         return [ENABLE_ALL, *issuer.settings, jaas, "sasl.oauthbearer.jwks.endpoint.refresh.ms=200"]
 
     def accepts(broker):
-        with broker.connect() as wire:
-            return wire.start(OAUTHBEARER, bearer(issuer.token()))[:3] == (0, None, b"")
+        return accepts_token(broker, issuer.token())
 
     with TokenIssuer(folder, authority.issue("issuer").keystore) as issuer:
         with sasl_broker(binary, folder, *settings(other)) as broker:
@@ -125,6 +126,39 @@ def keys_come_only_from_a_trusted_https_server_and_outlast_its_outage(binary, fo
             issuer.is_down, count = True, issuer.request_count
             until("two refreshes fail", lambda: issuer.request_count > count + 2)
             assert accepts(broker)
+
+
+def accepts_token(broker, token):
+    with broker.connect() as wire:
+        return wire.start(OAUTHBEARER, bearer(token))[:3] == (0, None, b"")
+
+
+def a_login_with_a_rotated_key_waits_for_a_slow_issuer_and_other_logins_do_not(binary, folder):
+    with TokenIssuer(folder) as issuer, sasl_broker(binary, folder, ENABLE_ALL, *issuer.settings) as broker, ThreadPoolExecutor() as pool:
+        old = issuer.token()
+        issuer.rotate()
+        issuer.may_answer.clear()
+        rotated = pool.submit(accepts_token, broker, issuer.token())
+        until("the reload starts", lambda: issuer.request_count == 2)
+        threading.Timer(3, issuer.may_answer.set).start()
+        assert accepts_token(broker, old) and not rotated.done()
+        assert rotated.result() and issuer.request_count == 2
+
+
+def a_reload_outlasts_the_login_that_caused_it_and_is_retried(binary, folder):
+    with TokenIssuer(folder) as issuer, sasl_broker(binary, folder, ENABLE_ALL, *issuer.settings) as broker:
+        old = issuer.token()
+        issuer.rotate()
+        issuer.may_answer.clear()
+        assert not accepts_token(broker, issuer.token())
+        issuer.is_down = True
+        issuer.may_answer.set()
+        until("the reload is retried", lambda: issuer.request_count >= 4)
+        assert accepts_token(broker, old)
+        issuer.is_down = False
+        # A token with a known key causes no reload, so only a retry can remove that key.
+        until("the old key is gone", lambda: not accepts_token(broker, old))
+        assert accepts_token(broker, issuer.token())
 
 
 def librdkafka_reauthenticates_while_it_produces(binary, folder):
@@ -185,6 +219,8 @@ CHECKS = [
     an_address_over_its_rate_quota_is_disconnected,
     plain_users_come_from_the_jaas_file_in_kafka_opts,
     keys_come_only_from_a_trusted_https_server_and_outlast_its_outage,
+    a_login_with_a_rotated_key_waits_for_a_slow_issuer_and_other_logins_do_not,
+    a_reload_outlasts_the_login_that_caused_it_and_is_retried,
     librdkafka_reauthenticates_while_it_produces,
     a_password_typed_at_the_prompt_is_not_shown,
 ]

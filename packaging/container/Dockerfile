@@ -8,6 +8,10 @@ RUN cargo build --release --workspace --locked \
     && install -D --strip --target-directory /out target/release/corelog target/release/corelog-perf
 
 FROM debian:bookworm-slim
+# The CAs with which the broker and the tools verify a token issuer's HTTPS server.
+RUN apt-get update \
+    && apt-get install --yes --no-install-recommends ca-certificates \
+    && rm -rf /var/lib/apt/lists/*
 RUN groupadd --gid 10001 corelog \
     && useradd --uid 10001 --gid corelog --home-dir /var/lib/corelog --no-create-home --shell /usr/sbin/nologin corelog \
     && install -d -o corelog -g corelog -m 0750 /var/lib/corelog

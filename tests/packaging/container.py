@@ -116,7 +116,12 @@ def the_build_context_has_both_programs_and_a_current_lock_file(installed: Insta
             assert Path(source.parent, name).exists(), f"{source} includes {name}, which .dockerignore leaves out"
 
 
+def the_image_has_the_systems_ca_certificates(_: Installation) -> None:
+    assert re.search(r"apt-get install .*\bca-certificates\b", DOCKERFILE.rpartition("\nFROM ")[2])
+
+
 CHECKS = [
+    the_image_has_the_systems_ca_certificates,
     the_compose_files_brokers_form_a_cluster_under_the_seccomp_profile,
     preflight_fails_under_the_profile_without_its_io_uring_rule,
     the_build_context_has_both_programs_and_a_current_lock_file,

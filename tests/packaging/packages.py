@@ -46,6 +46,7 @@ def packaged_files_belong_to_root_and_only_root_can_write_them(installed: Instal
     for line in run("dpkg-deb", "--contents", installed.deb).splitlines():
         assert re.match(r"(-rw-r--r--|[-d]rwxr-xr-x) root/root ", line), line
     assert re.match(r"libc6 \(>= 2\.\d+", run("dpkg-deb", "--field", installed.deb, "Depends"))
+    assert "ca-certificates" in run("dpkg-deb", "--field", installed.deb, "Depends").strip().split(", ")
     assert run("dpkg-deb", "--info", installed.deb, "conffiles") == "/etc/corelog/server.properties\n"
 
 

@@ -55,6 +55,8 @@ class Installation:
         run(CHECKOUT / "scripts/package", "--binaries", binaries, "--out", folder / "packages", "--gzip-level", "1")
         self.deb, self.tarball = (next(folder.glob(f"packages/*.{suffix}")) for suffix in ("deb", "tar.gz"))
         run("dpkg-deb", "--extract", self.deb, self.root)
+        # As postinst does for the user corelog.
+        os.chown(self.root / "etc/corelog/server.properties", -1, self.user.pw_gid)
         self.prefix.mkdir()
         run("tar", "-xf", self.tarball, "-C", self.prefix, "--strip-components=1", "--no-overwrite-dir")
 

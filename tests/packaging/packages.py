@@ -4,6 +4,7 @@ import gzip
 import json
 import re
 import shlex
+import shutil
 import tarfile
 from pathlib import Path
 
@@ -42,9 +43,12 @@ def both_packages_have_the_files_for_prometheus_and_grafana(installed: Installat
 
 def packaged_files_belong_to_root_and_only_root_can_write_them(installed: Installation) -> None:
     with tarfile.open(installed.tarball) as tarball:
-        assert all(member.uid == 0 and member.mode in (0o644, 0o755) for member in tarball)
+        for member in tarball:
+            modes = (0o640,) if member.name.endswith("/server.properties") else (0o644, 0o755)
+            assert member.uid == 0 and member.mode in modes, member
     for line in run("dpkg-deb", "--contents", installed.deb).splitlines():
-        assert re.match(r"(-rw-r--r--|[-d]rwxr-xr-x) root/root ", line), line
+        modes = "-rw-r-----" if line.endswith("/server.properties") else "-rw-r--r--|[-d]rwxr-xr-x"
+        assert re.match(f"({modes}) root/root ", line), line
     assert re.match(r"libc6 \(>= 2\.\d+", run("dpkg-deb", "--field", installed.deb, "Depends"))
     assert "ca-certificates" in run("dpkg-deb", "--field", installed.deb, "Depends").strip().split(", ")
     assert run("dpkg-deb", "--info", installed.deb, "conffiles") == "/etc/corelog/server.properties\n"
@@ -60,7 +64,7 @@ def installing_creates_the_user_and_neither_starts_nor_stops_a_broker(installed:
             code = 2 if stub == "getent" and not has_user else 0
             (home / stub).write_text(f'#!/bin/sh\necho "call {stub} $*" >&2\nexit {code}\n')
             (home / stub).chmod(0o755)
-        said = run(home / "control" / script, *arguments, **installed.as_user(home, PATH=str(home)))
+        said = run(home / "control" / script, *arguments, **installed.as_user(home, PATH=str(home), DPKG_ROOT=str(home)))
         return [call for call in re.findall(r"^call (.*)", said, re.MULTILINE) if not re.match("getent|systemctl daemon-reload", call)]
 
     group, user = calls("postinst", "configure", has_user=False)
@@ -68,6 +72,25 @@ def installing_creates_the_user_and_neither_starts_nor_stops_a_broker(installed:
     assert group == f"groupadd --system {unit['Group']}" and re.fullmatch(f"useradd --system .* {unit['User']}", user)
     assert calls("prerm", "upgrade", "2", has_user=True) == calls("postinst", "configure", "1", has_user=True) == []
     assert calls("postrm", "purge", has_user=True) == []
+
+
+def an_upgrade_closes_a_world_readable_config_and_keeps_a_stricter_or_registered_mode(installed: Installation) -> None:
+    home = installed.new_home()
+    run("dpkg-deb", "--control", installed.deb, home / "control")
+    (home / "etc/corelog").mkdir(parents=True)
+    files = [home / "etc/corelog" / name for name in ("server.properties", "server.properties.dpkg-old")]
+    for tool in ("find", "chmod"):
+        (home / tool).symlink_to(shutil.which(tool) or tool)
+    for before, is_registered, after in ((0o644, False, 0o640), (0o666, False, 0o640), (0o600, False, 0o600), (0o644, True, 0o644)):
+        for stub, code in (("getent", 0), ("systemctl", 0), ("chgrp", 0), ("dpkg-statoverride", 0 if is_registered else 1)):
+            (home / stub).write_text(f'#!/bin/sh\necho "call {stub} $*" >&2\nexit {code}\n')
+            (home / stub).chmod(0o755)
+        for file in files:
+            file.touch()
+            file.chmod(before)
+        said = run(home / "control/postinst", "configure", "1", env={"PATH": str(home), "DPKG_ROOT": str(home)})
+        assert [file.stat().st_mode & 0o777 for file in files] == [after, after], said
+        assert (f"call chgrp corelog {files[0]}\n" in said) == (before != after), said
 
 
 def the_units_command_runs_a_broker_and_a_benchmark_without_root(installed: Installation) -> None:
@@ -94,5 +117,6 @@ CHECKS = [
     both_packages_have_the_files_for_prometheus_and_grafana,
     packaged_files_belong_to_root_and_only_root_can_write_them,
     installing_creates_the_user_and_neither_starts_nor_stops_a_broker,
+    an_upgrade_closes_a_world_readable_config_and_keeps_a_stricter_or_registered_mode,
     the_units_command_runs_a_broker_and_a_benchmark_without_root,
 ]

@@ -7,6 +7,7 @@ use kafka_protocol::messages::{ApiKey, DescribeLogDirsRequest};
 use super::cluster::Cluster;
 use super::error::ClientError;
 use super::metadata::{Broker, TopicPartition};
+use corelog_base::protocol::own_tags::RESERVED_BYTES;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LogDirs {
@@ -35,6 +36,23 @@ impl Cluster {
         Ok(self.log_dirs(broker, &request)?.space)
     }
 
+    /// Like `describe_log_dirs`, but the total leaves out the blocks that the file system reserves, if the broker reports them. The used
+    /// share then equals that of `df`.
+    #[doc(hidden)]
+    pub fn unreserved_log_dirs(&mut self, broker: &Broker) -> Result<LogDirs, ClientError> {
+        self.log_dirs(broker, &asking_for_reserve().with_topics(None))
+    }
+
+    /// Like `unreserved_log_dirs`, without the replicas.
+    #[doc(hidden)]
+    pub fn unreserved_disk_space(
+        &mut self,
+        broker: &Broker,
+    ) -> Result<Option<DiskSpace>, ClientError> {
+        let request = asking_for_reserve().with_topics(Some(Vec::new()));
+        Ok(self.log_dirs(broker, &request)?.space)
+    }
+
     fn log_dirs(
         &mut self,
         broker: &Broker,
@@ -55,6 +73,11 @@ impl Cluster {
             if let (Ok(total_bytes), Ok(usable_bytes)) =
                 (u64::try_from(total_bytes), u64::try_from(usable_bytes))
             {
+                let reserved = dir.unknown_tagged_fields.get(&RESERVED_BYTES);
+                let reserved_bytes = reserved
+                    .and_then(|value| value.first_chunk())
+                    .map_or(0, |value| u64::from_be_bytes(*value));
+                let total_bytes = total_bytes.saturating_sub(reserved_bytes);
                 let space = dirs.space.get_or_insert_default();
                 space.total_bytes = space.total_bytes.saturating_add(total_bytes);
                 space.usable_bytes = space.usable_bytes.saturating_add(usable_bytes);
@@ -69,4 +92,8 @@ impl Cluster {
         }
         Ok(dirs)
     }
+}
+
+fn asking_for_reserve() -> DescribeLogDirsRequest {
+    DescribeLogDirsRequest::default().with_unknown_tagged_field(RESERVED_BYTES, Default::default())
 }

@@ -14,6 +14,7 @@ use crate::admin_context::AdminContext;
 use crate::context::ApiContext;
 use crate::reply::{PendingReply, Reply, RequestId};
 use corelog_base::model::{PartitionIndex, TopicPartition};
+use corelog_base::protocol::own_tags::RESERVED_BYTES;
 use corelog_shard::command::Command;
 
 pub fn dispatch(
@@ -50,6 +51,11 @@ pub fn dispatch(
             result = result
                 .with_total_bytes((space.f_blocks * space.f_frsize) as i64)
                 .with_usable_bytes((space.f_bavail * space.f_frsize) as i64);
+            if request.unknown_tagged_fields.contains_key(&RESERVED_BYTES) {
+                let reserved_bytes = space.f_bfree.saturating_sub(space.f_bavail) * space.f_frsize;
+                let value = reserved_bytes.to_be_bytes().to_vec();
+                result = result.with_unknown_tagged_field(RESERVED_BYTES, value.into());
+            }
         }
         if log_dir.failure().is_some() {
             result = result.with_error_code(ResponseError::KafkaStorageError.code());

@@ -10,3 +10,8 @@ pub const AWAITED_REPLICAS: i32 = 10_001;
 
 /// A field of a DescribeQuorum response that lists the nodes with a hung or offline disk, and the brokers in a crash loop.
 pub const NODE_FAULTS: i32 = 10_002;
+
+/// An empty field of a DescribeLogDirs request. In the response, each directory then has a field with this tag. Its value is the number of
+/// free bytes that the file system reserves, as a big-endian 64-bit integer. Kafka's total includes them, and `df`'s percentage does not.
+#[doc(hidden)]
+pub const RESERVED_BYTES: i32 = 10_010;

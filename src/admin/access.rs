@@ -13,6 +13,7 @@ use prometheus_client::metrics::counter::Counter;
 use tokio::sync::Mutex;
 
 use super::connection_limit::Peer;
+use super::host_check::HostCheck;
 use super::readiness::{Phase, Readiness};
 use super::server::AdminError;
 use super::viewer::Viewer;
@@ -76,6 +77,8 @@ impl AdminSecurity {
 
 pub(super) struct Access {
     security: AdminSecurity,
+    /// Only a loopback listener without a login has it.
+    host_check: Option<HostCheck>,
     authorizer: Arc<AuthorizerConfig>,
     cluster: ClusterWatch,
     readiness: Arc<Readiness>,
@@ -90,6 +93,10 @@ pub(super) struct Access {
 
 #[derive(Debug, PartialEq, thiserror::Error)]
 enum Refusal {
+    #[error(
+        "This listener is on loopback and has no login, so the Host header must name localhost, a loopback address or this node."
+    )]
+    ForeignHost,
     #[error("This page needs a login.")]
     NoLogin,
     #[error("This page needs a client certificate.")]
@@ -115,6 +122,7 @@ enum Credentials {
 impl Access {
     pub(super) fn start(
         security: AdminSecurity,
+        is_on_loopback: bool,
         config: &BrokerConfig,
         cluster: ClusterWatch,
         readiness: Arc<Readiness>,
@@ -122,6 +130,7 @@ impl Access {
         let worker = security.authenticator.as_ref();
         Ok(Self {
             worker: worker.map(|_| Worker::start("admin-login")).transpose()?,
+            host_check: (is_on_loopback && !security.needs_login()).then(|| HostCheck::new(config)),
             security,
             authorizer: Arc::new(config.authorizer.clone()),
             cluster,
@@ -148,7 +157,7 @@ impl Access {
             config: self.authorizer.clone(),
             image: view.map(|view| view.image.clone()),
         };
-        if matches!(path, "/healthz" | "/readyz") {
+        if is_probe(path) {
             return Ok(viewer);
         }
         let principal = match self.identify(peer, header, viewer.image.clone()).await {
@@ -209,6 +218,11 @@ impl Access {
     }
 }
 
+/// These routes reveal nothing, and their callers have no login.
+fn is_probe(path: &str) -> bool {
+    matches!(path, "/healthz" | "/readyz")
+}
+
 /// Every request passes this middleware. The handlers find the [`Viewer`] in the request's extensions.
 pub(super) async fn guard(
     State(access): State<Arc<Access>>,
@@ -218,7 +232,13 @@ pub(super) async fn guard(
 ) -> Response {
     let path = request.uri().path().to_owned();
     let header = request.headers_mut().remove(header::AUTHORIZATION);
-    let refusal = match access.admit(&peer, &path, header).await {
+    let is_foreign = (access.host_check.as_ref()).is_some_and(|check| !check.admits(&request));
+    let admitted = if is_foreign && !is_probe(&path) {
+        Err(Refusal::ForeignHost)
+    } else {
+        access.admit(&peer, &path, header).await
+    };
+    let refusal = match admitted {
         Ok(viewer) => {
             request.extensions_mut().insert(viewer);
             return next.run(request).await;
@@ -227,7 +247,7 @@ pub(super) async fn guard(
     };
     let status = match &refusal {
         Refusal::NoLogin | Refusal::FailedLogin => StatusCode::UNAUTHORIZED,
-        Refusal::NoCertificate | Refusal::Denied(_) => StatusCode::FORBIDDEN,
+        Refusal::ForeignHost | Refusal::NoCertificate | Refusal::Denied(_) => StatusCode::FORBIDDEN,
         Refusal::Starting | Refusal::Busy => StatusCode::SERVICE_UNAVAILABLE,
     };
     if let Refusal::Denied(principal) = &refusal {

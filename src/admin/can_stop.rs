@@ -3,14 +3,16 @@
 use axum::http::StatusCode;
 
 use super::cluster_state::cluster_state;
+use super::connection_flags::connection_flags;
 use super::viewer::Viewer;
 use corelog_base::config::BrokerConfig;
 use corelog_controller::ClusterView;
-use corelog_metadata::health::{self, ProblemKind};
+use corelog_metadata::health::{self, NodeFault, ProblemKind};
 
 /// Returns the status and the JSON body. `view` is `None` until the node has joined its cluster.
 pub(super) fn respond(
     view: Option<&ClusterView>,
+    faults: &[NodeFault],
     config: &BrokerConfig,
     viewer: &Viewer,
     query: Option<&str>,
@@ -25,7 +27,10 @@ pub(super) fn respond(
         Ok(cluster) => viewer.hide_names(cluster.unwrap_or_default()),
         Err(error) => return failure(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()),
     };
-    let report = health::can_stop(&cluster, config.node_id, &allowed);
+    let mut report = health::can_stop_with_faults(&cluster, faults, config.node_id, &allowed);
+    // A caller that has skipped the login does not learn the brokers' addresses.
+    let shown = view.filter(|_| viewer.principal.is_some());
+    connection_flags(shown, config).add_to(&mut report.problems);
     let status = if report.can_stop {
         StatusCode::OK
     } else {
@@ -57,6 +62,7 @@ mod tests {
         let config = BrokerConfig::default();
         respond(
             None,
+            &[],
             &config,
             &Viewer::anonymous(config.authorizer.clone()),
             query,

@@ -110,14 +110,21 @@ impl AdminServer {
         listener.set_nonblocking(true).map_err(listen)?;
         let bound = listener.local_addr().map_err(listen)?;
         let security = AdminSecurity::load(&config, &cluster)?;
-        if let Some(exposure) = security.exposure().filter(|_| !bound.ip().is_loopback()) {
+        let is_on_loopback = bound.ip().to_canonical().is_loopback();
+        if let Some(exposure) = security.exposure().filter(|_| !is_on_loopback) {
             tracing::warn!(
                 "SECURITY: the admin listener on {bound} is exposed {exposure}; set admin.security.protocol=SASL_SSL, \
                  or bind admin.listener to 127.0.0.1"
             );
         }
         let tls = security.tls.clone();
-        let access = Access::start(security, &config, cluster.clone(), readiness.clone());
+        let access = Access::start(
+            security,
+            is_on_loopback,
+            &config,
+            cluster.clone(),
+            readiness.clone(),
+        );
         let access = Arc::new(access.map_err(AdminError::Thread)?);
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_io()
@@ -306,7 +313,14 @@ async fn can_stop(
     uri: Uri,
 ) -> impl IntoResponse {
     let view = pages.cluster.view();
-    let (status, body) = can_stop::respond(view.as_deref(), &pages.config, &viewer, uri.query());
+    let faults = pages.cluster.disk_health().faults();
+    let (status, body) = can_stop::respond(
+        view.as_deref(),
+        &faults,
+        &pages.config,
+        &viewer,
+        uri.query(),
+    );
     let headers = [
         (header::CONTENT_TYPE, "application/json"),
         (header::CACHE_CONTROL, "no-store"),
@@ -362,10 +376,14 @@ mod tests {
     }
 
     fn request(server: &AdminServer, line: &str) -> String {
+        request_to("localhost", server, line)
+    }
+
+    fn request_to(host: &str, server: &AdminServer, line: &str) -> String {
         let mut stream = TcpStream::connect(server.address()).unwrap();
         write!(
             stream,
-            "{line} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n"
+            "{line} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n"
         )
         .unwrap();
         let mut reply = String::new();
@@ -386,6 +404,17 @@ mod tests {
             reply.starts_with("HTTP/1.1 503 ") && reply.ends_with("draining\n"),
             "{reply}"
         );
+    }
+
+    #[test]
+    fn a_foreign_host_header_reaches_only_the_probes() {
+        let (server, _) = start();
+        for path in ["/", "/api/node", "/metrics", "/can-stop", "/console.css"] {
+            let reply = request_to("other.example:9644", &server, &format!("GET {path}"));
+            assert!(reply.starts_with("HTTP/1.1 403 "), "{path}: {reply}");
+        }
+        assert!(request(&server, "GET http://other.example/metrics").starts_with("HTTP/1.1 403 "));
+        assert!(request_to("other.example", &server, "GET /healthz").ends_with("ok\n"));
     }
 
     #[test]

@@ -6,8 +6,8 @@ use serde::Serialize;
 
 use crate::client::error::ClientError;
 
+use super::escape::printable;
 use super::exit::{CliError, Outcome};
-use super::table::printable;
 
 /// What became of each thing that was to be changed. One that is refused does not keep the others from being tried.
 #[derive(Debug, Default)]

@@ -5,6 +5,7 @@ use serde_json::json;
 
 use super::changes::Changes;
 use super::cluster_arguments::ClusterArguments;
+use super::escape::printable;
 use super::exit::{CliError, Outcome};
 use super::health::{self, HEALTH_HELP, HealthArguments};
 use super::reassign::brokers::{self, NodeArguments};
@@ -126,7 +127,7 @@ pub(super) fn run(command: ClusterCommand) -> Result<Outcome, CliError> {
                 return changes.finish(json);
             }
             for name in outcomes.iter().flatten() {
-                print(&format!("{name} has a new leader"))?;
+                print(&format!("{} has a new leader", printable(name)))?;
             }
             format!(
                 "elections: {}",
@@ -200,6 +201,7 @@ fn text(described: DescribedCluster) -> String {
         table.push(cells.map(|it| it.unwrap_or_else(|| "-".into())));
     }
     let controller = controller.map_or("no controller".into(), |id| format!("controller {id}"));
+    let cluster_id = printable(&cluster_id);
     format!(
         "cluster {cluster_id}: {controller}, term {term}, image version {image_version}\n{table}"
     )

@@ -1,6 +1,7 @@
 //! The `--bootstrap`, `--timeout`, TLS and SASL flags that all cluster commands share.
 
 use std::collections::BTreeMap;
+use std::path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -12,6 +13,7 @@ use crate::client::connection::ClientOptions;
 use crate::client::error::ClientError;
 use crate::client::security::{Security, SecurityArguments, SecurityConfigError, SecurityFailure};
 use crate::client::wait::Wait;
+use crate::health::ConnectionFlags;
 
 use super::tell;
 use super::time::parse_timeout;
@@ -69,6 +71,37 @@ impl ClusterArguments {
     /// The next connection tries the following bootstrap server first.
     pub(super) fn prefer_next_broker(&mut self) {
         self.skipped_count += 1;
+    }
+
+    /// For the commands that this command prints. They include what came from the environment or from defaults, and absolute paths, so that
+    /// they also work in another shell.
+    pub(super) fn flags(&self) -> ConnectionFlags {
+        let brokers = self
+            .load()
+            .map_or_else(|_| self.bootstrap.clone(), |(brokers, _)| brokers);
+        let mut security = self.security.clone();
+        let files = [
+            &mut security.command_config,
+            &mut security.tls_ca,
+            &mut security.tls_cert,
+            &mut security.tls_key,
+            &mut security.sasl_password_file,
+            &mut security.sasl_token_file,
+        ];
+        for file in files.into_iter().flatten() {
+            if let Ok(absolute) = path::absolute(&*file) {
+                *file = absolute;
+            }
+        }
+        let words = security.words();
+        words
+            .iter()
+            .fold(ConnectionFlags::new(&brokers), |flags, word| {
+                match word.split_once('=') {
+                    Some((flag, value)) => flags.with_value(flag, value),
+                    None => flags.with_words(word),
+                }
+            })
     }
 
     /// The bootstrap servers, at least one, and how to connect to them.

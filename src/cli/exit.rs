@@ -7,9 +7,13 @@ use crate::broker::{StartError, StopError};
 use crate::client::error::ClientError;
 use crate::client::security::SecurityFailure;
 use crate::config::LoadError;
+use crate::health::shell_word;
 
+use super::escape::{printable, printable_lines};
 use super::log_dump::DumpError;
 use super::log_files::LogFilesError;
+
+pub(super) const USAGE_CODE: u8 = 2;
 
 /// How a command ended that did what it was asked. The codes are documented in `corelog --help`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,7 +37,11 @@ impl From<Outcome> for ExitCode {
 pub(super) enum CliError {
     #[error(transparent)]
     Config(#[from] LoadError),
-    #[error("a broker cannot run here:\n{0}\nsee all checks with: corelog preflight --data {1}")]
+    #[error(
+        "a broker cannot run here:\n{}\nsee all checks with: corelog preflight --data {}",
+        _0,
+        shell_word(_1)
+    )]
     Preflight(String, String),
     #[error("cannot start logging: {0}")]
     Logging(#[source] io::Error),
@@ -49,7 +57,7 @@ pub(super) enum CliError {
     Dump(#[from] DumpError),
     #[error(transparent)]
     Client(#[from] ClientError),
-    #[error("{}", _0.iter().map(ClientError::to_string).collect::<Vec<_>>().join("\ncorelog: "))]
+    #[error("{}", _0.iter().map(|error| printable(&error.to_string())).collect::<Vec<_>>().join("\ncorelog: "))]
     Refused(Vec<ClientError>),
     #[error("{0}")]
     Usage(String),
@@ -60,13 +68,21 @@ pub(super) enum CliError {
 }
 
 impl CliError {
+    /// The text for the terminal. Only the errors that list several problems have more than one line.
+    pub(super) fn message(&self) -> String {
+        match self {
+            Self::Client(_) | Self::Usage(_) | Self::Input(_) => printable(&self.to_string()),
+            _ => printable_lines(&self.to_string()),
+        }
+    }
+
     pub(super) fn exit_code(&self) -> ExitCode {
         match self {
-            Self::Config(_) | Self::Usage(_) => ExitCode::from(2),
+            Self::Config(_) | Self::Usage(_) => ExitCode::from(USAGE_CODE),
             Self::Client(error)
                 if matches!(error.security_failure(), Some(SecurityFailure::Settings(_))) =>
             {
-                ExitCode::from(2)
+                ExitCode::from(USAGE_CODE)
             }
             Self::Preflight(..)
             | Self::Logging(_)

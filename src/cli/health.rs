@@ -8,8 +8,8 @@ use clap::Args;
 use serde::Serialize;
 
 use super::cluster_arguments::ClusterArguments;
+use super::escape::printable;
 use super::exit::{CliError, Outcome};
-use super::table::printable;
 use super::{print, tell, to_json};
 use crate::client::cluster::Cluster;
 use crate::health::{
@@ -86,9 +86,10 @@ fn check(
     faults: &[NodeFault],
     arguments: &HealthArguments,
 ) -> Result<Report, CliError> {
+    let flags = arguments.cluster.flags();
     let Some(node) = arguments.can_stop.map(NodeId) else {
-        let mut report = health::assess(cluster);
-        report.add_faults(faults);
+        let mut report = health::assess_with_faults(cluster, faults);
+        flags.add_to(&mut report.problems);
         return Ok(Report::Health(report));
     };
     // A mistyped id has no replicas and no vote, so it would always be safe to stop.
@@ -97,11 +98,9 @@ fn check(
             "node {node} is neither a broker nor a voter of this cluster"
         )));
     }
-    Ok(Report::Stop(health::can_stop(
-        cluster,
-        node,
-        &arguments.allow,
-    )))
+    let mut report = health::can_stop_with_faults(cluster, faults, node, &arguments.allow);
+    flags.add_to(&mut report.problems);
+    Ok(Report::Stop(report))
 }
 
 /// Returns the first report that passes, or the last result when the time is up.

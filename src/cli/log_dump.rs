@@ -21,6 +21,7 @@ use crate::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
 use crate::storage::segment::segment_walk::{Found, SegmentWalk};
 use crate::storage::transactions::index_file::{self, TransactionIndexDamage};
 
+use super::escape::printable_json;
 use super::log_files::{LogFiles, LogFilesError};
 use super::log_journal::LogJournal;
 
@@ -338,9 +339,9 @@ impl<Out: Write> Dump<'_, Out> {
         text: impl Fn(&Line) -> String,
     ) -> Result<(), DumpError> {
         let written = if self.options.json {
-            serde_json::to_writer(&mut *self.out, line)
+            serde_json::to_string(line)
                 .map_err(io::Error::from)
-                .and_then(|()| writeln!(self.out))
+                .and_then(|json| writeln!(self.out, "{}", printable_json(&json)))
         } else {
             writeln!(self.out, "{}", text(line))
         };

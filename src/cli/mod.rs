@@ -14,6 +14,7 @@ mod cluster_arguments;
 mod completions;
 mod config;
 mod consume;
+mod escape;
 mod exit;
 mod group;
 mod health;
@@ -39,12 +40,14 @@ mod transaction;
 mod user;
 mod watch;
 
+use std::env;
 use std::io::{self, Write};
 use std::process::ExitCode;
 
 use clap::Parser;
 
 use args::{Arguments, Command, LogCommand};
+use escape::{controls_terminal, printable, printable_json, printable_lines};
 use exit::{CliError, Outcome};
 use log_dump::{DumpError, DumpOptions};
 
@@ -52,17 +55,30 @@ use crate::config::BrokerConfig;
 
 /// The whole program: reads the arguments, does what they say, and tells errors on stderr.
 pub fn main() -> ExitCode {
-    let arguments = Arguments::parse();
+    let arguments = match Arguments::try_parse() {
+        Ok(arguments) => arguments,
+        Err(error) => return refuse_arguments(&error),
+    };
     match run(arguments.command) {
         Ok(outcome) => {
             logging::finish(None);
             outcome.into()
         }
         Err(error) => {
-            logging::finish(Some(&error.to_string()));
+            logging::finish(Some(&error.message()));
             error.exit_code()
         }
     }
+}
+
+/// clap repeats an invalid argument as it is, and a script may have passed a name from the network.
+fn refuse_arguments(error: &clap::Error) -> ExitCode {
+    let is_plain = env::args_os().all(|word| !word.to_string_lossy().contains(controls_terminal));
+    if is_plain || !error.use_stderr() {
+        error.exit();
+    }
+    let _ = write!(io::stderr(), "{}", printable_lines(&error.to_string()));
+    ExitCode::from(exit::USAGE_CODE)
 }
 
 fn run(command: Command) -> Result<Outcome, CliError> {
@@ -135,7 +151,7 @@ fn run_log(command: LogCommand) -> Result<Outcome, CliError> {
 
 /// Writes a result to stdout. A reader that has seen enough (`| head`) is no error.
 fn print(text: &str) -> Result<(), CliError> {
-    match writeln!(io::stdout(), "{text}") {
+    match writeln!(io::stdout(), "{}", printable_lines(text)) {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(CliError::Output(error)),
         _ => Ok(()),
     }
@@ -144,7 +160,7 @@ fn print(text: &str) -> Result<(), CliError> {
 /// Says on stderr what happens while a command goes on.
 fn tell(what: &str) {
     // There is nobody left to tell if stderr is closed.
-    let _ = writeln!(io::stderr(), "corelog: {what}");
+    let _ = writeln!(io::stderr(), "corelog: {}", printable(what));
 }
 
 /// Prints what was asked about, one after the other for people, as one document for scripts.
@@ -160,6 +176,6 @@ fn print_described<T: serde::Serialize + std::fmt::Display>(
 }
 
 fn to_json(value: &impl serde::Serialize) -> String {
-    serde_json::to_string_pretty(value)
-        .expect("command output has string keys and always serializes")
+    let json = serde_json::to_string_pretty(value);
+    printable_json(&json.expect("command output has string keys and always serializes"))
 }

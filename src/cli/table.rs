@@ -4,6 +4,8 @@ use std::fmt;
 
 use unicode_width::UnicodeWidthStr;
 
+use super::escape::printable;
+
 const BETWEEN_COLUMNS: &str = "  ";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,15 +38,6 @@ impl Table {
         self.rows
             .push(cells.iter().map(|cell| printable(cell)).collect());
     }
-}
-
-/// Names come from other people's clients; what would move a terminal's cursor is shown in place of being done.
-pub(super) fn printable(text: &str) -> String {
-    let shown = |letter: char| match letter.is_control() {
-        true => letter.escape_default().to_string(),
-        false => letter.to_string(),
-    };
-    text.chars().map(shown).collect()
 }
 
 impl fmt::Display for Table {
@@ -87,11 +80,5 @@ NAME      LAG
 日本        1
 orders  12345";
         assert_eq!(table.to_string(), expected);
-    }
-
-    #[test]
-    fn what_moves_the_cursor_is_shown_and_not_done() {
-        assert_eq!(printable("a\u{1b}[2Jb\n"), "a\\u{1b}[2Jb\\n");
-        assert_eq!(printable("grün"), "grün");
     }
 }

@@ -17,8 +17,9 @@ use crate::sasl::scram::{ITERATIONS_MAX, ITERATIONS_MIN};
 
 use super::changes::Changes;
 use super::cluster_arguments::ClusterArguments;
+use super::escape::printable;
 use super::exit::{CliError, Outcome};
-use super::table::{Align, Table, printable};
+use super::table::{Align, Table};
 use super::{print, to_json};
 
 const PASSWORD_BYTES_MAX: u64 = 4096;
@@ -84,7 +85,8 @@ pub(super) fn run(command: UserCommand) -> Result<Outcome, CliError> {
         UserCommand::Create(arguments) => {
             let (user, mut cluster) = (&arguments.user, arguments.user.cluster.connect()?);
             if !cluster.scram_credentials(Some(&user.name))?.is_empty() {
-                return Err(user.error("already exists: use corelog user alter"));
+                let alter = user.cluster.flags().command_on("user alter", &user.name);
+                return Err(user.error(&format!("already exists: use `{alter}`")));
             }
             set_password(
                 &mut cluster,

@@ -9,6 +9,7 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 use super::cluster_arguments::ClusterArguments;
+use super::escape::{printable_json, printable_lines};
 use super::exit::{CliError, Outcome};
 use super::tell;
 use crate::client::cluster::Cluster;
@@ -51,7 +52,8 @@ pub(super) fn watch<T: Serialize + Display>(
 
 fn frame<T: Serialize + Display>(items: &[T], as_json: bool) -> String {
     if as_json {
-        return serde_json::to_string(items).expect("command output has only string keys");
+        let json = serde_json::to_string(items).expect("command output has only string keys");
+        return printable_json(&json);
     }
     let clear = if io::stdout().is_terminal() {
         CLEAR_SCREEN
@@ -59,5 +61,9 @@ fn frame<T: Serialize + Display>(items: &[T], as_json: bool) -> String {
         ""
     };
     let texts: Vec<_> = items.iter().map(T::to_string).collect();
-    format!("{clear}{:.0}\n{}\n", Timestamp::now(), texts.join("\n\n"))
+    format!(
+        "{clear}{:.0}\n{}\n",
+        Timestamp::now(),
+        printable_lines(&texts.join("\n\n"))
+    )
 }

@@ -147,7 +147,7 @@ impl Broker {
     /// The sum of a counter over the shards.
     pub fn metric(&self, name: &str) -> u64 {
         let mut stream = TcpStream::connect(self.admin).unwrap();
-        let request = b"GET /metrics HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n";
+        let request = b"GET /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
         stream.write_all(request).unwrap();
         let mut page = String::new();
         stream.read_to_string(&mut page).unwrap();
@@ -300,7 +300,7 @@ fn ask(admin: SocketAddr, path: &str) -> std::io::Result<String> {
     let mut stream = TcpStream::connect(admin)?;
     write!(
         stream,
-        "GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n"
+        "GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"
     )?;
     stream.read_to_string(&mut reply)?;
     Ok(reply)

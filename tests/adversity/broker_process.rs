@@ -70,7 +70,7 @@ impl Broker {
         let mut stream = TcpStream::connect(self.admin).ok()?;
         write!(
             stream,
-            "GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n"
+            "GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"
         )
         .ok()?;
         let mut reply = String::new();

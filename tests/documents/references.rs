@@ -150,7 +150,7 @@ fn scrape(admin: &str) -> String {
     stream
         .set_read_timeout(Some(WAIT_MAX))
         .expect("a valid timeout");
-    let request = b"GET /metrics HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n";
+    let request = b"GET /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
     stream.write_all(request).expect("the request is sent");
     let mut page = String::new();
     stream.read_to_string(&mut page).expect("the page is text");

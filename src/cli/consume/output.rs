@@ -1,6 +1,6 @@
 //! Prints consumed records as text or JSON.
 
-use std::io::{self, BufWriter, Stdout, Write};
+use std::io::{self, BufWriter, IsTerminal, Stdout, Write};
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
@@ -11,6 +11,7 @@ use crate::client::metadata::TopicPartition;
 use crate::record::TimestampType;
 use crate::record::records::Record;
 
+use super::super::escape::printable_json;
 use super::super::exit::CliError;
 use super::format::RecordFormat;
 
@@ -27,6 +28,7 @@ pub(super) enum Format {
 /// Where records are printed.
 pub(super) struct Output {
     out: BufWriter<Stdout>,
+    is_terminal: bool,
     format: Format,
     error: Option<io::Error>,
 }
@@ -35,6 +37,7 @@ impl Output {
     pub(super) fn new(format: Format) -> Self {
         Self {
             out: BufWriter::new(io::stdout()),
+            is_terminal: io::stdout().is_terminal(),
             format,
             error: None,
         }
@@ -49,6 +52,10 @@ impl Output {
     ) -> bool {
         let written = match &self.format {
             Format::Text { format, null } => format.write(null, &mut self.out, at, record),
+            Format::Json if self.is_terminal => {
+                let json = document(at, record, timestamp_type).to_string();
+                writeln!(self.out, "{}", printable_json(&json))
+            }
             Format::Json => writeln!(self.out, "{}", document(at, record, timestamp_type)),
         };
         self.error = written.err();

@@ -1,9 +1,9 @@
 //! The start position of `corelog consume`.
 
 use std::collections::BTreeMap;
-use std::io::{self, Write};
 use std::str::FromStr;
 
+use crate::cli::tell;
 use crate::client::cluster::Cluster;
 use crate::client::error::ClientError;
 use crate::client::metadata::TopicPartition;
@@ -64,11 +64,9 @@ impl Start {
             match self {
                 Self::Earliest | Self::Latest | Self::Time(_) => found,
                 Self::Offset(offset) if offset > end => {
-                    // There is nobody left to tell if stderr is closed.
-                    let _ = writeln!(
-                        io::stderr(),
-                        "corelog: {at} ends at offset {end}, before {offset}; starting at {end}"
-                    );
+                    tell(&format!(
+                        "{at} ends at offset {end}, before {offset}; starting at {end}"
+                    ));
                     end
                 }
                 Self::Offset(offset) => offset.max(found),

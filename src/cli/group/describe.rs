@@ -9,9 +9,10 @@ use crate::client::error::ClientError;
 use crate::client::lag::{self, GroupLag};
 use crate::model::counted;
 
+use super::super::escape::printable;
 use super::super::exit::{CliError, Outcome};
 use super::super::print_described;
-use super::super::table::{Align, Table, printable};
+use super::super::table::{Align, Table};
 use super::super::watch::watch;
 use super::DescribeArguments;
 

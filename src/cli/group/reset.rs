@@ -11,6 +11,7 @@ use crate::client::metadata::TopicPartition;
 use crate::client::offsets::OffsetAt;
 use crate::model::{Offset, counted};
 
+use super::super::escape::printable;
 use super::super::exit::{CliError, Outcome};
 use super::super::partition_choice::PartitionChoice;
 use super::super::table::{Align, Table};
@@ -67,7 +68,7 @@ pub(super) fn run(arguments: &ResetArguments) -> Result<Outcome, CliError> {
     print(&if arguments.json {
         to_json(&moves)
     } else if moves.is_empty() {
-        format!("{group} has no committed offsets")
+        format!("{} has no committed offsets", printable(group))
     } else {
         let end = match arguments.yes {
             true => "done",

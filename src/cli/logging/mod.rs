@@ -3,6 +3,7 @@
 //! Every thread only appends to a bounded queue, and one thread writes the queue out. A full disk, a closed pipe or a reader that has
 //! stopped reading therefore costs log lines, which are counted, and never ends or stalls a shard.
 
+mod fields;
 mod output;
 mod queue;
 mod rate_limit;
@@ -21,8 +22,10 @@ use tracing_subscriber::filter::LevelFilter;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
+use super::escape::printable_json;
 use crate::config::LogFormat;
 use crate::metrics::LOG_LINES_DROPPED;
+use fields::EscapedFields;
 use output::Output;
 use queue::LineQueue;
 use rate_limit::RateLimit;
@@ -78,6 +81,7 @@ pub(super) fn start(format: LogFormat) {
         LogFormat::Human => {
             let logs = logs
                 .with_target(false)
+                .fmt_fields(EscapedFields)
                 .with_ansi(io::stderr().is_terminal());
             logs.finish().with(rate_limit).init();
         }
@@ -165,7 +169,8 @@ impl Write for QueueWriter {
         match self.0 {
             LogFormat::Human => print(line),
             LogFormat::Json => {
-                print(targets::with_public_target(&String::from_utf8_lossy(line)).as_bytes())
+                let line = printable_json(&String::from_utf8_lossy(line));
+                print(targets::with_public_target(&line).as_bytes())
             }
         }
         Ok(line.len())

@@ -8,6 +8,7 @@ use rustix::fs::{StatFs, fstatfs};
 
 use super::discard;
 use super::report::Finding;
+use crate::health::shell_word;
 use crate::io::disk::FileSystemSpace;
 
 const DIRECTORY: &str = "data directory";
@@ -70,10 +71,9 @@ pub(super) fn checks(
         // A full disk must not keep a broker from starting: it still serves what it has.
         Err(error) if is_disk_full(&error) => return vec![disk_full(&place)],
         Err(error) => {
-            let path = data.display();
+            let path = shell_word(&data.to_string_lossy());
             let found = format!("cannot create a file in {}: {error}", place.display());
-            let fix =
-                format!("sudo mkdir -p '{path}' && sudo chown \"$(id -u):$(id -g)\" '{path}'");
+            let fix = format!("sudo mkdir -p {path} && sudo chown \"$(id -u):$(id -g)\" {path}");
             return vec![Finding::fail(DIRECTORY, found, fix)];
         }
     };
@@ -113,8 +113,8 @@ fn file_system(stat: &StatFs, data: &Path) -> Finding {
         Kind::Local => Finding::ok(FILE_SYSTEM, *name),
         Kind::CopyOnWrite => {
             let fix = format!(
-                "mkdir -p '{0}' && chattr +C '{0}' (btrfs, before the first file), or {elsewhere}",
-                data.display()
+                "mkdir -p {0} && chattr +C {0} (btrfs, before the first file), or {elsewhere}",
+                shell_word(&data.to_string_lossy())
             );
             Finding::warn(
                 FILE_SYSTEM,

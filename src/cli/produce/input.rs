@@ -21,6 +21,12 @@ const FIELDS: [&str; 8] = [
     "headers",
 ];
 
+/// A warning names this many fields, and counts the rest.
+const FIELDS_NAMED_MAX: usize = 8;
+const SENT_AS_TEXT: &str = "so each whole line is sent as a value without a key";
+const CHOICE: &str =
+    "add --input-format json; to send whole lines without this warning, add --input-format text";
+
 pub(super) type Header = (Vec<u8>, Option<Vec<u8>>);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -55,17 +61,43 @@ pub(super) struct Parser {
     /// `None` until the first line decides. `--json` has always sent lines as values, and these are often JSON themselves. So only a line
     /// with exactly the fields of `corelog consume --json` selects the JSON format.
     format: Option<InputFormat>,
+    /// A blank first line has selected text, and no other line has followed yet.
+    follows_blank_start: bool,
     text: LineFormat,
 }
 
 impl Parser {
     pub(super) fn new(format: Option<InputFormat>, text: LineFormat) -> Self {
-        Self { format, text }
+        Self {
+            format,
+            follows_blank_start: false,
+            text,
+        }
+    }
+
+    fn format_at(&mut self, line: &[u8]) -> InputFormat {
+        let is_blank = line.trim_ascii().is_empty();
+        if self.follows_blank_start && !is_blank {
+            self.follows_blank_start = false;
+            if detect(line) != (InputFormat::Text, None) {
+                tell(&format!(
+                    "warning: line 1 is blank, {SENT_AS_TEXT}; to send records, {CHOICE}"
+                ));
+            }
+        }
+        *self.format.get_or_insert_with(|| {
+            self.follows_blank_start = is_blank;
+            let (format, warning) = detect(line);
+            if let Some(warning) = warning {
+                tell(&format!("warning: {warning}"));
+            }
+            format
+        })
     }
 
     /// Returns `None` for a blank line between JSON records. An error completes the sentence "line N ...".
     pub(super) fn parse(&mut self, line: &[u8]) -> Result<Option<InputRecord>, String> {
-        match self.format.get_or_insert_with(|| detect(line)) {
+        match self.format_at(line) {
             InputFormat::Json if line.trim_ascii().is_empty() => Ok(None),
             InputFormat::Json => parse_json(line)
                 .map(Some)
@@ -82,17 +114,45 @@ impl Parser {
     }
 }
 
-fn detect(line: &[u8]) -> InputFormat {
-    let Ok(fields) = object(line) else {
-        return InputFormat::Text;
+/// Also returns why a line that resembles a record does not select the JSON format.
+fn detect(line: &[u8]) -> (InputFormat, Option<String>) {
+    let Ok(Value::Object(fields)) = serde_json::from_slice(line) else {
+        return (InputFormat::Text, None);
     };
-    if fields.len() == FIELDS.len() {
-        return InputFormat::Json;
+    let (known, unknown): (Vec<&str>, Vec<&str>) =
+        (fields.keys().map(String::as_str)).partition(|name| FIELDS.contains(name));
+    let warning = if known.is_empty() {
+        None
+    } else if !unknown.is_empty() {
+        let (noun, pronoun) = if unknown.len() == 1 {
+            ("field", "it")
+        } else {
+            ("fields", "them")
+        };
+        Some(format!(
+            "line 1 has the unknown {noun} {}, {SENT_AS_TEXT}; to send records, remove {pronoun} and {CHOICE}",
+            quoted(&unknown)
+        ))
+    } else if known.len() < FIELDS.len() {
+        let mut missing = FIELDS.to_vec();
+        missing.retain(|name| !known.contains(name));
+        Some(format!(
+            "line 1 lacks {}, {SENT_AS_TEXT}; to send records, {CHOICE}",
+            quoted(&missing)
+        ))
+    } else {
+        return (InputFormat::Json, None);
+    };
+    (InputFormat::Text, warning)
+}
+
+fn quoted(names: &[&str]) -> String {
+    let shown = names.iter().take(FIELDS_NAMED_MAX);
+    let mut text = Vec::from_iter(shown.map(|name| format!("{name:?}"))).join(", ");
+    if names.len() > FIELDS_NAMED_MAX {
+        text += &format!(" and {} more", names.len() - FIELDS_NAMED_MAX);
     }
-    if fields.contains_key("value") {
-        tell("sending each line as a value; to read the lines as records, add --input-format json");
-    }
-    InputFormat::Text
+    text
 }
 
 /// Parses an object that has only known fields.
@@ -193,6 +253,27 @@ mod tests {
         assert_eq!(first(CONSUMED), Ok(Some(expected)));
         for text in ["plain", "", r#"{"key":"k","value":"v"}"#, r#"{"id":1}"#] {
             assert_eq!(first(text).unwrap().unwrap().value, Some(text.into()));
+        }
+    }
+
+    #[test]
+    fn a_first_line_that_resembles_a_record_gets_a_warning_with_the_field_and_the_flags() {
+        let with_note = CONSUMED.replacen('{', r#"{"note":"x","#, 1);
+        for (line, expected) in [
+            (with_note.as_str(), r#"unknown field "note""#),
+            (r#"{"key":"k","vaule":"v","a":1}"#, r#""vaule""#),
+            (r#"{"key":"k","value":"v"}"#, r#"lacks "topic""#),
+        ] {
+            let (format, warning) = detect(line.as_bytes());
+            let warning = warning.unwrap();
+            assert_eq!(format, InputFormat::Text);
+            assert!(
+                warning.contains(expected) && warning.contains(CHOICE),
+                "{warning}"
+            );
+        }
+        for line in [CONSUMED, "plain", "[1]", r#"{"id":1}"#] {
+            assert_eq!(detect(line.as_bytes()).1, None, "{line}");
         }
     }
 

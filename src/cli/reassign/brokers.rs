@@ -46,7 +46,7 @@ pub(in crate::cli) struct NodeArguments {
 
 pub(in crate::cli) fn rebalance(options: &MoveOptions) -> Result<Outcome, CliError> {
     let mut cluster = options.cluster.connect()?;
-    let survey = Survey::take(&mut cluster, options.max_disk_usage)?;
+    let survey = Survey::take(&mut cluster, &options.cluster, options.max_disk_usage)?;
     let proposal = propose_rebalance(&survey, options.throttle)?;
     carry_out(&mut cluster, proposal, options)
 }
@@ -56,8 +56,17 @@ fn propose_rebalance(survey: &Survey, throttle: Option<u64>) -> Result<Proposal,
     let mut notes = Vec::new();
     for (node, broker) in &survey.brokers {
         if broker.is_down && survey.partitions_on(*node).next().is_some() {
+            let state = if broker.is_faulty {
+                format!(
+                    "is faulty: see `{}`",
+                    survey.flags.command("cluster health")
+                )
+            } else {
+                "is down: start it".to_owned()
+            };
             return Err(CliError::Input(format!(
-                "broker {node} is down: start it, or move its replicas with `corelog cluster drain {node}`"
+                "broker {node} {state}, or move its replicas with `{}`",
+                survey.flags.command(&format!("cluster drain {node}"))
             )));
         }
         if broker.is_draining {
@@ -81,7 +90,7 @@ fn propose_rebalance(survey: &Survey, throttle: Option<u64>) -> Result<Proposal,
 
 pub(in crate::cli) fn drain(node: NodeId, options: &MoveOptions) -> Result<Outcome, CliError> {
     let mut cluster = options.cluster.connect()?;
-    let survey = Survey::take(&mut cluster, options.max_disk_usage)?;
+    let survey = Survey::take(&mut cluster, &options.cluster, options.max_disk_usage)?;
     let proposal = propose_drain(&survey, node, options.throttle)?;
     let is_registered = survey.brokers.contains_key(&node);
     let cordon = |cluster: &mut Cluster| {
@@ -136,7 +145,8 @@ fn propose_drain(
     let mut proposal = Proposal::new(survey, plan.moves, throttle);
     if is_registered {
         proposal.notes.push(format!(
-            "with --yes, broker {node} gets no new replicas until `corelog cluster undrain {node}`"
+            "with --yes, broker {node} gets no new replicas until `{}`",
+            survey.flags.command(&format!("cluster undrain {node}"))
         ));
     }
     let offline = survey
@@ -172,9 +182,12 @@ pub(super) fn check_repaired(
         let open = brokers.filter(|(node, broker)| broker.is_open() && !leaving.contains(node));
         return Err(format!(
             "too few brokers for the replication factor of {}, with {} running and not draining; add a broker, or choose a lower \
-             factor with `corelog topic alter TOPIC --replication-factor N`",
+             factor with `{}`",
             some_of(topics),
-            counted(open.count(), "broker")
+            counted(open.count(), "broker"),
+            survey
+                .flags
+                .command("topic alter TOPIC --replication-factor N")
         ));
     }
     if with(Obstacle::NoRoom).next().is_some() {
@@ -189,7 +202,7 @@ pub(super) fn check_repaired(
 pub(in crate::cli) fn undrain(arguments: &NodeArguments) -> Result<Outcome, CliError> {
     let node = NodeId(arguments.id);
     let mut cluster = arguments.cluster.connect()?;
-    let survey = Survey::take(&mut cluster, 100)?;
+    let survey = Survey::take(&mut cluster, &arguments.cluster, 100)?;
     let broker = survey.brokers.get(&node);
     let broker = broker.ok_or_else(|| CliError::Input(survey.unknown_broker(node)))?;
     let mut steps = Vec::new();
@@ -232,7 +245,11 @@ pub(in crate::cli) fn unregister(arguments: &NodeArguments) -> Result<Outcome, C
     };
     if let Some(held) = replicas_on(&mut cluster, node)? {
         return refuse(format!(
-            "it still has {held}; move them with `corelog cluster drain {node}`"
+            "it still has {held}; move them with `{}`",
+            arguments
+                .cluster
+                .flags()
+                .command(&format!("cluster drain {node}"))
         ));
     }
     let is_running = match described.client {
@@ -242,7 +259,11 @@ pub(in crate::cli) fn unregister(arguments: &NodeArguments) -> Result<Outcome, C
     if is_running {
         return refuse(if described.voter {
             format!(
-                "it is still running; run `corelog cluster voter remove {node}`, and then stop it"
+                "it is still running; run `{}`, and then stop it",
+                arguments
+                    .cluster
+                    .flags()
+                    .command(&format!("cluster voter remove {node}"))
             )
         } else {
             "it is still running; stop it first".to_owned()

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use super::progress::{Progress, ProgressBar};
 use super::proposal::{MoveState, Proposal, ProposedMove};
 use super::throttle::Throttle;
-use super::{MoveOptions, some_of};
+use super::{CANCEL_MOVES, MoveOptions, WAIT_FOR_MOVES, some_of};
 use crate::cli::cluster_arguments::ClusterArguments;
 use crate::cli::exit::{CliError, Outcome};
 use crate::cli::signals::on_first_signal;
@@ -18,6 +18,7 @@ use crate::client::cluster::{Cluster, Topics};
 use crate::client::error::{ClientError, ErrorCode};
 use crate::client::metadata::{ClusterMetadata, TopicPartition};
 use crate::client::outage::Outage;
+use crate::health::ConnectionFlags;
 use crate::model::{NodeId, counted};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(400);
@@ -68,7 +69,10 @@ pub(super) fn carry_out_between(
     } else if result.is_ok() && !proposal.moves.is_empty() {
         print(&match status {
             "planned" => "nothing was changed: add --yes to carry out this plan".to_owned(),
-            "started" => format!("{moves} started: follow with `corelog partition moves --wait`"),
+            "started" => format!(
+                "{moves} started: follow with `{}`",
+                options.cluster.flags().command(WAIT_FOR_MOVES)
+            ),
             _ => format!("{moves} completed"),
         })?;
     }
@@ -90,6 +94,13 @@ fn execute(
     let is_interrupted = Arc::new(AtomicBool::new(false));
     let flag = is_interrupted.clone();
     on_first_signal(move |_| flag.store(true, Ordering::Relaxed)).map_err(CliError::Signals)?;
+    let flags = options.cluster.flags();
+    let (wait, cancel) = (flags.command(WAIT_FOR_MOVES), flags.command(CANCEL_MOVES));
+    let left_running = |error: ClientError| {
+        CliError::Input(format!(
+            "{error}; the moves continue: follow them with `{wait}`, or stop them with `{cancel}`"
+        ))
+    };
     let mut run = Run::new(cluster, &options.cluster, &mut proposal.moves);
     let started = run.start(&throttle);
     if started.is_ok() && !options.no_wait {
@@ -108,14 +119,14 @@ fn execute(
     }
     if run.has_met_conflict() && !throttle.set.is_empty() {
         // The other operation may have set its throttle after this command read the values to restore.
-        tell(
-            "the throttle stays for the other operation: `corelog partition moves --wait` removes it",
-        );
+        tell(&format!(
+            "the throttle stays for the other operation: `{wait}` removes it"
+        ));
     } else if run.in_progress().next().is_none() {
         let restored = run.retry(|cluster| cluster.alter_many_configs(&throttle.restore));
         if let Err(error) = restored {
             tell(&format!(
-                "cannot remove the throttle: {error}; `corelog partition moves --wait` removes it"
+                "cannot remove the throttle: {error}; `{wait}` removes it"
             ));
         }
     }
@@ -124,15 +135,10 @@ fn execute(
     run.verdict()
 }
 
-fn left_running(error: ClientError) -> CliError {
-    CliError::Input(format!(
-        "{error}\nthe moves continue: follow them with `corelog partition moves --wait`, or stop them with `corelog partition cancel`"
-    ))
-}
-
 /// Moves that a command has started or has found in progress.
 pub(super) struct Run<'a> {
     cluster: &'a mut Cluster,
+    flags: ConnectionFlags,
     outage: Outage,
     moves: &'a mut [ProposedMove],
     /// The moves that look superseded, and since when.
@@ -150,6 +156,7 @@ impl<'a> Run<'a> {
         cluster.wait().restart(limit, Duration::ZERO);
         Self {
             cluster,
+            flags: arguments.flags(),
             outage: Outage::new(limit),
             moves,
             suspects: BTreeMap::new(),
@@ -223,9 +230,10 @@ impl<'a> Run<'a> {
         let names: Vec<_> = completed.map(|proposed| proposed.name.clone()).collect();
         match self.retry(|cluster| cluster.elect_preferred_leaders(&names)) {
             Ok(outcomes) if outcomes.iter().all(Result::is_ok) => {}
-            _ => tell(
-                "not every preferred leader could take over: run `corelog cluster elect` later",
-            ),
+            _ => tell(&format!(
+                "not every preferred leader could take over: run `{}` later",
+                self.flags.command("cluster elect")
+            )),
         }
     }
 

@@ -17,6 +17,7 @@ mod throttle;
 use clap::Args;
 
 use super::cluster_arguments::ClusterArguments;
+use super::escape::printable;
 use crate::model::NodeId;
 
 /// The help text that all commands that move replicas share.
@@ -25,6 +26,9 @@ Without --yes, the command prints the plan and changes nothing.
 
 Ctrl-C or SIGTERM cancels the moves that have not completed and removes the throttle. Completed moves stay. If the command ends in any \
 other way, the moves continue: follow them with `corelog partition moves --wait`, or stop them with `corelog partition cancel`.";
+
+const WAIT_FOR_MOVES: &str = "partition moves --wait";
+const CANCEL_MOVES: &str = "partition cancel";
 
 /// How many names a message lists.
 const NAMES_SHOWN_MAX: usize = 5;
@@ -67,7 +71,7 @@ fn node_list(nodes: &[NodeId]) -> String {
 fn some_of<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
     let mut items = items.into_iter();
     let shown = items.by_ref().take(NAMES_SHOWN_MAX);
-    let shown: Vec<_> = shown.map(|item| item.to_string()).collect();
+    let shown: Vec<_> = shown.map(|item| printable(&item.to_string())).collect();
     match items.count() {
         0 => shown.join(", "),
         more => format!("{} and {more} more", shown.join(", ")),

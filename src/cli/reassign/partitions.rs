@@ -108,7 +108,7 @@ fn move_partitions(arguments: &MoveArguments) -> Result<Outcome, CliError> {
     };
     let options = &arguments.options;
     let mut cluster = options.cluster.connect()?;
-    let survey = Survey::take(&mut cluster, options.max_disk_usage)?;
+    let survey = Survey::take(&mut cluster, &options.cluster, options.max_disk_usage)?;
     let proposal = propose_targets(&survey, targets, options.throttle)?;
     carry_out(&mut cluster, proposal, options)
 }
@@ -181,7 +181,7 @@ pub(in crate::cli) fn change_replication_factor(
 ) -> Result<Outcome, CliError> {
     let mut cluster = options.cluster.connect()?;
     cluster.topic(topic)?;
-    let survey = Survey::take(&mut cluster, options.max_disk_usage)?;
+    let survey = Survey::take(&mut cluster, &options.cluster, options.max_disk_usage)?;
     let proposal = propose_factor(&survey, topic, replication_factor, options.throttle)?;
     carry_out(&mut cluster, proposal, options)
 }
@@ -216,7 +216,7 @@ fn propose_factor(
 
 fn list_moves(arguments: &MovesArguments) -> Result<Outcome, CliError> {
     let mut cluster = arguments.cluster.connect()?;
-    let survey = Survey::take(&mut cluster, 100)?;
+    let survey = Survey::take(&mut cluster, &arguments.cluster, 100)?;
     let mut moves = Vec::new();
     for (name, listed) in &survey.in_progress {
         let kept = listed

@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::some_of;
+use super::{CANCEL_MOVES, WAIT_FOR_MOVES, some_of};
 use crate::balance::{self, BrokerState};
+use crate::cli::cluster_arguments::ClusterArguments;
 use crate::cli::exit::CliError;
 use crate::client::cluster::{Cluster, Topics};
 use crate::client::configs::Resource;
@@ -11,6 +12,7 @@ use crate::client::log_dirs::DiskSpace;
 use crate::client::metadata::TopicPartition;
 use crate::client::reassignments::Reassignment;
 use crate::config::CORDONED_LOG_DIRS;
+use crate::health::ConnectionFlags;
 use crate::model::{NodeId, counted};
 
 #[derive(Debug, Default)]
@@ -20,6 +22,8 @@ pub(super) struct Survey {
     /// Sorted by name.
     pub partitions: Vec<SurveyedPartition>,
     pub in_progress: BTreeMap<TopicPartition, Reassignment>,
+    /// For the commands that messages suggest.
+    pub flags: ConnectionFlags,
 }
 
 #[derive(Debug, Default)]
@@ -27,6 +31,8 @@ pub(super) struct SurveyedBroker {
     pub rack: Option<String>,
     /// Also true for a broker that runs but is faulty.
     pub is_down: bool,
+    /// Its disk hangs or is offline, or it crashes after each start.
+    pub is_faulty: bool,
     /// False for a broker that is down, because only a running broker describes its configs.
     pub is_draining: bool,
     pub room_bytes: u64,
@@ -42,27 +48,32 @@ pub(super) struct SurveyedPartition {
 }
 
 impl Survey {
-    pub fn take(cluster: &mut Cluster, disk_percent_max: u8) -> Result<Self, CliError> {
+    pub fn take(
+        cluster: &mut Cluster,
+        arguments: &ClusterArguments,
+        disk_percent_max: u8,
+    ) -> Result<Self, CliError> {
         let in_progress = cluster.list_reassignments()?;
+        let faults = cluster.node_faults()?;
+        let is_sound = |node| faults.iter().all(|fault| fault.node != node);
         let mut brokers = BTreeMap::new();
         for node in cluster.describe()?.nodes {
             let broker = SurveyedBroker {
                 rack: node.rack,
                 is_down: true,
+                is_faulty: !is_sound(NodeId(node.id)),
                 ..SurveyedBroker::default()
             };
             brokers.extend(node.client.map(|_| (NodeId(node.id), broker)));
         }
         let metadata = cluster.metadata(Topics::All)?;
         let mut sizes: BTreeMap<TopicPartition, u64> = BTreeMap::new();
-        let faults = cluster.node_faults()?;
-        let is_sound = |node| faults.iter().all(|fault| fault.node != node);
         for running in metadata
             .brokers
             .iter()
             .filter(|broker| is_sound(broker.node))
         {
-            let dirs = cluster.describe_log_dirs(running)?;
+            let dirs = cluster.unreserved_log_dirs(running)?;
             let configs = cluster.describe_configs(&Resource::Broker(running.node))?;
             let cordoned = configs.iter().find(|entry| entry.name == CORDONED_LOG_DIRS);
             let cordoned = cordoned.and_then(|entry| entry.value.as_deref());
@@ -93,6 +104,7 @@ impl Survey {
             brokers,
             partitions,
             in_progress,
+            flags: arguments.flags(),
         })
     }
 
@@ -142,9 +154,11 @@ impl Survey {
             return Ok(());
         }
         Err(CliError::Input(format!(
-            "another operation is moving {} ({}): wait with `corelog partition moves --wait`, or stop it with `corelog partition cancel`",
+            "another operation is moving {} ({}): wait with `{}`, or stop it with `{}`",
             counted(moving.len(), "partition"),
-            some_of(moving)
+            some_of(moving),
+            self.flags.command(WAIT_FOR_MOVES),
+            self.flags.command(CANCEL_MOVES)
         )))
     }
 
@@ -222,6 +236,7 @@ impl Survey {
             brokers: (1..=broker_count).map(broker).collect(),
             partitions: (0..).zip(replica_lists).map(partition).collect(),
             in_progress: BTreeMap::new(),
+            flags: ConnectionFlags::default(),
         }
     }
 

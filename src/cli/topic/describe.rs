@@ -12,9 +12,10 @@ use crate::client::metadata::{PartitionMetadata, TopicMetadata, TopicPartition};
 use crate::client::offsets::OffsetAt;
 use crate::model::{NodeId, Offset, TopicId, counted};
 
+use super::super::escape::printable;
 use super::super::exit::{CliError, Outcome};
 use super::super::print_described;
-use super::super::table::{Align, Table, printable};
+use super::super::table::{Align, Table};
 use super::DescribeArguments;
 
 /// A topic, as `corelog topic describe --json` prints it.

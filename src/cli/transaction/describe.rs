@@ -5,9 +5,10 @@ use std::fmt;
 use serde::Serialize;
 
 use super::DescribeArguments;
+use crate::cli::escape::printable;
 use crate::cli::exit::{CliError, Outcome};
 use crate::cli::print_described;
-use crate::cli::table::{Align, Table, printable};
+use crate::cli::table::{Align, Table};
 use crate::cli::time::now;
 use crate::client::transactions::Transaction;
 

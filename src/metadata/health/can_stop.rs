@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
+use super::command;
+use super::faults::NodeFault;
 use super::problem::{AffectedPartition, Problem, ProblemKind, Remedy};
 use super::state::{ClusterState, PartitionState};
 use corelog_base::model::{NodeId, counted};
@@ -18,11 +20,21 @@ pub struct StopReport {
 
 /// The answer holds only if no other node stops at the same time. Problems of the `allowed` kinds are listed but do not prevent the stop.
 pub fn can_stop(cluster: &ClusterState, node: NodeId, allowed: &[ProblemKind]) -> StopReport {
+    can_stop_with_faults(cluster, &[], node, allowed)
+}
+
+/// The faults change only the remedies.
+pub fn can_stop_with_faults(
+    cluster: &ClusterState,
+    faults: &[NodeFault],
+    node: NodeId,
+    allowed: &[ProblemKind],
+) -> StopReport {
     let mut problems = Vec::new();
     if cluster.controller.is_none() {
-        problems.push(Problem::no_controller(cluster));
+        problems.push(Problem::no_controller(cluster, faults));
     } else {
-        problems.extend(quorum_loss(cluster, node));
+        problems.extend(quorum_loss(cluster, faults, node));
     }
     let mut affected: BTreeMap<ProblemKind, Vec<AffectedPartition>> = BTreeMap::new();
     for (topic, partition) in cluster.partitions() {
@@ -32,7 +44,7 @@ pub fn can_stop(cluster: &ClusterState, node: NodeId, allowed: &[ProblemKind]) -
         }
     }
     for (kind, partitions) in affected {
-        problems.push(partition_problem(kind, partitions, cluster));
+        problems.push(partition_problem(kind, partitions, cluster, faults));
     }
     StopReport {
         node: node.0,
@@ -43,7 +55,7 @@ pub fn can_stop(cluster: &ClusterState, node: NodeId, allowed: &[ProblemKind]) -
     }
 }
 
-fn quorum_loss(cluster: &ClusterState, node: NodeId) -> Option<Problem> {
+fn quorum_loss(cluster: &ClusterState, faults: &[NodeFault], node: NodeId) -> Option<Problem> {
     cluster.voters.get(&node)?;
     let mut silent = cluster.silent_voters();
     silent.retain(|other| *other != node);
@@ -60,7 +72,7 @@ fn quorum_loss(cluster: &ClusterState, node: NodeId) -> Option<Problem> {
         "grow the quorum to 3 voters",
         "corelog cluster voter add ID",
     );
-    let problem = Problem::of_nodes(ProblemKind::QuorumLoss, summary, &silent);
+    let problem = Problem::of_nodes(ProblemKind::QuorumLoss, summary, &silent, faults);
     Some(problem.with((all < 3).then_some(grow)))
 }
 
@@ -80,6 +92,7 @@ fn partition_problem(
     kind: ProblemKind,
     partitions: Vec<AffectedPartition>,
     cluster: &ClusterState,
+    faults: &[NodeFault],
 ) -> Problem {
     let effect = match kind {
         ProblemKind::SingleReplica => "with a single replica would go offline",
@@ -94,16 +107,13 @@ fn partition_problem(
         .iter()
         .find(needs_all)
         .map(|partition| spare_replica(partition, cluster));
-    Problem::of_partitions(kind, summary, partitions, cluster).with(spare)
+    Problem::of_partitions(kind, summary, partitions, cluster, faults).with(spare)
 }
 
 /// How a partition that needs all of its replicas comes to have one to spare.
 fn spare_replica(partition: &AffectedPartition, cluster: &ClusterState) -> Remedy {
     let (topic, factor) = (&partition.topic, partition.replicas.len());
-    let add = format!(
-        "corelog topic alter {topic} --replication-factor {} --yes",
-        factor + 1
-    );
+    let add = command::set_replication_factor(topic, factor + 1);
     if factor < cluster.brokers.len() {
         Remedy::new("for each topic, add a replica", add)
     } else if factor == 1 {
@@ -111,10 +121,7 @@ fn spare_replica(partition: &AffectedPartition, cluster: &ClusterState) -> Remed
     } else {
         Remedy::new(
             "for each topic, accept writes on fewer replicas",
-            format!(
-                "corelog config alter --topic {topic} --set min.insync.replicas={}",
-                factor - 1
-            ),
+            command::set_min_isr(topic, factor - 1),
         )
     }
 }

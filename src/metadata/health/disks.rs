@@ -21,8 +21,14 @@ impl HealthReport {
     /// An unwritable disk degrades the cluster. A nearly full disk is a warning, which leaves the verdict unchanged.
     pub fn add_disks(&mut self, disks: &BTreeMap<NodeId, DiskState>) {
         let (mut unwritable, mut nearly_full) = (Vec::new(), Vec::new());
+        let is_reported = |node: NodeId| {
+            (self.problems.iter()).any(|problem| {
+                problem.kind == ProblemKind::DiskUnwritable && problem.nodes.contains(&node.0)
+            })
+        };
         for (&node, &disk) in disks {
             match disk {
+                DiskState::Unwritable if is_reported(node) => {}
                 DiskState::Unwritable => unwritable.push(node),
                 DiskState::Writable { used_ratio } if used_ratio >= NEARLY_FULL_RATIO => {
                     nearly_full.push(node)

@@ -5,7 +5,9 @@
 //! | node id | fault | directory length | directory (UTF-8) ... | the next entry ...      (big-endian)
 //! ```
 
-use super::problem::{Problem, ProblemKind, Remedy};
+use std::slice;
+
+use super::problem::{Problem, ProblemKind, Remedy, named};
 use super::verdict::{HealthReport, Verdict};
 use crate::BrokerFault;
 use corelog_base::model::NodeId;
@@ -58,21 +60,9 @@ impl NodeFault {
     }
 
     fn problem(&self) -> Option<Problem> {
-        let (state, remedy) = match self.fault {
-            BrokerFault::DiskHangs => (
-                "hangs",
-                Remedy::new(
-                    "find the cause in the kernel log of its machine; the node returns by itself when the disk responds",
-                    "journalctl --dmesg",
-                ),
-            ),
-            BrokerFault::DiskOffline => (
-                "is offline after an I/O error",
-                Remedy::new(
-                    "repair or replace the disk and restart the broker",
-                    "systemctl restart corelog",
-                ),
-            ),
+        let state = match self.fault {
+            BrokerFault::DiskHangs => "hangs",
+            BrokerFault::DiskOffline => "is offline after an I/O error",
             BrokerFault::CrashLoop => return None,
         };
         let Self {
@@ -87,27 +77,50 @@ impl NodeFault {
             },
             nodes: vec![node.0],
             partitions: Vec::new(),
-            remedies: vec![remedy],
+            remedies: disk_remedies(&[*node], slice::from_ref(self)),
         })
     }
 }
 
+/// The metadata keeps a fault after its node has stopped. Only the reports of a running node name the directory.
+pub(super) fn runs_with_failed_disk(node: NodeId, faults: &[NodeFault]) -> bool {
+    faults.iter().any(|entry| {
+        entry.node == node && entry.fault != BrokerFault::CrashLoop && !entry.directory.is_empty()
+    })
+}
+
+/// One remedy for each kind of disk fault among `nodes`.
+pub(super) fn disk_remedies(nodes: &[NodeId], faults: &[NodeFault]) -> Vec<Remedy> {
+    let with = |fault| {
+        let found = faults
+            .iter()
+            .filter(|entry| entry.fault == fault && nodes.contains(&entry.node));
+        let found: Vec<_> = found.map(|entry| entry.node).collect();
+        (!found.is_empty()).then(|| named("node", &found))
+    };
+    let hangs = with(BrokerFault::DiskHangs).map(|nodes| {
+        Remedy::new(
+            format!("find in the kernel log why the disk of {nodes} hangs; a running node returns by itself when its disk responds"),
+            "journalctl --dmesg",
+        )
+    });
+    let offline = with(BrokerFault::DiskOffline).map(|nodes| {
+        Remedy::new(
+            format!("repair or replace the disk of {nodes}, and restart the broker"),
+            "systemctl restart corelog",
+        )
+    });
+    hangs.into_iter().chain(offline).collect()
+}
+
 impl HealthReport {
     /// A hung or offline disk degrades the cluster. It is listed first, because it is the cause of the other problems.
-    pub fn add_faults(&mut self, faults: &[NodeFault]) {
+    pub(super) fn add_faults(&mut self, faults: &[NodeFault]) {
         let disks: Vec<_> = faults.iter().filter_map(NodeFault::problem).collect();
         if disks.is_empty() {
             return;
         }
         self.verdict = self.verdict.max(Verdict::Degraded);
-        let is_explained = |node: &i32| disks.iter().any(|disk| disk.nodes.contains(node));
-        self.problems.retain(|problem| {
-            let is_vaguer = matches!(
-                problem.kind,
-                ProblemKind::BrokersDown | ProblemKind::DiskUnwritable
-            );
-            !(is_vaguer && problem.nodes.iter().all(is_explained))
-        });
         self.problems.splice(..0, disks);
     }
 }
@@ -115,7 +128,7 @@ impl HealthReport {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::health::{ClusterState, assess};
+    use crate::health::{ClusterState, assess_with_faults, can_stop_with_faults};
 
     fn of_node_2(fault: BrokerFault) -> NodeFault {
         NodeFault {
@@ -129,11 +142,71 @@ mod tests {
     fn a_hung_disk_is_named_in_place_of_its_fenced_broker() {
         let mut cluster = ClusterState::example(&[], &[]);
         cluster.brokers.insert(NodeId(2), false);
-        let mut report = assess(&cluster);
-        report.add_faults(&[of_node_2(BrokerFault::DiskHangs)]);
+        let report = assess_with_faults(&cluster, &[of_node_2(BrokerFault::DiskHangs)]);
         let summaries = report.problems.iter().map(|problem| &problem.summary);
         assert!(summaries.eq(["the disk of node 2 (/data) hangs"]));
         assert_eq!(report.verdict, Verdict::Degraded);
+    }
+
+    fn starts(problems: &[Problem]) -> Vec<&str> {
+        let remedies = problems.iter().flat_map(|problem| &problem.remedies);
+        let starts = remedies.filter(|remedy| remedy.command == "systemctl start corelog");
+        starts.map(|remedy| remedy.description.as_str()).collect()
+    }
+
+    #[test]
+    fn no_remedy_starts_a_node_that_runs_with_a_hung_disk() {
+        let faults = [of_node_2(BrokerFault::DiskHangs)];
+        let cluster = ClusterState::example(&[2], &[(&[1, 2, 3], &[1, 3], 2), (&[2], &[], 1)]);
+        let mut problems = assess_with_faults(&cluster, &faults).problems;
+        problems.extend(can_stop_with_faults(&cluster, &faults, NodeId(1), &[]).problems);
+        assert_eq!((problems.len(), starts(&problems)), (6, vec![]));
+        assert!(
+            problems
+                .iter()
+                .all(|problem| problem.remedies[0].command == "journalctl --dmesg")
+        );
+
+        let cluster = ClusterState::example(&[2, 3], &[(&[1, 2, 3], &[1], 1)]);
+        let report = assess_with_faults(&cluster, &faults);
+        assert_eq!(starts(&report.problems), ["start node 3 on its machine"; 3]);
+    }
+
+    #[test]
+    fn a_quorum_that_is_lost_to_hung_disks_needs_no_start() {
+        let mut cluster = ClusterState::example(&[], &[]);
+        cluster.controller = None;
+        let hung = |node| NodeFault {
+            node: NodeId(node),
+            ..of_node_2(BrokerFault::DiskHangs)
+        };
+        let start_count =
+            |faults: &[NodeFault]| starts(&assess_with_faults(&cluster, faults).problems).len();
+        assert_eq!(
+            (start_count(&[hung(1)]), start_count(&[hung(1), hung(2)])),
+            (1, 0)
+        );
+    }
+
+    #[test]
+    fn a_node_that_stopped_after_its_disk_hung_must_be_started() {
+        let remembered = NodeFault {
+            directory: String::new(),
+            ..of_node_2(BrokerFault::DiskHangs)
+        };
+        let report = assess_with_faults(&ClusterState::example(&[2], &[]), &[remembered]);
+        assert_eq!(starts(&report.problems), ["start node 2 on its machine"; 2]);
+    }
+
+    #[test]
+    fn a_replica_on_an_offline_disk_is_not_expected_to_catch_up() {
+        let cluster = ClusterState::example(&[], &[(&[1, 2, 3], &[1, 3], 2)]);
+        let report = assess_with_faults(&cluster, &[of_node_2(BrokerFault::DiskOffline)]);
+        let commands = report.problems[1]
+            .remedies
+            .iter()
+            .map(|remedy| &remedy.command);
+        assert!(commands.eq(["systemctl restart corelog", "corelog cluster drain 2 --yes"]));
     }
 
     #[test]

@@ -7,15 +7,22 @@
 //! After a crash: nothing here survives, and nothing needs to.
 
 mod can_stop;
+mod command;
 mod disks;
 mod faults;
 mod problem;
 mod state;
 mod verdict;
 
+#[doc(hidden)]
+pub use can_stop::can_stop_with_faults;
 pub use can_stop::{StopReport, can_stop};
+#[doc(hidden)]
+pub use command::{ConnectionFlags, shell_word};
 pub use disks::{DiskState, NEARLY_FULL_RATIO};
 pub use faults::NodeFault;
 pub use problem::{AffectedPartition, Problem, ProblemKind, Remedy};
 pub use state::{ClusterState, METADATA_AGE_MAX, PartitionState, TopicState};
+#[doc(hidden)]
+pub use verdict::assess_with_faults;
 pub use verdict::{HealthReport, Verdict, assess};

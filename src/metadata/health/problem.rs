@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 
+use super::command;
+use super::faults::{self, NodeFault};
 use super::state::{ClusterState, PartitionState};
 use corelog_base::model::{NodeId, counted};
 
@@ -91,14 +93,19 @@ impl AffectedPartition {
 }
 
 impl Problem {
-    /// A problem of whole nodes. Its first remedy is to start them.
-    pub(super) fn of_nodes(kind: ProblemKind, summary: String, down: &[NodeId]) -> Self {
+    /// A problem of whole nodes. Its first remedies bring them back.
+    pub(super) fn of_nodes(
+        kind: ProblemKind,
+        summary: String,
+        down: &[NodeId],
+        faults: &[NodeFault],
+    ) -> Self {
         Self {
             kind,
             summary,
             nodes: ids(down),
             partitions: Vec::new(),
-            remedies: Remedy::start(down).into_iter().collect(),
+            remedies: Remedy::bring_back(down, faults),
         }
     }
 
@@ -108,20 +115,24 @@ impl Problem {
         summary: String,
         partitions: Vec<AffectedPartition>,
         cluster: &ClusterState,
+        faults: &[NodeFault],
     ) -> Self {
         let mut missing = BTreeSet::new();
         let mut catching_up = BTreeSet::new();
         for partition in &partitions {
             for node in partition.replicas.iter().copied().map(NodeId) {
-                if !cluster.is_serving(node) {
+                let is_out_of_sync = !partition.in_sync.contains(&node.0);
+                // A broker with a failed disk need not be fenced, but it cannot catch up.
+                let has_failed = faults::runs_with_failed_disk(node, faults)
+                    && (is_out_of_sync || partition.leader.is_none());
+                if !cluster.is_serving(node) || has_failed {
                     missing.insert(node);
-                } else if !partition.in_sync.contains(&node.0) && partition.leader.is_some() {
+                } else if is_out_of_sync && partition.leader.is_some() {
                     catching_up.insert(node);
                 }
             }
         }
-        let mut remedies = Vec::new();
-        remedies.extend(Remedy::start(&Vec::from_iter(missing.iter().copied())));
+        let mut remedies = Remedy::bring_back(&Vec::from_iter(missing.iter().copied()), faults);
         if !catching_up.is_empty() {
             let brokers = named("broker", &catching_up);
             remedies.push(Remedy::new(
@@ -147,6 +158,7 @@ impl Problem {
     pub(super) fn unverified_leaders(
         partitions: Vec<AffectedPartition>,
         cluster: &ClusterState,
+        faults: &[NodeFault],
     ) -> Self {
         let awaited = partitions.iter().flat_map(|partition| &partition.awaited);
         let awaited: BTreeSet<_> = awaited.copied().map(NodeId).collect();
@@ -162,27 +174,35 @@ impl Problem {
         );
         let end_wait = Remedy::new(
             "wait for unclean.recovery.timeout.ms, or end each partition's wait now; records that the leader's disk has lost stay lost",
-            format!(
-                "corelog cluster elect {} {} --unclean",
-                partitions[0].topic, partitions[0].partition
-            ),
+            command::elect_unclean(&partitions[0].topic, partitions[0].partition),
         );
         Self {
             partitions,
-            ..Self::of_nodes(ProblemKind::UnverifiedLeader, summary, &down).with([end_wait])
+            ..Self::of_nodes(ProblemKind::UnverifiedLeader, summary, &down, faults).with([end_wait])
         }
     }
 
-    pub(super) fn no_controller(cluster: &ClusterState) -> Self {
-        let voters = match cluster.voters.len() {
+    pub(super) fn no_controller(cluster: &ClusterState, faults: &[NodeFault]) -> Self {
+        let (failed, others): (Vec<NodeId>, Vec<NodeId>) =
+            (cluster.voters.keys()).partition(|node| faults::runs_with_failed_disk(**node, faults));
+        let voters = match others.len() {
             0 => String::new(),
-            _ => format!(" ({})", named("node", cluster.voters.keys())),
+            _ => format!(" ({})", named("node", &others)),
         };
+        let start = (failed.is_empty() || others.len() > failed.len()).then(|| {
+            Remedy::new(
+                format!("start or reconnect a majority of the voters{voters}"),
+                START_COMMAND,
+            )
+        });
         let summary = "no active controller is reachable, so leaders cannot change and the state of the partitions is unknown";
-        Self::of_nodes(ProblemKind::NoController, summary.to_owned(), &[]).with([Remedy::new(
-            format!("start or reconnect a majority of the voters{voters}"),
-            START_COMMAND,
-        )])
+        Self::of_nodes(
+            ProblemKind::NoController,
+            summary.to_owned(),
+            &failed,
+            faults,
+        )
+        .with(start)
     }
 
     pub(super) fn with(mut self, remedies: impl IntoIterator<Item = Remedy>) -> Self {
@@ -216,6 +236,15 @@ impl Remedy {
             format!("if broker {lost} is lost, {action}"),
             format!("corelog cluster drain {lost} --yes"),
         )
+    }
+
+    /// A node that runs with a failed disk needs no start.
+    fn bring_back(nodes: &[NodeId], faults: &[NodeFault]) -> Vec<Self> {
+        let mut stopped = nodes.to_vec();
+        stopped.retain(|node| !faults::runs_with_failed_disk(*node, faults));
+        let mut remedies = faults::disk_remedies(nodes, faults);
+        remedies.extend(Self::start(&stopped));
+        remedies
     }
 
     fn start(nodes: &[NodeId]) -> Option<Self> {

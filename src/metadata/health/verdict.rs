@@ -5,6 +5,8 @@ use std::fmt;
 
 use serde::Serialize;
 
+use super::command;
+use super::faults::{self, NodeFault};
 use super::problem::{AffectedPartition, Problem, ProblemKind, Remedy, named};
 use super::state::{ClusterState, PartitionState};
 use corelog_base::model::{NodeId, counted};
@@ -32,9 +34,14 @@ pub struct HealthReport {
 }
 
 pub fn assess(cluster: &ClusterState) -> HealthReport {
+    assess_with_faults(cluster, &[])
+}
+
+/// Also reports hung and offline disks, and fits the other problems' remedies to them.
+pub fn assess_with_faults(cluster: &ClusterState, faults: &[NodeFault]) -> HealthReport {
     let mut problems = Vec::new();
     if cluster.controller.is_none() {
-        problems.push(Problem::no_controller(cluster));
+        problems.push(Problem::no_controller(cluster, faults));
     }
     let mut affected: BTreeMap<ProblemKind, Vec<AffectedPartition>> = BTreeMap::new();
     for (topic, partition) in cluster.partitions() {
@@ -44,10 +51,10 @@ pub fn assess(cluster: &ClusterState) -> HealthReport {
         }
     }
     for (kind, partitions) in affected {
-        problems.push(partition_problem(kind, partitions, cluster));
+        problems.push(partition_problem(kind, partitions, cluster, faults));
     }
-    problems.extend(brokers_down(cluster));
-    problems.extend(voters_down(cluster));
+    problems.extend(brokers_down(cluster, faults));
+    problems.extend(voters_down(cluster, faults));
     let verdicts = problems.iter().map(|problem| match problem.kind {
         ProblemKind::NoController | ProblemKind::Offline | ProblemKind::UnderMinIsr => {
             Verdict::Unavailable
@@ -55,7 +62,7 @@ pub fn assess(cluster: &ClusterState) -> HealthReport {
         ProblemKind::UnverifiedLeader => Verdict::Unavailable,
         _ => Verdict::Degraded,
     });
-    HealthReport {
+    let mut report = HealthReport {
         verdict: verdicts.max().unwrap_or(Verdict::Healthy),
         controller: cluster.controller.map(|node| node.0),
         broker_count: cluster.brokers.len(),
@@ -63,7 +70,9 @@ pub fn assess(cluster: &ClusterState) -> HealthReport {
         topic_count: cluster.topics.len(),
         partition_count: cluster.partitions().count(),
         problems,
-    }
+    };
+    report.add_faults(faults);
+    report
 }
 
 impl PartitionState {
@@ -87,13 +96,16 @@ fn partition_problem(
     kind: ProblemKind,
     partitions: Vec<AffectedPartition>,
     cluster: &ClusterState,
+    faults: &[NodeFault],
 ) -> Problem {
     let (state, last_resort) = match kind {
         ProblemKind::Offline => (
             "without a leader: reads and writes fail",
             unclean_election(&partitions, cluster),
         ),
-        ProblemKind::UnverifiedLeader => return Problem::unverified_leaders(partitions, cluster),
+        ProblemKind::UnverifiedLeader => {
+            return Problem::unverified_leaders(partitions, cluster, faults);
+        }
         ProblemKind::UnderMinIsr => (
             "below min.insync.replicas: writes with acks=all fail",
             lower_min_isr(&partitions),
@@ -101,7 +113,7 @@ fn partition_problem(
         _ => ("under-replicated", None),
     };
     let summary = format!("{} {state}", counted(partitions.len(), "partition"));
-    Problem::of_partitions(kind, summary, partitions, cluster).with(last_resort)
+    Problem::of_partitions(kind, summary, partitions, cluster, faults).with(last_resort)
 }
 
 /// For the first partition that has a running replica to elect.
@@ -112,10 +124,7 @@ fn unclean_election(offline: &[AffectedPartition], cluster: &ClusterState) -> Op
         .find(|partition| partition.replicas.iter().any(is_serving))?;
     Some(Remedy::new(
         "as a last resort, for each partition, elect an out-of-sync replica; the records that it lacks are lost",
-        format!(
-            "corelog cluster elect {} {} --unclean",
-            first.topic, first.partition
-        ),
+        command::elect_unclean(&first.topic, first.partition),
     ))
 }
 
@@ -126,23 +135,25 @@ fn lower_min_isr(partitions: &[AffectedPartition]) -> Option<Remedy> {
     let smallest_isr = of_topic.map(|other| other.in_sync.len()).min()?;
     Some(Remedy::new(
         "as a last resort, for each topic, accept writes on fewer replicas",
-        format!("corelog config alter --topic {topic} --set min.insync.replicas={smallest_isr}"),
+        command::set_min_isr(topic, smallest_isr),
     ))
 }
 
-fn brokers_down(cluster: &ClusterState) -> Option<Problem> {
+fn brokers_down(cluster: &ClusterState, faults: &[NodeFault]) -> Option<Problem> {
     let fenced = cluster.brokers.keys().copied();
-    let fenced: Vec<_> = fenced.filter(|node| !cluster.is_serving(*node)).collect();
+    let fenced: Vec<_> = fenced
+        .filter(|node| !cluster.is_serving(*node) && !faults::runs_with_failed_disk(*node, faults))
+        .collect();
     let first = fenced.first()?;
     let summary = format!("{} down or still starting", named("broker", &fenced));
     let unregister = Remedy::new(
         format!("if broker {first} will not return, drain it and then remove it"),
         format!("corelog cluster unregister {first} --yes"),
     );
-    Some(Problem::of_nodes(ProblemKind::BrokersDown, summary, &fenced).with([unregister]))
+    Some(Problem::of_nodes(ProblemKind::BrokersDown, summary, &fenced, faults).with([unregister]))
 }
 
-fn voters_down(cluster: &ClusterState) -> Option<Problem> {
+fn voters_down(cluster: &ClusterState, faults: &[NodeFault]) -> Option<Problem> {
     // Only the active controller knows which voters are up.
     cluster.controller?;
     let silent = cluster.silent_voters();
@@ -158,7 +169,7 @@ fn voters_down(cluster: &ClusterState) -> Option<Problem> {
         format!("if node {first} will not return, remove it from the voters and add another"),
         format!("corelog cluster voter remove {first}"),
     );
-    Some(Problem::of_nodes(ProblemKind::VotersDown, summary, &silent).with([remove]))
+    Some(Problem::of_nodes(ProblemKind::VotersDown, summary, &silent, faults).with([remove]))
 }
 
 impl fmt::Display for Verdict {

@@ -153,7 +153,7 @@ def waiting_pages_leave_connections_for_probes(cluster: LocalCluster, node: int)
         with contextlib.ExitStack() as stack:
             sockets = [stack.enter_context(socket.create_connection((host, int(port)), WAIT_S)) for _ in range(48)]
             for connection in sockets:
-                connection.sendall(f"GET /api/group?id={os.urandom(8).hex()} HTTP/1.1\r\nHost: x\r\n\r\n".encode())
+                connection.sendall(f"GET /api/group?id={os.urandom(8).hex()} HTTP/1.1\r\nHost: localhost\r\n\r\n".encode())
             answered = select.select(sockets, [], [], WAIT_S)[0]
             with contextlib.suppress(ConnectionError):
                 return any(b"The console is busy" in connection.recv(4096) for connection in answered)

@@ -86,6 +86,7 @@ def a_controller_whose_disk_hangs_gives_up_its_replicated_partitions_until_the_d
             summary = f"{disk_of(cluster, hung)} hangs"
             for node in (hung, leader):
                 assert summary in problems(cluster, node) and summary in cluster.page(node, "/")
+                assert "systemctl start" not in json.dumps(health(cluster, node)) + cluster.page(node, "/")
             assert cluster.metric(hung, f'disk_hung{{directory="{cluster.path(hung, "data")}"}}') == 1
             corelog(cluster, leader, "topic", "create", "new", "--partitions", 6, "--replication-factor", 2)
             assert all(hung not in state.replicas for state in states(cluster.clients[leader], "new"))

@@ -71,7 +71,7 @@ struct BrokerRow {
 
 #[derive(Clone, Copy, Serialize)]
 struct Disk {
-    /// The part that the broker cannot use. In a cluster it includes the blocks that the file system reserves.
+    /// As `df` counts it: the blocks that the file system reserves are neither used nor free.
     used_ratio: f64,
     free_bytes: u64,
     is_writable: bool,
@@ -129,10 +129,8 @@ pub(super) fn rows(
         let measured = is_this_node
             .then(|| Disk::measured(&context.console.node.metrics))
             .flatten();
-        let disk = reported.or(measured).map(|disk| Disk {
-            is_writable: measured.unwrap_or(disk).is_writable,
-            ..disk
-        });
+        // The summary of this node shows the same measurement.
+        let disk = measured.or(reported);
         NodeRow {
             node: node.0,
             is_this_node,

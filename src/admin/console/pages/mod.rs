@@ -29,13 +29,14 @@ use super::html::parts;
 use super::query::Query;
 use super::survey::Coverage;
 use crate::cluster_state::cluster_state;
+use crate::connection_flags::connection_flags;
 use crate::viewer::Viewer;
 use corelog_base::config::ConfigError;
 use corelog_base::model::NodeId;
 use corelog_controller::ClusterView;
 use corelog_metadata::Topic;
 use corelog_metadata::authorizer::{Operation, Resource};
-use corelog_metadata::health::{ClusterState, TopicState};
+use corelog_metadata::health::{ClusterState, ConnectionFlags, TopicState};
 
 pub(super) trait Page: Serialize {
     fn title(&self) -> String;
@@ -108,6 +109,10 @@ impl Context {
         let mut topics = self.cluster_state()?.topics;
         topics.retain(|topic| self.viewer.sees_topic(&topic.name));
         Ok(topics)
+    }
+
+    fn connection_flags(&self) -> ConnectionFlags {
+        connection_flags(self.view.as_deref(), &self.console.node.config)
     }
 
     fn cluster_state(&self) -> Result<ClusterState, PageError> {

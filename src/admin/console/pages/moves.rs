@@ -11,6 +11,7 @@ use crate::console::html::units::{UNKNOWN, known, length, size};
 use crate::console::query::{Paged, Query};
 use crate::console::survey::{Coverage, Logs, Surveyed};
 use corelog_client::metadata::TopicPartition;
+use corelog_metadata::health::ConnectionFlags;
 use corelog_metadata::{MetadataImage, Partition};
 
 #[derive(Serialize)]
@@ -20,6 +21,8 @@ pub struct Moves {
     moves: Paged<MoveRow>,
     /// `null` without moves, because no survey is needed then.
     survey: Option<Coverage>,
+    #[serde(skip)]
+    flags: ConnectionFlags,
 }
 
 #[derive(Serialize)]
@@ -54,6 +57,7 @@ pub fn build(context: &Context, logs: Option<&Surveyed<Logs>>) -> Result<Moves, 
         }
     }
     Ok(Moves {
+        flags: context.connection_flags(),
         remaining_bytes: moves.iter().map(|row| row.remaining_bytes).sum(),
         moves: context.query.page_of(moves),
         survey: logs.map(Surveyed::coverage),
@@ -127,7 +131,7 @@ impl Page for Moves {
             }))
             (pager(query, &self.moves))
             @if self.moves.total > 0 {
-                p.hint { "Wait for the moves with " code { "corelog partition moves --wait" } ", or cancel them with " code { "corelog partition cancel" } "." }
+                p.hint { "Wait for the moves with " code { (self.flags.command("partition moves --wait")) } ", or cancel them with " code { (self.flags.command("partition cancel")) } "." }
             }
         }
     }

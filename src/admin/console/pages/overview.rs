@@ -40,9 +40,10 @@ pub fn build(context: &Context, survey: Option<&Surveyed<Nodes>>) -> Result<Over
         ),
         None => (ClusterState::default(), Vec::new()),
     };
-    let mut health = health::assess(&cluster);
+    let faults = context.console.node.cluster.disk_health().faults();
+    let mut health = health::assess_with_faults(&cluster, &faults);
     health.add_disks(&nodes.iter().filter_map(NodeRow::disk_state).collect());
-    health.add_faults(&context.console.node.cluster.disk_health().faults());
+    context.connection_flags().add_to(&mut health.problems);
     let history = lock(&context.console.history).points(None);
     Ok(Overview {
         health,

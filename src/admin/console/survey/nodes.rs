@@ -15,13 +15,12 @@ pub struct BrokerAnswer {
     pub console_url: Option<String>,
 }
 
-/// Asks this node too, because its own metrics count a disk's reserved blocks differently, and the rows must be comparable.
 pub(super) fn survey(peers: &Peers) -> Nodes {
     let has_several_nodes = peers.image().nodes().members().count() > 1;
     peers.ask(
         |_| has_several_nodes,
         |cluster, broker| {
-            let disk = cluster.disk_space(broker)?;
+            let disk = cluster.unreserved_disk_space(broker)?;
             let configs = cluster.describe_configs(&Resource::Broker(broker.node))?;
             let value = |name| {
                 configs

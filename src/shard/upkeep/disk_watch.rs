@@ -5,6 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use crate::context::ShardContext;
+use crate::upkeep::deletion_reserve;
 use crate::write::space_check::check_space;
 use corelog_base::metrics::Gauge;
 use corelog_base::model::TopicPartition;
@@ -15,8 +16,8 @@ use corelog_storage::set_aside;
 /// How often the log directory's file system is looked at.
 const DISK_GUARD_MS: u64 = 500;
 
-/// The set-aside files are counted at one in this many measurements.
-const SET_ASIDE_COUNT_INTERVAL: u64 = 10;
+/// The set-aside files are counted, and the reserve for deletions is refilled, at one in this many measurements.
+const FILE_CHECK_INTERVAL: u64 = 10;
 
 /// How long a report waits for the other shards. The disk guard is not refreshed meanwhile.
 const SIZES_WAIT_MAX: Duration = Duration::from_millis(500);
@@ -36,7 +37,8 @@ impl DiskWatch {
     pub async fn run(self, replica_sizes: impl AsyncFn() -> Vec<(TopicPartition, u64)>) {
         let healing = self.context.cluster().healing();
         for round in 0_u64.. {
-            if let Some(space) = check_space(&self.context).await
+            let space = check_space(&self.context).await;
+            if let Some(space) = space
                 && healing.wants_report()
                 && let Ok(sizes) = executor::timeout(SIZES_WAIT_MAX, replica_sizes()).await
             {
@@ -46,8 +48,11 @@ impl DiskWatch {
                     sizes,
                 ));
             }
-            if round.is_multiple_of(SET_ASIDE_COUNT_INTERVAL) {
+            if round.is_multiple_of(FILE_CHECK_INTERVAL) {
                 self.count_set_aside_files().await;
+                if let Some(space) = space {
+                    deletion_reserve::refill(&self.context, space).await;
+                }
             }
             executor::sleep(Duration::from_millis(DISK_GUARD_MS)).await;
         }

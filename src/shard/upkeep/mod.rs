@@ -7,6 +7,7 @@
 
 pub(super) mod cleaner;
 mod deleted_files;
+mod deletion_reserve;
 pub(super) mod disk_watch;
 pub(super) mod remover;
 pub(super) mod retention;

@@ -21,13 +21,12 @@ use crate::disk_guard::Room;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::table::PartitionTable;
 use crate::upkeep::remover::Remover;
-use crate::upkeep::single_start;
+use crate::upkeep::{deletion_reserve, single_start};
 use crate::write::checkpointer::Checkpointer;
 use crate::write::preparer::Preparer;
 use corelog_base::metrics::Deletion;
 use corelog_base::model::{Offset, TopicPartition};
 use corelog_io::executor;
-use corelog_io::os_error::Shortage;
 use corelog_metadata::{LogEnd, Partition};
 use corelog_storage::directory::partition_files;
 use corelog_storage::log::LogId;
@@ -175,19 +174,13 @@ impl Retention {
             return self.delete_everywhere(&partition, start).await;
         }
         partition.replica.borrow_mut().log_mut().plan_start(start);
-        match self.checkpointer.checkpoint(&partition).await {
-            Err(PartitionError::Checkpoint(error)) if error.is_disk_full() => {
-                let bases = {
-                    let replica = partition.replica.borrow();
-                    let sealed = replica.log().sealed().iter();
-                    let deleted = sealed.take_while(|segment| segment.next_offset() <= start);
-                    deleted.map(|segment| segment.base_offset()).collect()
-                };
-                remove_indexes(&partition, bases).await;
-                self.checkpointer.checkpoint(&partition).await?;
-            }
-            stored => stored?,
-        }
+        let bases = {
+            let replica = partition.replica.borrow();
+            let sealed = replica.log().sealed().iter();
+            let deleted = sealed.take_while(|segment| segment.next_offset() <= start);
+            deleted.map(|segment| segment.base_offset()).collect()
+        };
+        deletion_reserve::checkpoint(&self.context, &self.checkpointer, &partition, bases).await?;
         let start = {
             let mut replica = partition.replica.borrow_mut();
             replica.log_mut().raise_start(start);
@@ -388,24 +381,18 @@ impl Retention {
 
     /// Completes when the planned start would survive a crash; false where it never will. `bases` are the segments that lie below it.
     async fn store_start(&self, partition: &Rc<HostedPartition>, bases: &[Offset]) -> bool {
-        let mut bases = Some(bases.to_vec());
+        let (context, checkpointer) = (&self.context, &self.checkpointer);
         loop {
-            match self.checkpointer.checkpoint(partition).await {
+            match deletion_reserve::checkpoint(context, checkpointer, partition, bases.to_vec())
+                .await
+            {
                 Ok(()) => return true,
-                Err(_) if self.context.is_stopping() => return false,
-                Err(PartitionError::Checkpoint(error)) => match error.shortage() {
-                    Some(Shortage::Space) => {}
-                    Some(Shortage::Descriptors | Shortage::Memory | Shortage::Busy) => {
-                        executor::sleep(Duration::from_millis(DELETION_RETRY_MS)).await;
-                        continue;
-                    }
-                    None => return false,
-                },
+                Err(PartitionError::Checkpoint(error))
+                    if error.shortage().is_some() && !context.is_stopping() =>
+                {
+                    executor::sleep(Duration::from_millis(DELETION_RETRY_MS)).await;
+                }
                 Err(_) => return false,
-            }
-            match bases.take() {
-                Some(bases) => remove_indexes(partition, bases).await,
-                None => executor::sleep(Duration::from_millis(DELETION_RETRY_MS)).await,
             }
         }
     }
@@ -481,22 +468,6 @@ impl Retention {
         if is_future {
             self.held_by_future.borrow_mut().insert(partition.log_id());
         }
-    }
-}
-
-/// Frees the page that a checkpoint needs on a full disk. Nothing is lost, because recovery would rebuild the indexes of these segments.
-async fn remove_indexes(partition: &HostedPartition, bases: Vec<Offset>) {
-    // Once the partition is gone its path may be another's.
-    let Some(turn) = partition.directory.turn().await else {
-        return;
-    };
-    let removed = turn.change(move |directory| {
-        bases
-            .iter()
-            .try_for_each(|base| partition_files::remove_indexes(directory, *base))
-    });
-    if let Err(error) = removed.await {
-        tracing::warn!(%error, "cannot remove the indexes of old segments");
     }
 }
 

@@ -1,0 +1,142 @@
+//! Finds disk space for the checkpoint that must precede a deletion, when the file system has no free block.
+//!
+//! The space comes first from the indexes of the segments that are about to be deleted, and then from a preallocated file in the log
+//! directory. That file has no content. It is released in steps, because other checkpoints and other programs compete for what is freed.
+
+use std::io;
+use std::path::Path;
+use std::rc::Rc;
+
+use crate::command::PartitionError;
+use crate::context::ShardContext;
+use crate::disk_guard::Room;
+use crate::hosted::partition::HostedPartition;
+use crate::write::checkpointer::Checkpointer;
+use corelog_base::model::Offset;
+use corelog_io::blocking;
+use corelog_io::disk::FileSystemSpace;
+use corelog_io::fs::File;
+use corelog_storage::directory::partition_files;
+
+const RESERVE_FILE: &str = ".deletion-reserve";
+
+/// Holds the producer snapshot of a partition with the most producers.
+const RESERVE_BYTES_MAX: u64 = 4 << 20;
+
+/// On a small file system, the reserve takes one in this many bytes.
+const FILE_SYSTEM_DIVISOR: u64 = 256;
+
+const RELEASE_STEP_BYTES: u64 = 128 << 10;
+
+/// Creates the reserve, or restores its size, unless the disk is full. After an error, the next call tries again.
+pub async fn refill(context: &ShardContext, space: FileSystemSpace) {
+    let log_dir = context.log_dir();
+    if log_dir.room() == Room::Full || log_dir.failure().is_some() {
+        return;
+    }
+    let path = log_dir.path().join(RESERVE_FILE);
+    let size_bytes = RESERVE_BYTES_MAX.min(space.total_bytes() / FILE_SYSTEM_DIVISOR);
+    if let Err(error) = blocking::run(move || grow(&path, size_bytes)).await {
+        tracing::debug!(%error, "cannot preallocate the space that deletions need on a full disk");
+    }
+}
+
+/// Like [`Checkpointer::checkpoint`], but fails for lack of space only once the reserve is used up. `bases` are the sealed segments below
+/// the planned log start offset.
+pub async fn checkpoint(
+    context: &ShardContext,
+    checkpointer: &Checkpointer,
+    partition: &Rc<HostedPartition>,
+    bases: Vec<Offset>,
+) -> Result<(), PartitionError> {
+    let mut bases = Some(bases).filter(|bases| !bases.is_empty());
+    loop {
+        let stored = checkpointer.checkpoint(partition).await;
+        if !matches!(&stored, Err(PartitionError::Checkpoint(error)) if error.is_disk_full()) {
+            return stored;
+        }
+        if let Some(bases) = bases.take() {
+            remove_indexes(partition, bases).await;
+        } else {
+            let path = context.log_dir().path().join(RESERVE_FILE);
+            if !matches!(blocking::run(move || release_step(&path)).await, Ok(true)) {
+                return stored;
+            }
+        }
+    }
+}
+
+fn grow(path: &Path, size_bytes: u64) -> io::Result<()> {
+    let file = File::options().create(true).write(true).open(path)?;
+    if file.metadata()?.size_bytes() < size_bytes {
+        file.allocate(size_bytes)?;
+    }
+    Ok(())
+}
+
+/// Returns whether the reserve had space left.
+fn release_step(path: &Path) -> io::Result<bool> {
+    let file = File::options().write(true).open(path)?;
+    let size_bytes = file.metadata()?.size_bytes();
+    if size_bytes > 0 {
+        file.set_len(size_bytes.saturating_sub(RELEASE_STEP_BYTES))?;
+    }
+    Ok(size_bytes > 0)
+}
+
+/// Nothing is lost, because recovery would rebuild the indexes of these segments.
+async fn remove_indexes(partition: &HostedPartition, bases: Vec<Offset>) {
+    // Once the partition is gone its path may be another's.
+    let Some(turn) = partition.directory.turn().await else {
+        return;
+    };
+    let removed = turn.change(move |directory| {
+        bases
+            .iter()
+            .try_for_each(|base| partition_files::remove_indexes(directory, *base))
+    });
+    if let Err(error) = removed.await {
+        tracing::warn!(%error, "cannot remove the indexes of old segments");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::command::DeleteBefore;
+    use crate::test_shard::{TestShard, sequenced, stored_checkpoint};
+    use crate::write::space_check::check_space;
+    use corelog_io::fs;
+
+    #[test]
+    fn the_reserve_lets_delete_records_free_an_only_segment_on_a_disk_without_a_free_block() {
+        TestShard::run(async |shard| {
+            let context = &shard.parts.context;
+            let partition = shard.create("t", &[]).await;
+            let records = sequenced(0, TestShard::LARGE_BYTES);
+            shard.append(&partition, records).await.unwrap();
+            let delete = async || {
+                shard.disk.set_full(true);
+                check_space(context).await;
+                let retention = &shard.parts.retention;
+                retention
+                    .delete_before(partition.partition, DeleteBefore::HighWatermark)
+                    .await
+            };
+            let refilled_bytes = async || {
+                shard.disk.set_full(false);
+                refill(context, check_space(context).await.unwrap()).await;
+                let path = context.log_dir().path().join(RESERVE_FILE);
+                fs::metadata(path).unwrap().size_bytes()
+            };
+            assert!(delete().await.is_err(), "there is no reserve yet");
+
+            let reserve_bytes = refilled_bytes().await;
+            assert_eq!(delete().await.unwrap(), Offset(1));
+            shard.pass(5).await;
+            assert_eq!(stored_checkpoint(&partition).log_start_offset, Offset(1));
+            assert_eq!(partition.replica.borrow().log().size_bytes(), 0);
+            assert_eq!(refilled_bytes().await, reserve_bytes);
+        });
+    }
+}

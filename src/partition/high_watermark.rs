@@ -49,6 +49,16 @@ impl HighWatermark {
         }
         bytes_between(before, self.end)
     }
+
+    /// Like `advance`, for a batch boundary that may not be tracked, such as one that recovery has found.
+    pub(super) fn advance_to(&mut self, mark: LogMark) -> u64 {
+        let before = self.end;
+        self.advance(mark.offset);
+        if self.end.offset < mark.offset {
+            self.end = mark;
+        }
+        bytes_between(before, self.end)
+    }
 }
 
 /// The bytes from `before` to the later mark `now`. `u64::MAX` if they span more than one segment.

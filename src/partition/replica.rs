@@ -19,6 +19,7 @@ use corelog_storage::log::{Admission, Ahead, Extent, Log};
 use corelog_storage::producers::producer_state::{ProducerBatch, ProducerState, Verdict};
 use corelog_storage::transactions::transaction_state::OPEN_TRANSACTIONS_PER_PARTITION_MAX;
 
+mod known_commits;
 mod transactions;
 
 /// How long a new leader expects its followers to report. By then the controller has fenced a silent one.

@@ -2,8 +2,11 @@
 
 use std::cell::Cell;
 
-use corelog_base::model::{LeaderEpoch, Offset};
+use corelog_base::model::{BrokerEpoch, LeaderEpoch, NodeId, Offset};
 use corelog_metadata::Partition;
+
+/// A leader's process. Its high watermark does not fall when it continues in a new leader epoch.
+pub type LeaderProcess = (NodeId, Option<BrokerEpoch>);
 
 #[derive(Default)]
 pub struct Replication {
@@ -13,6 +16,7 @@ pub struct Replication {
     wanted_start: Cell<Offset>,
     compacted_end: Cell<Offset>,
     copied_in: Cell<Option<LeaderEpoch>>,
+    last_heard: Cell<Option<(LeaderProcess, Offset)>>,
 }
 
 impl Replication {
@@ -66,6 +70,16 @@ impl Replication {
 
     pub fn set_copied_in(&self, epoch: LeaderEpoch) {
         self.copied_in.set(Some(epoch));
+    }
+
+    /// The high watermark that `leader` last sent. `None` if another leader has sent one since.
+    pub fn high_watermark_of(&self, leader: LeaderProcess) -> Option<Offset> {
+        let (sender, high_watermark) = self.last_heard.get()?;
+        (sender == leader).then_some(high_watermark)
+    }
+
+    pub fn on_high_watermark(&self, leader: LeaderProcess, high_watermark: Offset) {
+        self.last_heard.set(Some((leader, high_watermark)));
     }
 
     pub fn on_role_ended(&self) {

@@ -4,7 +4,7 @@
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
-use corelog_base::model::{FilePosition, Offset};
+use corelog_base::model::{FilePosition, LogMark, Offset};
 use corelog_base::record::RecordBatchHeader;
 use corelog_io::blocking;
 use corelog_partition::replication::gapless::Gapless;
@@ -95,14 +95,40 @@ pub async fn batch_of(
         return Ok(offset);
     }
     let (run, _) = read_stored(context, partition, offset, 1).await?;
+    Ok(first_header(&run).map_or(offset, |header| header.base_offset.min(offset)))
+}
+
+/// The position of `offset` in the log. `None` unless a readable batch starts there, or the log ends there.
+pub async fn mark_of(
+    context: &ShardContext,
+    partition: &HostedPartition,
+    offset: Offset,
+) -> Option<LogMark> {
+    let key = {
+        let replica = partition.replica.borrow();
+        let log = replica.log();
+        if offset == log.end().offset {
+            return Some(log.end());
+        }
+        let sealed = log.sealed().find(offset);
+        sealed.map_or(log.active_key(), |segment| segment.key(log.id()))
+    };
+    let (run, _) = read_stored(context, partition, offset, 1).await.ok()?;
+    let is_found = first_header(&run)?.base_offset == offset
+        && partition.replica.borrow().log().has_segment(key);
+    is_found.then_some(LogMark {
+        segment: key.segment,
+        position: run.start(),
+        offset,
+    })
+}
+
+fn first_header(run: &ByteRun) -> Option<RecordBatchHeader> {
     let mut bytes = [0; RECORD_BATCH_HEADER_BYTES];
-    let header = run
-        .cursor()
-        .copy_at(run.start(), &mut bytes)
-        .then(|| RecordBatchHeader::from_array(&bytes));
-    Ok(header
-        .and_then(Result::ok)
-        .map_or(offset, |header| header.base_offset.min(offset)))
+    let is_whole = run.cursor().copy_at(run.start(), &mut bytes);
+    is_whole
+        .then(|| RecordBatchHeader::from_array(&bytes))?
+        .ok()
 }
 
 /// Returns the stored batches and the end offset of their segment. The run is empty if the log is damaged at `from`.

@@ -93,6 +93,17 @@ def deleting_records_frees_a_single_replica(binary, folder):
         until("the broker accepts records", lambda: partition.produce(1, batch("acknowledged"))[0] == 0)
 
 
+def a_lower_retention_frees_followers_that_know_a_higher_high_watermark_than_their_leader(binary, folder):
+    with on_small_disks(binary, folder) as (cluster, disks):
+        partition = block(cluster, disks, 0.995)
+        cluster.script("stop", 1)
+        (cluster.path(1, "data") / "high-watermarks.checkpoint").unlink(missing_ok=True)
+        (partition.directory(1) / "partition.checkpoint").unlink()
+        cluster.script("restart", 1)
+        lower_retention_ms(cluster, disks)
+        expect_recovery(cluster, partition)
+
+
 CHECKS = [
     a_lower_retention_ms_frees_three_full_brokers,
     a_lower_retention_bytes_frees_three_full_brokers,
@@ -101,4 +112,5 @@ CHECKS = [
     moving_a_partition_frees_three_full_brokers,
     removing_other_files_frees_three_full_brokers,
     deleting_records_frees_a_single_replica,
+    a_lower_retention_frees_followers_that_know_a_higher_high_watermark_than_their_leader,
 ]

@@ -497,7 +497,15 @@ mod tests {
             assert!(subscribes(), "an idle partition stays in sync");
             meet_full_disk();
             shard.pass(60).await;
+            for leader_high_watermark in [Offset(0), Offset(1)] {
+                let subscription = fetcher.subscribe(partition.clone());
+                subscription
+                    .expect("the leader may lack the follower's high watermark")
+                    .hear_leader(leader_high_watermark, &parts.replies);
+            }
             assert!(!subscribes());
+            shard.elect(&partition, Some(NodeId(2))).await;
+            assert!(!subscribes(), "the same leader continues");
             parts.context.log_dir().set_room(Room::Reserve);
             assert!(subscribes());
 

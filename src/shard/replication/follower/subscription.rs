@@ -4,10 +4,11 @@ use std::rc::Rc;
 
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
+use crate::hosted::replication::LeaderProcess;
 use crate::hosted::replies::Replies;
 use crate::replication::follower::truncations::Truncations;
 use crate::replication::throttle::Throttles;
-use corelog_base::model::{FilePosition, LeaderEpoch, Offset};
+use corelog_base::model::{FilePosition, LeaderEpoch, NodeId, Offset};
 use corelog_io::planted::Planted;
 use corelog_metadata::{ClusterLevel, LogEnd, Loss};
 use corelog_partition::replication::receive_state::ReceiveState;
@@ -17,6 +18,7 @@ use corelog_peer::replication_message::{FromFollower, Position, Span, Ticket};
 pub struct Subscription {
     partition: Rc<HostedPartition>,
     state: ReceiveState,
+    leader: LeaderProcess,
     /// The partition's health at the time of the subscription. A change ends the subscription.
     setback_count: u64,
     damaged_at: Option<Offset>,
@@ -40,7 +42,13 @@ pub fn is_ready(partition: &HostedPartition, context: &ShardContext) -> bool {
     // The leader may let the follower truncate uncommitted records that keep a segment of deleted records on disk.
     let is_pinned =
         high_watermark == state.log_start && log.base() < high_watermark && high_watermark < end;
-    let could_free_space = can_delete_more || is_pinned;
+    // A leader deletes nothing above its own high watermark, and learns of a higher one only from a subscription.
+    let may_know_more = log.base() < high_watermark
+        && replica.follower().is_some_and(|role| {
+            let leader = process_of(role.leader(), context);
+            partition.replication.high_watermark_of(leader) < Some(high_watermark)
+        });
+    let could_free_space = can_delete_more || is_pinned || may_know_more;
     replica.follower().is_some()
         && health.is_ready(context.clock().monotonic())
         && (could_free_space || !partition.awaits_room())
@@ -50,6 +58,14 @@ pub fn is_ready(partition: &HostedPartition, context: &ShardContext) -> bool {
         && partition.check_usable().is_ok()
         && replica.durable_end() >= end
         && partition.parked.first_extent().is_none()
+}
+
+fn process_of(leader: NodeId, context: &ShardContext) -> LeaderProcess {
+    let image = context.newest_image();
+    (
+        leader,
+        image.nodes().broker(leader).map(|broker| broker.epoch),
+    )
 }
 
 /// Whether the leader of `epoch` may have removed the marker of a transaction that is open in this log.
@@ -88,6 +104,7 @@ impl Subscription {
         }
         Self {
             state: ReceiveState::new(ticket, end),
+            leader: process_of(role.leader(), context),
             setback_count: partition.health.setback_count(),
             damaged_at,
             starts_over,
@@ -161,6 +178,9 @@ impl Subscription {
     /// Takes the leader's high watermark, and wakes the consumers that waited for it.
     pub fn hear_leader(&mut self, high_watermark: Offset, replies: &Replies) {
         self.reported_compacted_end.get_or_insert(Offset::ZERO);
+        self.partition
+            .replication
+            .on_high_watermark(self.leader, high_watermark);
         let mut replica = self.partition.replica.borrow_mut();
         let waiters = replica.hear_leader(self.ticket().number, high_watermark);
         drop(replica);

@@ -20,6 +20,7 @@ use crate::hosted::partition::HostedReplica;
 use crate::hosted::replies::Replies;
 use crate::hosted::table::PartitionTable;
 use crate::replication::backlog;
+use crate::replication::leader::known_commits::KnownCommits;
 use crate::replication::leader::sender::Sender;
 use crate::replication::leader::subscription::{LiveStep, Subscription};
 use corelog_base::model::{NodeId, Offset, TopicPartition};
@@ -43,6 +44,7 @@ pub struct Subscriptions {
     active: RefCell<FxHashMap<TopicPartition, Subscription>>,
     sender: RefCell<Sender>,
     due: Rc<Attention>,
+    known_commits: Rc<KnownCommits>,
 }
 
 impl Subscriptions {
@@ -62,6 +64,7 @@ impl Subscriptions {
             active: RefCell::default(),
             sender: RefCell::default(),
             due: Rc::default(),
+            known_commits: KnownCommits::new(context, replies),
         })
     }
 
@@ -158,6 +161,8 @@ impl Subscriptions {
                 self.send_cut(ticket, Cut::Diverged(kept));
             }
             Verdict::Prefix => {
+                self.known_commits
+                    .learn(&partition, position.high_watermark);
                 partition.streams.add(&self.due);
                 let state = SendState::new(position.end.offset, end, self.sender().window());
                 let context = &self.context;

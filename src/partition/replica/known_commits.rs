@@ -1,0 +1,31 @@
+//! Lets a leader take over what an earlier leader has committed, from the high watermark of a follower whose log is a prefix of its own.
+
+use crate::fetch_waiters::WaitsForBytes;
+use corelog_base::model::{LogMark, Offset};
+
+use super::Replica;
+
+impl<A, W: WaitsForBytes> Replica<A, W> {
+    /// Whether this replica leads, has inherited the records below `committed_end`, and cannot commit them itself.
+    #[doc(hidden)]
+    pub fn lacks_commit(&self, committed_end: Offset) -> bool {
+        self.high_watermark() < committed_end
+            && self.leader().is_ok_and(|leader| {
+                leader.followers().are_too_few()
+                    && !leader.is_unverified()
+                    && committed_end <= leader.inherited_end().min(self.durable_end())
+            })
+    }
+
+    /// Raises the high watermark to `mark`, and returns the waiting fetches that now have enough bytes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn learn_commit(&mut self, mark: LogMark) -> Vec<W> {
+        assert!(
+            self.lacks_commit(mark.offset),
+            "a leader learns only of commits that it has inherited"
+        );
+        let grown_bytes = self.confirmed_end.advance_to(mark);
+        self.wake_fetches(grown_bytes)
+    }
+}

@@ -1,0 +1,61 @@
+//! Raises a new leader's high watermark to that of a follower, while the ISR is too small to commit anything.
+//!
+//! A leader can start with a lower high watermark than a follower has learned from an earlier leader. Records above the leader's high
+//! watermark are never deleted, and a follower never truncates below its own, so a full follower could not free their space. The
+//! follower's log is a prefix of the leader's log, so the leader's records below that offset are the committed ones.
+
+use std::rc::Rc;
+
+use crate::context::ShardContext;
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::replies::Replies;
+use crate::replication::backlog;
+use corelog_base::model::Offset;
+use corelog_io::executor;
+use corelog_io::turns::Turns;
+
+pub struct KnownCommits {
+    context: Rc<ShardContext>,
+    replies: Rc<Replies>,
+    /// One lookup at a time, because a follower subscribes to all its partitions at once and each lookup may read from disk.
+    lookups: Turns,
+}
+
+impl KnownCommits {
+    pub fn new(context: &Rc<ShardContext>, replies: &Rc<Replies>) -> Rc<Self> {
+        Rc::new(Self {
+            context: context.clone(),
+            replies: replies.clone(),
+            lookups: Turns::default(),
+        })
+    }
+
+    /// Call this only for a follower whose log is a prefix of the leader's. If the lookup fails, the next subscription repeats it.
+    pub fn learn(self: &Rc<Self>, partition: &Rc<HostedPartition>, high_watermark: Offset) {
+        if !partition.replica.borrow().lacks_commit(high_watermark) {
+            return;
+        }
+        let (commits, partition) = (self.clone(), partition.clone());
+        let epoch = partition.leader_epoch();
+        executor::spawn_local(async move {
+            let is_news = || {
+                partition.check_usable().is_ok()
+                    && partition.leader_epoch() == epoch
+                    && partition.replica.borrow().lacks_commit(high_watermark)
+            };
+            let _turn = commits.lookups.take().await;
+            if is_news()
+                && let Some(mark) =
+                    backlog::mark_of(&commits.context, &partition, high_watermark).await
+                && is_news()
+            {
+                let waiters = partition.replica.borrow_mut().learn_commit(mark);
+                waiters
+                    .iter()
+                    .for_each(|waiter| commits.replies.wake(waiter));
+                commits.replies.advance(&partition);
+            }
+        })
+        .detach();
+    }
+}

@@ -53,6 +53,7 @@ impl Default for ShardReplies {
 pub struct ReplyBudget {
     own: Rc<Account>,
     shard: ShardReplies,
+    polls_ended: Event,
 }
 
 #[derive(Debug, Default)]
@@ -76,6 +77,7 @@ impl ShardReplies {
         ReplyBudget {
             own: Rc::default(),
             shard: self.clone(),
+            polls_ended: Event::new(),
         }
     }
 
@@ -97,6 +99,17 @@ impl ReplyBudget {
     /// Bytes of this connection's replies.
     pub fn used_bytes(&self) -> usize {
         self.own.bytes.get()
+    }
+
+    /// Makes the connection's fetches in flight respond with what there is, so that their requests free their memory.
+    #[doc(hidden)]
+    pub fn end_long_polls(&self) {
+        self.polls_ended.notify();
+    }
+
+    /// Completes at the first [`Self::end_long_polls`] after this call.
+    pub(crate) fn long_polls_ended(&self) -> impl Future<Output = ()> + use<> {
+        self.polls_ended.wait()
     }
 
     /// What to wait for before a request with such a reply may be dispatched; look again then. `None`: nothing.
@@ -154,7 +167,7 @@ impl HeldReply {
     /// whatever those after it hold, since nothing of them is sent before.
     pub fn grant(&mut self, asked_bytes: usize) -> Option<usize> {
         self.count(0);
-        let ReplyBudget { own, shard } = &self.budget;
+        let ReplyBudget { own, shard, .. } = &self.budget;
         if shard.is_full() {
             return None;
         }
@@ -186,7 +199,7 @@ impl HeldReply {
 
     fn count(&mut self, bytes: usize) {
         let before = std::mem::replace(&mut self.bytes, bytes);
-        let ReplyBudget { own, shard } = &self.budget;
+        let ReplyBudget { own, shard, .. } = &self.budget;
         for account in [own, &shard.account] {
             account.bytes.set(account.bytes.get() - before + bytes);
             if bytes < before {

@@ -32,6 +32,9 @@ const ACCEPT_PAUSE_MS: u64 = 100;
 /// How often connections are looked over for those that take too long.
 const SWEEP_MS: u64 = 250;
 
+/// While requests wait for memory, long polls are ended this often. Their consumers fetch again at once.
+const LONG_POLL_END_INTERVAL: Duration = Duration::from_millis(50);
+
 /// At most one line in this time tells of connections that were closed for what they sent.
 const REJECTION_LOG_INTERVAL_MS: u64 = 1_000;
 
@@ -50,6 +53,8 @@ pub struct Server {
     state: Rc<State>,
     /// One for each listener, which it holds.
     accepting: RefCell<Vec<Task<()>>>,
+    /// Ends when the server is dropped.
+    _freeing: Task<()>,
 }
 
 struct State {
@@ -113,9 +118,11 @@ impl Server {
             accept_failures: RareLine::default(),
         });
         executor::spawn_local(state.clone().sweep()).detach();
+        let freeing = executor::spawn_local(state.clone().free_request_memory());
         Self {
             state,
             accepting: RefCell::default(),
+            _freeing: freeing,
         }
     }
 
@@ -229,6 +236,7 @@ impl State {
                 admission.replies.clone(),
                 self.shard.clock().monotonic(),
             );
+            entry.presence.watch_requests(&admission.quota);
             let (state, tls) = (self.clone(), tls.clone());
             let mut context = ApiContext {
                 is_tailing: Rc::default(),
@@ -265,6 +273,17 @@ impl State {
                 }
             })
             .detach();
+        }
+    }
+
+    /// Keeps idle fetches from holding the memory that other requests wait for.
+    async fn free_request_memory(self: Rc<Self>) {
+        loop {
+            self.quota.starved().await;
+            while self.quota.has_no_bytes_left() {
+                self.roster.end_large_long_polls();
+                executor::sleep(LONG_POLL_END_INTERVAL).await;
+            }
         }
     }
 

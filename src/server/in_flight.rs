@@ -29,6 +29,8 @@ const DECODED_ELEMENT_BYTES: usize = 256;
 pub struct ShardQuota {
     bytes_max: usize,
     used: Rc<Usage>,
+    /// A connection begins to wait for the shard's bytes.
+    starved: Event,
 }
 
 /// One connection's quota.
@@ -80,6 +82,7 @@ impl ShardQuota {
         Self {
             bytes_max,
             used: Rc::default(),
+            starved: Event::new(),
         }
     }
 
@@ -98,13 +101,21 @@ impl ShardQuota {
         self.used.requests.get()
     }
 
+    /// Completes when a connection next begins to wait because the shard has no bytes left.
+    pub(crate) async fn starved(&self) {
+        self.starved.wait().await;
+    }
+
+    pub(crate) fn has_no_bytes_left(&self) -> bool {
+        self.used_bytes() >= self.bytes_max
+    }
+
     fn take_pass(&self) -> Option<Pass> {
         (!self.used.is_pass_taken.replace(true)).then(|| Pass(self.clone()))
     }
 
     fn is_full(&self) -> bool {
-        self.used_bytes() >= self.bytes_max
-            || self.used_requests() >= REQUESTS_IN_FLIGHT_PER_SHARD_MAX
+        self.has_no_bytes_left() || self.used_requests() >= REQUESTS_IN_FLIGHT_PER_SHARD_MAX
     }
 }
 
@@ -119,7 +130,7 @@ impl ConnectionQuota {
             let own = own_bytes < REQUEST_BYTES_IN_FLIGHT_PER_CONNECTION_MAX
                 && self.used.requests.get() < REQUESTS_IN_FLIGHT_PER_CONNECTION_MAX;
             let is_small = own_bytes == 0 && wanted_bytes <= held_bytes;
-            let is_full = self.shard.used_bytes() >= self.shard.bytes_max;
+            let is_full = self.shard.has_no_bytes_left();
             if !own {
                 // Others may go on meanwhile.
                 unfinished.pass = None;
@@ -133,6 +144,7 @@ impl ConnectionQuota {
                 unfinished.pass = self.shard.take_pass();
             }
             if unfinished.pass.is_none() {
+                self.shard.starved.notify();
                 self.shard.used.released.wait().await;
             }
         }
@@ -147,6 +159,10 @@ impl ConnectionQuota {
         let shard_is_full = self.shard.used_requests() >= REQUESTS_IN_FLIGHT_PER_SHARD_MAX;
         let lacks = own_is_full || shard_is_full && self.used.requests.get() > 0;
         lacks.then(|| future::or(self.used.released.wait(), self.shard.used.released.wait()))
+    }
+
+    pub(crate) fn used_bytes(&self) -> usize {
+        self.used.bytes.get()
     }
 
     /// Whether requests that wait for a client quota would keep memory from other clients.

@@ -1,6 +1,6 @@
 //! Tracks the open connections of a shard and closes the connections that time out.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::future::Future;
 use std::pin::pin;
 use std::rc::Rc;
@@ -9,12 +9,16 @@ use std::time::Duration;
 use futures_lite::future;
 use slab::Slab;
 
+use crate::in_flight::ConnectionQuota;
 use corelog_api::reply_budget::ReplyBudget;
 use corelog_io::clock::{Clock, Monotonic};
 use corelog_io::net::Closer;
 
 /// While other clients wait for the memory for responses, a connection is closed if its client has read nothing for this long.
 const STALL_WHILE_FULL_MAX: Duration = Duration::from_secs(2);
+
+/// The long polls of a connection whose requests hold at most this much are never ended early.
+const UNDISTURBED_REQUEST_BYTES_MAX: usize = 4096;
 
 /// What a connection is doing, as the sweep sees it.
 pub struct Presence {
@@ -24,9 +28,15 @@ pub struct Presence {
     /// When the connection last had nothing in flight and nothing received; `None` while it has.
     pub idle_since: Cell<Option<Monotonic>>,
     pub sending: Sending,
+    requests: OnceCell<ConnectionQuota>,
 }
 
 impl Presence {
+    /// Lets the roster see how much memory the connection's requests hold.
+    pub(crate) fn watch_requests(&self, quota: &ConnectionQuota) {
+        self.requests.get_or_init(|| quota.clone());
+    }
+
     /// Awaits what the client is not to be blamed for: meanwhile a request that is half there is not late.
     pub async fn without_haste<T>(&self, clock: &Clock, wait: impl Future<Output = T>) -> T {
         let mut wait = pin!(wait);
@@ -133,6 +143,7 @@ impl Roster {
             receiving_since: Cell::new(None),
             idle_since: Cell::new(Some(now)),
             sending: Sending::new(replies),
+            requests: OnceCell::new(),
         });
         let key = self.present.borrow_mut().insert(presence.clone());
         Entry {
@@ -188,6 +199,19 @@ impl Roster {
             let since = presence.sending.unanswered_since.get();
             if since.is_some_and(|since| now.since(since) > limit) {
                 presence.closer.close();
+            }
+        }
+    }
+
+    /// Ends the long polls that keep request memory in use: their own, or that of the requests after them.
+    pub(crate) fn end_large_long_polls(&self) {
+        for (_, presence) in &*self.present.borrow() {
+            let held_bytes = presence
+                .requests
+                .get()
+                .map_or(0, ConnectionQuota::used_bytes);
+            if held_bytes > UNDISTURBED_REQUEST_BYTES_MAX {
+                presence.sending.replies.end_long_polls();
             }
         }
     }

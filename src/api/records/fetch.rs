@@ -75,15 +75,23 @@ pub fn dispatch(
         return Box::pin(future::ready(refusal));
     }
     let mut held = replies.hold(ReplySize::OfGrant);
+    // Taken now, so that a fetch which waits for an earlier response does not begin a long poll of its own afterwards.
+    let poll_ended = replies.long_polls_ended();
     if !context.fetch_session.is_bypassed_by(&request) {
         held.settle(REPLY_GRANT_BYTES_MIN);
-        return Box::pin(fetch_with_session(context.clone(), id, request, held));
+        return Box::pin(fetch_with_session(
+            context.clone(),
+            id,
+            request,
+            held,
+            poll_ended,
+        ));
     }
     let mut fetch = Fetch::new(context.clone(), id, request, None, held);
     // There is room, since the request was let in.
     let _has_room = fetch.take_room();
     let first_round = fetch.first_round();
-    Box::pin(fetch.complete(first_round))
+    Box::pin(fetch.complete(first_round, poll_ended))
 }
 
 /// A connection polls a response only when the responses before it are complete. So pipelined fetches use their session one after the
@@ -93,6 +101,7 @@ async fn fetch_with_session(
     id: RequestId,
     request: FetchRequest,
     held: HeldReply,
+    poll_ended: impl Future<Output = ()>,
 ) -> Result<Reply, response::ResponseError> {
     let now = context.shard.clock().monotonic();
     let session = match context.fetch_session.begin(&request, id.version, now).await {
@@ -107,7 +116,7 @@ async fn fetch_with_session(
         fetch.max_bytes = fetch.asked_bytes().min(REPLY_GRANT_BYTES_MIN);
     }
     let first_round = fetch.first_round();
-    fetch.complete(first_round).await
+    fetch.complete(first_round, poll_ended).await
 }
 
 type Round = Pin<Box<dyn Future<Output = Vec<Option<ReadReply>>>>>;
@@ -245,6 +254,7 @@ impl Fetch {
     async fn complete(
         mut self,
         first_round: Option<Round>,
+        poll_ended: impl Future<Output = ()>,
     ) -> Result<Reply, response::ResponseError> {
         let has_asked = first_round.is_some();
         let mut answers = match first_round {
@@ -256,7 +266,7 @@ impl Fetch {
             // It was only counted what there is: while it waits it holds nothing.
             self.held.settle(0);
             if !self.context.shard.is_stopping() {
-                self.wait_for_data().await;
+                self.wait_for_data(poll_ended).await;
             }
             self.select_changed(Weak::new());
             // Others take no replies: this client may ask again, and then waits for room with everybody else.
@@ -300,8 +310,9 @@ impl Fetch {
         self.min_bytes.min(self.max_bytes.max(1) as u64)
     }
 
-    /// Completes when all partitions together have enough, when one cannot be read from any more, or when the client waits no longer.
-    async fn wait_for_data(&mut self) {
+    /// Completes when all partitions together have enough, when one cannot be read from any more, when the client waits no longer,
+    /// or with `ended`.
+    async fn wait_for_data(&mut self, ended: impl Future<Output = ()>) {
         let shard = self.context.shard.clone();
         let _waiting = WaitingFetch::new(shard.metrics().clone());
         let waiting_since = shard.clock().monotonic();
@@ -326,7 +337,10 @@ impl Fetch {
             }
             told.await;
         };
-        future::or(told, async { executor::sleep(self.max_wait).await }).await;
+        future::or(future::or(told, ended), async {
+            executor::sleep(self.max_wait).await
+        })
+        .await;
         let waited_ns = shard.clock().monotonic().since(waiting_since).as_nanos() as u64;
         let metrics = shard.metrics();
         metrics.record_stage(self.id.key as i16, Stage::Wait, waited_ns);

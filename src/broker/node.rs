@@ -30,7 +30,7 @@ use corelog_storage::cache::CacheBudget;
 
 use corelog_shard::lifecycle::created_replicas::CreatedReplicas;
 use corelog_shard::lifecycle::opening;
-use corelog_shard::lifecycle::producer_allowance::ProducerAllowance;
+use corelog_shard::lifecycle::recovered_set::RecoveredSet;
 use corelog_shard::log_dir::LogDir;
 use corelog_shard::memory_share::MemoryShare;
 use corelog_shard::placement;
@@ -314,8 +314,8 @@ impl Node {
         let mut doubtful =
             journal_start::report_losses(log_dir.stored_journal(), &image, config.node_id);
         log_dir.high_watermarks().load(log_dir.path())?;
-        let producers = ProducerAllowance::new(parts.cache.size_bytes(), parts.memory, threads);
-        let limits = (threads, &producers);
+        let opened = RecoveredSet::new(parts.cache.size_bytes(), parts.memory, threads);
+        let limits = (threads, opened);
         let mut recovered = recovery::recover_all(
             &log_dir, &config, &image, &created, limits, readiness, progress,
         )?;

@@ -1,8 +1,8 @@
 //! Opens all partitions in parallel at startup, and reports the progress.
 
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
 
 use corelog_admin::{Phase, Readiness};
 use corelog_base::config::BrokerConfig;
@@ -12,12 +12,14 @@ use corelog_metadata::{Loss, MetadataImage};
 use corelog_shard::command::UnopenedPartition;
 use corelog_shard::lifecycle::created_replicas::CreatedReplicas;
 use corelog_shard::lifecycle::opening::{self, OpenError, PartitionToOpen, RecoveredPartition};
-use corelog_shard::lifecycle::producer_allowance::ProducerAllowance;
+use corelog_shard::lifecycle::recovered_set::RecoveredSet;
 use corelog_shard::log_dir::LogDir;
 use corelog_storage::recovery::recover::Recovered;
 
 /// Recovery mostly waits for the disk, so even a small machine uses this many threads.
 const THREADS_MIN: usize = 8;
+
+const NO_PANIC: &str = "a panic in a recovery thread ends the start";
 
 /// Where progress is shown.
 pub trait Progress: Sync {
@@ -77,7 +79,7 @@ pub fn recover_all(
     config: &BrokerConfig,
     image: &MetadataImage,
     created: &CreatedReplicas,
-    (thread_count, producers): (usize, &ProducerAllowance),
+    (thread_count, partitions): (usize, RecoveredSet),
     readiness: &Readiness,
     progress: &dyn Progress,
 ) -> Result<RecoveredAll, RecoverAllError> {
@@ -95,6 +97,7 @@ pub fn recover_all(
     opening::replay_journal(to_open.iter(), log_dir, thread_count);
     let all_count = to_open.len();
     let done_count = AtomicUsize::new(0);
+    let partitions = Mutex::new(partitions);
     let opened = parallel::for_all(to_open, thread_count.max(THREADS_MIN), |to_open| {
         let mut found = RecoveredAll::default();
         let recovered = open(log_dir, config, &to_open, &mut found)?;
@@ -104,14 +107,16 @@ pub fn recover_all(
             partitions_all: all_count,
         });
         progress.partition_done(done, all_count, recovered);
-        for partition in &mut found.partitions {
-            partition.limit_producers(producers, all_count);
+        if let Some(partition) = found.partitions.pop() {
+            partitions.lock().expect(NO_PANIC).push(partition);
         }
         Ok(found)
     })?;
-    let mut all = RecoveredAll::default();
+    let mut all = RecoveredAll {
+        partitions: partitions.into_inner().expect(NO_PANIC).into_partitions(),
+        ..RecoveredAll::default()
+    };
     for some in opened {
-        all.partitions.extend(some.partitions);
         all.unopened.extend(some.unopened);
         all.lost.extend(some.lost);
         all.displaced.extend(some.displaced);

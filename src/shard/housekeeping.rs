@@ -6,6 +6,7 @@ use std::time::Duration;
 use crate::command::PartitionError;
 use crate::context::ShardContext;
 use crate::parts::Parts;
+use crate::write::index_memory;
 use corelog_base::metrics::{Counter, Gauge};
 use corelog_io::clock::Monotonic;
 use corelog_io::executor;
@@ -22,6 +23,9 @@ const DISK_BYTES_MS: u64 = 5_000;
 
 /// How often a shard adds up its groups and transactions.
 const GROUP_FIGURES_MS: u64 = 1_000;
+
+/// How often a shard that is appended to adds up the indexes of its active segments.
+const INDEX_MEMORY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// When something was last done that is not done at every tick.
 #[derive(Default)]
@@ -43,6 +47,7 @@ pub struct Housekeeping {
     retention: Last,
     group_figures: Last,
     disk_bytes: Last,
+    index_memory: Last,
     shortage_line: Last,
     /// Those who waited were told that the log directory is offline.
     has_given_up: bool,
@@ -84,6 +89,12 @@ impl Housekeeping {
             let group_bytes = parts.groups.take_stock(parts.transactions.bytes());
             parts.transactions.share_memory(group_bytes);
             parts.transactions.publish_gauges();
+        }
+        if parts.activity.active_count() > 0
+            && self.index_memory.take_due(now, INDEX_MEMORY_INTERVAL)
+        {
+            let limit_bytes = context.cache_loans().active_index_bytes;
+            index_memory::enforce(&parts.table.all(), limit_bytes).await;
         }
         parts.remover.remove_due();
         parts.strays.remove_due();

@@ -38,6 +38,8 @@ pub(crate) struct CacheLoans {
     pub pinned_bytes: usize,
     /// The indexes of sealed segments. At the limit the oldest are thinned out, and later dropped.
     pub index_bytes: usize,
+    /// The indexes of active segments. At the limit they are thinned out.
+    pub active_index_bytes: usize,
     /// Idempotent producers. At the limit the least recent are forgotten.
     pub producer_count: usize,
     /// Aborted-transaction indexes. At the limit new transactions are refused.
@@ -52,6 +54,7 @@ impl CacheLoans {
         Self {
             pinned_bytes: base_bytes / 4,
             index_bytes: base_bytes / 8,
+            active_index_bytes: base_bytes / 8,
             producer_count: (base_bytes / 4 / PRODUCER_BYTES).max(PRODUCERS_PER_PARTITION_MAX),
             aborted_bytes: base_bytes / 4,
         }

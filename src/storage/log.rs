@@ -493,6 +493,12 @@ impl Log {
         }
     }
 
+    /// See [`IndexBuilder::thin`]. No checkpoint may be in flight.
+    #[doc(hidden)]
+    pub fn thin_active_indexes(&mut self, spacing_bytes: u64) {
+        self.active.thin_indexes(spacing_bytes);
+    }
+
     // ---- delete a prefix
 
     /// The segments that are not appended to any more, oldest first.

@@ -11,9 +11,9 @@ pub mod created_replicas;
 pub(super) mod deleter;
 pub(super) mod hosting;
 pub mod opening;
-#[doc(hidden)]
-pub mod producer_allowance;
 mod queue;
+#[doc(hidden)]
+pub mod recovered_set;
 pub(super) mod roles;
 pub(super) mod test_role;
 pub(super) mod truncator;

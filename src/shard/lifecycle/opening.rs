@@ -15,7 +15,6 @@ use crate::hosted::checkpoints::Checkpointed;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::table::Occasion;
 use crate::lifecycle::created_replicas::{CreatedReplicas, TopicList};
-use crate::lifecycle::producer_allowance::ProducerAllowance;
 use crate::log_dir::LogDir;
 use crate::placement;
 use corelog_base::config::{ConfigError, TopicConfig};
@@ -368,9 +367,8 @@ impl RecoveredPartition {
         self.had_cached_writes
     }
 
-    #[doc(hidden)]
-    pub fn limit_producers(&mut self, allowance: &ProducerAllowance, partition_count: usize) {
-        allowance.apply(&mut self.recovered.producers, partition_count);
+    pub(super) fn recovered_mut(&mut self) -> &mut Recovered {
+        &mut self.recovered
     }
 
     /// What recovery did, for the log.

@@ -18,6 +18,7 @@
 //!   syncer          calls fdatasync, as flush.messages and flush.ms require
 //!   sealer          truncates a full segment to its exact length and writes its indexes
 //!   activity        tracks a partition until it is idle
+//! index_memory    limits the memory of the indexes of active segments
 //! reclaimer       moves the journal's bytes into synced segments, so that its blocks can be reused
 //! checkpointer    advances the recovery point, and stores the high watermark
 //! high_watermark_saver   stores all high watermarks between checkpoints
@@ -35,6 +36,7 @@ mod checker;
 pub(super) mod checkpointer;
 pub(super) mod flusher;
 pub(super) mod high_watermark_saver;
+pub(super) mod index_memory;
 pub(super) mod intake;
 pub(super) mod journal;
 pub(super) mod preallocation;

@@ -14,6 +14,8 @@ pub struct IndexBuilder {
     times: TimeIndex,
     /// The largest timestamp so far; it may be later than the time index's last entry.
     latest: Option<TimeIndexEntry>,
+    /// The entries that the files have and [`Self::thin`] has removed from memory.
+    only_in_files: IndexLengths,
 }
 
 /// How many entries of a segment's indexes are in their files.
@@ -57,6 +59,7 @@ impl IndexBuilder {
             latest: latest.filter(later).or(indexed),
             offsets,
             times,
+            only_in_files: IndexLengths::default(),
         }
     }
 
@@ -112,14 +115,76 @@ impl IndexBuilder {
         self.latest
     }
 
+    /// How many entries the files have once everything is saved.
     pub fn lengths(&self) -> IndexLengths {
         let count = |entries: usize| {
             u32::try_from(entries).expect("a segment below 2 GiB has fewer batches")
         };
         IndexLengths {
-            offset_entries: count(self.offsets.len()),
-            time_entries: count(self.times.len()),
+            offset_entries: count(self.offsets.len()) + self.only_in_files.offset_entries,
+            time_entries: count(self.times.len()) + self.only_in_files.time_entries,
         }
+    }
+
+    /// How many of the `saved` entries of the files are in memory.
+    pub(super) fn in_memory(&self, saved: IndexLengths) -> IndexLengths {
+        let of = |saved: u32, removed: u32| {
+            saved
+                .checked_sub(removed)
+                .expect("the files keep the entries that were saved")
+        };
+        IndexLengths {
+            offset_entries: of(saved.offset_entries, self.only_in_files.offset_entries),
+            time_entries: of(saved.time_entries, self.only_in_files.time_entries),
+        }
+    }
+
+    #[doc(hidden)]
+    pub fn memory_bytes(&self) -> usize {
+        self.offsets.memory_bytes() + self.times.memory_bytes()
+    }
+
+    /// Keeps the last entry of each `spacing_bytes` of the segment. The result is an index as a larger interval would have built it: the
+    /// time index still has the largest timestamp up to each entry of the offset index.
+    ///
+    /// The files keep their `saved` entries, and never get the other removed ones. So no earlier result of [`Self::lengths`] may be saved
+    /// afterwards.
+    #[doc(hidden)]
+    pub fn thin(&mut self, spacing_bytes: u64, saved: IndexLengths) {
+        let saved = self.in_memory(saved);
+        let mut offsets = OffsetIndex::new(self.base_offset());
+        let mut entries = self.offsets.iter().zip(0_u32..).peekable();
+        while let Some((entry, number)) = entries.next() {
+            let part = entry.position.0 / spacing_bytes;
+            if entries
+                .peek()
+                .is_none_or(|(next, _)| next.position.0 / spacing_bytes > part)
+            {
+                offsets.append(entry);
+            } else if number < saved.offset_entries {
+                self.only_in_files.offset_entries += 1;
+            }
+        }
+        drop(entries);
+
+        let mut times = TimeIndex::new(self.base_offset());
+        let mut kept = offsets.iter().peekable();
+        let mut entries = self.times.iter().zip(0_u32..).peekable();
+        while let Some((entry, number)) = entries.next() {
+            while kept.next_if(|floor| floor.offset < entry.offset).is_some() {}
+            let is_needed = entries.peek().is_none_or(|(next, _)| {
+                kept.peek().is_some_and(|floor| floor.offset < next.offset)
+            });
+            if is_needed {
+                times.append_if_later(entry);
+            } else if number < saved.time_entries {
+                self.only_in_files.time_entries += 1;
+            }
+        }
+        drop((entries, kept));
+        offsets.shrink_to_fit();
+        times.shrink_to_fit();
+        (self.offsets, self.times) = (offsets, times);
     }
 
     pub fn into_indexes(self) -> (OffsetIndex, TimeIndex) {
@@ -244,6 +309,31 @@ mod tests {
             let mut second = IndexBuilder::resume(offsets, times, first.latest(), 4_096);
             build(&mut second, stop..60, 1_500, timestamp);
             assert_eq!(second, whole, "resumed at batch {stop}");
+        }
+    }
+
+    #[test]
+    fn a_thinned_time_index_has_the_largest_timestamp_up_to_each_kept_offset() {
+        let timestamp = |number: i64| TimestampMs(number / 40 * 30 + number * 7 % 50);
+        let mut builder = IndexBuilder::new(Offset(0), 4_096);
+        for number in 0..1_000 {
+            let position = FilePosition(number as u64 * 1_000);
+            builder.on_batch(Offset(number), timestamp(number), position);
+        }
+        let (saved, last) = (builder.lengths(), builder.offsets().last());
+        for spacing_bytes in [16_384, 65_536] {
+            builder.thin(spacing_bytes, saved);
+            assert_eq!((builder.lengths(), builder.offsets().last()), (saved, last));
+            assert_eq!(
+                builder.offsets().len() as u64,
+                last.unwrap().position.0 / spacing_bytes + 1
+            );
+            assert!(builder.times().len() <= builder.offsets().len());
+            for entry in builder.offsets().iter() {
+                let indexed = builder.times().last_below(entry.offset.plus(1));
+                let largest = (0..=entry.offset.0).map(timestamp).max();
+                assert_eq!(indexed.map(|indexed| indexed.timestamp), largest);
+            }
         }
     }
 }

@@ -28,7 +28,10 @@ pub struct IndexTail {
 
 impl IndexTail {
     pub fn of(builder: &IndexBuilder, saved: IndexLengths) -> Self {
-        Self::of_both(builder.offsets(), builder.times(), saved)
+        Self {
+            saved,
+            ..Self::of_both(builder.offsets(), builder.times(), builder.in_memory(saved))
+        }
     }
 
     pub fn of_both(offsets: &OffsetIndex, times: &TimeIndex, saved: IndexLengths) -> Self {

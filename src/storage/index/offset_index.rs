@@ -139,6 +139,14 @@ impl OffsetIndex {
         self.entries.truncate(kept);
     }
 
+    pub(super) fn memory_bytes(&self) -> usize {
+        self.entries.capacity() * OFFSET_INDEX_ENTRY_BYTES
+    }
+
+    pub(super) fn shrink_to_fit(&mut self) {
+        self.entries.shrink_to_fit();
+    }
+
     /// The bytes of the file from one entry on.
     pub fn encode_from(&self, first: usize) -> Vec<u8> {
         let mut bytes = Vec::with_capacity((self.entries.len() - first) * OFFSET_INDEX_ENTRY_BYTES);

@@ -106,6 +106,15 @@ impl TimeIndex {
         self.timestamps.truncate(kept);
     }
 
+    pub(super) fn memory_bytes(&self) -> usize {
+        self.timestamps.capacity() * TIME_INDEX_ENTRY_BYTES
+    }
+
+    pub(super) fn shrink_to_fit(&mut self) {
+        self.timestamps.shrink_to_fit();
+        self.relative_offsets.shrink_to_fit();
+    }
+
     /// The bytes of the file from one entry on.
     pub fn encode_from(&self, first: usize) -> Vec<u8> {
         let mut bytes = Vec::with_capacity((self.len() - first) * TIME_INDEX_ENTRY_BYTES);

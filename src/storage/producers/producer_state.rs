@@ -394,15 +394,6 @@ impl ProducerState {
         self.forget_oldest(PRODUCERS_PER_PARTITION_MAX / 16 + 1);
     }
 
-    /// Forgets the producers that wrote least recently until `count` are left, and frees their memory. Keeps open transactions.
-    #[doc(hidden)]
-    pub fn keep_most_recent(&mut self, count: usize) {
-        if self.producers.len() > count {
-            self.forget_oldest(self.producers.len() - count);
-            self.producers.shrink_to_fit();
-        }
-    }
-
     /// Of the producers that have no open transaction.
     #[doc(hidden)]
     pub fn last_writes(&self) -> impl Iterator<Item = LastWrite> {

@@ -121,6 +121,10 @@ impl ActiveSegment {
         &self.indexes
     }
 
+    pub(crate) fn thin_indexes(&mut self, spacing_bytes: u64) {
+        self.indexes.thin(spacing_bytes, self.saved);
+    }
+
     /// Whether a batch of `batch_bytes` with this largest timestamp, which would end at `last_offset`, belongs in the next segment.
     pub fn must_roll(
         &self,
@@ -138,7 +142,7 @@ impl ActiveSegment {
         self.size.0 + batch_bytes > rules.segment_bytes.min(i32::MAX as u64)
             || aged
             || last_offset.since(self.base_offset) > i64::from(i32::MAX)
-            || self.indexes.offsets().len() >= rules.index_entries_max
+            || self.indexes.lengths().offset_entries as usize >= rules.index_entries_max
     }
 
     /// Takes note of a batch that the appender has copied to this segment's end.

@@ -1,0 +1,144 @@
+//! Collects the partitions that a start recovers, and keeps their producers and indexes within the limits of the running shards.
+//!
+//! The files can hold more than the last process had in memory: an idle partition's snapshot still lists the producers that its shard has
+//! forgotten since, and the index files keep the entries that were thinned out.
+
+use crate::lifecycle::opening::RecoveredPartition;
+use crate::memory_share::{CacheLoans, MemoryShare};
+use crate::write::index_memory::{THINNED_DIVISOR, spacings_bytes};
+use corelog_storage::producers::producer_state::ProducerState;
+use corelog_storage::recovery::recover::ActiveSegmentInfo;
+
+pub struct RecoveredSet {
+    partitions: Vec<RecoveredPartition>,
+    producer_count: usize,
+    /// Forgetting leaves this many producers, and begins at a quarter more.
+    kept_producer_count: usize,
+    index_bytes: usize,
+    index_bytes_max: usize,
+}
+
+impl RecoveredSet {
+    /// `cache_bytes` is the size of all shards' caches together.
+    pub fn new(cache_bytes: usize, memory: MemoryShare, shard_count: usize) -> Self {
+        let limits = CacheLoans::new(cache_bytes / shard_count, memory);
+        Self {
+            partitions: Vec::new(),
+            producer_count: 0,
+            // A running shard may exceed its limit by an eighth between two counts.
+            kept_producer_count: shard_count * (limits.producer_count + limits.producer_count / 8),
+            index_bytes: 0,
+            index_bytes_max: shard_count * limits.active_index_bytes,
+        }
+    }
+
+    pub fn push(&mut self, partition: RecoveredPartition) {
+        self.producer_count += partition.recovered().producers.len();
+        self.index_bytes += partition.recovered().active.indexes.memory_bytes();
+        self.partitions.push(partition);
+        if self.producer_count > self.kept_producer_count + self.kept_producer_count / 4 {
+            let all = self.partitions.iter_mut();
+            let states = all.map(|partition| &mut partition.recovered_mut().producers);
+            self.producer_count = keep_most_recent(states.collect(), self.kept_producer_count);
+        }
+        if self.index_bytes > self.index_bytes_max {
+            let all = self.partitions.iter_mut();
+            let segments = all.map(|partition| &mut partition.recovered_mut().active);
+            self.index_bytes = thin(segments.collect(), self.index_bytes_max / THINNED_DIVISOR);
+        }
+    }
+
+    pub fn into_partitions(self) -> Vec<RecoveredPartition> {
+        self.partitions
+    }
+}
+
+/// Keeps the `count` producers that wrote last, in whichever partition, and those with an open transaction. Returns how many of the former
+/// are left.
+fn keep_most_recent(states: Vec<&mut ProducerState>, count: usize) -> usize {
+    let mut writes: Vec<_> = states
+        .iter()
+        .flat_map(|state| state.last_writes())
+        .collect();
+    if let Some(last) = writes.len().checked_sub(count + 1) {
+        let (_, &mut newest_forgotten, _) = writes.select_nth_unstable(last);
+        for state in states {
+            state.forget_up_to(newest_forgotten);
+        }
+    }
+    writes.len().min(count)
+}
+
+/// Returns the memory that the indexes still take.
+fn thin(mut segments: Vec<&mut ActiveSegmentInfo>, target_bytes: usize) -> usize {
+    let mut memory_bytes = 0;
+    for spacing_bytes in spacings_bytes() {
+        memory_bytes = 0;
+        for segment in &mut segments {
+            segment.indexes.thin(spacing_bytes, segment.saved);
+            memory_bytes += segment.indexes.memory_bytes();
+        }
+        if memory_bytes <= target_bytes {
+            break;
+        }
+    }
+    memory_bytes
+}
+
+#[cfg(test)]
+mod tests {
+    use std::ops::Range;
+
+    use super::*;
+    use corelog_base::model::{
+        FilePosition, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs,
+    };
+    use corelog_storage::index::index_builder::IndexBuilder;
+    use corelog_storage::producers::producer_snapshot;
+    use corelog_storage::producers::producer_state::ProducerBatch;
+
+    /// Each producer has written at the time of its id.
+    fn snapshot(ids: Range<i64>) -> ProducerState {
+        let mut state = ProducerState::default();
+        for (id, offset) in ids.zip((0..).map(Offset)) {
+            let batch = ProducerBatch {
+                producer_id: ProducerId(id),
+                epoch: ProducerEpoch(0),
+                first_sequence: Sequence(0),
+                last_sequence: Sequence(0),
+            };
+            state.record(&batch, offset, offset, TimestampMs(id), 0);
+        }
+        let end = Offset(state.len() as i64);
+        producer_snapshot::decode(&producer_snapshot::encode(&state, end), end, 0).unwrap()
+    }
+
+    #[test]
+    fn the_most_recent_producers_stay_whichever_partition_is_recovered_last() {
+        let mut states = [100..200, 0..100, 200..300].map(snapshot);
+        assert_eq!(keep_most_recent(states.iter_mut().collect(), 300), 300);
+        assert_eq!(keep_most_recent(states.iter_mut().collect(), 130), 130);
+        assert_eq!(states.each_ref().map(ProducerState::len), [30, 0, 100]);
+        assert!(states[0].knows(ProducerId(170)));
+    }
+
+    #[test]
+    fn recovered_indexes_are_thinned_no_further_than_their_limit_requires() {
+        let mut segments = [100, 10_000].map(|batch_count| {
+            let mut indexes = IndexBuilder::new(Offset::ZERO, 4096);
+            for number in 0..batch_count {
+                let position = FilePosition(number as u64 * 5_000);
+                indexes.on_batch(Offset(number), TimestampMs(number), position);
+            }
+            ActiveSegmentInfo {
+                base_offset: Offset::ZERO,
+                size_bytes: batch_count as u64 * 5_000,
+                saved: indexes.lengths(),
+                indexes,
+            }
+        });
+        let memory_bytes = thin(segments.iter_mut().collect(), 10_000);
+        assert!((5_000..=10_000).contains(&memory_bytes), "{memory_bytes}");
+        assert_eq!(segments[1].indexes.lengths(), segments[1].saved);
+    }
+}

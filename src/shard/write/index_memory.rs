@@ -1,0 +1,89 @@
+//! Limits the memory of the indexes of a shard's active segments.
+//!
+//! Above the limit, all of them are thinned to the same spacing, which doubles until they fit. A lookup in a thinned part skips more batch
+//! headers. Later batches are indexed as `index.interval.bytes` says, so tailing consumers are not affected.
+
+use std::rc::Rc;
+
+use crate::hosted::partition::HostedPartition;
+use corelog_io::executor;
+
+/// Thinning continues to this part of the limit, because the next entry doubles the memory of a thinned index.
+pub(crate) const THINNED_DIVISOR: usize = 4;
+
+/// From twice the default `index.interval.bytes` to the largest segment.
+pub(crate) fn spacings_bytes() -> impl Iterator<Item = u64> {
+    (13..=31).map(|shift| 1 << shift)
+}
+
+pub async fn enforce(partitions: &[Rc<HostedPartition>], limit_bytes: usize) {
+    if memory_bytes(partitions) <= limit_bytes {
+        return;
+    }
+    for spacing_bytes in spacings_bytes() {
+        for partition in partitions {
+            // A checkpoint in flight has counted the entries that it will save.
+            if !partition.checkpoints.is_under_way() {
+                let mut replica = partition.replica.borrow_mut();
+                replica.log_mut().thin_active_indexes(spacing_bytes);
+            }
+            executor::yield_if_needed().await;
+        }
+        let settled = partitions
+            .iter()
+            .filter(|partition| !partition.checkpoints.is_under_way());
+        if memory_bytes(settled) <= limit_bytes / THINNED_DIVISOR {
+            return;
+        }
+    }
+}
+
+fn memory_bytes<'a>(partitions: impl IntoIterator<Item = &'a Rc<HostedPartition>>) -> usize {
+    let of_one = |partition: &Rc<HostedPartition>| {
+        let replica = partition.replica.borrow();
+        replica.log().active().indexes().memory_bytes()
+    };
+    partitions.into_iter().map(of_one).sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::test_shard::TestShard;
+    use corelog_base::model::Offset;
+    use corelog_storage::index::index_files;
+    use corelog_storage::index::offset_index::SegmentEnd;
+
+    #[test]
+    fn thinned_indexes_fit_their_limit_find_every_record_and_leave_valid_files() {
+        const LIMIT_BYTES: usize = 200;
+        TestShard::run(async |shard| {
+            let partitions = [shard.create("t", &[]).await];
+            let [partition] = &partitions;
+            for round in 0..4 {
+                for _ in 0..25 {
+                    shard.produce(partition, 5_000).await.unwrap();
+                }
+                if round % 2 == 0 {
+                    let checkpointer = &shard.parts.checkpointer;
+                    checkpointer.checkpoint(partition).await.unwrap();
+                }
+                assert!(memory_bytes(&partitions) > LIMIT_BYTES);
+                enforce(&partitions, LIMIT_BYTES).await;
+                assert!(memory_bytes(&partitions) <= LIMIT_BYTES);
+            }
+            let offsets = shard.offsets(partition, 0).await.unwrap();
+            assert_eq!(offsets, Vec::from_iter(0..100));
+
+            let end = SegmentEnd {
+                position: partition.replica.borrow().log().active().size(),
+                offset: Offset(100),
+            };
+            shard.fill_segments(partition, 1).await;
+            let directory = partition.directory.path();
+            let stored = index_files::load_sealed(directory, Offset::ZERO, end, 4096);
+            let (stored, _) = stored.unwrap().unwrap();
+            assert!(stored.len() >= 49, "saved entries stay in the file");
+        });
+    }
+}

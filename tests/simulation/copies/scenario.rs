@@ -36,7 +36,9 @@ mod lasting_faults;
 mod losses;
 mod majority_loss;
 mod moves;
+mod only_replica;
 mod self_healing;
+mod side_topic;
 mod silent_damage;
 mod single_broker;
 mod tombstones;
@@ -143,18 +145,13 @@ pub fn run(workload: Workload, seed: u64, keeps_trace: bool, planted: Option<Pla
         may_count_as_full_until: BTreeMap::new(),
         move_steps: Vec::new(),
     };
-    let uses_self_healing = self_healing::is_used(seed, planted);
     // The seeds that are pinned for the other faults run without these producers.
     let mixes_flows = planted.map_or(seed % 2 == 1, |fault| {
         fault == Planted::ClassicMarkerIgnored
     });
     let played = match workload {
-        Workload::Plain => scenario.play(
-            uses_self_healing,
-            lasting_faults::are_used(seed, planted),
-            tombstones::is_used(seed, planted),
-        ),
-        Workload::Transactions => scenario.play_transactions(uses_self_healing, mixes_flows),
+        Workload::Plain => scenario.play(seed, planted),
+        Workload::Transactions => scenario.play_transactions(seed, planted, mixes_flows),
         Workload::SingleBrokerTransactions => scenario.play_single_broker(mixes_flows),
     };
     scenario
@@ -164,16 +161,14 @@ pub fn run(workload: Workload, seed: u64, keeps_trace: bool, planted: Option<Pla
 
 /// `None` from a step: the world has failed.
 impl Scenario {
-    fn play(
-        &mut self,
-        uses_self_healing: bool,
-        uses_lasting_fault: bool,
-        deletes_keys: bool,
-    ) -> Option<()> {
+    fn play(&mut self, seed: u64, planted: Option<Planted>) -> Option<()> {
         self.finish("topics are made", vec![self.spawn(admin::create_topics)])?;
         self.watch()?;
-        if deletes_keys {
-            self.delete_keys_with_lagging_cleaner()?;
+        if tombstones::is_used(seed, planted) {
+            self.compact_with_lagging_cleaner(tombstones::Removal::Tombstones)?;
+        }
+        if only_replica::is_used(seed, planted) {
+            self.damage_only_replica()?;
         }
         let mut clients = vec![
             self.spawn(admin::run),
@@ -212,10 +207,10 @@ impl Scenario {
             self.without_moves(Self::check_disk_rules)?;
         }
         self.load.moves.pause_count.set(1);
-        if uses_lasting_fault {
+        if lasting_faults::are_used(seed, planted) {
             self.endure_lasting_fault()?;
         }
-        if uses_self_healing {
+        if self_healing::is_used(seed, planted) {
             self.lose_broker_with_self_healing()?;
         }
         self.heal()?;

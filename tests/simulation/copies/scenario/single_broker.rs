@@ -11,6 +11,7 @@ const BROKER: usize = 0;
 
 impl Scenario {
     pub(super) fn play_single_broker(&mut self, mixes_flows: bool) -> Option<()> {
+        self.create_transaction_topics()?;
         let clients = self.start_transactions(mixes_flows)?;
         for _ in 0..self.stage.rng.random_range(3..8) {
             self.strike_single_broker()?;

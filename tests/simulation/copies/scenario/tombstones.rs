@@ -1,5 +1,5 @@
-//! Keys are deleted while one replica's cleaner lags, and the partition moves. No deleted key may return, and the tombstones must go once
-//! the cleaner has caught up, although nothing more is written.
+//! Keys are deleted, or a transaction is aborted, while one replica's cleaner lags and the partition moves. No deleted key or aborted record
+//! may return. The tombstones or the marker must go once the cleaner has caught up, although nothing more is written.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -11,22 +11,24 @@ use corelog::metadata::Partition;
 use corelog::model::{NodeId, ProducerEpoch, ProducerId, Sequence};
 use corelog::record::RecordBatchHeader;
 use corelog::record::encode::BatchBuilder;
+use corelog::record::header::Attributes;
 use corelog::storage::cleaner::checkpoint::CLEANER_CHECKPOINT_FILE;
-use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
 use kafka_protocol::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig,
 };
-use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{
-    CreateTopicsRequest, DeleteTopicsRequest, IncrementalAlterConfigsRequest, ProduceRequest,
+    AddPartitionsToTxnRequest, EndTxnRequest, IncrementalAlterConfigsRequest,
+    InitProducerIdRequest, TransactionalId,
 };
 use rand::RngExt;
 
-use super::Scenario;
+use super::{Scenario, side_topic};
 use crate::admin::{text, topic_name};
 use crate::cluster::stage::RECOVERS_WITHIN_MS;
 use crate::copies::load::{Load, Way, think};
 use crate::copies::mover;
+use crate::copies::transactions::coordinator::Coordinator;
 
 const TOPIC: &str = "tombstones";
 const DIRECTORY: &str = "/data/tombstones-0";
@@ -38,6 +40,37 @@ const PRODUCER: ProducerId = ProducerId(1 << 41);
 
 const CHECK_INTERVAL_MS: u64 = 100;
 
+const CONFIGS: [(&str, &str); 4] = [
+    ("cleanup.policy", "compact"),
+    ("segment.ms", "500"),
+    ("delete.retention.ms", "500"),
+    ("min.cleanable.dirty.ratio", "0"),
+];
+
+/// What hides earlier records, and may go only after them.
+#[derive(Clone, Copy, Debug)]
+pub enum Removal {
+    Tombstones,
+    AbortMarker,
+}
+
+impl Removal {
+    /// The offset of each hidden record, and of the tombstone or marker that hides it.
+    fn offsets(self) -> Vec<(i64, i64)> {
+        match self {
+            Self::Tombstones => (0..KEY_COUNT).map(|key| (key, KEY_COUNT + key)).collect(),
+            Self::AbortMarker => vec![(0, 1)],
+        }
+    }
+
+    fn violation(self) -> &'static str {
+        match self {
+            Self::Tombstones => "a deleted key returns",
+            Self::AbortMarker => "an aborted record returns",
+        }
+    }
+}
+
 /// One seed in five, or any seed with the fault that only this step finds.
 pub fn is_used(seed: u64, planted: Option<Planted>) -> bool {
     planted.map_or(seed % 5 == 2, |fault| {
@@ -47,17 +80,20 @@ pub fn is_used(seed: u64, planted: Option<Planted>) -> bool {
 
 impl Scenario {
     /// Must run before any clock has jumped, because a delete horizon comes from the clock of whichever replica set it.
-    pub(super) fn delete_keys_with_lagging_cleaner(&mut self) -> Option<()> {
-        let created = self.spawn(|load| async move { create(&load).await });
-        self.finish("a compacted topic is created", vec![created])?;
-        self.heal()?;
+    pub(super) fn compact_with_lagging_cleaner(&mut self, removal: Removal) -> Option<()> {
+        self.create_side_topic(TOPIC, 2, &CONFIGS)?;
         let replicas = self.tombstone_partition().replicas;
         let lagging = replicas[self.stage.rng.random_range(0..replicas.len())];
         self.set_compaction_lag(lagging, "3600000")?;
         self.stage.run_for(500)?;
-        let written = self.spawn(|load| async move { write_and_delete_keys(&load).await });
-        self.finish("keys are deleted", vec![written])?;
-        self.watch_deleted_keys(5_000)?;
+        let written = self.spawn(move |load| async move {
+            match removal {
+                Removal::Tombstones => write_and_delete_keys(&load).await,
+                Removal::AbortMarker => abort_and_commit(&load).await,
+            }
+        });
+        self.finish("the compacted topic is written", vec![written])?;
+        self.watch_removal(removal, 5_000)?;
 
         let mut target: Vec<_> = (self.stage.first_broker..self.stage.machines.len())
             .map(|at| NodeId(at as i32))
@@ -72,30 +108,24 @@ impl Scenario {
         self.stage.pause(150)?;
         let killed = replicas[self.stage.rng.random_range(0..replicas.len())];
         self.stage.kill(killed.0 as usize);
-        self.watch_deleted_keys(3_000)?;
+        self.watch_removal(removal, 3_000)?;
         self.finish("a reassignment starts", vec![moved])?;
         self.heal()?;
-        self.watch_deleted_keys(3_000)?;
+        self.watch_removal(removal, 3_000)?;
 
         self.set_compaction_lag(lagging, "0")?;
         let mut waited_ms = 0;
-        while !self.check_deleted_keys() {
+        while !self.check_removal(removal) {
             self.stage.run_for(CHECK_INTERVAL_MS)?;
             waited_ms += CHECK_INTERVAL_MS;
             if waited_ms > RECOVERS_WITHIN_MS {
                 let state = self.tombstone_partition();
-                let why = format!("no progress: tombstones stay in an idle partition: {state:?}");
+                let why =
+                    format!("no progress: an idle partition keeps its {removal:?}: {state:?}");
                 self.stage.world.fail(why);
             }
         }
-        let deleted = self.spawn(|load| async move {
-            let request = DeleteTopicsRequest::default().with_topic_names(vec![topic_name(TOPIC)]);
-            while load.image().topic(TOPIC).is_some() {
-                load.any_broker().ask(5, &request).await;
-                think(200).await;
-            }
-        });
-        self.finish("the compacted topic is deleted", vec![deleted])
+        self.delete_side_topic(TOPIC)
     }
 
     fn tombstone_partition(&self) -> Partition {
@@ -124,16 +154,16 @@ impl Scenario {
         self.finish("a cleaner's lag is set", vec![changed])
     }
 
-    fn watch_deleted_keys(&mut self, time_ms: u64) -> Option<()> {
+    fn watch_removal(&mut self, removal: Removal, time_ms: u64) -> Option<()> {
         (0..time_ms / CHECK_INTERVAL_MS).try_for_each(|_| {
-            self.check_deleted_keys();
+            self.check_removal(removal);
             self.stage.run_for(CHECK_INTERVAL_MS)
         })
     }
 
-    /// Fails the world if a new replica could copy a value from one replica, and miss its tombstone on another. Returns whether all
-    /// replicas have removed all values and tombstones.
-    fn check_deleted_keys(&self) -> bool {
+    /// Fails the world if a new replica could copy a record from one replica, and miss its tombstone or marker on another. Returns whether
+    /// all replicas have removed both.
+    fn check_removal(&self, removal: Removal) -> bool {
         let replicas = self.tombstone_partition().replicas;
         let read = |node: &NodeId| {
             let host = Host(node.0 as u16);
@@ -144,21 +174,21 @@ impl Scenario {
             Some((*node, log?))
         };
         let logs: Vec<_> = replicas.iter().filter_map(read).collect();
-        for key in 0..KEY_COUNT {
-            let with_value = logs.iter().find(|(_, log)| log.offsets.contains(&key));
-            let without_tombstone = logs
-                .iter()
-                .find(|(_, log)| log.has_removed(KEY_COUNT + key));
-            if let (Some((one, _)), Some((other, _))) = (with_value, without_tombstone) {
+        let mut is_all_removed = logs.len() == replicas.len();
+        for (record, hider) in removal.offsets() {
+            let with_record = logs.iter().find(|(_, log)| log.offsets.contains(&record));
+            let without_hider = logs.iter().find(|(_, log)| log.has_removed(hider));
+            if let (Some((one, _)), Some((other, _))) = (with_record, without_hider) {
+                let violation = removal.violation();
                 self.stage.world.fail(format!(
-                    "a deleted key returns: node {one} has key {key}, and node {other} has removed its tombstone"
+                    "{violation}: node {one} has offset {record}, and node {other} has removed offset {hider}"
                 ));
             }
-        }
-        logs.len() == replicas.len()
-            && logs
+            is_all_removed &= logs
                 .iter()
-                .all(|(_, log)| (0..2 * KEY_COUNT).all(|offset| log.has_removed(offset)))
+                .all(|(_, log)| log.has_removed(record) && log.has_removed(hider));
+        }
+        is_all_removed
     }
 }
 
@@ -200,30 +230,6 @@ impl StoredLog {
     }
 }
 
-async fn create(load: &Load) {
-    let configs = [
-        ("cleanup.policy", "compact"),
-        ("segment.ms", "500"),
-        ("delete.retention.ms", "500"),
-        ("min.cleanable.dirty.ratio", "0"),
-    ]
-    .map(|(name, value)| {
-        CreatableTopicConfig::default()
-            .with_name(text(name))
-            .with_value(Some(text(value)))
-    });
-    let topic = CreatableTopic::default()
-        .with_name(topic_name(TOPIC))
-        .with_num_partitions(1)
-        .with_replication_factor(2)
-        .with_configs(configs.into());
-    let request = CreateTopicsRequest::default().with_topics(vec![topic]);
-    while load.image().topic(TOPIC).is_none() {
-        load.any_broker().ask(7, &request).await;
-        think(200).await;
-    }
-}
-
 /// The producer is idempotent, so each record gets the offset of its sequence number.
 async fn write_and_delete_keys(load: &Load) {
     let value = vec![7; VALUE_BYTES];
@@ -233,24 +239,50 @@ async fn write_and_delete_keys(load: &Load) {
         let batch = BatchBuilder::new()
             .producer(PRODUCER, ProducerEpoch(0), Sequence(offset as i32))
             .record(Clock::system().now(), Some(&key), value);
-        let data = TopicProduceData::default()
+        let assigned = side_topic::produce(load, TOPIC, None, batch).await;
+        assert_eq!(assigned, offset, "a batch is duplicated");
+    }
+}
+
+/// The second transaction is needed, because compaction keeps a producer's last batch and last marker.
+async fn abort_and_commit(load: &Load) {
+    let id = TransactionalId(text(TOPIC));
+    let mut coordinator = Coordinator::of_transactions(id.0.clone());
+    let request = InitProducerIdRequest::default()
+        .with_transactional_id(Some(id.clone()))
+        .with_transaction_timeout_ms(60_000);
+    let asked = coordinator.insist(load, 4, &request, |response| response.error_code);
+    let producer = asked.await.expect("a new producer is accepted");
+    let (producer_id, epoch) = (producer.producer_id, producer.producer_epoch);
+    for (sequence, commits) in [(0, false), (1, true)] {
+        let topic = AddPartitionsToTxnTopic::default()
             .with_name(topic_name(TOPIC))
-            .with_partition_data(vec![
-                PartitionProduceData::default().with_records(Some(batch.build().into())),
-            ]);
-        let request = ProduceRequest::default()
-            .with_acks(-1)
-            .with_timeout_ms(3_000)
-            .with_topic_data(vec![data]);
-        loop {
-            if let Some((mut way, _)) = load.find_leader(TOPIC).await
-                && let Some(response) = way.ask(9, &request).await
-                && let answer = &response.responses[0].partition_responses[0]
-                && answer.error_code == 0
-            {
-                assert_eq!(answer.base_offset, offset, "a batch is duplicated");
-                break;
-            }
-        }
+            .with_partitions(vec![0]);
+        let request = AddPartitionsToTxnRequest::default()
+            .with_v3_and_below_transactional_id(id.clone())
+            .with_v3_and_below_producer_id(producer_id)
+            .with_v3_and_below_producer_epoch(epoch)
+            .with_v3_and_below_topics(vec![topic]);
+        let asked = coordinator.insist(load, 3, &request, |response| {
+            response.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code
+        });
+        asked.await.expect("the partition is added");
+        let value = vec![7; VALUE_BYTES];
+        let batch = BatchBuilder::new()
+            .attributes(Attributes(0).with_transactional())
+            .producer(
+                ProducerId(producer_id.0),
+                ProducerEpoch(epoch),
+                Sequence(sequence),
+            )
+            .record(Clock::system().now(), Some(&[sequence as u8]), Some(&value));
+        side_topic::produce(load, TOPIC, Some(id.clone()), batch).await;
+        let request = EndTxnRequest::default()
+            .with_transactional_id(id.clone())
+            .with_producer_id(producer_id)
+            .with_producer_epoch(epoch)
+            .with_committed(commits);
+        let asked = coordinator.insist(load, 4, &request, |response| response.error_code);
+        asked.await.expect("the transaction ends");
     }
 }

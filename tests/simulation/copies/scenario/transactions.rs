@@ -2,11 +2,12 @@
 
 use std::rc::Rc;
 
+use corelog::io::planted::Planted;
 use corelog::io::simulation::Running;
 use corelog::model::{NodeId, TransactionFlow};
 use rand::RngExt;
 
-use super::Scenario;
+use super::{Scenario, self_healing, tombstones};
 use crate::cluster::stage::Stage;
 use crate::copies::load::{Load, Topic};
 use crate::copies::producer::Producer;
@@ -30,9 +31,14 @@ const AIM_MS: u64 = 1_000;
 impl Scenario {
     pub(super) fn play_transactions(
         &mut self,
-        uses_self_healing: bool,
+        seed: u64,
+        planted: Option<Planted>,
         mixes_flows: bool,
     ) -> Option<()> {
+        self.create_transaction_topics()?;
+        if tombstones::is_used(seed, planted) {
+            self.compact_with_lagging_cleaner(tombstones::Removal::AbortMarker)?;
+        }
         let clients = self.start_transactions(mixes_flows)?;
         self.kill_coordinator_at_acknowledgement()?;
         self.vary_moves(5)?;
@@ -51,7 +57,7 @@ impl Scenario {
             self.heal()?;
         }
         self.load.moves.pause_count.set(1);
-        if uses_self_healing && self.stage.rng.random_bool(0.3) {
+        if self_healing::is_used(seed, planted) && self.stage.rng.random_bool(0.3) {
             self.lose_broker_with_self_healing()?;
         }
         self.end_transactions(clients)?;
@@ -64,10 +70,13 @@ impl Scenario {
         Some(())
     }
 
-    /// Creates the topics, and returns the clients after they have run without faults for a while.
-    pub(super) fn start_transactions(&mut self, mixes_flows: bool) -> Option<Vec<Running<()>>> {
+    pub(super) fn create_transaction_topics(&mut self) -> Option<()> {
         self.finish("topics are made", vec![self.spawn(create_topics)])?;
-        self.watch()?;
+        self.watch()
+    }
+
+    /// Returns the clients after they have run without faults for a while.
+    pub(super) fn start_transactions(&mut self, mixes_flows: bool) -> Option<Vec<Running<()>>> {
         let mut clients = self.spawn_transactional_clients();
         if mixes_flows {
             clients.push(self.spawn(source::run_with_mixed_flows));

@@ -4,7 +4,7 @@
 //! `read_committed` consumers (`reader`), the outcome of each transaction (`ledger`) and the final check (`inspection`).
 //! Must never know: more of a broker than its responses. Runs on: the clients' host. After a crash: the seed is all it takes.
 
-mod coordinator;
+pub mod coordinator;
 pub mod inspection;
 pub mod ledger;
 pub mod reader;

@@ -1,7 +1,8 @@
-//! Keeps empty batches without a producer out of fetch responses. Compaction leaves them at the start of each leader epoch and at the end of
-//! each segment, and followers get them in place of gaps. Kafka has none of these, and some clients cannot parse them.
+//! Keeps empty batches out of fetch responses. Compaction leaves them at the start of each leader epoch, at the end of each segment and as
+//! each producer's last batch. Followers get them in place of gaps, and recovery writes them in place of damage. Consumers have no use for
+//! them, and kafka-go fails on two in a row and loses its position on one that comes alone.
 //!
-//! A consumer gets such a batch only if nothing else follows, so that it still reaches the high watermark.
+//! A consumer gets an empty batch only if nothing else follows, so that it still reaches the high watermark.
 
 use std::ops::Range;
 
@@ -19,7 +20,7 @@ pub fn skip_to(run: &ByteRun, below: Offset) -> Option<Offset> {
         .filter(|next| *next < below)
 }
 
-/// Returns `run` without its empty batches, unless it has no others. The result has no more pieces than `run`.
+/// Returns `run` without its empty batches, or its last batch if all are empty. The result has no more pieces than `run`.
 pub fn hide(run: ByteRun) -> ByteRun {
     let mut shown: Vec<Range<FilePosition>> = Vec::new();
     for (_, bytes) in batches(&run).filter(|(header, _)| !is_hidden(header)) {
@@ -29,7 +30,10 @@ pub fn hide(run: ByteRun) -> ByteRun {
         }
     }
     match &shown[..] {
-        [] => run,
+        [] => match batches(&run).last() {
+            Some((_, last)) => run.cut(last.start, last.end),
+            None => run,
+        },
         [only] => run.cut(only.start, only.end),
         several => {
             let (mut cursor, mut bytes) = (run.cursor(), Vec::with_capacity(run.len()));
@@ -45,7 +49,7 @@ pub fn hide(run: ByteRun) -> ByteRun {
 }
 
 fn is_hidden(header: &RecordBatchHeader) -> bool {
-    header.record_count == 0 && !header.producer_id.is_some()
+    header.record_count == 0
 }
 
 fn batches(run: &ByteRun) -> impl Iterator<Item = (RecordBatchHeader, Range<FilePosition>)> {
@@ -65,10 +69,10 @@ fn batches(run: &ByteRun) -> impl Iterator<Item = (RecordBatchHeader, Range<File
 #[cfg(test)]
 mod tests {
     use super::*;
-    use corelog_base::model::{LeaderEpoch, TimestampMs};
+    use corelog_base::model::{LeaderEpoch, ProducerId, TimestampMs};
     use corelog_base::record::encode::BatchBuilder;
 
-    /// One batch for each offset: `r` has a record, and `-` is empty.
+    /// One batch for each offset: `r` has a record, `-` is empty, and `p` is empty and has a producer.
     fn run_of(pattern: &str) -> ByteRun {
         let mut run = ByteRun::starting_at(FilePosition(100));
         for (offset, kind) in (0..).map(Offset).zip(pattern.chars()) {
@@ -76,7 +80,10 @@ mod tests {
                 let builder = BatchBuilder::new().base_offset(offset);
                 builder.record(TimestampMs(1), None, Some(b"v")).build()
             } else {
-                let empty = RecordBatchHeader::filler(offset, 1, LeaderEpoch::FIRST);
+                let mut empty = RecordBatchHeader::filler(offset, 1, LeaderEpoch::FIRST);
+                if kind == 'p' {
+                    empty.producer_id = ProducerId(7);
+                }
                 empty.to_array().to_vec()
             };
             run.push(bytes.into());
@@ -85,12 +92,13 @@ mod tests {
     }
 
     #[test]
-    fn a_response_has_empty_batches_only_if_it_has_no_others() {
+    fn a_response_has_an_empty_batch_only_if_it_has_no_others() {
         for (pattern, expected) in [
             ("rr", &[0, 1][..]),
             ("-rr-", &[1, 2]),
             ("r--r-r", &[0, 3, 5]),
-            ("--", &[0, 1]),
+            ("--", &[1]),
+            ("pr-p", &[1]),
             ("", &[]),
         ] {
             let shown = hide(run_of(pattern));

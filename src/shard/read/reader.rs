@@ -12,7 +12,7 @@ use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::table::PartitionTable;
 use crate::read::count::{Count, counted_bytes};
-use crate::read::empty_batches::skip_to;
+use crate::read::empty_batches::{hide, skip_to};
 use crate::read::position::{
     await_new_leaders, check_position, confirm_rejections, needs_second_look,
 };
@@ -292,7 +292,7 @@ impl Reader {
         };
         let run = match plan {
             ReadPlan::Nothing => nothing(),
-            ReadPlan::Memory { run, rest: None } => {
+            ReadPlan::Memory { run, rest: None } if skip_to(&run, wanted.below).is_none() => {
                 self.count_tail_read(&run);
                 run
             }
@@ -331,6 +331,14 @@ impl Reader {
                 ReadPlan::Nothing => break Ok(()),
                 // What memory gave is an answer.
                 ReadPlan::Disk(_) | ReadPlan::Corrupt { .. } if !got.is_empty() => break Ok(()),
+                ReadPlan::Memory { run, .. }
+                    if got.is_empty() && skip_to(&run, wanted.below).is_some() =>
+                {
+                    wanted.offset = skip_to(&run, wanted.below).unwrap_or(wanted.offset);
+                    executor::yield_if_needed().await;
+                    progress.steps.refill();
+                    None
+                }
                 ReadPlan::Memory { run, rest } => {
                     self.count_tail_read(&run);
                     wanted.max_bytes = wanted.max_bytes.saturating_sub(run.len());
@@ -376,7 +384,9 @@ impl Reader {
                                 self.context
                                     .metrics()
                                     .count(Counter::CacheBlockReadBytes, run.len() as u64);
-                                got = run;
+                                // `with_records` does this for compacted topics. Others may have been compacted or salvaged.
+                                let is_compacted = partition.config.get().cleanup_policy.compact;
+                                got = if is_compacted { run } else { hide(run) };
                                 break Ok(());
                             };
                             if partition.report_damage(wanted.offset, &self.context) {

@@ -70,7 +70,7 @@ pub enum TransactionError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Limit {
     #[error(
-        "the memory for transactional ids is full: reuse ids, lower transactional.id.expiration.ms, or give the broker more memory"
+        "the memory for transactional ids is full, and none has been idle for its transaction.timeout.ms: reuse ids, lower that timeout, or give the broker more memory"
     )]
     Ids,
     #[error(

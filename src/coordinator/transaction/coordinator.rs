@@ -5,6 +5,7 @@
 //! the whole state of its id, so a refused write is never undone. Its clients get a retriable error, and the state is written again.
 
 mod deadlines;
+mod eviction;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -67,6 +68,8 @@ struct Entry {
     partition_count: usize,
     /// A limit has refused an `Add` since the last change. The producer will abort, even if that `Add` was to open its transaction.
     is_add_refused: bool,
+    /// The entry's key in `Coordinator::idle`.
+    kept_until: Option<TimestampMs>,
 }
 
 #[derive(Debug)]
@@ -97,6 +100,10 @@ pub struct Coordinator<T> {
     config: TransactionConfig,
     entries: BTreeMap<TransactionalId, Entry>,
     open: BTreeMap<TransactionalId, Began>,
+    /// The ids that are not open, by the time from which they may be evicted.
+    idle: BTreeSet<(TimestampMs, TransactionalId)>,
+    judging: TimestampMs,
+    evicted_count: u64,
     /// In arrival order, for ids in `Prepare`.
     blocked: BTreeMap<TransactionalId, Vec<BlockedRequest<T>>>,
     blocked_count: usize,
@@ -116,6 +123,9 @@ impl<T> Coordinator<T> {
             config,
             entries: BTreeMap::new(),
             open: BTreeMap::new(),
+            idle: BTreeSet::new(),
+            judging: TimestampMs::NONE,
+            evicted_count: 0,
             blocked: BTreeMap::new(),
             blocked_count: 0,
             unwritten: BTreeSet::new(),
@@ -298,13 +308,13 @@ impl<T> Coordinator<T> {
     }
 
     fn create(&mut self, request: &InitRequest, wall: TimestampMs) -> Step {
-        let free_bytes = self.free_bytes(self.memory.bytes_max / 4 * 3);
-        if bytes_of(&request.id) > free_bytes {
+        let Some(evicted) = self.plan_eviction(bytes_of(&request.id)) else {
             return TransactionError::Limit(Limit::Ids).into();
-        }
+        };
         let Some(producer) = request.unused_id.map(Producer::first_of) else {
             return Step::Unchanged(Ok(TransactionAnswer::NeedsProducerId));
         };
+        self.evict(&evicted);
         let transaction = ProducerTransaction::initialized(producer, request, wall);
         self.insert(&request.id, transaction);
         Step::Changed(TransactionAnswer::Producer(producer))
@@ -409,6 +419,7 @@ impl<T> Coordinator<T> {
             transaction,
             write: None,
             is_add_refused: false,
+            kept_until: None,
             partition_count: 0,
         };
         self.id_bytes += bytes_of(id);
@@ -420,8 +431,23 @@ impl<T> Coordinator<T> {
         if let Some(entry) = self.entries.remove(id) {
             self.id_bytes -= bytes_of(id);
             self.partition_count -= entry.partition_count;
+            if let Some(kept_until) = entry.kept_until {
+                self.idle.remove(&(kept_until, id.clone()));
+            }
         }
         self.open.remove(id);
+    }
+
+    /// Whether the log has the id's state.
+    fn is_settled(&self, id: &TransactionalId) -> bool {
+        self.entries[id].write.is_none() && !self.unwritten.contains(id)
+    }
+
+    /// If the tombstone is refused, the next coordinator loads the id and expires it again.
+    fn expire(&mut self, id: &TransactionalId) {
+        assert!(!self.open.contains_key(id), "an open id never expires");
+        self.remove(id);
+        self.writes.begin(id, None);
     }
 
     /// Queues a write of the id's state.
@@ -433,7 +459,7 @@ impl<T> Coordinator<T> {
         self.account(id, Began { at: now, earlier });
     }
 
-    /// Brings `partition_count` and `open` up to date. `began` counts only if the transaction was not open before.
+    /// Brings `partition_count`, `open` and `idle` up to date. `began` counts only if the transaction was not open before.
     fn account(&mut self, id: &TransactionalId, began: Began) {
         let entry = self.entries.get_mut(id).expect("the id exists");
         let transaction = &entry.transaction;
@@ -441,10 +467,17 @@ impl<T> Coordinator<T> {
         self.partition_count -= entry.partition_count;
         entry.partition_count = transaction.partitions.len();
         self.partition_count += entry.partition_count;
+        if let Some(kept_until) = entry.kept_until.take() {
+            self.idle.remove(&(kept_until, id.clone()));
+        }
         if transaction.state.is_open() {
             self.open.entry(id.clone()).or_insert(began);
         } else {
             self.open.remove(id);
+            let timeout_ms = i64::from(transaction.timeout_ms);
+            let kept_until = TimestampMs(transaction.updated.0.saturating_add(timeout_ms));
+            entry.kept_until = Some(kept_until);
+            self.idle.insert((kept_until, id.clone()));
         }
     }
 }

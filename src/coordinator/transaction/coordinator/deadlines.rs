@@ -99,7 +99,6 @@ impl<T> Coordinator<T> {
         }
     }
 
-    /// If a tombstone is refused, the next coordinator loads the id and expires it again.
     fn expire_idle(&mut self, now: Monotonic, judging: TimestampMs) {
         let cursor = self.deadlines.expiry_cursor.take();
         let after = cursor.map_or(Bound::Unbounded, Bound::Excluded);
@@ -107,8 +106,9 @@ impl<T> Coordinator<T> {
         let mut expired = Vec::new();
         for (checked_count, (id, entry)) in (1..).zip(entries) {
             let idle_ms = judging.0.saturating_sub(entry.transaction.updated.0);
-            let is_settled = entry.write.is_none() && !self.unwritten.contains(id);
-            if idle_ms >= self.config.id_expiration_ms && is_settled && !self.open.contains_key(id)
+            if idle_ms >= self.config.id_expiration_ms
+                && self.is_settled(id)
+                && !self.open.contains_key(id)
             {
                 expired.push(id.clone());
             }
@@ -119,8 +119,7 @@ impl<T> Coordinator<T> {
             }
         }
         for id in expired {
-            self.remove(&id);
-            self.writes.begin(&id, None);
+            self.expire(&id);
         }
     }
 }

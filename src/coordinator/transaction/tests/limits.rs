@@ -143,3 +143,69 @@ fn a_transaction_that_a_limit_kept_from_opening_can_be_aborted_but_a_committed_o
         stage.complete();
     }
 }
+
+const TIMEOUT_CHECK_INTERVAL: &str = "transaction.abort.timed.out.transaction.cleanup.interval.ms";
+
+const SMALL_MEMORY: Memory = Memory {
+    used_by_others_bytes: 0,
+    bytes_max: 20_000,
+};
+
+fn is_known(stage: &mut Stage, id: &str) -> bool {
+    let request = TransactionRequest::Describe(TransactionalId::new(id));
+    stage.ask(request).is_ok()
+}
+
+#[test]
+fn at_the_limit_new_ids_evict_the_longest_idle_ones_for_good_and_never_an_open_one() {
+    let (mut stage, open) = Stage::at_epoch(0, &[(TIMEOUT_CHECK_INTERVAL, "100000000")]);
+    stage.ask(add(open, 0, Classic)).unwrap();
+    stage.coordinator.set_memory(SMALL_MEMORY);
+    // Descending, so that the order of the names is not the order of their ages.
+    for number in (0..200).rev() {
+        stage.ask(init_of(&format!("{number:03}"))).unwrap();
+        stage.pass_ms(10_000);
+        assert!(stage.coordinator.bytes() <= 15_000);
+    }
+    let kept_count = stage.coordinator.id_count() - 1;
+    assert!(kept_count >= 40, "{kept_count}");
+    let evicted_count = stage.coordinator.take_evicted_count();
+    assert_eq!(evicted_count, 200 - kept_count as u64);
+    stage.reload();
+    for number in 0..200 {
+        let is_known = is_known(&mut stage, &format!("{number:03}"));
+        assert_eq!(is_known, number < kept_count, "{number}");
+    }
+    stage.ask(end(open, Commit, Classic)).unwrap();
+}
+
+#[test]
+fn a_commit_can_be_repeated_for_its_transaction_timeout_although_new_ids_need_the_memory() {
+    let (mut stage, producer) = Stage::ongoing(Classic);
+    stage.pass_ms(30_000);
+    stage.ask(end(producer, Commit, Classic)).unwrap();
+    stage.complete();
+    stage.reload();
+    stage.coordinator.set_memory(SMALL_MEMORY);
+    stage.pass_ms(TIMEOUT_MS as u64 - 1);
+    let refused = (0..100).find_map(|number| stage.ask(init_of(&number.to_string())).err());
+    assert_eq!(refused, Some(TransactionError::Limit(Limit::Ids)));
+    stage.ask(end(producer, Commit, Classic)).unwrap();
+    stage.pass_ms(1);
+    assert_eq!(stage.coordinator.take_evicted_count(), 0);
+    stage.ask(init_of("n")).unwrap();
+    assert!(!is_known(&mut stage, id().as_str()));
+}
+
+#[test]
+fn ids_shrink_to_a_limit_that_has_fallen_without_refusing_new_ones() {
+    let mut stage = Stage::new(&[]);
+    for number in 0..300 {
+        if number == 100 {
+            stage.coordinator.set_memory(SMALL_MEMORY);
+        }
+        stage.ask(init_of(&number.to_string())).unwrap();
+        stage.pass_ms(10_000);
+    }
+    assert!(stage.coordinator.bytes() <= 15_000);
+}

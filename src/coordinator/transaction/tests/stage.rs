@@ -162,6 +162,7 @@ impl Stage {
 
     pub fn send_as_it_is(&mut self, request: TransactionRequest) -> Token {
         self.next_token += 1;
+        self.coordinator.set_judging_time(self.time.wall);
         let effects = self
             .coordinator
             .execute(request, self.next_token, self.time);

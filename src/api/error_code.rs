@@ -352,6 +352,7 @@ fn of_producer(refusal: &ProducerRefusal) -> ResponseError {
     match refusal {
         ProducerRefusal::DuplicateForgotten(_) => ResponseError::DuplicateSequenceNumber,
         ProducerRefusal::OutOfOrder { .. } => ResponseError::OutOfOrderSequenceNumber,
+        ProducerRefusal::MustRepeat(_) => ResponseError::NotEnoughReplicas,
         ProducerRefusal::Fenced { .. } => ResponseError::InvalidProducerEpoch,
         ProducerRefusal::CoordinatorFenced { .. } => ResponseError::TransactionCoordinatorFenced,
         ProducerRefusal::NotInTransaction | ProducerRefusal::PlainInTransaction => {

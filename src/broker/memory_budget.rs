@@ -152,6 +152,7 @@ pub struct Demand {
     pub connections_max: u64,
     /// A receive buffer, and TLS buffers if any listener uses TLS.
     pub bytes_per_connection: usize,
+    /// The partitions of `__consumer_offsets` and of `__transaction_state`, whose coordinators share one budget.
     pub offsets_partition_count: u64,
     /// `log.cleaner.dedupe.buffer.size`.
     pub cleaner_key_bytes: u64,
@@ -190,7 +191,8 @@ impl MemoryBudget {
             tail_cache_bytes: config.log_tail_cache_bytes,
             connections_max: connections_max as u64,
             cleaner_key_bytes: config.cleaner_dedupe_buffer_bytes as u64,
-            offsets_partition_count: config.groups.offsets_partition_count.max(0) as u64,
+            offsets_partition_count: config.groups.offsets_partition_count.max(0) as u64
+                + config.transactions.state_partition_count.max(0) as u64,
         }
     }
 

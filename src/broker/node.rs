@@ -26,6 +26,7 @@ use corelog_io::net::{self, BoundListener, NetError};
 use corelog_metadata::quota::Budgets;
 use corelog_metadata::{DirectoryId, MetadataImage, Registration};
 use corelog_server::connection_rules::ConnectionRules;
+use corelog_shard::shared_budgets::SharedBudgets;
 use corelog_storage::cache::CacheBudget;
 
 use corelog_shard::lifecycle::created_replicas::CreatedReplicas;
@@ -336,6 +337,7 @@ impl Node {
 
         let mut listeners = bound.map_or_else(|| bind_all(parts), Ok)?;
         self.addresses = listeners[0].iter().map(BoundListener::local_addr).collect();
+        let budgets = SharedBudgets::default();
         let quota_budgets = Budgets::default();
         let fetch_session_slots = SessionSlots::new(config.fetch_sessions_max);
         let connection_descriptors = DescriptorShare::new(parts.connections_max);
@@ -372,6 +374,7 @@ impl Node {
                 log_dir: log_dir.clone(),
                 cache_budget: cache_budget.clone(),
                 memory: parts.memory,
+                budgets: budgets.clone(),
                 open_files_max: parts.open_segments_per_shard,
                 connection_descriptors: connection_descriptors.clone(),
                 connection_rules: connection_rules.clone(),

@@ -36,6 +36,7 @@ use corelog_shard::memory_share::MemoryShare;
 use corelog_shard::open_ring::OpenRing;
 use corelog_shard::router::Router;
 use corelog_shard::runtime::{PartitionsAtStart, Shard};
+use corelog_shard::shared_budgets::SharedBudgets;
 use corelog_storage::cache::CacheBudget;
 use corelog_storage::journal::rings::PreparedRing;
 
@@ -59,6 +60,7 @@ pub struct ShardSeat {
     pub log_dir: LogDir,
     pub cache_budget: CacheBudget,
     pub memory: MemoryShare,
+    pub budgets: SharedBudgets,
     pub open_files_max: usize,
     pub connection_descriptors: DescriptorShare,
     pub connection_rules: ConnectionRules,
@@ -89,6 +91,7 @@ pub async fn run(seat: ShardSeat) {
         config: seat.config,
         cache_budget: seat.cache_budget,
         memory: seat.memory,
+        budgets: seat.budgets,
         open_files_max: seat.open_files_max,
     };
     let is_direct = is_direct(&setup.log_dir, seat.shard).await;
@@ -123,7 +126,7 @@ pub async fn run(seat: ShardSeat) {
     );
     let fetch_sessions = SessionCache::new(
         seat.fetch_session_slots,
-        shard.memory().fetch_session_bytes,
+        shard.memory().fetch_session_bytes * usize::from(seat.shard_count),
         shard.metrics().clone(),
     );
 

@@ -93,6 +93,11 @@ pub enum ProducerRefusal {
         given: corelog_base::model::Sequence,
         expected: corelog_base::model::Sequence,
     },
+    /// NOT_ENOUGH_REPLICAS, after which every client retries
+    #[error(
+        "sequence {0} cannot begin an empty log unless it continues a deleted topic; retry in order"
+    )]
+    MustRepeat(corelog_base::model::Sequence),
     /// INVALID_PRODUCER_EPOCH
     #[error("producer epoch {given} is fenced by epoch {current}")]
     Fenced {
@@ -423,6 +428,19 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         now: TimestampMs,
         now_ns: u64,
     ) -> Outcome {
+        self.append_continuing(batch, kind, false, now, now_ns)
+    }
+
+    /// Like `append`. With `continues`, an unknown producer may begin with any sequence even in a log that was never written.
+    #[doc(hidden)]
+    pub fn append_continuing(
+        &mut self,
+        batch: &CheckedBatch,
+        kind: TransactionalAppend,
+        continues: bool,
+        now: TimestampMs,
+        now_ns: u64,
+    ) -> Outcome {
         let Role::Leader(leader) = &self.role else {
             return Outcome::NotLeader;
         };
@@ -450,6 +468,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         let producer = ProducerBatch::of(header);
         if let Some(producer) = &producer
             && !matches!(kind, TransactionalAppend::Own(_))
+            && (!continues || self.producers.knows(producer.producer_id))
         {
             let given = producer.first_sequence;
             match self.producers.check(producer, self.log.end().offset) {

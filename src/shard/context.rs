@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::attention::Attention;
+use crate::continuing_producers::ContinuingProducers;
 use crate::disk_scheduler::DiskScheduler;
 use crate::follower_reads::FollowerReads;
 use crate::lease::ShardLease;
@@ -17,6 +18,7 @@ use crate::pinned_buffers::PinnedBuffers;
 use crate::retention_clock::{ClockStep, RetentionClock};
 use crate::router::Router;
 use crate::send_turns::SendTurns;
+use crate::shared_budgets::{Reservation, SharedBudgets};
 use crate::topic_traffic::TrafficTable;
 use crate::unanswered_batches::UnansweredBatches;
 use corelog_base::config::BrokerConfig;
@@ -45,6 +47,7 @@ pub struct ShardSetup {
     pub config: Arc<BrokerConfig>,
     pub cache_budget: CacheBudget,
     pub memory: MemoryShare,
+    pub budgets: SharedBudgets,
     /// Segment files that this shard may have open.
     pub open_files_max: usize,
     /// `None`: the shard writes without a journal.
@@ -67,6 +70,8 @@ pub struct ShardContext {
     new_roles: Attention,
     reviews: Attention,
     memory: MemoryShare,
+    budgets: SharedBudgets,
+    continuing: ContinuingProducers,
     cache_loans: CacheLoans,
     pinned: PinnedBuffers,
     unanswered: UnansweredBatches,
@@ -96,6 +101,8 @@ impl ShardContext {
         let shard_count = usize::from(setup.router.shard_count());
         let cache_loans = CacheLoans::new(setup.cache_budget.size_bytes() / shard_count, memory);
         Rc::new(Self {
+            budgets: setup.budgets,
+            continuing: ContinuingProducers::new(setup.image.next_producer_id()),
             cache_loans,
             pinned: PinnedBuffers::new(cache_loans.pinned_bytes),
             unanswered: UnansweredBatches::new(memory.request_bytes),
@@ -154,6 +161,24 @@ impl ShardContext {
         self.memory
     }
 
+    pub(super) fn budgets(&self) -> &SharedBudgets {
+        &self.budgets
+    }
+
+    /// A budget of the broker, of which `share_bytes` is each shard's share.
+    pub(super) fn of_all_shards(&self, share_bytes: usize) -> usize {
+        share_bytes.saturating_mul(usize::from(self.router.shard_count()))
+    }
+
+    /// For the groups and transactional ids of all shards together.
+    pub(super) fn coordinator_bytes_max(&self) -> usize {
+        self.of_all_shards(self.memory.group_bytes)
+    }
+
+    pub(super) fn continuing_producers(&self) -> &ContinuingProducers {
+        &self.continuing
+    }
+
     pub(super) fn cache_loans(&self) -> CacheLoans {
         self.cache_loans
     }
@@ -169,6 +194,20 @@ impl ShardContext {
     /// What each batch is bounded by that this shard inflates.
     pub(super) fn inflate_bounds(&self) -> InflateBounds {
         InflateBounds::holding(self.memory.inflate_window_bytes)
+    }
+
+    /// The bounds that a broker with one shard would have. `None` if they are no larger than this shard's.
+    pub(super) fn large_inflate_bounds(&self) -> Option<InflateBounds> {
+        let bounds = InflateBounds::holding(self.of_all_shards(self.memory.inflate_window_bytes));
+        (bounds != self.inflate_bounds()).then_some(bounds)
+    }
+
+    /// Waits until no other check or lookup of the broker uses the large bounds.
+    pub(super) async fn reserve_large_inflate_bounds(
+        &self,
+    ) -> Option<(InflateBounds, Reservation)> {
+        let bounds = self.large_inflate_bounds()?;
+        Some((bounds, self.budgets.large_decompression.reserve_all().await))
     }
 
     pub fn log_dir(&self) -> &LogDir {

@@ -86,8 +86,7 @@ impl Housekeeping {
             .group_figures
             .take_due(now, Duration::from_millis(GROUP_FIGURES_MS))
         {
-            let group_bytes = parts.groups.take_stock(parts.transactions.bytes());
-            parts.transactions.share_memory(group_bytes);
+            parts.groups.publish_gauges();
             parts.transactions.publish_gauges();
         }
         if parts.activity.active_count() > 0

@@ -2,7 +2,7 @@
 //!
 //! Owns: its partitions with their open files, chunks and reads, the coordinators, and the tasks that write, sync and clean up logs.
 //! Must never know: API versions, Kafka error codes, sockets.
-//! Runs on: its own core, in one executor. Shards talk through messages and share little else: the log directory's state, the cache budget,
+//! Runs on: its own core, in one executor. Shards talk through messages and share little else: the log directory's state, memory budgets,
 //! the rates of background work, the counters of long polls and the high watermark file.
 //! After a crash: the partition directories and the journal remain. Records that were only in memory had not been acknowledged, except
 //! with `write.caching`.
@@ -16,6 +16,7 @@ mod attention;
 pub mod call;
 pub mod command;
 pub mod context;
+mod continuing_producers;
 mod coordinators;
 pub mod disk_guard;
 mod disk_scheduler;
@@ -42,6 +43,7 @@ pub mod runtime;
 mod sampler;
 pub mod send_turns;
 pub mod session_watch;
+pub mod shared_budgets;
 pub mod shared_high_watermarks;
 mod slots;
 mod sync_interval;

@@ -1,4 +1,5 @@
 //! One shard's memory limits for everything that grows with its load. The memory is divided up once for the whole process.
+//! The shards pool their shares for groups, cleaner keys and fetch sessions, so that one job can use all of them.
 
 use corelog_storage::producers::producer_state::PRODUCERS_PER_PARTITION_MAX;
 

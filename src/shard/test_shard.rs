@@ -21,6 +21,7 @@ use crate::memory_share::MemoryShare;
 use crate::open_ring::OpenRing;
 use crate::parts::Parts;
 use crate::router::Router;
+use crate::shared_budgets::SharedBudgets;
 use corelog_base::config::BrokerConfig;
 use corelog_base::metrics::{MetricsRegistry, ShardFigures};
 use corelog_base::model::{
@@ -125,6 +126,7 @@ impl TestShard {
                 inflate_window_bytes: plenty,
                 cleaner_key_bytes: plenty,
             },
+            budgets: SharedBudgets::default(),
             open_files_max: 32,
         });
         for id in recovered {

@@ -190,7 +190,6 @@ impl Broker {
             (Gauge::ReplyBytesInFlight, MEMORY.reply_bytes),
             (Gauge::TailCacheBytes, self.tail_cache_bytes),
             (Gauge::CacheBlockBytes, self.tail_cache_bytes),
-            (Gauge::GroupBytes, MEMORY.group_bytes),
             (Gauge::WriteBackBytes, self.unwritten_bytes_max),
         ];
         for (gauge, budget_bytes) in each {
@@ -199,7 +198,14 @@ impl Broker {
                 return Some(format!("{gauge:?} is {most} of {budget_bytes}"));
             }
         }
-        None
+        let pooled = [Gauge::GroupBytes, Gauge::TransactionBytes];
+        let of_shards = shards
+            .iter()
+            .flat_map(|shard| pooled.map(|gauge| shard.gauge(gauge)));
+        let (used_bytes, budget_bytes) =
+            (of_shards.sum::<u64>(), shards.len() * MEMORY.group_bytes);
+        (used_bytes > budget_bytes as u64)
+            .then(|| format!("the coordinators use {used_bytes} of {budget_bytes}"))
     }
 
     /// In its last life.

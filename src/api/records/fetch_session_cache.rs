@@ -9,8 +9,8 @@
 //! | 0 | A full fetch that replaces the connection's session. The response has session id 0 if a limit is reached. |
 //! | other | An incremental fetch. The id and the epoch must be the session's. |
 //!
-//! Two limits apply: `max.incremental.fetch.session.cache.slots` sessions on the broker, and `MemoryShare::fetch_session_bytes` on each
-//! shard. At either limit the shard evicts its stale sessions, least recently used first. If that is not enough, a new session is declined,
+//! Two limits apply: `max.incremental.fetch.session.cache.slots` sessions on the broker, and the memory that all shards have for
+//! sessions. At either limit the shard evicts its stale sessions, least recently used first. If that is not enough, a new session is declined,
 //! and a session that has grown is evicted.
 
 use std::cell::{Cell, RefCell};
@@ -44,6 +44,8 @@ pub struct SessionSlots(Arc<Slots>);
 struct Slots {
     count_max: usize,
     used_count: AtomicUsize,
+    /// By the sessions of all shards.
+    used_bytes: AtomicUsize,
     created_count: AtomicU32,
 }
 
@@ -59,6 +61,7 @@ type ParkedKey = (Monotonic, i32);
 
 struct Budget {
     slots: SessionSlots,
+    /// For all shards together.
     bytes_max: usize,
     used_bytes: Cell<usize>,
     metrics: ShardMetrics,
@@ -90,6 +93,7 @@ impl SessionSlots {
         Self(Arc::new(Slots {
             count_max,
             used_count: AtomicUsize::new(0),
+            used_bytes: AtomicUsize::new(0),
             created_count: AtomicU32::new(0),
         }))
     }
@@ -101,10 +105,18 @@ impl SessionSlots {
     }
 }
 
+impl Budget {
+    /// What the other shards leave to this one. Shards that grow at the same moment may pass the limit by one request each.
+    fn shard_bytes_max(&self) -> usize {
+        let others_bytes = self.slots.0.used_bytes.load(Ordering::Relaxed) - self.used_bytes.get();
+        self.bytes_max.saturating_sub(others_bytes)
+    }
+}
+
 impl Reservation {
     /// `None` unless a slot and `bytes` are free. The bytes are not taken yet.
     fn new(budget: &Rc<Budget>, bytes: usize) -> Option<Self> {
-        if budget.used_bytes.get() + bytes > budget.bytes_max {
+        if budget.used_bytes.get() + bytes > budget.shard_bytes_max() {
             return None;
         }
         let slots = &budget.slots.0;
@@ -125,8 +137,16 @@ impl Reservation {
     fn resize(&mut self, partition_count: usize, bytes: usize) -> bool {
         let budget = &self.budget;
         let used_bytes = budget.used_bytes.get() - self.bytes + bytes;
-        if used_bytes > budget.bytes_max {
+        if bytes > self.bytes && used_bytes > budget.shard_bytes_max() {
             return false;
+        }
+        if bytes != self.bytes {
+            let change = bytes.wrapping_sub(self.bytes);
+            budget
+                .slots
+                .0
+                .used_bytes
+                .fetch_add(change, Ordering::Relaxed);
         }
         budget.used_bytes.set(used_bytes);
         let metrics = &budget.metrics;
@@ -224,7 +244,7 @@ impl ConnectionSession {
         };
         session.next_epoch = epoch_after(request.session_epoch);
         // Checked before the update, so that a request of any size cannot take memory beyond what a shard has for sessions.
-        if memory_bytes_max(request) > self.cache.budget.bytes_max {
+        if memory_bytes_max(request) > self.cache.budget.shard_bytes_max() {
             return Err(self.evict(session));
         }
         session.partitions.update(request, now).await;

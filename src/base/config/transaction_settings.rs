@@ -96,7 +96,8 @@ pub(super) const TRANSACTION_SETTINGS: &[Setting] = &[
         .ms()
         .doc(
             "Time after its last transaction at which a transactional id is forgotten. An id \
-             with an open transaction never expires.",
+             with an open transaction never expires. If the memory for ids is full, an id may \
+             expire once it has been idle for its transaction timeout.",
         ),
 ];
 

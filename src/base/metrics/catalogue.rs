@@ -84,6 +84,7 @@ catalogue! {
         TransactionCommits => ("transaction_commits", "Committed transactions whose markers are written"),
         TransactionAborts => ("transaction_aborts", "Aborted transactions whose markers are written, including timeouts and fencing"),
         TransactionTimeouts => ("transaction_timeouts", "Transactions aborted because they exceeded their timeout"),
+        TransactionalIdEvictions => ("transactional_id_evictions", "Idle transactional ids that expired early because new ids needed their memory"),
         TransactionLimitRefusals => ("transaction_limit_refusals", "Requests refused at a limit on transactional ids, open transactions or \
              partitions per transaction"),
         TransactionRecordsSkipped => ("transaction_records_skipped", "Damaged or unreadable __transaction_state records skipped while loading"),

@@ -96,26 +96,16 @@ impl GroupHost {
         }
     }
 
-    /// Adds up the groups, for their figures and their memory: each partition may grow by an equal part of what is left of the shard's, so
-    /// that together they never exceed it. Returns the memory in use.
-    pub fn take_stock(&self, used_by_transactions_bytes: usize) -> usize {
+    pub fn publish_gauges(&self) {
         let all = self.hosted.all();
         let publish = |gauge, of: fn(&HostedGroups) -> usize| {
             let sum: usize = all.iter().map(|it| of(it)).sum();
             self.context.metrics().set_gauge(gauge, sum as u64);
-            sum
         };
         publish(Gauge::Groups, |it| it.coordinator().group_count());
         publish(Gauge::GroupMembers, |it| it.coordinator().member_count());
         publish(Gauge::GroupPartitionsLoading, |it| it.is_loading().into());
-        let used_bytes = publish(Gauge::GroupBytes, |it| it.coordinator().bytes());
-        let total_bytes = self.context.memory().group_bytes;
-        let left_bytes = total_bytes.saturating_sub(used_bytes + used_by_transactions_bytes);
-        for groups in &all {
-            let bytes_max = groups.coordinator().bytes() + left_bytes / all.len();
-            groups.coordinator().set_bytes_max(bytes_max);
-        }
-        used_bytes
+        publish(Gauge::GroupBytes, |it| it.coordinator().bytes());
     }
 
     /// The groups whose coordinator accepts requests now.

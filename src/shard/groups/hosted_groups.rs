@@ -16,6 +16,7 @@ use crate::coordinators::tenure::{NotServing, Tenure};
 use crate::groups::batch::{LogWrite, QueuedWrite, batches_of, topic_id_in};
 use crate::hosted::partition::HostedPartition;
 use crate::reply_group::ReplySlot;
+use crate::shared_budgets::Usage;
 use crate::write::intake::Intake;
 use corelog_base::metrics::{Counter, Latency};
 use corelog_base::model::{Offset, TimestampMs, TopicId, TopicName};
@@ -49,6 +50,7 @@ pub struct HostedGroups {
     writes: RefCell<Vec<QueuedWrite>>,
     /// Changes of all groups that are in progress, some groups at a time.
     sliced_count: Cell<usize>,
+    usage: Usage,
 }
 
 impl HostedGroups {
@@ -67,6 +69,7 @@ impl HostedGroups {
             has_deletions: Cell::new(false),
             writes: RefCell::default(),
             sliced_count: Cell::new(0),
+            usage: context.budgets().groups.usage(),
         });
         if !groups.is_loading() {
             groups.coordinator().loaded(context.clock().monotonic());
@@ -210,7 +213,15 @@ impl HostedGroups {
             self.context.clock().monotonic(),
             self.context.stamping_time(),
         );
+        let others_bytes =
+            self.usage.of_others_bytes() + self.context.budgets().transactions.bytes();
+        let bytes_max = self
+            .context
+            .coordinator_bytes_max()
+            .saturating_sub(others_bytes);
+        self.coordinator().set_bytes_max(bytes_max);
         let effects = call(&mut self.coordinator(), now, wall);
+        self.usage.set(self.coordinator().bytes());
         let metrics = self.context.metrics();
         metrics.count(Counter::GroupRebalances, effects.generation_count);
         for (slot, answer) in effects.answers {
@@ -319,6 +330,7 @@ impl HostedCoordinator for HostedGroups {
 
     fn stop(&self) {
         self.writes.take();
+        self.usage.set(0);
         let answers = self.coordinator().stop();
         for (slot, answer) in answers {
             self.context.router().fill(slot, Ok(answer));

@@ -152,6 +152,8 @@ impl MetadataApplier {
         self.deleter.delete_replicas(&delta).await;
         for topic in delta.deleted_topics() {
             self.context.traffic().remove(topic.id);
+            let continuing = self.context.continuing_producers();
+            continuing.on_topic_deleted(&topic.name, image.next_producer_id());
         }
         self.take_configs(&image, &delta).await;
         let unopened = self.hosting.open(self.created_by(&delta)).await;

@@ -13,6 +13,7 @@ use crate::hosted::table::{PartitionTable, check_epoch};
 use crate::slots::Slots;
 use corelog_base::model::limits::SLOW_CHECKS_PER_SHARD_MAX;
 use corelog_base::model::{IsolationLevel, LeaderEpoch, Offset, TimestampMs, TopicPartition};
+use corelog_base::record::InflateBounds;
 use corelog_storage::log::SegmentKey;
 use corelog_storage::reading::newest_record::{NewestOf, newest_timestamp};
 use corelog_storage::reading::reader::{FoundByTime, ReadError, TimestampedOffset, find_by_time};
@@ -146,6 +147,23 @@ impl Lookups {
     ) -> Result<FoundByTime, LookUpError> {
         // Each holds a codec's window and its largest record while others have their turn.
         let _slot = self.slots.take().await;
+        let bounds = self.context.inflate_bounds();
+        let found = self.first_within(bounds, partition, timestamp).await?;
+        // A batch that was passed over may only have needed a larger window.
+        if !found.misleading.is_empty()
+            && let Some((bounds, _reservation)) = self.context.reserve_large_inflate_bounds().await
+        {
+            return self.first_within(bounds, partition, timestamp).await;
+        }
+        Ok(found)
+    }
+
+    async fn first_within(
+        &self,
+        bounds: InflateBounds,
+        partition: &HostedPartition,
+        timestamp: TimestampMs,
+    ) -> Result<FoundByTime, LookUpError> {
         let (views, from, below) = {
             let replica = partition.replica.borrow();
             let log = replica.log();
@@ -161,7 +179,7 @@ impl Lookups {
             timestamp,
             from,
             below,
-            self.context.inflate_bounds(),
+            bounds,
             self.context.read_ahead(),
         )
         .await;

@@ -10,7 +10,7 @@ use crate::coordinators::table::CoordinatorTable;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::table::PartitionTable;
 use crate::transaction_calls::calls::TransactionCalls;
-use crate::transactions::hosted_transactions::{HostedTransactions, SharedMemory};
+use crate::transactions::hosted_transactions::HostedTransactions;
 use crate::write::intake::Intake;
 use corelog_base::metrics::Gauge;
 use corelog_base::model::TopicPartition;
@@ -21,7 +21,6 @@ pub struct TransactionHost {
     context: Rc<ShardContext>,
     intake: Rc<Intake>,
     calls: TransactionCalls,
-    memory: Rc<SharedMemory>,
     hosted: CoordinatorTable<HostedTransactions>,
 }
 
@@ -32,15 +31,12 @@ impl TransactionHost {
         intake: &Rc<Intake>,
         calls: &TransactionCalls,
     ) -> Rc<Self> {
-        let host = Self {
+        Rc::new(Self {
             context: context.clone(),
             intake: intake.clone(),
             calls: calls.clone(),
-            memory: Rc::default(),
             hosted: CoordinatorTable::new(context, table),
-        };
-        host.share_memory(0);
-        Rc::new(host)
+        })
     }
 
     /// This broker has begun to lead the partition. If it is one of `__transaction_state`, its ids are loaded in the background.
@@ -48,13 +44,8 @@ impl TransactionHost {
         if partition.topic.as_str() != TRANSACTION_STATE_TOPIC {
             return;
         }
-        let transactions = HostedTransactions::start(
-            &self.context,
-            &self.intake,
-            &self.calls,
-            &self.memory,
-            partition,
-        );
+        let transactions =
+            HostedTransactions::start(&self.context, &self.intake, &self.calls, partition);
         self.hosted.insert(&transactions);
         if transactions.tenure().is_loading() {
             let host = self.clone();
@@ -72,26 +63,17 @@ impl TransactionHost {
         self.hosted.ask(items, reply);
     }
 
-    pub fn bytes(&self) -> usize {
-        self.memory.used_bytes()
-    }
-
-    /// Transactions may use what the groups leave of the coordinators' memory, and at most half of that memory.
-    pub fn share_memory(&self, used_by_groups_bytes: usize) {
-        let total_bytes = self.context.memory().group_bytes;
-        let left_bytes = total_bytes.saturating_sub(used_by_groups_bytes);
-        self.memory.set_bytes_max(left_bytes.min(total_bytes / 2));
-    }
-
     pub fn publish_gauges(&self) {
         let now = self.context.clock().monotonic();
         let (mut id_count, mut open_count, mut loading_count, mut oldest_age) = (0, 0, 0, None);
+        let mut used_bytes = 0;
         for hosted in self.hosted.all() {
             if hosted.tenure().is_loading() {
                 loading_count += 1;
                 continue;
             }
             let coordinator = hosted.coordinator();
+            used_bytes += coordinator.bytes();
             id_count += coordinator.id_count();
             open_count += coordinator.open_count();
             oldest_age = oldest_age.max(coordinator.oldest_open_age(now));
@@ -99,7 +81,7 @@ impl TransactionHost {
         let metrics = self.context.metrics();
         metrics.set_gauge(Gauge::TransactionalIds, id_count as u64);
         metrics.set_gauge(Gauge::TransactionsOpen, open_count as u64);
-        metrics.set_gauge(Gauge::TransactionBytes, self.bytes() as u64);
+        metrics.set_gauge(Gauge::TransactionBytes, used_bytes as u64);
         metrics.set_gauge(Gauge::TransactionPartitionsLoading, loading_count);
         let oldest_age_s = oldest_age.unwrap_or_default().as_secs();
         metrics.set_gauge(Gauge::CoordinatorOldestTransactionAgeS, oldest_age_s);

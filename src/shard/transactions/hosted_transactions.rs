@@ -1,7 +1,7 @@
 //! Runs the transaction coordinator of one partition of `__transaction_state`, for one leader epoch. It carries out the effects of each
 //! call to the coordinator: it answers pending requests, wakes the writer, and starts a task for the markers of each prepared transaction.
 
-use std::cell::{Cell, Ref, RefCell};
+use std::cell::{Ref, RefCell};
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
@@ -15,6 +15,7 @@ use crate::coordinators::state_writer::{StateWriter, apply_late_appends};
 use crate::coordinators::tenure::{NotServing, Tenure};
 use crate::hosted::partition::HostedPartition;
 use crate::reply_group::ReplySlot;
+use crate::shared_budgets::Usage;
 use crate::transaction_calls::calls::TransactionCalls;
 use crate::write::intake::Intake;
 use corelog_base::metrics::Counter;
@@ -36,23 +37,6 @@ const FENCED_MARKERS_RETRY: Duration = Duration::from_secs(1);
 
 type Slot = ReplySlot<TransactionReply>;
 
-/// The memory of all transaction coordinators of a shard.
-#[derive(Default)]
-pub struct SharedMemory {
-    used_bytes: Cell<usize>,
-    bytes_max: Cell<usize>,
-}
-
-impl SharedMemory {
-    pub fn used_bytes(&self) -> usize {
-        self.used_bytes.get()
-    }
-
-    pub fn set_bytes_max(&self, bytes_max: usize) {
-        self.bytes_max.set(bytes_max);
-    }
-}
-
 pub struct HostedTransactions {
     this: Weak<Self>,
     tenure: Tenure,
@@ -62,9 +46,7 @@ pub struct HostedTransactions {
     coordinator: RefCell<Coordinator<Slot>>,
     /// Ends the tasks that write markers.
     stopped: Event,
-    memory: Rc<SharedMemory>,
-    /// This coordinator's part of the shared memory.
-    counted_bytes: Cell<usize>,
+    usage: Usage,
 }
 
 impl HostedTransactions {
@@ -73,7 +55,6 @@ impl HostedTransactions {
         context: &Rc<ShardContext>,
         intake: &Rc<Intake>,
         calls: &TransactionCalls,
-        memory: &Rc<SharedMemory>,
         partition: &Rc<HostedPartition>,
     ) -> Rc<Self> {
         let leader_epoch = partition.leader_epoch().expect("the partition is led");
@@ -85,8 +66,7 @@ impl HostedTransactions {
             epoch: CoordinatorEpoch(leader_epoch.0),
             coordinator: RefCell::new(Coordinator::new(context.config().transactions)),
             stopped: Event::new(),
-            memory: memory.clone(),
-            counted_bytes: Cell::new(0),
+            usage: context.budgets().transactions.usage(),
         });
         start_tasks(&transactions);
         transactions
@@ -144,12 +124,19 @@ impl HostedTransactions {
             wall: context.append_time(),
         };
         let mut coordinator = self.coordinator.borrow_mut();
+        // Transactions may use what the groups leave of the coordinators' memory, and at most half of that memory.
+        let total_bytes = context.coordinator_bytes_max();
+        let left_bytes = total_bytes.saturating_sub(context.budgets().groups.bytes());
         coordinator.set_memory(Memory {
-            used_by_others_bytes: self.memory.used_bytes() - self.counted_bytes.get(),
-            bytes_max: self.memory.bytes_max.get(),
+            used_by_others_bytes: self.usage.of_others_bytes(),
+            bytes_max: left_bytes.min(total_bytes / 2),
         });
         let effects = call(&mut coordinator, time);
-        self.count_memory(coordinator.bytes());
+        self.usage.set(coordinator.bytes());
+        let evicted_count = coordinator.take_evicted_count();
+        context
+            .metrics()
+            .count(Counter::TransactionalIdEvictions, evicted_count);
         if coordinator.has_writes() {
             self.writer.wake();
         }
@@ -172,12 +159,6 @@ impl HostedTransactions {
             let this = self.this.upgrade().expect("the caller holds a reference");
             executor::spawn_local(self.stopped.wait().or(this.write_markers(prepared))).detach();
         }
-    }
-
-    fn count_memory(&self, bytes: usize) {
-        let before_bytes = self.counted_bytes.replace(bytes);
-        let used_bytes = &self.memory.used_bytes;
-        used_bytes.update(|used_bytes| used_bytes - before_bytes + bytes);
     }
 
     async fn write_markers(self: Rc<Self>, prepared: PreparedTransaction) {
@@ -230,6 +211,10 @@ impl HostedCoordinator for HostedTransactions {
             return self.context().router().fill(slot, Err(error));
         }
         apply_late_appends(&**self);
+        if matches!(request, TransactionRequest::Init(_)) {
+            let judging = self.context().judging_time();
+            self.coordinator.borrow_mut().set_judging_time(judging);
+        }
         self.run(|coordinator, time| coordinator.execute(request, slot, time));
     }
 
@@ -265,7 +250,7 @@ impl HostedCoordinator for HostedTransactions {
 
     fn stop(&self) {
         self.stopped.notify();
-        self.count_memory(0);
+        self.usage.set(0);
         let slots = self.coordinator.borrow_mut().stop();
         for slot in slots {
             let reply = Err(TransactionError::NotCoordinator);

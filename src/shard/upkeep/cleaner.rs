@@ -1,5 +1,8 @@
 //! Schedules log compaction: chooses which log to compact next. A shard compacts one log at a time, in the
 //! background task queue.
+//!
+//! A pass begins with the shard's share of the dedupe buffer and of the decompression memory, so that shards compact in parallel. If the
+//! keys or a batch do not fit, the pass waits for the broker's whole memory of that kind and begins again.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -24,6 +27,7 @@ use corelog_io::{blocking, executor};
 use corelog_storage::cleaner::checkpoint;
 use corelog_storage::cleaner::cleaning::{Cleaning, CleaningError, Work};
 use corelog_storage::cleaner::dirtiness::{CleaningBounds, Dirtiness};
+use corelog_storage::cleaner::offset_map::OffsetMap;
 use corelog_storage::cleaner::pass::{Expiring, Pass};
 use corelog_storage::cleaner::segment_group::SegmentGroup;
 use corelog_storage::cleaner::segment_source::SegmentSource;
@@ -312,12 +316,27 @@ impl Cleaner {
             .checkpoint(partition)
             .await
             .map_err(|_| CleaningError::Ended)?;
-        let map_bytes = self.context.config().cleaner_dedupe_buffer_bytes
-            / usize::from(self.context.router().shard_count());
-        let map_bytes = map_bytes.min(self.context.memory().cleaner_key_bytes);
+        let (budgets, large_bounds) = (self.context.budgets(), self.context.large_inflate_bounds());
+        let buffer_bytes = self
+            .context
+            .of_all_shards(self.context.memory().cleaner_key_bytes)
+            .min(self.context.config().cleaner_dedupe_buffer_bytes);
+        let mut map_bytes_max = buffer_bytes / usize::from(self.context.router().shard_count());
+        let (mut bounds, mut needs_large_bounds) = (self.context.inflate_bounds(), false);
         let mut first_dirty = dirtiness.first_dirty;
         let mut supervisor = async |work: Work| self.supervise(partition, work).await;
-        loop {
+        'passes: loop {
+            // Always in this order, and neither is held from the pass before.
+            let _large = if needs_large_bounds {
+                Some(budgets.large_compaction.reserve_all().await)
+            } else {
+                None
+            };
+            let offset_count = dirtiness.first_uncleanable.since(first_dirty);
+            let wanted_bytes = OffsetMap::bytes_for(u64::try_from(offset_count).unwrap_or(0));
+            let map_bytes = wanted_bytes.min(map_bytes_max);
+            let _keys = budgets.cleaner_keys.reserve(map_bytes, buffer_bytes).await;
+            self.swapper.check_may_clean(partition)?;
             let config = partition.config.get();
             let transactions = TransactionFilter::new(
                 partition.replica.borrow().producers().transactions(),
@@ -333,12 +352,14 @@ impl Cleaner {
                 judging: self.context.judging_time(),
                 stamping: self.context.stamping_time(),
                 delete_retention_ms: config.delete_retention_ms,
-                bounds: self.context.inflate_bounds().kept_in(CLEANED_BATCH_WINDOWS),
+                bounds: bounds.kept_in(CLEANED_BATCH_WINDOWS),
             };
             let pass = Pass::new(
                 partition.replica.borrow().log().epochs(),
                 self.removable_below(partition, first_dirty),
-            );
+            )
+            .keeping_last_batch(partition.replica.borrow().last_stable_offset())
+            .stopping_at_unreadable(large_bounds.is_some() && !needs_large_bounds);
             let (segments, last_of_producers) = {
                 let replica = partition.replica.borrow();
                 let sealed = replica.log().sealed().iter();
@@ -351,6 +372,10 @@ impl Cleaner {
             let map = cleaning
                 .map_keys(&segments, first_dirty, map_bytes, &mut supervisor)
                 .await?;
+            if map.end() < dirtiness.first_uncleanable && map_bytes_max < buffer_bytes {
+                map_bytes_max = buffer_bytes;
+                continue;
+            }
             if map.end() <= first_dirty && !dirtiness.is_clean() {
                 return Err(CleaningError::Ended);
             }
@@ -366,6 +391,10 @@ impl Cleaner {
                         self.swapper.discard(partition, &group).await;
                         return Err(error);
                     }
+                }
+                if let Some(large) = large_bounds.filter(|_| pass.has_stopped()) {
+                    (bounds, needs_large_bounds) = (large, true);
+                    continue 'passes;
                 }
             }
             first_dirty = map.end();

@@ -10,7 +10,7 @@ use crate::context::ShardContext;
 use crate::growth_budget::{Growth, GrowthBudget};
 use crate::hosted::parked::{BatchSource, UncheckedBatch};
 use crate::hosted::partition::HostedPartition;
-use crate::slots::Slots;
+use crate::slots::{Slot, Slots};
 use corelog_base::config::{self, CompressionType, TopicConfig};
 use corelog_base::metrics::Counter;
 use corelog_base::model::limits::CHECK_STEP_BYTES;
@@ -18,7 +18,8 @@ use corelog_base::model::limits::SLOW_CHECKS_PER_SHARD_MAX;
 use corelog_base::record::recompress::{Recompression, RecompressionPlan};
 use corelog_base::record::validate::{Validation, validate_within};
 use corelog_base::record::{
-    Compression, RecordBatchHeader, RecordValidation, TimestampType, ValidBatch, ValidationRules,
+    Compression, InflateBounds, InvalidBatch, RecordBatchHeader, RecordValidation, TimestampType,
+    ValidBatch, ValidationRules,
 };
 use corelog_io::executor;
 use corelog_partition::checked_batch::CheckedBatch;
@@ -145,7 +146,22 @@ impl Checker {
         if target.is_some() {
             rules.records = RecordValidation::Full;
         }
-        let (batch, plain_bytes) = self.validate(partition, &records, source, rules).await?;
+        let validate = async |bounds, slot| {
+            self.validate(partition, &records, source, rules, bounds, slot)
+                .await
+        };
+        let mut validated = validate(self.context.inflate_bounds(), None).await;
+        if let Err(PartitionError::InvalidBatch(InvalidBatch::InflatingTakesTooMuch { .. })) =
+            validated
+        {
+            // The slot first, so that the broker's only large window is never held by a task that waits.
+            let slot = self.slots.take().await;
+            if let Some((bounds, _reservation)) = self.context.reserve_large_inflate_bounds().await
+            {
+                validated = validate(bounds, Some(slot)).await;
+            }
+        }
+        let (batch, plain_bytes) = validated?;
         let Some(target) = target else {
             return Ok((CheckedBatch::of(batch, records), None));
         };
@@ -197,17 +213,14 @@ impl Checker {
         records: &[u8],
         source: BatchSource,
         rules: ValidationRules,
+        bounds: InflateBounds,
+        mut slot: Option<Slot>,
     ) -> Result<(ValidBatch, Option<usize>), PartitionError> {
         let epoch = partition.leader_epoch()?;
-        let mut slot = None;
         loop {
-            let mut validation = Validation::begin(
-                records,
-                rules,
-                self.context.inflate_bounds(),
-                self.context.clock().now(),
-            )
-            .map_err(PartitionError::InvalidBatch)?;
+            let mut validation =
+                Validation::begin(records, rules, bounds, self.context.clock().now())
+                    .map_err(PartitionError::InvalidBatch)?;
             let mut step_bytes = CHECK_FIRST_STEP_BYTES;
             loop {
                 executor::yield_if_needed().await;

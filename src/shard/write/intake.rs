@@ -12,6 +12,7 @@ use futures_lite::future;
 use crate::call::{Call, ReplyTo};
 use crate::command::{AppendDone, AppendReply, AppendRequest, PartitionError};
 use crate::context::ShardContext;
+use crate::continuing_producers::{Start, Target};
 use crate::growth_budget::Growth;
 use crate::hosted::parked::{BatchSource, Parked, UncheckedBatch};
 use crate::hosted::partition::{HostedPartition, HostedReplica};
@@ -35,6 +36,7 @@ use corelog_partition::leader::Acks;
 use corelog_partition::replica::{Outcome, ProducerRefusal};
 use corelog_storage::copied_run::CopiedRun;
 use corelog_storage::log::Admission;
+use corelog_storage::producers::producer_state::ProducerBatch;
 
 #[cfg(test)]
 mod tests;
@@ -123,7 +125,12 @@ impl Intake {
                                 ),
                             }
                         }
-                        Err(why) => self.replies.refuse(token, why),
+                        Err(why) => {
+                            self.context
+                                .continuing_producers()
+                                .on_refused_unread(item.partition);
+                            self.replies.refuse(token, why);
+                        }
                     }
                 }
             }
@@ -285,6 +292,29 @@ impl Intake {
         }
     }
 
+    fn start_of(
+        &self,
+        partition: &HostedPartition,
+        replica: &HostedReplica,
+        batch: &CheckedBatch,
+    ) -> Start {
+        let unknown = ProducerBatch::of(batch.header())
+            .filter(|batch| !replica.producers().knows(batch.producer_id));
+        let (Some(batch), Ok(leader)) = (unknown, replica.leader()) else {
+            return Start::AsUsual;
+        };
+        if leader.is_unverified() || leader.holds_batches() {
+            return Start::AsUsual;
+        }
+        let target = Target {
+            topic: &partition.topic,
+            partition: partition.partition,
+            leader_epoch: leader.epoch(),
+            log_end: replica.log().end().offset,
+        };
+        self.context.continuing_producers().check(&target, &batch)
+    }
+
     /// Hands the partition's next batch to its replica. False if it must wait for room or memory: it is then the first parked batch.
     fn append_checked(
         &self,
@@ -305,9 +335,22 @@ impl Intake {
             replica
                 .producers_mut()
                 .forget_if_expired(batch.header(), || self.context.producer_expiry());
-            self.counting_memory(&mut replica, |replica| {
-                replica.append(&batch, token.transaction(), wall, now.as_ns())
-            })
+            match self.start_of(partition, &replica, &batch) {
+                Start::Refused(why) => Outcome::Refused {
+                    why,
+                    confirm_at: Offset::ZERO,
+                },
+                start => self.counting_memory(&mut replica, |replica| {
+                    let continues = start == Start::Continues;
+                    replica.append_continuing(
+                        &batch,
+                        token.transaction(),
+                        continues,
+                        wall,
+                        now.as_ns(),
+                    )
+                }),
+            }
         };
         let may_be_replaced = partition.may_be_replaced(&self.context);
         let mut replica = partition.replica.borrow_mut();
@@ -350,6 +393,8 @@ impl Intake {
                 // A duplicate has the offset of its original.
                 if base_offset >= end_before {
                     let header = batch.header();
+                    let continuing = self.context.continuing_producers();
+                    continuing.on_appended(partition.partition, header.producer_id);
                     let record_count = header.record_count as u64;
                     partition
                         .traffic

@@ -13,6 +13,7 @@ use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::table::PartitionTable;
 use crate::memory_share::PRODUCER_BYTES;
+use crate::shared_budgets::Usage;
 use corelog_io::clock::Monotonic;
 use corelog_storage::producers::producer_state::ProducerState;
 
@@ -29,6 +30,7 @@ pub struct ProducerMemory {
     table: Rc<PartitionTable>,
     producer_count_max: usize,
     aborted_bytes_max: usize,
+    aborted_usage: Usage,
     grown_bytes: Cell<usize>,
     /// `None` until the first count, which covers what recovery has loaded.
     counted_at: Cell<Option<Monotonic>>,
@@ -50,6 +52,7 @@ impl ProducerMemory {
             table: table.clone(),
             producer_count_max: limits.producer_count,
             aborted_bytes_max: limits.aborted_bytes,
+            aborted_usage: context.budgets().aborted_indexes.usage(),
             grown_bytes: Cell::new(0),
             counted_at: Cell::new(None),
             aborted_share_bytes: Cell::new(None),
@@ -86,13 +89,19 @@ impl ProducerMemory {
         let partitions = self.table.all();
 
         let index_bytes: usize = partitions.iter().map(|hosted| aborted_bytes(hosted)).sum();
-        let is_over = index_bytes > self.aborted_bytes_max;
+        self.aborted_usage.set(index_bytes);
+        // A shard cannot give back what it has borrowed, so borrowing ends when half of all shares is used.
+        let lendable_bytes = self.context.of_all_shards(self.aborted_bytes_max) / 2;
+        let limit_bytes = lendable_bytes
+            .saturating_sub(self.aborted_usage.of_others_bytes())
+            .max(self.aborted_bytes_max);
+        let is_over = index_bytes > limit_bytes;
         self.aborted_share_bytes
-            .set(is_over.then(|| self.aborted_bytes_max / partitions.len()));
+            .set(is_over.then(|| limit_bytes / partitions.len()));
         if is_over && self.may_warn() {
             tracing::warn!(
                 index_bytes,
-                limit_bytes = self.aborted_bytes_max,
+                limit_bytes,
                 "the memory for aborted transactions is full: the partitions with the most of them refuse new transactions; shorten their retention or give the broker more memory"
             );
         }

@@ -143,7 +143,8 @@ impl Cleaning<'_> {
             .await
     }
 
-    /// Writes what stays of a group. `None` if that is all of it, in one segment as before: then there is nothing to replace.
+    /// Writes what stays of a group. `None` if that is all of it, in one segment as before: then there is nothing to replace. Also
+    /// `None` if the pass has stopped.
     pub async fn clean_in(
         &self,
         pass: &Pass,
@@ -180,14 +181,23 @@ impl Cleaning<'_> {
                 };
                 let is_last = is_last_segment && header.next_offset() == group.next_offset();
                 filter.judging = pass.time_for(&header, self.judging);
-                let filtered = filter
-                    .apply(&header, batch, is_last)
-                    .await
-                    .map_err(|source| CleaningError::Rewrite {
-                        base_offset: header.base_offset,
-                        source,
-                    })?;
+                let mut filtered =
+                    filter
+                        .apply(&header, batch, is_last)
+                        .await
+                        .map_err(|source| CleaningError::Rewrite {
+                            base_offset: header.base_offset,
+                            source,
+                        })?;
+                if pass.ends_visible_log(&header)
+                    && filtered.removed_count == u64::from(header.record_count.unsigned_abs())
+                {
+                    (filtered.kept, filtered.removed_count) = (Kept::AsItIs, 0);
+                }
                 if let Some(reason) = filtered.unreadable {
+                    if pass.on_unreadable() {
+                        return Ok(None);
+                    }
                     let (path, offset) = (segment.path().display(), header.base_offset);
                     tracing::warn!(%path, %offset, %reason, "cannot decode the records of a batch; compaction keeps the batch \
                          unchanged");

@@ -21,6 +21,7 @@
 //! - The batch that holds a producer's last sequence number is kept, even if it becomes empty.
 //! - The last batch of each segment is kept in the same way. A segment therefore still ends where the next segment starts, and recovery can
 //!   distinguish a compaction gap from lost data.
+//! - The last batch that consumers can read is never emptied (see `pass`).
 //! - The first batch of each leader epoch leaves an empty batch behind, so that recovery can rebuild `leader-epoch-checkpoint` exactly.
 //! - Tombstones and markers are removed only below the offset that the shard allows (see `pass`).
 //! - Compaction stops at the last stable offset. The records of aborted transactions are removed, and their keys replace nothing.

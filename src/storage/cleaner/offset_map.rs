@@ -36,8 +36,7 @@ impl OffsetMap {
     /// For `key_count` keys at most, and in no more than `bytes_max` of memory, but at least for one key.
     pub fn new(key_count: u64, bytes_max: usize, start: Offset) -> Self {
         let slots_max = (bytes_max / SLOT_BYTES).max(2);
-        let wanted = key_count.saturating_mul(100) / LOAD_PERCENT_MAX as u64 + 2;
-        let slots = usize::try_from(wanted).unwrap_or(usize::MAX).min(slots_max);
+        let slots = (Self::bytes_for(key_count) / SLOT_BYTES).min(slots_max);
         Self {
             slots: vec![FREE; slots],
             used: 0,
@@ -45,6 +44,12 @@ impl OffsetMap {
             secret: random::uuid().as_u64_pair(),
             end: start,
         }
+    }
+
+    /// The memory of a map that has room for `key_count` keys.
+    pub fn bytes_for(key_count: u64) -> usize {
+        let slots = key_count.saturating_mul(100) / LOAD_PERCENT_MAX as u64 + 2;
+        usize::try_from(slots).map_or(usize::MAX, |slots| slots.saturating_mul(SLOT_BYTES))
     }
 
     /// Notes that `key` is at `offset`, which is above every one before; false if there is no room for another key.

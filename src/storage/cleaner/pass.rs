@@ -10,6 +10,9 @@ use corelog_base::record::RecordBatchHeader;
 pub struct Pass {
     epoch_starts: Vec<Offset>,
     removable_below: Offset,
+    visible_end: Option<Offset>,
+    stops_at_unreadable: bool,
+    has_stopped: Cell<bool>,
     expiring: Cell<Option<Expiring>>,
 }
 
@@ -44,8 +47,42 @@ impl Pass {
         Self {
             epoch_starts: entries.map(|entry| entry.start_offset).collect(),
             removable_below,
+            visible_end: None,
+            stops_at_unreadable: false,
+            has_stopped: Cell::new(false),
             expiring: Cell::new(None),
         }
+    }
+
+    /// The batch that ends at `last_stable_offset` is not emptied. Kafka never cleans it, because it is in the active segment. A fetch
+    /// would have to return the empty batch alone, after which kafka-go reads the partition again from offset 1.
+    pub fn keeping_last_batch(self, last_stable_offset: Offset) -> Self {
+        Self {
+            visible_end: Some(last_stable_offset),
+            ..self
+        }
+    }
+
+    /// With `stops`, a batch whose records cannot be read ends the pass, so that it can be repeated with larger bounds.
+    pub fn stopping_at_unreadable(self, stops: bool) -> Self {
+        Self {
+            stops_at_unreadable: stops,
+            ..self
+        }
+    }
+
+    pub fn has_stopped(&self) -> bool {
+        self.has_stopped.get()
+    }
+
+    /// Returns whether the pass has stopped.
+    pub(super) fn on_unreadable(&self) -> bool {
+        self.has_stopped.set(self.stops_at_unreadable);
+        self.stops_at_unreadable
+    }
+
+    pub(super) fn ends_visible_log(&self, header: &RecordBatchHeader) -> bool {
+        self.visible_end == Some(header.next_offset())
     }
 
     /// Valid once the pass has seen all its groups.

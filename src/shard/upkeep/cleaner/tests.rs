@@ -51,6 +51,7 @@ async fn with_tombstone(shard: &TestShard) -> Rc<HostedPartition> {
         COMPACT[0],
         ("delete.retention.ms", "5000"),
         ("segment.ms", "1000"),
+        ("min.cleanable.dirty.ratio", "0.01"),
     ];
     let partition = shard.create("t", &settings).await;
     for (key, value) in [(b"k", Some(&b"v"[..])), (b"k", None), (b"l", Some(b"v"))] {
@@ -135,5 +136,22 @@ fn a_cleaning_that_a_policy_change_interrupts_has_marked_the_log_as_compacted() 
         assert_eq!(shard.figures.counter(Counter::CleanerRuns), 0);
         let stored = checkpoint::read(partition.directory.path()).unwrap();
         assert_eq!(stored, Some(Ok(Offset::ZERO)));
+    });
+}
+
+#[test]
+fn the_last_batch_of_an_idle_log_keeps_its_tombstone_until_another_batch_follows() {
+    TestShard::run(async |shard| {
+        let partition = with_tombstone(&shard).await;
+        for (key, value, expected) in [(b"l", None, [3]), (b"m", Some(&b"v"[..]), [4])] {
+            let now = shard.parts.context.clock().now();
+            let batch = BatchBuilder::new().record(now, Some(key), value).build();
+            shard.append(&partition, batch.into()).await.unwrap();
+            for _ in 0..6 {
+                shard.pass(6).await;
+                shard.parts.cleaner.round().await;
+            }
+            assert_eq!(shard.offsets(&partition, 0).await.unwrap(), expected);
+        }
     });
 }

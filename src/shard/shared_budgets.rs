@@ -1,0 +1,170 @@
+//! The memory budgets that all shards draw from, so that one job can use what idle shards leave free.
+
+use std::cell::Cell;
+use std::collections::VecDeque;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use corelog_io::answer::{AnswerSender, answer};
+
+/// One for each broker. A clone is the same budgets.
+#[derive(Clone, Default)]
+pub struct SharedBudgets {
+    pub(crate) cleaner_keys: Pool,
+    /// The right to decompress with the broker's window, for one compaction and for one check or lookup at a time.
+    pub(crate) large_compaction: Pool,
+    pub(crate) large_decompression: Pool,
+    pub(crate) groups: Total,
+    pub(crate) transactions: Total,
+    pub(crate) aborted_indexes: Total,
+}
+
+/// The memory that several owners use together. Owners on different shards may pass a limit by one request each.
+#[derive(Clone, Default)]
+pub(crate) struct Total(Arc<AtomicUsize>);
+
+/// One owner's part of a [`Total`], until it is dropped.
+pub(crate) struct Usage {
+    total: Total,
+    bytes: Cell<usize>,
+}
+
+impl Total {
+    pub fn bytes(&self) -> usize {
+        self.0.load(Ordering::Relaxed)
+    }
+
+    pub fn usage(&self) -> Usage {
+        Usage {
+            total: self.clone(),
+            bytes: Cell::new(0),
+        }
+    }
+}
+
+impl Usage {
+    pub fn set(&self, bytes: usize) {
+        let change = bytes.wrapping_sub(self.bytes.replace(bytes));
+        if change != 0 {
+            self.total.0.fetch_add(change, Ordering::Relaxed);
+        }
+    }
+
+    pub fn of_others_bytes(&self) -> usize {
+        self.total.bytes() - self.bytes.get()
+    }
+}
+
+impl Drop for Usage {
+    fn drop(&mut self) {
+        self.set(0);
+    }
+}
+
+/// Memory that jobs reserve in the order in which they ask. At the limit they wait. Each shard has only a few such jobs.
+#[derive(Clone, Default)]
+pub(crate) struct Pool(Arc<Mutex<PoolState>>);
+
+#[derive(Default)]
+struct PoolState {
+    reserved_bytes: usize,
+    waiting: VecDeque<Waiter>,
+}
+
+struct Waiter {
+    bytes: usize,
+    limit_bytes: usize,
+    sender: AnswerSender<Reservation>,
+}
+
+/// Part of a [`Pool`], until it is dropped.
+pub(crate) struct Reservation {
+    pool: Pool,
+    bytes: usize,
+}
+
+impl Pool {
+    /// The caller passes the pool's size, because a dynamic config can change it.
+    pub async fn reserve(&self, bytes: usize, limit_bytes: usize) -> Reservation {
+        assert!(bytes <= limit_bytes, "a reservation fits its pool");
+        let (sender, granted) = answer();
+        self.lock().waiting.push_back(Waiter {
+            bytes,
+            limit_bytes,
+            sender,
+        });
+        self.grant();
+        granted.await.expect("a pool answers every waiter")
+    }
+
+    pub async fn reserve_all(&self) -> Reservation {
+        self.reserve(1, 1).await
+    }
+
+    fn grant(&self) {
+        loop {
+            let mut state = self.lock();
+            let reserved_bytes = state.reserved_bytes;
+            let fits = |waiter: &Waiter| reserved_bytes + waiter.bytes <= waiter.limit_bytes;
+            if !state.waiting.front().is_some_and(fits) {
+                return;
+            }
+            let Waiter { bytes, sender, .. } = state.waiting.pop_front().expect("it has a front");
+            state.reserved_bytes += bytes;
+            // If the waiter is gone, sending drops the reservation, which takes the lock.
+            drop(state);
+            let pool = self.clone();
+            sender.send(Reservation { pool, bytes });
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, PoolState> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        self.pool.lock().reserved_bytes -= self.bytes;
+        self.pool.grant();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+
+    use futures_lite::future::{block_on, poll_once};
+
+    use super::*;
+
+    #[test]
+    fn reservations_stay_within_the_pool_and_a_large_one_is_not_overtaken() {
+        block_on(async {
+            let pool = Pool::default();
+            let first = [pool.reserve(40, 100).await, pool.reserve(40, 100).await];
+            let mut cancelled = Box::pin(pool.reserve(50, 100));
+            let (mut large, mut small) = (pin!(pool.reserve(100, 100)), pin!(pool.reserve(5, 100)));
+            assert!(poll_once(&mut cancelled).await.is_none());
+            assert!(poll_once(&mut large).await.is_none());
+            assert!(poll_once(&mut small).await.is_none());
+            drop((cancelled, first));
+            let large = poll_once(&mut large).await.unwrap();
+            assert!(poll_once(&mut small).await.is_none());
+            drop(large);
+            assert!(poll_once(&mut small).await.is_some());
+        });
+    }
+
+    #[test]
+    fn a_total_follows_its_owners_up_and_down_and_forgets_a_dropped_one() {
+        let total = Total::default();
+        let (one, other) = (total.usage(), total.usage());
+        one.set(70);
+        other.set(20);
+        one.set(30);
+        assert_eq!((total.bytes(), other.of_others_bytes()), (50, 30));
+        drop(one);
+        assert_eq!((total.bytes(), other.of_others_bytes()), (20, 0));
+    }
+}

@@ -7,6 +7,9 @@
 //! writes are stalled most of the time   is at its limit, and syncs use up its IOPS   is the longest for a while
 //! ```
 //!
+//! Only a trial tells a long flush at the shortest interval from a high fixed cost. Each trial that fails stalls writes for twice as long,
+//! so the next one waits.
+//!
 //! Long flushes also look like the last row. So the longest interval is held only for a limited time, which doubles while the stalls last.
 
 use std::time::Duration;
@@ -27,6 +30,10 @@ const LONG_FLUSH: Duration = Duration::from_millis(3);
 
 /// After this many windows at the shortest interval, their fastest syncs count as the fixed cost, which may have risen.
 const SHORTEST_WINDOWS_UNTIL_RELEARNING: u32 = 25;
+
+/// The windows between a failed trial of a longer interval and the next trial. The pause doubles with each failure in a row.
+const TRIAL_PAUSE_WINDOWS_MIN: u32 = 64;
+const TRIAL_PAUSE_WINDOWS_MAX: u32 = 512;
 
 const STALLED_WRITE: Duration = Duration::from_millis(25);
 
@@ -56,6 +63,10 @@ pub struct SyncInterval {
     fastest_syncs: Duration,
     /// The latest windows in a row that had the shortest interval: their number and their lowest mean.
     at_shortest: (u32, Duration),
+    /// The interval has doubled once from the shortest.
+    is_on_trial: bool,
+    windows_until_trial: u32,
+    next_trial_pause_windows: u32,
     stalled_windows: u32,
     calm_windows: u32,
     held_until: Option<Monotonic>,
@@ -69,6 +80,9 @@ impl SyncInterval {
             window: Window::default(),
             fastest_syncs: Duration::MAX,
             at_shortest: (0, Duration::MAX),
+            is_on_trial: false,
+            windows_until_trial: 0,
+            next_trial_pause_windows: TRIAL_PAUSE_WINDOWS_MIN,
             stalled_windows: 0,
             calm_windows: 0,
             held_until: None,
@@ -125,9 +139,19 @@ impl SyncInterval {
         }
         let commit = window.fastest_write.unwrap_or_default() * WRITES_PER_SYNC;
         let flush = sync.saturating_sub(self.fastest_syncs.max(commit));
+        self.windows_until_trial = self.windows_until_trial.saturating_sub(1);
         if flush > LONG_FLUSH {
             self.bytes = (self.bytes / 2).max(INTERVAL_BYTES_MIN);
-        } else if flush < SHORT_FLUSH {
+            if std::mem::take(&mut self.is_on_trial) {
+                self.windows_until_trial = self.next_trial_pause_windows;
+                self.next_trial_pause_windows =
+                    (self.next_trial_pause_windows * 2).min(TRIAL_PAUSE_WINDOWS_MAX);
+            }
+        } else if flush < SHORT_FLUSH && self.windows_until_trial == 0 {
+            self.is_on_trial = self.bytes == INTERVAL_BYTES_MIN;
+            if !self.is_on_trial {
+                self.next_trial_pause_windows = TRIAL_PAUSE_WINDOWS_MIN;
+            }
             self.bytes = (self.bytes * 2).min(INTERVAL_BYTES_MAX);
         }
     }
@@ -182,8 +206,8 @@ mod tests {
         throttle_us: 0,
     };
 
-    /// Writes 128 KiB at a time, for a minute on each disk. Returns the mean interval on the last disk, after its first 20 s.
-    fn mean_mib(disks: &[Disk]) -> u64 {
+    /// Writes 128 KiB at a time, for a minute on each disk. Returns the interval at each write to the last disk, after its first 20 s.
+    fn intervals(disks: &[Disk]) -> Vec<u64> {
         let (mut interval, mut now, mut intervals) =
             (SyncInterval::new(), Monotonic::ZERO, Vec::new());
         for disk in disks {
@@ -206,6 +230,11 @@ mod tests {
                 }
             }
         }
+        intervals
+    }
+
+    fn mean_mib(disks: &[Disk]) -> u64 {
+        let intervals = intervals(disks);
         intervals.iter().sum::<u64>() / intervals.len() as u64 / MIB
     }
 
@@ -219,6 +248,20 @@ mod tests {
             }]),
             8
         );
+    }
+
+    #[test]
+    fn a_longer_interval_that_stalls_writes_is_rarely_tried_again() {
+        let intervals = intervals(&[CACHING, CACHING]);
+        let longer = intervals
+            .iter()
+            .filter(|&&bytes| bytes > INTERVAL_BYTES_MIN);
+        assert!(longer.count() * 50 < intervals.len());
+    }
+
+    #[test]
+    fn the_interval_grows_again_after_failed_trials() {
+        assert_eq!(mean_mib(&[CACHING, NETWORK, NETWORK]), 32);
     }
 
     #[test]

@@ -38,6 +38,12 @@ pub(super) fn load(config: &BrokerConfig) -> Result<ClusterWatch, StartError> {
         .map(PeerTransport::with_tls)
         .transpose();
     let peers = peers.map_err(|error| failed("peer", error))?;
+    if let Some(tls) = peers.as_ref().and_then(PeerTransport::tls)
+        && needs_other_nodes(config)
+    {
+        tls.check_node_certificate()
+            .map_err(|error| failed("peer", error))?;
+    }
     if peers.is_some() || !listeners.is_empty() {
         handshake_threads::start();
     }
@@ -50,6 +56,14 @@ pub(super) fn load(config: &BrokerConfig) -> Result<ClusterWatch, StartError> {
         listeners.push(loaded.map_err(|error| failed(ADMIN_TLS_NAME, error))?);
     }
     Ok(ClusterWatch::with_tls(listeners, peers.unwrap_or_default()))
+}
+
+/// A node that is a whole cluster serves clients whatever other nodes would make of its certificate.
+fn needs_other_nodes(config: &BrokerConfig) -> bool {
+    let cluster = &config.cluster;
+    !(cluster.roles.is_broker() && cluster.roles.may_vote())
+        || cluster.voters.keys().any(|voter| *voter != config.node_id)
+        || !cluster.bootstrap_servers.is_empty()
 }
 
 /// Runs no thread on a node without TLS.

@@ -31,7 +31,7 @@ struct MutualTls {
 impl PeerTransport {
     /// Reads the stores, so it blocks.
     pub fn with_tls(config: PeerTlsConfig) -> Result<Self, TlsError> {
-        let stores = ServerTls::load("peer", config.settings.clone())?;
+        let stores = ServerTls::load_for_nodes("peer", config.settings.clone())?;
         Ok(Self(Some(Arc::new(MutualTls {
             config,
             stores,

@@ -61,7 +61,7 @@ pub(super) const TLS_SETTINGS: &[Setting] = &[
     ),
     Setting::password("ssl.keystore.password").per_listener().doc("Password of a PKCS12 key store."),
     Setting::string("ssl.keystore.type", "JKS").online_per_listener().doc(
-        "JKS, PKCS12 or PEM. The file's content decides how it is read. A file in the JKS format must be converted.",
+        "JKS, PKCS12 or PEM. The file's content decides how it is read.",
     ),
     Setting::string("ssl.principal.mapping.rules", "DEFAULT").per_listener().doc(
         "Rules that turn a certificate's subject into a user name: RULE:pattern/replacement/ with an optional L or U, or DEFAULT, \
@@ -76,7 +76,7 @@ pub(super) const TLS_SETTINGS: &[Setting] = &[
     ),
     Setting::password("ssl.truststore.password").per_listener().doc("Password of a PKCS12 trust store."),
     Setting::string("ssl.truststore.type", "JKS").online_per_listener().doc(
-        "JKS, PKCS12 or PEM. The file's content decides how it is read. A file in the JKS format must be converted.",
+        "JKS, PKCS12 or PEM. The file's content decides how it is read.",
     ),
 ];
 

@@ -23,7 +23,7 @@ pub struct TlsSettings {
 /// A private key and its certificate chain.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KeyStore {
-    /// One PKCS12 or PEM file. Its content decides which.
+    /// One PKCS12, JKS or PEM file. Its content decides which.
     File {
         path: PathBuf,
         password: Option<Secret>,
@@ -45,7 +45,7 @@ pub enum KeyStore {
 /// The certificates of the trusted CAs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TrustStore {
-    /// One PKCS12 or PEM file. Its content decides which.
+    /// One PKCS12, JKS or PEM file. Its content decides which.
     File {
         path: PathBuf,
         password: Option<Secret>,
@@ -96,7 +96,7 @@ impl TlsSettings {
                 && !["", "jks", "pkcs12", "pem"].contains(&other.as_str())
             {
                 return Err(format!(
-                    "{name}={other} is not supported: use PEM or PKCS12"
+                    "{name}={other} is not supported: use JKS, PEM or PKCS12"
                 ));
             }
         }

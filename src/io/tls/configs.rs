@@ -8,13 +8,17 @@ use rustls::client::Resumption;
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::CertificateDer;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
-use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::sign::CertifiedKey;
 use rustls::version::{TLS12, TLS13};
 use rustls::{ClientConfig, ServerConfig, SupportedCipherSuite, SupportedProtocolVersion};
 
 use super::error::{StoreProblem, TlsError};
+use super::keys::Keys;
+use super::node_certificate::NodeCertificate;
 use super::stores;
-use super::trust::{ClientVerifier, ServerVerifier, Trust};
+use super::trust::Trust;
+use super::usage::Role;
+use super::verifiers::{ClientVerifier, ServerVerifier};
 use corelog_base::model::{ClientAuth, TlsSettings};
 
 const SUITES_ARE_CHECKED: &str = "a cipher suite exists for one of the versions";
@@ -42,7 +46,7 @@ pub(crate) fn client_config_trusting(
 pub(super) struct Materials {
     provider: Arc<CryptoProvider>,
     versions: Vec<&'static SupportedProtocolVersion>,
-    pub key: Option<Arc<CertifiedKey>>,
+    pub keys: Option<Arc<Keys>>,
     pub trust: Option<Arc<Trust>>,
 }
 
@@ -52,33 +56,54 @@ impl Materials {
         let mut provider = aws_lc_rs::default_provider();
         provider.cipher_suites =
             cipher_suites(provider.cipher_suites, &settings.cipher_suites, &versions)?;
-        let key = settings
+        let keys = settings
             .key_store
             .as_ref()
-            .map(|store| stores::certified_key(store, &provider));
+            .map(|store| stores::keys(store, &provider));
         let trust = settings.trust_store.as_ref().map(stores::trust);
         Ok(Self {
             provider: Arc::new(provider),
             versions,
-            key: key.transpose()?.map(Arc::new),
+            keys: keys.transpose()?.map(Arc::new),
             trust: trust.transpose()?.map(Arc::new),
         })
     }
 
-    pub fn server_config(&self, client_auth: ClientAuth) -> Result<Arc<ServerConfig>, TlsError> {
-        let key = self.key.clone().ok_or(TlsError::NoKeyStore)?;
+    /// Keeps only the key that other nodes most likely accept, because a node has one subject in both directions.
+    pub fn keep_node_key(&mut self, settings: &TlsSettings) -> Result<NodeCertificate, TlsError> {
+        let keys = self.keys.as_ref().ok_or(TlsError::NoKeyStore)?;
+        let trust = self.trust.as_ref().ok_or(TlsError::NoTrustStore)?;
+        let algorithms = &self.provider.signature_verification_algorithms;
+        let judge = |key: &CertifiedKey| {
+            NodeCertificate::judge(&key.cert, trust, settings.verifies_host_name, algorithms)
+        };
+        let key = keys.best(Role::Server, |key| judge(key).outlook);
+        let judged = judge(&key);
+        self.keys = Some(Arc::new(Keys::only(key)));
+        Ok(judged)
+    }
+
+    pub fn server_config(
+        &self,
+        client_auth: ClientAuth,
+        client_role: Role,
+    ) -> Result<Arc<ServerConfig>, TlsError> {
+        let keys = self.keys.clone().ok_or(TlsError::NoKeyStore)?;
         let verifier = if client_auth == ClientAuth::None {
             WebPkiClientVerifier::no_client_auth()
         } else {
-            let trust = self.trust.clone().ok_or(TlsError::NoTrustStore)?;
-            let is_required = client_auth == ClientAuth::Required;
-            Arc::new(ClientVerifier::new(trust, is_required, &self.provider))
+            Arc::new(ClientVerifier {
+                trust: self.trust.clone().ok_or(TlsError::NoTrustStore)?,
+                role: client_role,
+                is_required: client_auth == ClientAuth::Required,
+                algorithms: self.provider.signature_verification_algorithms,
+            })
         };
         let mut config = ServerConfig::builder_with_provider(self.provider.clone())
             .with_protocol_versions(&self.versions)
             .expect(SUITES_ARE_CHECKED)
             .with_client_cert_verifier(verifier)
-            .with_cert_resolver(Arc::new(SingleCertAndKey::from(key)));
+            .with_cert_resolver(keys);
         config.ignore_client_order = true;
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
@@ -96,8 +121,8 @@ impl Materials {
             .expect(SUITES_ARE_CHECKED)
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(verifier));
-        let mut config = match self.key.clone() {
-            Some(key) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(key))),
+        let mut config = match self.keys.clone() {
+            Some(keys) => builder.with_client_cert_resolver(keys),
             None => builder.with_no_client_auth(),
         };
         config.resumption = Resumption::disabled();
@@ -106,8 +131,9 @@ impl Materials {
 }
 
 fn system_trust() -> Result<Arc<Trust>, TlsError> {
-    let trust = Trust::of(rustls_native_certs::load_native_certs().certs);
-    trust.map(Arc::new).ok_or(TlsError::NoSystemRoots)
+    Trust::of_system()
+        .map(Arc::new)
+        .ok_or(TlsError::NoSystemRoots)
 }
 
 /// Both lists say what is allowed, so an entry that rustls lacks is left out.

@@ -35,11 +35,11 @@ pub enum StoreProblem {
     #[error("cannot read it: {0}")]
     Unreadable(#[from] io::Error),
     #[error(
-        "the JKS format is not supported; convert the file with: keytool -importkeystore -srckeystore {0} -destkeystore {0}.p12 \
+        "the JCEKS format is not supported; convert the file with: keytool -importkeystore -srckeystore {0} -destkeystore {0}.p12 \
          -deststoretype PKCS12"
     )]
     Jks(String),
-    #[error("it is neither PEM nor PKCS12")]
+    #[error("it is neither PEM nor PKCS12 nor JKS")]
     UnknownFormat,
     #[error(
         "it is a certificate in DER; convert it with: openssl x509 -inform DER -in OLD -out NEW"
@@ -62,13 +62,11 @@ pub enum StoreProblem {
     ObsoleteCipher,
     #[error("it has no private key")]
     NoKey,
-    #[error(
-        "it has {0} private keys, but must have one: remove the others, as with keytool -delete -alias NAME"
-    )]
+    #[error("it has {0} private keys, but PEM must have one: remove the others")]
     SeveralKeys(usize),
     #[error("it has no certificate")]
     NoCertificate,
-    #[error("the private key does not belong to the first certificate")]
+    #[error("the private key does not belong to the first certificate or to any other")]
     KeyMismatch,
     #[error("the private key must be RSA of 2048 bits or more, ECDSA or Ed25519")]
     KeyType,

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
 
-use super::trust::IssuerIsNoCa;
+use super::defect::Defect;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FailureCause {
@@ -121,26 +121,23 @@ fn of_certificate(error: &CertificateError) -> TlsFailure {
     use FailureCause::{BadCertificate, Expired, UnknownCa, WrongHost};
     let (cause, what) = match error {
         E::Expired | E::ExpiredContext { .. } => (Expired, "has expired".into()),
-        E::NotValidYet | E::NotValidYetContext { .. } => (Expired, "is not valid yet (check the clocks)".into()),
+        E::NotValidYet | E::NotValidYetContext { .. } => {
+            (Expired, "is not valid yet (check the clocks)".into())
+        }
         // A CA with the name of a trusted one but another key gives a bad signature.
-        E::UnknownIssuer | E::BadSignature => (UnknownCa, "is not signed by a CA in the trust store".into()),
+        E::UnknownIssuer | E::BadSignature => {
+            (UnknownCa, "is not signed by a CA in the trust store".into())
+        }
         E::NotValidForName | E::NotValidForNameContext { .. } => (
             WrongHost,
-            format!("is for another host: {error} (only subject alternative names count, not the common name)"),
+            format!(
+                "is for another host: {error} (only subject alternative names count, not the common name)"
+            ),
         ),
-        E::InvalidPurpose | E::InvalidPurposeContext { .. } => (BadCertificate, format!("has the wrong extended key usage: {error}")),
-        E::Other(other) if other.0.is::<IssuerIsNoCa>() => (UnknownCa, IssuerIsNoCa.to_string()),
-        // rustls passes these on only as opaque errors.
-        E::Other(other) if format!("{other:?}").contains("UnsupportedCertVersion") => (
-            BadCertificate,
-            "is X.509 version 1: issue it again with a subject alternative name, which makes it version 3".into(),
-        ),
-        E::Other(other) if format!("{other:?}").contains("EndEntityUsedAsCa") => (UnknownCa, IssuerIsNoCa.to_string()),
-        E::Other(other) if format!("{other:?}").contains("CaUsedAsEndEntity") => (
-            BadCertificate,
-            "is a CA certificate: issue one with basicConstraints=CA:FALSE".into(),
-        ),
-        other => (BadCertificate, format!("is invalid: {other}")),
+        other => match Defect::within(other) {
+            Some(defect) => (defect.cause(), defect.to_string()),
+            None => (BadCertificate, format!("is invalid: {other}")),
+        },
     };
     TlsFailure::new(cause, format!("the certificate {what}"))
 }

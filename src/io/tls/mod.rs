@@ -6,13 +6,18 @@
 //! After a crash: the stores are read again.
 
 mod configs;
+mod defect;
 mod der;
 mod error;
 mod failure;
 mod failure_log;
 pub mod handshake_threads;
 mod http;
+mod jks;
+mod keys;
+mod node_certificate;
 mod pem;
+mod pkcs12;
 mod principal_rules;
 mod server;
 mod stores;
@@ -20,6 +25,8 @@ mod subject;
 #[cfg(test)]
 mod tests;
 mod trust;
+mod usage;
+mod verifiers;
 
 pub use configs::client_config;
 pub(super) use configs::client_config_trusting;

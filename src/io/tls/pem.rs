@@ -1,19 +1,26 @@
 //! Reads certificates and private keys from PEM text.
 //!
 //! Line breaks are optional, because a properties file joins the lines of an inline config. The parsers of rustls require them.
+//! As in Kafka, the number of dashes, header lines and base64 padding do not matter, and a key's content decides its format.
 
 use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-use p12_keystore::Pkcs12Archive;
+use base64::alphabet::STANDARD;
+use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use p12_keystore::error::Error as Pkcs12Error;
 use pkcs8::EncryptedPrivateKeyInfoRef;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-use super::der::{self, EXPLICIT_0, INTEGER, OBJECT_IDENTIFIER, OCTET_STRING, SEQUENCE};
+use super::der::{self, SEQUENCE};
 use super::error::StoreProblem;
+use super::pkcs12;
 use corelog_base::model::Secret;
 
-const BEGIN: &str = "-----BEGIN ";
+const BEGIN: &str = "--BEGIN ";
+
+const BASE64: GeneralPurpose = GeneralPurpose::new(
+    &STANDARD,
+    GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
+);
 
 pub(super) fn is_pem(bytes: &[u8]) -> bool {
     bytes
@@ -26,7 +33,16 @@ pub(super) fn certificates(bytes: &[u8]) -> Result<Vec<CertificateDer<'static>>,
     if blocks.is_empty() {
         return Err(StoreProblem::NoCertificate);
     }
-    Ok(blocks.into_iter().map(|(_, der)| der.into()).collect())
+    // OpenSSL's TRUSTED CERTIFICATE has trust settings after the certificate. Java ignores them.
+    let first_value = |block: Vec<u8>| {
+        der::content(&block, SEQUENCE)
+            .map(|fields| der::encode(SEQUENCE, fields))
+            .unwrap_or(block)
+    };
+    Ok(blocks
+        .into_iter()
+        .map(|block| first_value(block).into())
+        .collect())
 }
 
 pub(super) fn private_key(
@@ -37,34 +53,37 @@ pub(super) fn private_key(
     if keys.len() > 1 {
         return Err(StoreProblem::SeveralKeys(keys.len()));
     }
-    let (kind, der) = keys.pop().ok_or(StoreProblem::NoKey)?;
-    match kind.as_str() {
-        "" => Ok(PrivateKeyDer::Pkcs8(der.into())),
-        "RSA" => Ok(PrivateKeyDer::Pkcs1(der.into())),
-        "EC" => Ok(PrivateKeyDer::Sec1(der.into())),
-        "ENCRYPTED" => decrypt(&der, password.map_or("", Secret::expose))
-            .map(|der| PrivateKeyDer::Pkcs8(der.into())),
-        _ => Err(StoreProblem::KeyType),
+    let key = keys.pop().ok_or(StoreProblem::NoKey)?;
+    // An encrypted key starts with its algorithm, and any other key with a version.
+    if der::content(&key, SEQUENCE).is_some_and(|fields| fields.first() == Some(&SEQUENCE)) {
+        let key = decrypt(&key, password.map_or("", Secret::expose))?;
+        return Ok(PrivateKeyDer::Pkcs8(key.into()));
     }
+    PrivateKeyDer::try_from(key).map_err(|_| StoreProblem::KeyType)
 }
 
-/// The blocks whose label ends in `suffix`, each with the rest of its label. Text outside the blocks is ignored.
-fn blocks(bytes: &[u8], suffix: &str) -> Result<Vec<(String, Vec<u8>)>, StoreProblem> {
-    let text = String::from_utf8_lossy(bytes);
+/// The blocks whose label ends in `suffix`. Text outside the blocks is ignored.
+fn blocks(bytes: &[u8], suffix: &str) -> Result<Vec<Vec<u8>>, StoreProblem> {
+    // An environment variable often has the two characters \n for a line break.
+    let text = String::from_utf8_lossy(bytes)
+        .replace("\\r", "\n")
+        .replace("\\n", "\n");
     let mut blocks = Vec::new();
     for block in text.split(BEGIN).skip(1) {
-        let (label, rest) = block.split_once("-----").ok_or(StoreProblem::Pem)?;
-        let (body, _) = rest.split_once("-----END ").ok_or(StoreProblem::Pem)?;
-        let Some(kind) = label.strip_suffix(suffix) else {
+        let (label, rest) = block.split_once('-').ok_or(StoreProblem::Pem)?;
+        let (body, _) = rest.split_once("-END ").ok_or(StoreProblem::Pem)?;
+        if !label.trim_end().ends_with(suffix) {
             continue;
-        };
-        if body.contains("Proc-Type:") {
+        }
+        if body.contains("DEK-Info:") {
             return Err(StoreProblem::LegacyEncryption);
         }
-        // An environment variable often has the two characters \n for a line break.
-        let body: String = body.replace("\\n", "").split_whitespace().collect();
-        let der = STANDARD.decode(body).map_err(|_| StoreProblem::Pem)?;
-        blocks.push((kind.trim().to_owned(), der));
+        let lines = body
+            .trim_matches('-')
+            .lines()
+            .filter(|line| !line.contains(':'));
+        let body: String = lines.flat_map(str::split_whitespace).collect();
+        blocks.push(BASE64.decode(body).map_err(|_| StoreProblem::Pem)?);
     }
     Ok(blocks)
 }
@@ -75,31 +94,8 @@ fn decrypt(encrypted: &[u8], password: &str) -> Result<Vec<u8>, StoreProblem> {
         return Ok(key.as_bytes().to_vec());
     }
     // Keys for Java are often encrypted with PBE-SHA1-3DES, which only the PKCS12 crate implements.
-    let archive = Pkcs12Archive::from_pkcs12(&as_pkcs12(encrypted), password);
-    match archive.as_ref().map(|archive| archive.keys.first()) {
-        Ok(Some(bag)) => Ok(bag.key.as_der().to_vec()),
-        Err(Pkcs12Error::UnsupportedEncryptionScheme) => Err(StoreProblem::ObsoleteCipher),
-        Ok(None) | Err(_) => Err(StoreProblem::Password("ssl.key.password")),
-    }
-}
-
-/// A PKCS12 file (RFC 7292) without a MAC, whose only bag is this encrypted key.
-fn as_pkcs12(encrypted_key: &[u8]) -> Vec<u8> {
-    const DATA: &[u8] = b"\x2a\x86\x48\x86\xf7\x0d\x01\x07\x01";
-    const SHROUDED_KEY_BAG: &[u8] = b"\x2a\x86\x48\x86\xf7\x0d\x01\x0c\x0a\x01\x02";
-    let typed = |oid: &[u8], value: &[u8]| {
-        let fields = [
-            der::encode(OBJECT_IDENTIFIER, oid),
-            der::encode(EXPLICIT_0, value),
-        ];
-        der::encode(SEQUENCE, &fields.concat())
-    };
-    let list_of = |item: Vec<u8>| {
-        typed(
-            DATA,
-            &der::encode(OCTET_STRING, &der::encode(SEQUENCE, &item)),
-        )
-    };
-    let safes = list_of(list_of(typed(SHROUDED_KEY_BAG, encrypted_key)));
-    der::encode(SEQUENCE, &[der::encode(INTEGER, &[3]), safes].concat())
+    pkcs12::decrypt_key(encrypted, password).map_err(|error| match error {
+        Pkcs12Error::UnsupportedEncryptionScheme => StoreProblem::ObsoleteCipher,
+        _ => StoreProblem::Password("ssl.key.password"),
+    })
 }

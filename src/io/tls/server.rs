@@ -12,14 +12,19 @@ use super::configs::Materials;
 use super::error::{StoreProblem, TlsError};
 use super::failure::{FailureCause, TlsFailure};
 use super::failure_log::FailureLog;
+use super::keys::Chain;
+use super::node_certificate::{NodeCertificate, Outlook};
 use super::principal_rules::PrincipalRules;
 use super::stores::fingerprint;
 use super::subject::CertificateFacts;
+use super::usage::Role;
 use corelog_base::model::{Principal, TlsSettings};
 
 /// Shared by all threads. A reload affects new connections only.
 pub struct ServerTls {
     name: String,
+    /// What those who connect to the listener are.
+    client_role: Role,
     rules: PrincipalRules,
     /// Locked once for each handshake.
     in_use: Mutex<InUse>,
@@ -39,6 +44,9 @@ struct InUse {
     server: Arc<ServerConfig>,
     client: Option<Arc<ClientConfig>>,
     certificate: CertificateFacts,
+    chain: Chain,
+    /// Only on the peer listener.
+    node: Option<NodeCertificate>,
     /// The latest change could not be loaded.
     is_stale: bool,
 }
@@ -58,24 +66,64 @@ impl Attempt {
 }
 
 impl InUse {
-    fn load(settings: &TlsSettings) -> Result<Self, TlsError> {
-        let materials = Materials::load(settings)?;
-        let key = materials.key.as_ref().ok_or(TlsError::NoKeyStore)?;
+    fn load(settings: &TlsSettings, client_role: Role) -> Result<Self, TlsError> {
+        let mut materials = Materials::load(settings)?;
+        let node = (client_role == Role::ConnectingNode).then(|| materials.keep_node_key(settings));
+        let node = node.transpose()?;
+        let keys = materials.keys.as_ref().ok_or(TlsError::NoKeyStore)?;
+        let key = keys.best(Role::Server, |_| ());
         let certificate =
             CertificateFacts::of(&key.cert[0]).map_err(|failure| TlsError::Store {
                 store: "key store".into(),
                 problem: StoreProblem::Certificate(failure.message),
             })?;
         Ok(Self {
-            server: materials.server_config(settings.client_auth)?,
+            server: materials.server_config(settings.client_auth, client_role)?,
             client: materials
                 .trust
                 .is_some()
                 .then(|| materials.client_config(settings))
                 .transpose()?,
             certificate,
+            chain: key.cert.clone(),
+            node,
             is_stale: false,
         })
+    }
+
+    fn outlook(&self) -> Outlook {
+        self.node
+            .as_ref()
+            .map_or(Outlook::Accepted, |node| node.outlook)
+    }
+
+    /// Fails if the outlook is worse than `worst`.
+    fn check_outlook(&self, worst: Outlook) -> Result<(), TlsError> {
+        match &self.node {
+            Some(node) if node.outlook > worst => Err(TlsError::Store {
+                store: format!(
+                    "other nodes would refuse this node's certificate {:?}",
+                    self.certificate.subject
+                ),
+                problem: StoreProblem::Certificate(node.reason.clone()),
+            }),
+            _ => Ok(()),
+        }
+    }
+
+    fn log_outlook(&self) {
+        if let Some(node) = self
+            .node
+            .as_ref()
+            .filter(|node| node.outlook != Outlook::Accepted)
+        {
+            let subject = &self.certificate.subject;
+            tracing::warn!(
+                subject,
+                "other nodes may refuse this node's certificate: {}",
+                node.reason
+            );
+        }
     }
 
     fn unexpired(self) -> Result<Self, TlsError> {
@@ -93,10 +141,31 @@ impl InUse {
 impl ServerTls {
     /// Blocks. An expired certificate is only logged, so that the node's other listeners still start.
     pub fn load(name: &str, settings: TlsSettings) -> Result<Arc<Self>, TlsError> {
+        Self::load_for(name, settings, Role::Client)
+    }
+
+    /// For the peer listener, which also accepts certificates that allow only server authentication.
+    #[doc(hidden)]
+    pub fn load_for_nodes(name: &str, settings: TlsSettings) -> Result<Arc<Self>, TlsError> {
+        Self::load_for(name, settings, Role::ConnectingNode)
+    }
+
+    /// Fails if the certificate of the peer listener has a defect for which other nodes refuse it.
+    #[doc(hidden)]
+    pub fn check_node_certificate(&self) -> Result<(), TlsError> {
+        lock(&self.in_use).check_outlook(Outlook::Doubtful)
+    }
+
+    fn load_for(
+        name: &str,
+        settings: TlsSettings,
+        client_role: Role,
+    ) -> Result<Arc<Self>, TlsError> {
         let rules =
             PrincipalRules::parse(&settings.principal_rules).map_err(TlsError::PrincipalRules)?;
         let attempt = Attempt::new(settings);
-        let in_use = InUse::load(&attempt.settings)?;
+        let in_use = InUse::load(&attempt.settings, client_role)?;
+        in_use.log_outlook();
         if in_use.has_expired() {
             let subject = &in_use.certificate.subject;
             tracing::error!(
@@ -107,6 +176,7 @@ impl ServerTls {
         }
         Ok(Arc::new(Self {
             name: name.into(),
+            client_role,
             rules,
             in_use: Mutex::new(in_use),
             attempt: Mutex::new(attempt),
@@ -117,7 +187,7 @@ impl ServerTls {
 
     /// Whether a reload with these settings would succeed. Blocks.
     pub fn check(settings: &TlsSettings) -> Result<(), TlsError> {
-        InUse::load(settings)?.unexpired().map(drop)
+        InUse::load(settings, Role::Client)?.unexpired().map(drop)
     }
 
     pub fn name(&self) -> &str {
@@ -157,8 +227,9 @@ impl ServerTls {
             return;
         }
         let listener = self.name();
-        match InUse::load(&attempt.settings).and_then(InUse::unexpired) {
+        match self.load_replacement(&attempt.settings) {
             Ok(loaded) => {
+                loaded.log_outlook();
                 tracing::info!(
                     listener,
                     subject = loaded.certificate.subject,
@@ -172,6 +243,16 @@ impl ServerTls {
             }
         }
         *latest = attempt;
+    }
+
+    /// A node keeps its certificate if the new one has a worse outlook. A new trust store alone always applies: it may remove a CA on purpose.
+    fn load_replacement(&self, settings: &TlsSettings) -> Result<InUse, TlsError> {
+        let loaded = InUse::load(settings, self.client_role)?.unexpired()?;
+        let in_use = lock(&self.in_use);
+        if loaded.chain != in_use.chain {
+            loaded.check_outlook(in_use.outlook())?;
+        }
+        Ok(loaded)
     }
 
     pub fn note_handshake(&self) {

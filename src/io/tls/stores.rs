@@ -4,38 +4,29 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
-use p12_keystore::Pkcs12Archive;
-use p12_keystore::error::Error as Pkcs12Error;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::sign::CertifiedKey;
 
 use super::error::{StoreProblem, TlsError};
-use super::failure::explain;
+use super::keys::{Chain, Keys, certified, starting_with};
+use super::pkcs12::{self, Passwords};
 use super::trust::Trust;
-use super::{der, pem};
+use super::{der, jks, pem};
 use corelog_base::model::{KeyStore, Secret, TlsSettings, TrustStore};
 
 /// A larger file is refused. The system's bundle of all public CAs has about 200 KiB.
 const STORE_BYTES_MAX: u64 = 8 * 1024 * 1024;
 
-/// The first bytes of JKS and JCEKS files.
-const JKS_MAGICS: [[u8; 4]; 2] = [[0xfe, 0xed, 0xfe, 0xed], [0xce; 4]];
+const JCEKS_MAGIC: [u8; 4] = [0xce; 4];
 
-type Chain = Vec<CertificateDer<'static>>;
+enum Format {
+    Pem,
+    Jks,
+    Pkcs12,
+}
 
-pub(super) fn certified_key(
-    store: &KeyStore,
-    provider: &CryptoProvider,
-) -> Result<CertifiedKey, TlsError> {
-    let certified = chain_and_key(store).and_then(|(chain, key)| {
-        CertifiedKey::from_der(chain, key, provider).map_err(|error| match error {
-            rustls::Error::InconsistentKeys(_) => StoreProblem::KeyMismatch,
-            rustls::Error::InvalidCertificate(_) => StoreProblem::Certificate(explain(&error)),
-            _ => StoreProblem::KeyType,
-        })
-    });
-    certified.map_err(|problem| TlsError::Store {
+pub(super) fn keys(store: &KeyStore, provider: &CryptoProvider) -> Result<Keys, TlsError> {
+    keys_of(store, provider).map_err(|problem| TlsError::Store {
         store: match store {
             KeyStore::File { path, .. } => format!("key store {}", path.display()),
             KeyStore::PemFiles { chain, key, .. } => {
@@ -81,13 +72,7 @@ pub(super) fn fingerprint(settings: &TlsSettings) -> Vec<Option<u32>> {
     paths.into_iter().map(|path| checksum(path)).collect()
 }
 
-fn chain_and_key(store: &KeyStore) -> Result<(Chain, PrivateKeyDer<'static>), StoreProblem> {
-    let of_pem = |chain: &[u8], key: &[u8], password: &Option<Secret>| {
-        Ok((
-            pem::certificates(chain)?,
-            pem::private_key(key, password.as_ref())?,
-        ))
-    };
+fn keys_of(store: &KeyStore, provider: &CryptoProvider) -> Result<Keys, StoreProblem> {
     match store {
         KeyStore::File {
             path,
@@ -95,104 +80,139 @@ fn chain_and_key(store: &KeyStore) -> Result<(Chain, PrivateKeyDer<'static>), St
             key_password,
         } => {
             let bytes = read(path)?;
-            if pem::is_pem(&bytes) {
-                return of_pem(&bytes, &bytes, key_password);
+            let passwords = Passwords {
+                store: password
+                    .as_ref()
+                    .or(key_password.as_ref())
+                    .map(Secret::expose),
+                store_config: "ssl.keystore.password",
+                key: key_password.as_ref().map(Secret::expose),
+                key_config: "ssl.key.password",
+            };
+            match format(&bytes, path)? {
+                Format::Pem => pem_keys(&bytes, &bytes, key_password.as_ref(), provider),
+                Format::Jks => jks_keys(&bytes, &passwords, provider),
+                Format::Pkcs12 => pkcs12_keys(&bytes, &passwords, provider),
             }
-            let password = password.as_ref().or(key_password.as_ref());
-            key_entry(&pkcs12(&bytes, path, password, "ssl.keystore.password")?)
         }
         KeyStore::PemFiles {
             chain,
             key,
             key_password,
-        } => of_pem(&read(chain)?, &read(key)?, key_password),
+        } => pem_keys(&read(chain)?, &read(key)?, key_password.as_ref(), provider),
         KeyStore::Inline {
             chain,
             key,
             key_password,
-        } => of_pem(chain.as_bytes(), key.expose().as_bytes(), key_password),
+        } => pem_keys(
+            chain.as_bytes(),
+            key.expose().as_bytes(),
+            key_password.as_ref(),
+            provider,
+        ),
     }
 }
 
-/// The archive's only key, with its certificate and that certificate's issuers in order.
-fn key_entry(archive: &Pkcs12Archive) -> Result<(Chain, PrivateKeyDer<'static>), StoreProblem> {
-    let key = match &archive.keys[..] {
-        [] => return Err(StoreProblem::NoKey),
-        [key] => key,
-        several => return Err(StoreProblem::SeveralKeys(several.len())),
-    };
-    let id = key.local_key_id.as_ref().map(|id| &id.0);
-    let own = archive
-        .certs
-        .iter()
-        .find(|bag| bag.local_key_id.as_ref() == id);
-    let mut chain = vec![
-        &own.or(archive.certs.first())
-            .ok_or(StoreProblem::NoCertificate)?
-            .cert,
-    ];
-    loop {
-        let issuer = chain[chain.len() - 1].issuer();
-        let mut all = archive.certs.iter().map(|bag| &bag.cert);
-        match all.find(|next| next.subject() == issuer && !chain.contains(next)) {
-            Some(next) => chain.push(next),
-            None => break,
+fn pem_keys(
+    chain: &[u8],
+    key: &[u8],
+    password: Option<&Secret>,
+    provider: &CryptoProvider,
+) -> Result<Keys, StoreProblem> {
+    let (chain, key) = (pem::certificates(chain)?, pem::private_key(key, password)?);
+    Keys::of([certified(key, provider, |public_key| {
+        starting_with(public_key, chain)
+    })])
+}
+
+fn jks_keys(
+    file: &[u8],
+    passwords: &Passwords<'_>,
+    provider: &CryptoProvider,
+) -> Result<Keys, StoreProblem> {
+    let entries = jks::entries(file, passwords.store, passwords.store_config)?;
+    let password = passwords
+        .key
+        .or(passwords.store)
+        .ok_or(StoreProblem::Password(passwords.store_config))?;
+    Keys::of(entries.into_iter().filter_map(|entry| {
+        let key = jks::decrypt(entry.encrypted_key?, password);
+        Some(key.and_then(|key| {
+            certified(key, provider, |public_key| {
+                starting_with(public_key, entry.chain)
+            })
+        }))
+    }))
+}
+
+fn pkcs12_keys(
+    file: &[u8],
+    passwords: &Passwords<'_>,
+    provider: &CryptoProvider,
+) -> Result<Keys, StoreProblem> {
+    let archive = pkcs12::read(file, passwords)?;
+    Keys::of(archive.keys.iter().map(|bag| {
+        if archive.certs.is_empty() {
+            return Err(StoreProblem::NoCertificate);
         }
-    }
-    let chain = chain
-        .iter()
-        .map(|certificate| certificate.as_der().to_vec().into());
-    Ok((
-        chain.collect(),
-        PrivateKeyDer::Pkcs8(key.key.as_der().to_vec().into()),
-    ))
+        let key = PrivateKeyDer::Pkcs8(bag.key.as_der().to_vec().into());
+        certified(key, provider, |public_key| {
+            pkcs12::chain(&archive, bag, public_key)
+        })
+    }))
 }
 
+/// Java trusts the certificates that keytool has imported, and a key's own certificate, but not that certificate's issuers.
 fn certificates_of(store: &TrustStore) -> Result<Chain, StoreProblem> {
+    const CONFIG: &str = "ssl.truststore.password";
     let (path, password) = match store {
         TrustStore::Inline(text) => return pem::certificates(text.as_bytes()),
-        TrustStore::File { path, password } => (path, password),
+        TrustStore::File { path, password } => (path, password.as_ref().map(Secret::expose)),
     };
     let bytes = read(path)?;
-    if pem::is_pem(&bytes) {
-        return pem::certificates(&bytes);
+    match format(&bytes, path)? {
+        Format::Pem => pem::certificates(&bytes),
+        Format::Jks => {
+            let entries = jks::entries(&bytes, password, CONFIG)?.into_iter();
+            Ok(entries
+                .filter_map(|entry| entry.chain.into_iter().next())
+                .collect())
+        }
+        Format::Pkcs12 => {
+            let passwords = Passwords {
+                store: password,
+                store_config: CONFIG,
+                key: None,
+                key_config: CONFIG,
+            };
+            let archive = pkcs12::read(&bytes, &passwords)?;
+            let mut bags = archive.certs;
+            // A store from `openssl pkcs12 -nokeys` has neither keys nor the marks of keytool.
+            if !archive.keys.is_empty() || bags.iter().any(|bag| bag.trusted) {
+                bags.retain(|bag| bag.trusted || bag.local_key_id.is_some());
+            }
+            Ok(bags
+                .iter()
+                .map(|bag| bag.cert.as_der().to_vec().into())
+                .collect())
+        }
     }
-    let archive = pkcs12(&bytes, path, password.as_ref(), "ssl.truststore.password")?;
-    let mut bags = archive.certs;
-    // Java trusts the certificates that keytool has marked, and a key's own certificate, but not that certificate's issuers. A store
-    // from `openssl pkcs12 -nokeys` has neither marks nor keys.
-    if !archive.keys.is_empty() || bags.iter().any(|bag| bag.trusted) {
-        bags.retain(|bag| bag.trusted || bag.local_key_id.is_some());
-    }
-    Ok(bags
-        .iter()
-        .map(|bag| bag.cert.as_der().to_vec().into())
-        .collect())
 }
 
-fn pkcs12(
-    bytes: &[u8],
-    path: &Path,
-    password: Option<&Secret>,
-    password_config: &'static str,
-) -> Result<Pkcs12Archive, StoreProblem> {
-    if JKS_MAGICS.iter().any(|magic| bytes.starts_with(magic)) {
-        return Err(StoreProblem::Jks(path.display().to_string()));
+fn format(bytes: &[u8], path: &Path) -> Result<Format, StoreProblem> {
+    if bytes.starts_with(&jks::MAGIC) {
+        Ok(Format::Jks)
+    } else if bytes.starts_with(&JCEKS_MAGIC) {
+        Err(StoreProblem::Jks(path.display().to_string()))
+    } else if pem::is_pem(bytes) {
+        Ok(Format::Pem)
+    } else if bytes.first() != Some(&der::SEQUENCE) {
+        Err(StoreProblem::UnknownFormat)
+    } else if x509_parser::parse_x509_certificate(bytes).is_ok() {
+        Err(StoreProblem::DerCertificate)
+    } else {
+        Ok(Format::Pkcs12)
     }
-    if bytes.first() != Some(&der::SEQUENCE) {
-        return Err(StoreProblem::UnknownFormat);
-    }
-    if x509_parser::parse_x509_certificate(bytes).is_ok() {
-        return Err(StoreProblem::DerCertificate);
-    }
-    Pkcs12Archive::from_pkcs12(bytes, password.map_or("", Secret::expose)).map_err(|error| {
-        match error {
-            Pkcs12Error::MacError(_) | Pkcs12Error::UnpadError | Pkcs12Error::Pkcs5Error(_) => {
-                StoreProblem::Password(password_config)
-            }
-            other => StoreProblem::Pkcs12(other.to_string()),
-        }
-    })
 }
 
 fn read(path: &Path) -> io::Result<Vec<u8>> {

@@ -5,6 +5,7 @@ use x509_parser::x509::{AttributeTypeAndValue, X509Name};
 
 use super::der;
 use super::failure::{FailureCause, TlsFailure};
+use super::usage::{self, Role};
 
 /// Any other attribute is written as its OID and the hex of its DER value. That includes emailAddress.
 const KEYWORDS: [(&str, &str); 9] = [
@@ -36,12 +37,11 @@ impl CertificateFacts {
                 "the certificate is not valid X.509",
             )
         })?;
-        let usage = certificate.extended_key_usage();
         Ok(Self {
             subject: rfc_2253(certificate.subject()),
             expires_at_s: certificate.validity().not_after.timestamp(),
             can_serve: matches!(certificate.subject_alternative_name(), Ok(Some(_)))
-                && usage.is_ok_and(|usage| usage.is_none_or(|usage| usage.value.server_auth)),
+                && usage::check_purpose(&certificate, Role::Server).is_ok(),
         })
     }
 }

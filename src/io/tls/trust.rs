@@ -1,98 +1,207 @@
-//! Decides whether a trust store accepts the other side's certificate.
+//! Decides whether a trust store accepts the other side's certificate. webpki builds and verifies the path.
 //!
-//! rustls treats every trust anchor as a CA, whatever its certificate says. The owner of a client certificate in the trust store could
+//! webpki treats every trust anchor as a CA, whatever its certificate says. The owner of a client certificate in the trust store could
 //! then sign a certificate for any principal. So only CAs become anchors, and any other entry admits that exact certificate alone.
 
-use std::sync::Arc;
-
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::{self, CryptoProvider, WebPkiSupportedAlgorithms};
-use rustls::pki_types::{CertificateDer, Der, ServerName, TrustAnchor, UnixTime};
-use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
-use rustls::{
-    CertificateError, DigitallySignedStruct, DistinguishedName, Error, OtherError, RootCertStore,
-    SignatureScheme,
-};
+use rustls::crypto::WebPkiSupportedAlgorithms;
+use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::{CertificateError, DistinguishedName, Error, RootCertStore};
+use webpki::{EndEntityCert, ExtendedKeyUsageValidator, KeyPurposeIdIter, KeyUsage, VerifiedPath};
 use x509_parser::certificate::X509Certificate;
+use x509_parser::extensions::GeneralName;
 use x509_parser::parse_x509_certificate;
 use x509_parser::x509::X509Version;
 
-#[derive(Debug, thiserror::Error)]
-#[error(
-    "is signed by a certificate that is not a CA: a CA needs basicConstraints=CA:TRUE, and keyCertSign if it has a key usage"
-)]
-pub(super) struct IssuerIsNoCa;
+use super::defect::{self, Defect};
+use super::usage::{self, Role};
 
 /// The entries of a trust store.
 #[derive(Debug)]
 pub(super) struct Trust {
-    authorities: Arc<RootCertStore>,
-    /// The entries that are not CAs.
-    pinned: Vec<CertificateDer<'static>>,
-    pinned_subjects: Vec<Vec<u8>>,
+    /// Each admits itself, whether or not it is a CA.
+    entries: Vec<Entry>,
+    authorities: RootCertStore,
     /// Sent to clients, which choose their certificate by its issuer.
     issuers: Vec<DistinguishedName>,
+    issuer_purposes: IssuerPurposes,
+}
+
+#[derive(Debug)]
+struct Entry {
+    certificate: CertificateDer<'static>,
+    subject: Vec<u8>,
+    is_authority: bool,
+    constrains_subjects: bool,
+}
+
+/// What the extended key usage of an intermediate CA must allow.
+#[derive(Clone, Copy, Debug)]
+enum IssuerPurposes {
+    /// As in Java and RFC 5280.
+    Ignored,
+    /// Public CAs rely on it to keep their e-mail and code signing CAs from issuing certificates for servers.
+    Servers,
+}
+
+impl ExtendedKeyUsageValidator for IssuerPurposes {
+    fn validate(&self, purposes: KeyPurposeIdIter<'_, '_>) -> Result<(), webpki::Error> {
+        match self {
+            Self::Ignored => Ok(()),
+            Self::Servers => KeyUsage::server_auth().validate(purposes),
+        }
+    }
 }
 
 impl Trust {
     /// Skips certificates that do not parse. `None` if no certificate is left.
     pub fn of(certificates: Vec<CertificateDer<'static>>) -> Option<Self> {
         let mut authorities = RootCertStore::empty();
-        let (mut pinned, mut pinned_subjects, mut issuers) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut entries, mut issuers) = (Vec::new(), Vec::new());
         for der in &certificates {
             let Ok((_, certificate)) = parse_x509_certificate(der) else {
                 continue;
             };
             let subject = certificate.subject().as_raw().to_vec();
-            if !is_authority(&certificate) {
-                pinned.push(der.clone());
-                pinned_subjects.push(subject);
+            let is_authority = is_authority(&certificate);
+            if !is_authority {
                 issuers.push(certificate.issuer().as_raw().to_vec().into());
             } else if authorities.add(der.clone()).is_ok() {
-                issuers.push(subject.into());
+                issuers.push(subject.clone().into());
+            } else {
+                continue;
             }
+            entries.push(Entry {
+                certificate: der.clone(),
+                subject,
+                is_authority,
+                constrains_subjects: constrains_subjects(&certificate),
+            });
         }
-        (!issuers.is_empty()).then(|| Self {
-            authorities: Arc::new(authorities),
-            pinned,
-            pinned_subjects,
+        (!entries.is_empty()).then_some(Self {
+            entries,
+            authorities,
             issuers,
+            issuer_purposes: IssuerPurposes::Ignored,
         })
     }
 
-    /// `verify_chain` is rustls's check of `certificate` with the given anchors and intermediates.
-    fn verify(
+    /// The system's CAs, which verify only servers. Blocks.
+    pub fn of_system() -> Option<Self> {
+        Some(Self {
+            issuer_purposes: IssuerPurposes::Servers,
+            ..Self::of(rustls_native_certs::load_native_certs().certs)?
+        })
+    }
+
+    pub fn issuers(&self) -> &[DistinguishedName] {
+        &self.issuers
+    }
+
+    /// Checks everything but the host name.
+    pub fn verify(
         &self,
         certificate: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
-        verify_chain: impl FnOnce(Anchors, &[CertificateDer<'_>]) -> Result<(), Error>,
+        role: Role,
+        now: UnixTime,
+        algorithms: &WebPkiSupportedAlgorithms,
     ) -> Result<(), Error> {
-        const UNKNOWN_ISSUER: Error = Error::InvalidCertificate(CertificateError::UnknownIssuer);
-        if self.pinned.iter().any(|pinned| pinned == certificate) {
-            // rustls checks the dates and the extended key usage before it looks for the issuer, which a pinned certificate does not need.
-            return match verify_chain(Anchors::None, &[]) {
-                Err(error) if error == UNKNOWN_ISSUER => Ok(()),
-                verdict => verdict,
-            };
+        let parsed = parse(certificate)?;
+        check_dates(&parsed, now)?;
+        usage::check_purpose(&parsed, role)?;
+        if self
+            .entries
+            .iter()
+            .any(|entry| entry.certificate == *certificate)
+        {
+            return Ok(());
         }
-        verify_chain(Anchors::Authorities, intermediates).map_err(|error| {
-            let mut chain = intermediates.iter().chain([certificate]);
-            if error == UNKNOWN_ISSUER && chain.any(|link| self.has_pinned_issuer(link)) {
-                return CertificateError::Other(OtherError(Arc::new(IssuerIsNoCa))).into();
-            }
-            error
-        })
+        let issuer = parsed.issuer().as_raw();
+        if issuer == parsed.subject().as_raw()
+            && intermediates.is_empty()
+            && !self
+                .entries
+                .iter()
+                .any(|entry| entry.is_authority && entry.subject == issuer)
+        {
+            // An entry in the trust store would admit this self-signed certificate, so its other defects would mislead.
+            return Err(CertificateError::UnknownIssuer.into());
+        }
+        let end_entity = end_entity(certificate)?;
+        usage::check(&parsed, role)?;
+        let path = end_entity.verify_for_usage(
+            algorithms.all,
+            &self.authorities.roots,
+            intermediates,
+            now,
+            self.issuer_purposes,
+            None,
+            Some(&intermediates_may_sign),
+        );
+        path.map(drop)
+            .map_err(|error| self.refusal(error, certificate, intermediates))
     }
 
-    fn has_pinned_issuer(&self, certificate: &[u8]) -> bool {
-        parse_x509_certificate(certificate).is_ok_and(|(_, certificate)| {
-            let issuer = certificate.issuer().as_raw();
-            issuer != certificate.subject().as_raw()
-                && self.pinned_subjects.iter().any(|subject| subject == issuer)
-        })
+    fn refusal(
+        &self,
+        error: webpki::Error,
+        certificate: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+    ) -> Error {
+        let chain = intermediates.iter().chain([certificate]);
+        let chain: Vec<_> = chain.filter_map(|link| parse(link).ok()).collect();
+        let mut issuers = self.entries.iter().filter(|entry| {
+            chain
+                .iter()
+                .any(|link| link.issuer().as_raw() == entry.subject)
+        });
+        match error {
+            webpki::Error::UnknownIssuer if issuers.any(|issuer| !issuer.is_authority) => {
+                Defect::IssuerIsNoCa.into()
+            }
+            webpki::Error::NameConstraintViolation
+                if chain.iter().any(constrains_subjects)
+                    || issuers.any(|issuer| issuer.constrains_subjects) =>
+            {
+                Defect::DirectoryConstraint.into()
+            }
+            other => defect::of_webpki(other, certificate, intermediates),
+        }
     }
+}
+
+pub(super) fn parse(certificate: &[u8]) -> Result<X509Certificate<'_>, Error> {
+    let (_, parsed) =
+        parse_x509_certificate(certificate).map_err(|_| CertificateError::BadEncoding)?;
+    Ok(parsed)
+}
+
+/// Fails for a certificate that webpki does not read: version 1, or with an unknown critical extension.
+pub(super) fn end_entity<'a>(
+    certificate: &'a CertificateDer<'a>,
+) -> Result<EndEntityCert<'a>, Error> {
+    EndEntityCert::try_from(certificate).map_err(|error| defect::of_webpki(error, certificate, &[]))
+}
+
+pub(super) fn check_dates(certificate: &X509Certificate<'_>, now: UnixTime) -> Result<(), Error> {
+    let (validity, now_s) = (certificate.validity(), now.as_secs() as i64);
+    if now_s < validity.not_before.timestamp() {
+        return Err(CertificateError::NotValidYet.into());
+    }
+    if now_s > validity.not_after.timestamp() {
+        return Err(CertificateError::Expired.into());
+    }
+    Ok(())
+}
+
+/// webpki does not look at keyCertSign. After an error here it tries the other paths.
+fn intermediates_may_sign(path: &VerifiedPath<'_>) -> Result<(), webpki::Error> {
+    let may_sign = path
+        .intermediate_certificates()
+        .all(|link| parse(&link.der()).is_ok_and(|link| usage::is_ca(&link)));
+    may_sign
+        .then_some(())
+        .ok_or(webpki::Error::EndEntityUsedAsCa)
 }
 
 /// Java's rule for trust anchors, except that Java takes every certificate of version 1 for a CA.
@@ -108,162 +217,21 @@ fn is_authority(certificate: &X509Certificate<'_>) -> bool {
         }
         return is_root;
     }
-    let is_ca = matches!(certificate.basic_constraints(), Ok(Some(found)) if found.value.ca);
-    let usage = certificate.key_usage();
-    let may_sign = usage.is_ok_and(|usage| usage.is_none_or(|usage| usage.value.key_cert_sign()));
-    is_ca && may_sign
+    usage::is_ca(certificate)
 }
 
-enum Anchors {
-    Authorities,
-    None,
-}
-
-/// A client's check of a server.
-#[derive(Debug)]
-pub(super) struct ServerVerifier {
-    pub trust: Arc<Trust>,
-    pub verifies_host_name: bool,
-    pub algorithms: WebPkiSupportedAlgorithms,
-}
-
-impl ServerCertVerifier for ServerVerifier {
-    fn verify_server_cert(
-        &self,
-        certificate: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        host: &ServerName<'_>,
-        _ocsp_response: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
-        let parsed = ParsedCertificate::try_from(certificate)?;
-        let verify_chain = |anchors, intermediates: &[CertificateDer<'_>]| {
-            let roots = match anchors {
-                Anchors::Authorities => &*self.trust.authorities,
-                Anchors::None => &RootCertStore::empty(),
-            };
-            let algorithms = self.algorithms.all;
-            verify_server_cert_signed_by_trust_anchor(
-                &parsed,
-                roots,
-                intermediates,
-                now,
-                algorithms,
-            )
-        };
-        self.trust
-            .verify(certificate, intermediates, verify_chain)?;
-        if self.verifies_host_name {
-            verify_server_name(&parsed, host)?;
-        }
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        crypto::verify_tls12_signature(message, certificate, signature, &self.algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        crypto::verify_tls13_signature(message, certificate, signature, &self.algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.algorithms.supported_schemes()
-    }
-}
-
-/// A server's check of a client.
-#[derive(Debug)]
-pub(super) struct ClientVerifier {
-    trust: Arc<Trust>,
-    is_required: bool,
-    with_authorities: Arc<dyn ClientCertVerifier>,
-    without_anchors: Arc<dyn ClientCertVerifier>,
-}
-
-impl ClientVerifier {
-    pub fn new(trust: Arc<Trust>, is_required: bool, provider: &Arc<CryptoProvider>) -> Self {
-        let with = |mut roots: RootCertStore| {
-            // rustls refuses an empty store. An anchor without a key verifies no signature.
-            roots.roots.push(TrustAnchor {
-                subject: Der::from_slice(b"none"),
-                subject_public_key_info: Der::from_slice(&[]),
-                name_constraints: None,
-            });
-            WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider.clone())
-                .build()
-                .expect("the store is not empty")
-        };
-        Self {
-            with_authorities: with(RootCertStore::clone(&trust.authorities)),
-            without_anchors: with(RootCertStore::empty()),
-            trust,
-            is_required,
-        }
-    }
-}
-
-impl ClientCertVerifier for ClientVerifier {
-    fn client_auth_mandatory(&self) -> bool {
-        self.is_required
-    }
-
-    fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        &self.trust.issuers
-    }
-
-    fn verify_client_cert(
-        &self,
-        certificate: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        now: UnixTime,
-    ) -> Result<ClientCertVerified, Error> {
-        let verify_chain = |anchors, intermediates: &[CertificateDer<'_>]| {
-            let verifier = match anchors {
-                Anchors::Authorities => &self.with_authorities,
-                Anchors::None => &self.without_anchors,
-            };
-            let verdict = verifier.verify_client_cert(certificate, intermediates, now);
-            verdict.map(drop)
-        };
-        self.trust
-            .verify(certificate, intermediates, verify_chain)?;
-        Ok(ClientCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.with_authorities
-            .verify_tls12_signature(message, certificate, signature)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.with_authorities
-            .verify_tls13_signature(message, certificate, signature)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.with_authorities.supported_verify_schemes()
-    }
+/// webpki refuses every certificate below such a CA.
+fn constrains_subjects(certificate: &X509Certificate<'_>) -> bool {
+    let Ok(Some(constraints)) = certificate.name_constraints() else {
+        return false;
+    };
+    let constraints = constraints.value;
+    let lists = [
+        &constraints.permitted_subtrees,
+        &constraints.excluded_subtrees,
+    ];
+    let mut subtrees = lists.into_iter().flatten().flatten();
+    subtrees.any(|subtree| matches!(subtree.base, GeneralName::DirectoryName(_)))
 }
 
 #[cfg(test)]

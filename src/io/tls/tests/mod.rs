@@ -1,5 +1,7 @@
 //! Stores, handshakes and encrypted connections.
 
+mod key_stores;
+mod nodes;
 mod trust;
 
 use std::io::IoSlice;
@@ -120,8 +122,12 @@ fn a_store_that_does_not_load_is_refused_with_its_cause() {
     let mismatched = Identity::named("b").key.serialize_pem() + &identity.certificate.pem();
     for (content, cause) in [
         (
-            b"\xfe\xed\xfe\xed\0\0\0\x02".to_vec(),
+            b"\xce\xce\xce\xce\0\0\0\x02".to_vec(),
             "keytool -importkeystore",
+        ),
+        (
+            b"\xfe\xed\xfe\xed\0\0\0\x02".to_vec(),
+            "JKS file is cut short",
         ),
         (b"text".to_vec(), "neither PEM nor PKCS12"),
         (identity.pkcs12("other"), "ssl.keystore.password is wrong"),

@@ -4,23 +4,29 @@ use std::io::{Read, Write};
 use std::net::TcpListener;
 
 use rcgen::{
-    BasicConstraints, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyUsagePurpose, date_time_ymd,
+    BasicConstraints, CustomExtension, ExtendedKeyUsagePurpose, GeneralSubtree, IsCa, Issuer,
+    KeyUsagePurpose, NameConstraints, date_time_ymd,
 };
 
 use super::*;
 use crate::download::Download;
 
-struct Party {
-    params: CertificateParams,
-    identity: Identity,
+pub(super) struct Party {
+    pub params: CertificateParams,
+    pub identity: Identity,
     /// The certificates of its issuers, as PEM.
-    chain: String,
+    pub chain: String,
 }
 
-fn issue(name: &str, by: Option<&Party>, adjust: impl FnOnce(&mut CertificateParams)) -> Party {
+pub(super) fn issue(
+    name: &str,
+    by: Option<&Party>,
+    adjust: impl FnOnce(&mut CertificateParams),
+) -> Party {
     let mut params = CertificateParams::new(["localhost".to_owned()]).unwrap();
     params.distinguished_name.push(DnType::CommonName, name);
     params.is_ca = IsCa::ExplicitNoCa;
+    params.use_authority_key_identifier_extension = true;
     adjust(&mut params);
     let key = KeyPair::generate().unwrap();
     let certificate = match by {
@@ -35,11 +41,18 @@ fn issue(name: &str, by: Option<&Party>, adjust: impl FnOnce(&mut CertificatePar
     }
 }
 
-fn as_ca(params: &mut CertificateParams) {
+pub(super) fn as_ca(params: &mut CertificateParams) {
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
 }
 
-fn settings(own: &Party, trusted: &[&Party]) -> TlsSettings {
+pub(super) fn with_critical_policy(params: &mut CertificateParams) {
+    let any_policy = b"\x30\x08\x30\x06\x06\x04\x55\x1d\x20\x00";
+    let mut policies = CustomExtension::from_oid_content(&[2, 5, 29, 32], any_policy.to_vec());
+    policies.set_criticality(true);
+    params.custom_extensions.push(policies);
+}
+
+pub(super) fn settings(own: &Party, trusted: &[&Party]) -> TlsSettings {
     let trusted = trusted.iter().map(|party| party.identity.certificate.pem());
     TlsSettings {
         key_store: Some(KeyStore::Inline {
@@ -53,7 +66,7 @@ fn settings(own: &Party, trusted: &[&Party]) -> TlsSettings {
     }
 }
 
-fn handshake(client: &TlsSettings, server: TlsSettings) -> Result<(), TlsFailure> {
+pub(super) fn handshake(client: &TlsSettings, server: TlsSettings) -> Result<(), TlsFailure> {
     let server = ServerTls::load("SSL", server).unwrap();
     let client = client_config(client).unwrap();
     block_on(async { connected(&server, client, "localhost").await.map(drop) })
@@ -175,4 +188,142 @@ fn a_trusted_certificate_still_needs_valid_dates_the_right_usage_and_the_host_na
     let both = settings(&elsewhere, &[&elsewhere]);
     let failure = handshake(&both, both.clone()).unwrap_err();
     assert_eq!(failure.cause, FailureCause::WrongHost);
+}
+
+#[test]
+fn an_intermediate_ca_needs_key_cert_sign_and_a_leaf_needs_digital_signature() {
+    let root = issue("root", None, as_ca);
+    let below_ca_with = |usage| {
+        let intermediate = issue("intermediate", Some(&root), |params| {
+            as_ca(params);
+            params.key_usages = vec![usage];
+        });
+        issue("bob", Some(&intermediate), |_| {})
+    };
+    assert_admitted(&below_ca_with(KeyUsagePurpose::KeyCertSign), &[&root]);
+    assert_refused(
+        &below_ca_with(KeyUsagePurpose::CrlSign),
+        &[&root],
+        "keyCertSign",
+    );
+    let leaf_with = |usage| issue("bob", Some(&root), |params| params.key_usages = vec![usage]);
+    assert_admitted(&leaf_with(KeyUsagePurpose::DigitalSignature), &[&root]);
+    assert_refused(
+        &leaf_with(KeyUsagePurpose::KeyAgreement),
+        &[&root],
+        "digitalSignature",
+    );
+}
+
+#[test]
+fn any_extended_key_usage_allows_both_roles_and_that_of_a_ca_is_ignored() {
+    let root = issue("root", None, as_ca);
+    let intermediate = issue("intermediate", Some(&root), |params| {
+        as_ca(params);
+        params.extended_key_usages = vec![ExtendedKeyUsagePurpose::EmailProtection];
+    });
+    let leaf_for = |purpose| {
+        issue("bob", Some(&intermediate), |params| {
+            params.extended_key_usages = vec![purpose]
+        })
+    };
+    assert_admitted(&leaf_for(ExtendedKeyUsagePurpose::Any), &[&root]);
+    assert_refused(
+        &leaf_for(ExtendedKeyUsagePurpose::EmailProtection),
+        &[&root],
+        "extended key usage",
+    );
+}
+
+#[test]
+fn constraints_on_host_names_are_enforced() {
+    let root = issue("root", None, as_ca);
+    let below_ca_for = |subtree| {
+        let intermediate = issue("intermediate", Some(&root), |params| {
+            as_ca(params);
+            params.name_constraints = Some(NameConstraints {
+                permitted_subtrees: vec![subtree],
+                excluded_subtrees: Vec::new(),
+            });
+        });
+        issue("bob", Some(&intermediate), |_| {})
+    };
+    assert_admitted(
+        &below_ca_for(GeneralSubtree::DnsName("localhost".into())),
+        &[&root],
+    );
+    let outside = below_ca_for(GeneralSubtree::DnsName("example.com".into()));
+    assert_refused(&outside, &[&root], "name constraints of its CA");
+}
+
+#[test]
+fn a_critical_policy_is_named_and_is_no_obstacle_in_the_trust_store() {
+    let root = issue("root", None, as_ca);
+    let intermediate = issue("intermediate", Some(&root), |params| {
+        as_ca(params);
+        with_critical_policy(params);
+    });
+    let bob = issue("bob", Some(&intermediate), |_| {});
+    assert_refused(&bob, &[&root], "(2.5.29.32): add that CA");
+    assert_admitted(&bob, &[&intermediate]);
+
+    let (alice, server) = (
+        issue("alice", Some(&root), with_critical_policy),
+        issue("server", Some(&root), |_| {}),
+    );
+    assert_refused(&alice, &[&root], "(2.5.29.32): issue it again");
+    for protocol in ["TLSv1.2", "TLSv1.3"] {
+        let client = TlsSettings {
+            protocols: vec![protocol.into()],
+            ..settings(&alice, &[&root])
+        };
+        assert_eq!(handshake(&client, settings(&server, &[&alice])), Ok(()));
+    }
+}
+
+#[test]
+fn a_ca_certificate_is_a_party_only_if_it_is_itself_in_the_trust_store() {
+    let root = issue("root", None, as_ca);
+    assert_admitted(&root, &[&root]);
+    assert_refused(&issue("other", None, as_ca), &[&root], "not signed");
+    assert_refused(
+        &issue("intermediate", Some(&root), as_ca),
+        &[&root],
+        "is a CA certificate",
+    );
+}
+
+#[test]
+fn a_trusted_certificate_is_refused_without_its_private_key() {
+    use rustls::sign::{CertifiedKey, SingleCertAndKey};
+    let server = issue("server", None, |_| {});
+    let provider = rustls::crypto::aws_lc_rs::default_provider();
+    for alice in [
+        issue("alice", None, |_| {}),
+        issue("alice", None, with_critical_policy),
+    ] {
+        for protocol in ["TLSv1.2", "TLSv1.3"] {
+            let own = TlsSettings {
+                protocols: vec![protocol.into()],
+                ..settings(&alice, &[&server])
+            };
+            let other_key = KeyPair::generate()
+                .unwrap()
+                .serialize_der()
+                .try_into()
+                .unwrap();
+            let other_key = provider.key_provider.load_private_key(other_key).unwrap();
+            let mismatched =
+                CertifiedKey::new(vec![alice.identity.certificate.der().clone()], other_key);
+            let mut client = rustls::ClientConfig::clone(&client_config(&own).unwrap());
+            client.client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(mismatched));
+            let listener = ServerTls::load("SSL", settings(&server, &[&alice])).unwrap();
+            let outcome = block_on(async {
+                connected(&listener, Arc::new(client), "localhost")
+                    .await
+                    .map(drop)
+            });
+            assert!(outcome.is_err(), "{protocol}");
+        }
+    }
 }

@@ -1,0 +1,123 @@
+//! Which key and chain a key store gives. tests/cluster/scenarios/tls_parity.py compares more stores with Kafka.
+
+use rcgen::{ExtendedKeyUsagePurpose, Issuer, date_time_ymd};
+
+use super::trust::{Party, as_ca, handshake, issue, settings};
+use super::*;
+use crate::tls::stores;
+
+/// Each entry is the owner of a key and the certificates that are stored with the key, in that order.
+fn pkcs12(entries: &[(&Party, &[&rcgen::Certificate])]) -> Vec<u8> {
+    let mut store = p12_keystore::KeyStore::new();
+    for (index, (owner, certificates)) in entries.iter().enumerate() {
+        let key = PrivateKey::from_der(&owner.identity.key.serialize_der()).unwrap();
+        let chain = certificates
+            .iter()
+            .map(|link| Certificate::from_der(link.der()).unwrap());
+        let alias = index.to_string();
+        let entry = PrivateKeyChain::new(alias.as_str(), key, chain);
+        store.add_entry(&alias, KeyStoreEntry::PrivateKeyChain(entry));
+    }
+    store
+        .writer("right")
+        .encryption_iterations(1)
+        .mac_iterations(1)
+        .write()
+        .unwrap()
+}
+
+fn certificate(party: &Party) -> &rcgen::Certificate {
+    &party.identity.certificate
+}
+
+#[track_caller]
+fn assert_chain(store: &[u8], expected: &[&rcgen::Certificate]) {
+    let folder = tempfile::tempdir().unwrap();
+    let store = of_file(&folder.path().join("store"), store)
+        .key_store
+        .unwrap();
+    let keys = stores::keys(&store, &rustls::crypto::aws_lc_rs::default_provider()).unwrap();
+    let key = keys.best(crate::tls::usage::Role::Server, |_| ());
+    assert!(key.cert.iter().eq(expected.iter().map(|link| link.der())));
+}
+
+#[test]
+fn a_pkcs12_chain_follows_key_identifiers_in_any_order_and_skips_an_expired_issuer() {
+    let (root, unrelated) = (issue("root", None, as_ca), issue("unrelated", None, as_ca));
+    let (old, new) = (
+        issue("ca", Some(&root), as_ca),
+        issue("ca", Some(&root), as_ca),
+    );
+    let mut expired = new.params.clone();
+    expired.not_after = date_time_ymd(2001, 1, 1);
+    let expired = expired
+        .signed_by(
+            &new.identity.key,
+            &Issuer::from_params(&root.params, &root.identity.key),
+        )
+        .unwrap();
+    let node = issue("node", Some(&new), |_| {});
+    let mut stored = [&node, &old, &unrelated, &root, &new]
+        .map(certificate)
+        .to_vec();
+    stored.insert(2, &expired);
+    for _ in 0..stored.len() {
+        assert_chain(
+            &pkcs12(&[(&node, &stored)]),
+            &[&node, &new, &root].map(certificate),
+        );
+        stored.rotate_left(1);
+    }
+}
+
+#[test]
+fn of_several_keys_each_role_uses_one_that_the_other_side_accepts() {
+    let (ca, other_ca) = (issue("ca", None, as_ca), issue("other", None, as_ca));
+    let only_for = |purpose, by: &Party| {
+        issue("own", Some(by), |params| {
+            params.extended_key_usages = vec![purpose]
+        })
+    };
+    let owners = [
+        issue("expired", Some(&ca), |params| {
+            params.not_after = date_time_ymd(2001, 1, 1)
+        }),
+        only_for(ExtendedKeyUsagePurpose::ClientAuth, &other_ca),
+        only_for(ExtendedKeyUsagePurpose::ClientAuth, &ca),
+        only_for(ExtendedKeyUsagePurpose::ServerAuth, &ca),
+    ];
+    let chains = owners.each_ref().map(|owner| [certificate(owner)]);
+    let entries: Vec<_> = owners
+        .iter()
+        .zip(&chains)
+        .map(|(owner, chain)| (owner, &chain[..]))
+        .collect();
+    let folder = tempfile::tempdir().unwrap();
+    let both = TlsSettings {
+        key_store: of_file(&folder.path().join("store"), &pkcs12(&entries)).key_store,
+        ..settings(&ca, &[&ca])
+    };
+    assert_eq!(handshake(&both, both.clone()), Ok(()));
+}
+
+#[test]
+fn pem_loads_in_the_forms_that_kafka_reads() {
+    let ca = issue("ca", None, as_ca);
+    let node = issue("node", Some(&ca), |_| {});
+    let usual = node.identity.pem() + &node.chain;
+    for text in [
+        usual.replace('\n', "\r\n"),
+        usual.replace("-----", "----"),
+        usual.replace('=', ""),
+        usual.replace("CERTIFICATE", "X509 CERTIFICATE"),
+        usual.replace("PRIVATE KEY", "RSA PRIVATE KEY"),
+        usual.replace(
+            "BEGIN PRIVATE KEY-----\n",
+            "BEGIN PRIVATE KEY-----\nComment: key-1\n",
+        ),
+        format!("\u{feff}Bag Attributes\n    friendlyName: node\n{usual}"),
+        node.chain.clone() + &node.identity.pem(),
+    ] {
+        assert_chain(text.as_bytes(), &[&node, &ca].map(certificate));
+    }
+}

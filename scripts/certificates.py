@@ -7,7 +7,7 @@
     authority.issue("elsewhere", hosts=["other.example"])
     Authority(folder / "other-ca", name="Other CA").issue("node-1")
 
-Every certificate is valid for both server and client authentication, as Kafka's inter-broker connections require.
+Without `purposes`, a certificate is valid for both server and client authentication.
 """
 
 import dataclasses
@@ -104,11 +104,18 @@ class Authority:
         openssl(self.folder, *request, "-addext", "keyUsage=critical,keyCertSign,cRLSign", "-keyout", "ca.key", "-out", "ca.crt")
 
     def issue(
-        self, name: str, hosts: Sequence[str] = LOOPBACK, *, subject: str | None = None, expired: bool = False, key_type: str = "ec"
+        self,
+        name: str,
+        hosts: Sequence[str] = LOOPBACK,
+        *,
+        subject: str | None = None,
+        expired: bool = False,
+        key_type: str = "ec",
+        purposes: str = "serverAuth,clientAuth",
     ) -> Identity:
         """Writes NAME.crt, NAME.key and NAME.pem. `subject` has the form /O=Example/CN=alice; the default is /CN=NAME."""
         certificate, key, keystore, request, extensions = (self.folder / f"{name}.{end}" for end in ("crt", "key", "pem", "csr", "ext"))
-        lines = ["basicConstraints=CA:FALSE", "keyUsage=critical,digitalSignature", "extendedKeyUsage=serverAuth,clientAuth"]
+        lines = ["basicConstraints=CA:FALSE", "keyUsage=critical,digitalSignature", f"extendedKeyUsage={purposes}"]
         if hosts:
             lines.append("subjectAltName=" + ",".join(map(alternative_name, hosts)))
         extensions.write_text("\n".join(lines) + "\n")

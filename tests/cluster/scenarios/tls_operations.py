@@ -37,22 +37,51 @@ def a_running_cluster_turns_on_tls_between_nodes_by_rolling_restarts(binary, fol
         assert not any("does not use TLS" in node.log() or "refused a peer" in node.log() for node in nodes)
 
 
-def the_printed_keytool_command_converts_jks_into_stores_that_load(binary, folder):
-    authority, keys, trust = Authority(folder / "ca"), folder / "keys.jks", folder / "trust.jks"
-    own, keytool = authority.issue("node", key_type="rsa"), shutil.which("keytool")
+def jks_stores_load_and_the_printed_keytool_command_converts_jceks(binary, folder):
+    authority, keytool = Authority(folder / "ca"), shutil.which("keytool")
+    own, trust = authority.issue("node", key_type="rsa").pkcs12(PASSWORD), folder / "trust.jks"
     passwords = ["-srcstorepass", PASSWORD, "-deststorepass", PASSWORD]
-    run(keytool, "-importkeystore", "-srckeystore", own.pkcs12(PASSWORD), "-destkeystore", keys, "-deststoretype", "JKS", *passwords)
-    run(keytool, "-importcert", "-noprompt", "-file", authority.certificate, "-keystore", trust, "-storepass", PASSWORD)
+    for kind in ("JKS", "JCEKS"):
+        run(keytool, "-importkeystore", "-srckeystore", own, "-destkeystore", folder / kind, "-deststoretype", kind, *passwords)
+    run(keytool, "-importcert", "-noprompt", "-file", authority.certificate, "-keystore", trust, "-storetype", "JKS", "-storepass", PASSWORD)
     node = Node(binary, folder)
-    node.settings += [f"ssl.keystore.location={keys}", f"ssl.truststore.location={trust}", "ssl.client.auth=required"]
+    node.settings += [f"ssl.keystore.location={folder / 'JCEKS'}", f"ssl.truststore.location={trust}", "ssl.client.auth=required"]
     node.settings += [f"ssl.keystore.password={PASSWORD}", f"ssl.truststore.password={PASSWORD}"]
     with node, contextlib.suppress(BrokerError):
         node.wait_until_ready()
     run(keytool, *re.search(r"keytool (.*PKCS12)", node.log())[1].split(), *passwords)
-    node.settings.append(f"ssl.keystore.location={keys}.p12")
-    with node:
-        node.wait_until_ready()
-        assert served_name(node.ports["SSL"], client_context(authority, authority.issue("alice"))) == "node"
+    for store in ("JCEKS.p12", "JKS"):
+        node.settings.append(f"ssl.keystore.location={folder / store}")
+        with node:
+            node.wait_until_ready()
+            assert served_name(node.ports["SSL"], client_context(authority, authority.issue("alice"))) == "node"
+
+
+def nodes_form_a_cluster_with_server_certificates_and_refuse_a_client_certificate_as_their_own(binary, folder):
+    authority = Authority(folder / "ca")
+    nodes, _ = three_nodes(binary, folder)
+    with contextlib.ExitStack() as stack:
+        for number, node in enumerate(nodes, 1):
+            node.settings += peer_tls(authority.issue(f"node-{number}", purposes="serverAuth"))
+            stack.enter_context(node)
+        for node in nodes:
+            node.wait_until_ready()
+        first, _, third = nodes
+        first.cli("topic", "create", "t", "-r", 3, "--set", "min.insync.replicas=3")
+        write_to_all_replicas(first, "t", "before")
+
+        authority.issue("node-3", purposes="clientAuth")
+        third.await_log("it needs serverAuth")
+        until("the failed reload is reported", lambda: third.metric("reload_failed", listener="peer") == 1)
+        first.stop()
+        first.start()
+        first.cli("cluster", "health", "--wait")
+        write_to_all_replicas(first, "t", "after")
+
+        third.stop()
+        third.log_path.write_text("")
+        third.spawn()
+        assert third.process.wait(60) != 0 and "it needs serverAuth" in third.log()
 
 
 def the_admin_listener_follows_a_new_store_of_its_listener(binary, folder):
@@ -74,5 +103,6 @@ def the_admin_listener_follows_a_new_store_of_its_listener(binary, folder):
 CHECKS = [
     the_admin_listener_follows_a_new_store_of_its_listener,
     a_running_cluster_turns_on_tls_between_nodes_by_rolling_restarts,
-    the_printed_keytool_command_converts_jks_into_stores_that_load,
+    jks_stores_load_and_the_printed_keytool_command_converts_jceks,
+    nodes_form_a_cluster_with_server_certificates_and_refuse_a_client_certificate_as_their_own,
 ]

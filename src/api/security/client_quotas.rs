@@ -73,6 +73,12 @@ pub async fn describe(
             return response.with_error_message(message(invalid));
         }
     };
+    // Clients look up the result under their own spelling of an address.
+    let asked_address = request
+        .components
+        .iter()
+        .find(|component| component.entity_type.as_str() == IP)
+        .and_then(|component| component._match.as_ref());
     let image = context.image();
     let quotas = image.client_quotas();
     let entries = quotas.entities().filter_map(|entity| {
@@ -89,7 +95,9 @@ pub async fn describe(
                 .with_entity_type(text(kind))
                 .with_entity_name(match name {
                     QuotaName::Default => None,
-                    QuotaName::Named(name) => Some(text(name)),
+                    QuotaName::Named(name) => {
+                        Some(asked_address.map_or_else(|| text(name), StrBytes::clone))
+                    }
                 })
         });
         let values = quotas.values(entity).map(|(key, value)| {
@@ -165,7 +173,10 @@ fn filter_of(components: &[ComponentData]) -> Result<BTreeMap<&str, Option<Quota
     for component in components {
         let kind = component.entity_type.as_str();
         let wanted = match (component.match_type, component._match.as_deref()) {
-            (MATCH_EXACT, Some(name)) => Some(name_of(kind, Some(name))?),
+            // An invalid address matches nothing.
+            (MATCH_EXACT, Some(name)) => {
+                Some(name_of(kind, Some(name)).unwrap_or_else(|_| QuotaName::Named(name.into())))
+            }
             (MATCH_DEFAULT, None) => Some(QuotaName::Default),
             (MATCH_ANY, None) => None,
             (other, _) => return Err(Invalid::MatchType(other)),
@@ -242,6 +253,10 @@ fn change_of(entry: &alter_request::EntryData) -> Result<QuotaChange, Invalid> {
     for operation in &entry.ops {
         let (key, value) = (operation.key.to_string(), operation.value);
         if !keys.contains(&key.as_str()) {
+            // Such a quota is never set, and removing a quota that is not set succeeds.
+            if operation.remove {
+                continue;
+            }
             let supported = keys.join(" and ");
             return Err(Invalid::Key { key, supported });
         }
@@ -298,6 +313,23 @@ mod tests {
             let refused = change(&[(kind, None)], key, 1.0);
             assert!(matches!(refused, Err(Invalid::Key { .. })), "{key}");
         }
+    }
+
+    #[test]
+    fn removing_an_unsupported_quota_does_not_fail_the_entry() {
+        let operation = |key: &str| alter_request::OpData::default().with_key(text(key));
+        let entity = alter_request::EntityData::default().with_entity_type(text(USER));
+        let entry = alter_request::EntryData::default()
+            .with_entity(vec![entity])
+            .with_ops(vec![
+                operation("request_percentage").with_remove(true),
+                operation("producer_byte_rate").with_value(5.0),
+                operation(CONNECTION_RATE).with_remove(true),
+            ]);
+        assert_eq!(
+            change_of(&entry).unwrap().values,
+            [("producer_byte_rate".to_owned(), Some(5.0))]
+        );
     }
 
     #[test]

@@ -4,6 +4,7 @@ use clap::{ArgGroup, Args, Subcommand};
 use serde::Serialize;
 
 use crate::client::configs::{ConfigChange, ConfigEntry, ConfigSource, Resource};
+use crate::config::AlterScope;
 use crate::model::NodeId;
 
 use super::assignment::parse_assignment;
@@ -91,8 +92,17 @@ impl ResourceArguments {
     }
 }
 
-/// What `--set` and `--unset` ask for.
-pub(super) fn changes_of(set: &[(String, String)], unset: &[String]) -> Vec<ConfigChange> {
+/// What `--set` and `--unset` ask for. A broker accepts the deletion of any name, so a misspelt name is refused here.
+pub(super) fn changes_of(
+    scope: AlterScope,
+    set: &[(String, String)],
+    unset: &[String],
+) -> Result<Vec<ConfigChange>, CliError> {
+    for name in unset {
+        scope
+            .check_name(name)
+            .map_err(|error| CliError::Input(format!("--unset: {error}")))?;
+    }
     let set = set.iter().map(|(name, value)| ConfigChange::Set {
         name: name.clone(),
         value: value.clone(),
@@ -100,7 +110,7 @@ pub(super) fn changes_of(set: &[(String, String)], unset: &[String]) -> Vec<Conf
     let unset = unset
         .iter()
         .map(|name| ConfigChange::Delete { name: name.clone() });
-    set.chain(unset).collect()
+    Ok(set.chain(unset).collect())
 }
 
 pub(super) fn run(arguments: ConfigArguments) -> Result<Outcome, CliError> {
@@ -123,7 +133,11 @@ fn list(json: bool) -> Result<Outcome, CliError> {
 
 fn alter(arguments: &AlterArguments) -> Result<Outcome, CliError> {
     let resource = arguments.resource.resource();
-    let settings = changes_of(&arguments.set, &arguments.unset);
+    let scope = match resource {
+        Resource::Topic(_) => AlterScope::Topic,
+        Resource::Broker(_) => AlterScope::Broker,
+    };
+    let settings = changes_of(scope, &arguments.set, &arguments.unset)?;
     let mut cluster = arguments.cluster.connect()?;
     let mut changes = Changes::default();
     match cluster.alter_configs(&resource, &settings) {
@@ -196,6 +210,14 @@ fn table(described: &[Described]) -> Table {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_misspelt_name_cannot_be_unset() {
+        let unset = |name: &str| changes_of(AlterScope::Topic, &[], &[name.to_owned()]);
+        assert!(unset("retention.ms").is_ok());
+        let error = unset("retention.mss").unwrap_err().to_string();
+        assert!(error.contains("did you mean retention.ms?"), "{error}");
+    }
 
     #[test]
     fn settings_are_told_with_their_source_and_no_secret() {

@@ -192,11 +192,11 @@ impl State {
                 }
             };
             let config = self.shard.config();
-            let Some(counted) = self
-                .rules
-                .per_ip
-                .admit(peer.ip(), config.connections_per_ip_max)
-            else {
+            let Some(counted) = self.rules.per_ip.admit_with(
+                peer.ip(),
+                config.connections_per_ip_max,
+                &config.connections_per_ip_overrides,
+            ) else {
                 self.refuse(
                     peer,
                     "its address has reached max.connections.per.ip or its override",

@@ -19,7 +19,9 @@ pub struct UnresolvedOverride {
 pub struct ConnectionsPerIp(Arc<Shared>);
 
 struct Shared {
-    overrides: BTreeMap<IpAddr, u32>,
+    overrides_at_start: Vec<(String, u32)>,
+    /// The addresses of the hosts that had an override at start.
+    resolved: BTreeMap<String, Vec<IpAddr>>,
     /// Only addresses with an open connection, so `max.connections` bounds it.
     open_counts: Mutex<BTreeMap<IpAddr, u32>>,
 }
@@ -34,32 +36,43 @@ impl ConnectionsPerIp {
     /// Blocks while host names are resolved. An override applies to each address of its host.
     pub fn new(overrides: &[(String, u32)]) -> Result<Self, UnresolvedOverride> {
         let mut resolved = BTreeMap::new();
-        for (host, count_max) in overrides {
+        for (host, _) in overrides {
             let addresses = net::resolve(host, 0).map_err(|source| UnresolvedOverride {
                 host: host.clone(),
                 source,
             })?;
-            resolved.extend(
-                addresses
-                    .iter()
-                    .map(|address| (address.ip().to_canonical(), *count_max)),
-            );
+            let addresses = addresses.iter().map(|address| address.ip().to_canonical());
+            resolved.insert(host.clone(), addresses.collect());
         }
         Ok(Self(Arc::new(Shared {
-            overrides: resolved,
+            overrides_at_start: overrides.to_vec(),
+            resolved,
             open_counts: Mutex::default(),
         })))
     }
 
     /// `None` if the address is at its limit, which is `default_max` unless it has an override.
     pub fn admit(&self, address: IpAddr, default_max: u32) -> Option<CountedConnection> {
+        self.admit_with(address, default_max, &self.0.overrides_at_start)
+    }
+
+    /// Like `admit`, with the overrides that are in force now. A host that was not listed at start must be an IP address.
+    pub(crate) fn admit_with(
+        &self,
+        address: IpAddr,
+        default_max: u32,
+        overrides: &[(String, u32)],
+    ) -> Option<CountedConnection> {
         let address = address.to_canonical();
-        let count_max = self
-            .0
-            .overrides
-            .get(&address)
-            .copied()
-            .unwrap_or(default_max);
+        let own = overrides
+            .iter()
+            .rfind(|(host, _)| match self.0.resolved.get(host) {
+                Some(addresses) => addresses.contains(&address),
+                None => host
+                    .parse()
+                    .is_ok_and(|listed: IpAddr| listed.to_canonical() == address),
+            });
+        let count_max = own.map_or(default_max, |(_, count_max)| *count_max);
         let mut counts = self.open_counts();
         let count = counts.get(&address).copied().unwrap_or(0);
         if count >= count_max {
@@ -97,10 +110,12 @@ mod tests {
 
     #[test]
     fn each_address_has_its_own_limit_and_a_closed_connection_frees_a_place() {
-        let counts =
-            ConnectionsPerIp::new(&[("10.0.0.2".into(), 3), ("10.0.0.3".into(), 0)]).unwrap();
+        // The second override is added at run time.
+        let overrides = [("10.0.0.2".into(), 3), ("10.0.0.3".into(), 0)];
+        let counts = ConnectionsPerIp::new(&overrides[..1]).unwrap();
         let open = |address: &str| {
-            let attempts = (0..5).filter_map(|_| counts.admit(address.parse().unwrap(), 2));
+            let attempts =
+                (0..5).filter_map(|_| counts.admit_with(address.parse().unwrap(), 2, &overrides));
             attempts.collect::<Vec<_>>()
         };
         let mut opened = ["10.0.0.1", "::ffff:10.0.0.1", "10.0.0.2", "10.0.0.3"].map(open);

@@ -9,6 +9,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use crate::admin_context::AdminContext;
 use crate::transactions::transaction_coordinator::are_available;
+use corelog_base::config::KAFKA_METADATA_LEVEL;
 use corelog_base::protocol::api_versions;
 use corelog_metadata::{ClusterLevel, MetadataImage};
 
@@ -17,6 +18,8 @@ const CLIENT_NAMED_FROM: i16 = 3;
 
 /// Clients before this version cannot parse a supported feature whose lowest level is 0 (KAFKA-17011).
 const LEVEL_0_FROM: i16 = 4;
+
+pub const METADATA_VERSION: &str = "metadata.version";
 
 pub const TRANSACTION_VERSION: &str = "transaction.version";
 const TRANSACTION_VERSION_MAX: i16 = 2;
@@ -34,7 +37,7 @@ pub async fn handle(
         return ApiVersionsResponse::default()
             .with_error_code(ResponseError::InvalidRequest.code());
     }
-    let mut response = with_cluster_level(api_versions::response(), &context.image());
+    let mut response = with_features(api_versions::response(), &context.image());
     let name = StrBytes::from_static_str(TRANSACTION_VERSION);
     if version >= LEVEL_0_FROM {
         let supported = SupportedFeatureKey::default()
@@ -62,22 +65,30 @@ pub fn transaction_version(context: &impl AdminContext) -> i16 {
     }
 }
 
-/// Versions before 3 omit the features.
-fn with_cluster_level(response: ApiVersionsResponse, image: &MetadataImage) -> ApiVersionsResponse {
-    let name = StrBytes::from_static_str(ClusterLevel::FEATURE_NAME);
-    let number = |level: ClusterLevel| level.number() as i16;
-    let supported = SupportedFeatureKey::default()
-        .with_name(name.clone())
-        .with_min_version(number(ClusterLevel::OLDEST))
-        .with_max_version(number(ClusterLevel::NEWEST));
-    let finalized = FinalizedFeatureKey::default()
-        .with_name(name)
-        .with_min_version_level(number(image.level()))
-        .with_max_version_level(number(image.level()));
-    response
-        .with_supported_features(vec![supported])
-        .with_finalized_features(vec![finalized])
-        .with_finalized_features_epoch(image.version().0 as i64)
+/// Adds the features that every cluster has. Versions before 3 omit them.
+fn with_features(mut response: ApiVersionsResponse, image: &MetadataImage) -> ApiVersionsResponse {
+    let cluster_levels = [ClusterLevel::OLDEST, ClusterLevel::NEWEST, image.level()];
+    for (name, [oldest, newest, level]) in [
+        (
+            ClusterLevel::FEATURE_NAME,
+            cluster_levels.map(|level| level.number() as i16),
+        ),
+        // With one supported level, no tool proposes an upgrade or a downgrade.
+        (METADATA_VERSION, [KAFKA_METADATA_LEVEL; 3]),
+    ] {
+        let name = StrBytes::from_static_str(name);
+        let supported = SupportedFeatureKey::default()
+            .with_name(name.clone())
+            .with_min_version(oldest)
+            .with_max_version(newest);
+        response.supported_features.push(supported);
+        let finalized = FinalizedFeatureKey::default()
+            .with_name(name)
+            .with_min_version_level(level)
+            .with_max_version_level(level);
+        response.finalized_features.push(finalized);
+    }
+    response.with_finalized_features_epoch(image.version().0 as i64)
 }
 
 /// KIP-511: letters, digits, '-' and '.', the last two not at an end.
@@ -114,13 +125,13 @@ mod tests {
     }
 
     #[test]
-    fn the_cluster_level_is_a_feature() {
+    fn the_cluster_level_and_one_metadata_version_are_features() {
         let request = ApiVersionsRequest::default()
             .with_client_software_name(string("a"))
             .with_client_software_version(string("1"));
         let context = TestContext::new().at_level(ClusterLevel::Replication);
         let response = read_back(&run(handle(context, request, 4)), 4);
-        let ([supported, _], [finalized]) = (
+        let ([supported, kafka_supported, _], [finalized, kafka_finalized]) = (
             &response.supported_features[..],
             &response.finalized_features[..],
         ) else {
@@ -139,6 +150,17 @@ mod tests {
             (1, 1)
         );
         assert!(response.finalized_features_epoch >= 0);
+        assert_eq!(
+            [kafka_supported.name.as_str(), kafka_finalized.name.as_str()],
+            ["metadata.version"; 2]
+        );
+        let levels = [
+            kafka_supported.min_version,
+            kafka_supported.max_version,
+            kafka_finalized.min_version_level,
+            kafka_finalized.max_version_level,
+        ];
+        assert_eq!(levels, [25; 4]);
     }
 
     #[test]

@@ -6,10 +6,11 @@ use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::update_features_response::UpdatableFeatureResult;
 use kafka_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 
-use super::api_versions::{TRANSACTION_VERSION, transaction_version};
+use super::api_versions::{METADATA_VERSION, TRANSACTION_VERSION, transaction_version};
 use crate::admin_context::AdminContext;
 use crate::error_code;
 use crate::text::message;
+use corelog_base::config::KAFKA_METADATA_LEVEL;
 use corelog_controller::ControllerCommand;
 use corelog_metadata::ClusterLevel;
 
@@ -98,6 +99,11 @@ fn requested_level(
                 "the broker config transaction.version sets this level, from cluster level 3 on",
             );
     }
+    if update.feature.as_str() == METADATA_VERSION {
+        return (update.max_version_level == KAFKA_METADATA_LEVEL)
+            .then_some(None)
+            .ok_or("Corelog reports a fixed level for Kafka's tools; its own upgrades use the feature corelog.level");
+    }
     if update.feature.as_str() != ClusterLevel::FEATURE_NAME {
         return (level == 0)
             .then_some(None)
@@ -167,10 +173,9 @@ mod tests {
             ((LEVEL, -1, UPGRADE), "negative"),
             ((LEVEL, 2, 0), "upgrade type"),
             ((TRANSACTION_VERSION, 2, UPGRADE), "broker config"),
-            (
-                ("metadata.version", 30, UPGRADE),
-                "does not have this feature",
-            ),
+            ((METADATA_VERSION, 30, UPGRADE), "fixed level"),
+            ((METADATA_VERSION, 0, UNSAFE_DOWNGRADE), "fixed level"),
+            (("group.version", 1, UPGRADE), "does not have this feature"),
         ] {
             let response = ask(&context, 2, &[(LEVEL, 2, UPGRADE), update], false);
             assert_eq!(
@@ -183,6 +188,12 @@ mod tests {
             );
             assert_eq!(context.image().level(), ClusterLevel::Replication);
         }
+    }
+
+    #[test]
+    fn setting_the_reported_metadata_version_succeeds() {
+        let same = (METADATA_VERSION, KAFKA_METADATA_LEVEL, UPGRADE);
+        assert_eq!(ask(&TestContext::new(), 2, &[same], false).error_code, 0);
     }
 
     #[test]

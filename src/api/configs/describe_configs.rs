@@ -183,12 +183,20 @@ mod tests {
                 (resource(BROKER, "1", None), BROKER_SETTINGS),
             ] {
                 let result = describe_one(&context, resource, version);
-                assert_eq!(
-                    (result.error_code, result.configs.len()),
-                    (0, settings.len())
-                );
-                for (entry, setting) in result.configs.iter().zip(settings) {
-                    assert_eq!(entry.name.as_str(), setting.name);
+                assert_eq!(result.error_code, 0);
+                for setting in settings {
+                    let mut entries = result.configs.iter();
+                    let Some(entry) = entries.find(|entry| entry.name.as_str() == setting.name)
+                    else {
+                        // An unset throttle is not described.
+                        assert!(
+                            setting.name.ends_with(".throttled.rate")
+                                || setting.name.starts_with("replica.alter.log.dirs."),
+                            "{}",
+                            setting.name
+                        );
+                        continue;
+                    };
                     if setting.default.is_some() {
                         assert_eq!(entry.value.as_deref(), setting.default, "{}", setting.name);
                     }

@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 use super::broker::BrokerConfig;
 use super::broker_table::{BROKER_SETTINGS, broker_setting};
 use super::check::parse_list;
-use super::connection_limits::check_some_client_is_admitted;
+use super::connection_limits::check_per_ip_change;
 use super::error::ConfigError;
-use super::listener_override::listener_override;
+use super::kafka_settings::kafka_setting;
+use super::listener_override::{listener_override, stored_name};
 use super::overrides::Overrides;
 use super::setting::{Scope, Setting, ValueType};
 use super::topic::check_topic_value;
@@ -74,13 +75,21 @@ pub fn alter(
         if !seen.insert(name) {
             return Err(ConfigError::Twice(name.clone()));
         }
-        let setting = scope.setting(name)?;
-        check_is_alterable(name, setting)?;
-        let name = &name.to_ascii_lowercase();
         if *operation == AlterOperation::Delete {
-            result.remove(name);
+            // As in Kafka, deleting a config that is not set succeeds, even if it is unknown or read-only.
+            match listener_override(name) {
+                Some((_, setting)) => result.remove(&stored_name(name, setting)),
+                None => result.remove(name),
+            }
             continue;
         }
+        scope.check_name(name)?;
+        // A name without a definition is a static config of Kafka.
+        let setting = scope
+            .setting(name)
+            .map_err(|_| ConfigError::ReadOnly(name.clone()))?;
+        check_is_alterable(name, setting)?;
+        let name = &stored_name(name, setting);
         let value = value
             .as_deref()
             .ok_or_else(|| ConfigError::NoValue(name.clone()))?;
@@ -90,17 +99,13 @@ pub fn alter(
             AlterOperation::Set | AlterOperation::Delete => value.to_owned(),
         };
         setting.check_value(&value)?;
-        if name == "max.connections.per.ip"
-            && let Ok(per_ip_max) = value.trim().parse()
-        {
-            check_some_client_is_admitted(per_ip_max, &broker.connections_per_ip_overrides)?;
-        }
         result.set(name, &value);
         if let Some((listener, _)) = listener_override(name) {
             check_listener_overrides(listener, &result)
                 .map_err(|reason| ConfigError::invalid(name, &value, reason))?;
         }
     }
+    check_per_ip_change(current, &result, broker.layers())?;
     Ok(result)
 }
 
@@ -137,6 +142,15 @@ fn check_is_alterable(name: &str, setting: &Setting) -> Result<(), ConfigError> 
 }
 
 impl AlterScope {
+    /// Fails for a name that is not a config, such as a misspelt one.
+    #[doc(hidden)]
+    pub fn check_name(self, name: &str) -> Result<(), ConfigError> {
+        match self {
+            Self::Broker if kafka_setting(name).is_some() => Ok(()),
+            _ => self.setting(name).map(drop),
+        }
+    }
+
     fn setting(self, name: &str) -> Result<&'static Setting, ConfigError> {
         let (setting, table) = match self {
             Self::Topic => (topic_setting(name), TOPIC_SETTINGS),
@@ -250,6 +264,21 @@ mod tests {
                 .unwrap()
                 .is_empty()
         );
+    }
+
+    #[test]
+    fn deleting_a_config_that_is_not_set_succeeds_and_changes_nothing() {
+        for (scope, set, deleted) in [
+            (AlterScope::Topic, "retention.ms", "no.such.config"),
+            (AlterScope::Topic, "retention.ms", "RETENTION.MS"),
+            (AlterScope::Broker, "log.retention.ms", "node.id"),
+            (AlterScope::Broker, "log.retention.ms", "ssl.key.password"),
+            (AlterScope::Broker, "log.retention.ms", "metric.reporters"),
+        ] {
+            let delete = alteration(deleted, AlterOperation::Delete, None);
+            let result = altered(scope, &[(set, "5")], delete).unwrap();
+            assert_eq!(result.get(set), Some("5"), "{deleted}");
+        }
     }
 
     #[test]

@@ -8,7 +8,7 @@ use super::listener;
 use super::replication::parse_selector;
 use super::setting::{Setting, Synonym, Unit};
 use super::topic_settings::{
-    COMPRESSION_TYPES, GZIP_LEVELS, INFLATION_BOUND, LZ4_LEVELS, ZSTD_LEVELS,
+    COMPRESSION_TYPES, DECOMPRESSED_SIZES, GZIP_LEVELS, LZ4_LEVELS, ZSTD_LEVELS,
 };
 use crate::model::limits::{MEMBERS_MAX, PARTITIONS_PER_TOPIC_MAX};
 
@@ -298,12 +298,10 @@ pub(super) const GENERAL_SETTINGS: &[Setting] = &[
         .online()
         .doc("Default for the topic config message.timestamp.type."),
     Setting::boolean("log.preallocate", "false")
-        .fixed("Corelog always preallocates space in steps, in the background")
         .online()
         .doc("Default for the topic config preallocate."),
     Setting::long("log.retention.bytes", "-1")
         .high()
-        .at_least(-1)
         .bytes()
         .online()
         .doc("Default for the topic config retention.bytes."),
@@ -403,11 +401,12 @@ pub(super) const GENERAL_SETTINGS: &[Setting] = &[
              connect."),
     Setting::string("max.connections.per.ip.overrides", "")
         .check(Check::Form(|raw| parse_overrides(raw).map(drop)))
+        .online()
         .doc("Per-host overrides of max.connections.per.ip, as a comma-separated list of \
-             host:count. Host names are resolved at start."),
+             host:count. Host names are resolved at start, so a dynamic value must list IP addresses."),
     Setting::int("max.decompressed.message.bytes", "67108864")
         .bytes()
-        .fixed(INFLATION_BOUND)
+        .check(DECOMPRESSED_SIZES)
         .online()
         .doc("Default for the topic config max.decompressed.message.bytes."),
     Setting::int("max.incremental.fetch.session.cache.slots", "1000")

@@ -3,6 +3,7 @@
 use super::acl_settings::ACL_SETTINGS;
 use super::admin_settings::ADMIN_SETTINGS;
 use super::broker_settings::GENERAL_SETTINGS;
+use super::no_effect_settings::no_effect_setting;
 use super::quota_settings::QUOTA_SETTINGS;
 use super::sasl_settings::SASL_SETTINGS;
 use super::setting::Setting;
@@ -59,9 +60,11 @@ const fn precedes(left: &[u8], right: &[u8]) -> bool {
     }
 }
 
+/// Also finds the configs that are only stored and described.
 pub fn broker_setting(name: &str) -> Option<&'static Setting> {
     let found = BROKER_SETTINGS.binary_search_by(|setting| setting.name.cmp(name));
-    found.ok().map(|index| &BROKER_SETTINGS[index])
+    let honoured = found.ok().map(|index| &BROKER_SETTINGS[index]);
+    honoured.or_else(|| no_effect_setting(name))
 }
 
 #[cfg(test)]

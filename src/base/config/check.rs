@@ -1,5 +1,7 @@
 //! Parses config values and checks them against their type and range.
 
+use std::collections::BTreeSet;
+
 use super::setting::ValueType;
 
 /// The value of one setting, as written: what a string of the wire holds (a 16-bit length). Longer: INVALID_CONFIG.
@@ -13,7 +15,7 @@ pub enum Check {
     Between(i64, i64),
     RatioUpTo1,
     OneOf(&'static [&'static str]),
-    /// Each element of a list, none of them twice. The list may be empty.
+    /// Each element of a list. The list may be empty, and a repeated element counts once.
     ElementsOf(&'static [&'static str]),
     /// Kafka has more values than this broker serves. Any other is refused with the reason, rather than stored and ignored.
     Only {
@@ -88,6 +90,39 @@ pub fn parse_list(raw: &str) -> impl Iterator<Item = &str> {
         .filter(|element| !element.is_empty())
 }
 
+/// The value as Kafka describes it: parsed and printed again, so that ` +05` is `5`, `TRUE` is `true` and the ratio `1` is `1.0`.
+pub(super) fn canonical(value_type: ValueType, check: &Check, raw: &str) -> String {
+    let raw = raw.trim();
+    let printed = match value_type {
+        ValueType::Boolean => parse_boolean(raw).map(|value| value.to_string()),
+        ValueType::Int | ValueType::Long => parse_long(raw).map(|number| number.to_string()),
+        ValueType::Double => parse_double(raw).map(print_as_java),
+        ValueType::List => {
+            let mut elements: Vec<_> = raw.split(',').map(str::trim).collect();
+            if matches!(check, Check::ElementsOf(_)) {
+                let mut seen = BTreeSet::new();
+                elements.retain(|element| seen.insert(*element));
+            }
+            Ok(elements.join(","))
+        }
+        ValueType::String | ValueType::Password => Ok(raw.to_owned()),
+    };
+    printed.unwrap_or_else(|_| raw.to_owned())
+}
+
+/// Java's `Double.toString`.
+fn print_as_java(number: f64) -> String {
+    if number == 0.0 || (1e-3..1e7).contains(&number.abs()) {
+        return format!("{number:?}");
+    }
+    let printed = format!("{number:E}");
+    if printed.contains('.') {
+        printed
+    } else {
+        printed.replace('E', ".0E")
+    }
+}
+
 fn check_range(check: &Check, number: i64) -> Result<(), String> {
     match *check {
         Check::AtLeast(min) if number < min => Err(format!("must be at least {min}")),
@@ -104,7 +139,7 @@ fn check_text(check: &Check, raw: &str) -> Result<(), String> {
             Err(format!("expected one of {}", allowed.join(", ")))
         }
         Check::ElementsOf(allowed) => check_elements(allowed, raw),
-        Check::Only { value, reason } if raw != *value => {
+        Check::Only { value, reason } if !raw.eq_ignore_ascii_case(value) => {
             Err(format!("only {value:?} is supported: {reason}"))
         }
         Check::Form(form) => form(raw),
@@ -113,16 +148,10 @@ fn check_text(check: &Check, raw: &str) -> Result<(), String> {
 }
 
 fn check_elements(allowed: &[&str], raw: &str) -> Result<(), String> {
-    let elements: Vec<&str> = parse_list(raw).collect();
-    for (position, element) in elements.iter().enumerate() {
-        if !allowed.contains(element) {
-            return Err(format!("{element:?} is not one of {}", allowed.join(", ")));
-        }
-        if elements[..position].contains(element) {
-            return Err(format!("{element:?} appears twice"));
-        }
+    match parse_list(raw).find(|element| !allowed.contains(element)) {
+        Some(element) => Err(format!("{element:?} is not one of {}", allowed.join(", "))),
+        None => Ok(()),
     }
-    Ok(())
 }
 
 pub(super) fn check_rate(raw: &str) -> Result<(), String> {
@@ -184,7 +213,7 @@ mod tests {
         assert!(check(ValueType::List, &list, "delete, compact").is_ok());
         assert!(check(ValueType::List, &list, "").is_ok());
         assert!(why(ValueType::List, &list, "delete,purge").contains("\"purge\""));
-        assert!(why(ValueType::List, &list, "delete,delete").contains("twice"));
+        assert!(check(ValueType::List, &list, "delete,delete").is_ok());
         let only = Check::Only {
             value: "producer",
             reason: "why",
@@ -192,6 +221,26 @@ mod tests {
         assert_eq!(
             why(ValueType::String, &only, "zstd"),
             "only \"producer\" is supported: why"
+        );
+    }
+
+    #[test]
+    fn a_value_is_printed_as_kafka_prints_it() {
+        for (value_type, raw, printed) in [
+            (ValueType::Boolean, " TRUE", "true"),
+            (ValueType::Long, "+0100 ", "100"),
+            (ValueType::Double, "1", "1.0"),
+            (ValueType::Double, ".250", "0.25"),
+            (ValueType::Double, "0.001", "0.001"),
+            (ValueType::Double, "0.0001", "1.0E-4"),
+            (ValueType::Double, "15000000", "1.5E7"),
+            (ValueType::List, "compact , delete", "compact,delete"),
+        ] {
+            assert_eq!(canonical(value_type, &Check::Any, raw), printed);
+        }
+        assert_eq!(
+            canonical(ValueType::List, &Check::ElementsOf(&["a", "b"]), "b,a,b"),
+            "b,a"
         );
     }
 

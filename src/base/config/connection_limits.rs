@@ -1,10 +1,16 @@
 //! The limits on connections: per address, per listener, and on the rate of their creation.
 
+use std::net::IpAddr;
+
 use super::check::parse_list;
 use super::error::ConfigError;
+use super::layers::Layers;
+use super::overrides::Overrides;
 use super::values::Values;
 
 const CREATION_RATE: &str = "max.connection.creation.rate";
+const PER_IP: &str = "max.connections.per.ip";
+const PER_IP_OVERRIDES: &str = "max.connections.per.ip.overrides";
 
 /// The limits that a listener has in addition to the broker's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,18 +58,62 @@ pub(super) fn check_some_client_is_admitted(
 ) -> Result<(), ConfigError> {
     if per_ip_max == 0 && overrides.is_empty() {
         let reason = "no client could connect: 0 requires max.connections.per.ip.overrides";
-        return Err(ConfigError::invalid(
-            "max.connections.per.ip",
-            "0",
-            reason.into(),
-        ));
+        return Err(ConfigError::invalid(PER_IP, "0", reason.into()));
     }
     Ok(())
+}
+
+/// Checks a change of the dynamic configs from `before` to `after`. `layers` are this broker's, before the change.
+pub(super) fn check_per_ip_change(
+    before: &Overrides,
+    after: &Overrides,
+    layers: &Layers,
+) -> Result<(), ConfigError> {
+    let is_changed = |name| before.get(name) != after.get(name);
+    if !is_changed(PER_IP) && !is_changed(PER_IP_OVERRIDES) {
+        return Ok(());
+    }
+    let value = |name| {
+        let mut inherited = layers.explicit(name).map(|(_, value)| value).peekable();
+        inherited.next_if(|value| Some(*value) == before.get(name));
+        after.get(name).or(inherited.next()).unwrap_or_default()
+    };
+    let invalid = |reason| ConfigError::invalid(PER_IP_OVERRIDES, value(PER_IP_OVERRIDES), reason);
+    let overrides = parse_overrides(value(PER_IP_OVERRIDES)).map_err(invalid)?;
+    if is_changed(PER_IP_OVERRIDES)
+        && after.get(PER_IP_OVERRIDES).is_some()
+        && let Some((host, _)) = overrides
+            .iter()
+            .find(|(host, _)| host.parse::<IpAddr>().is_err())
+    {
+        return Err(invalid(format!(
+            "{host:?} is not an IP address; host names are resolved only at start"
+        )));
+    }
+    let per_ip_max = value(PER_IP).trim().parse().unwrap_or(u32::MAX);
+    check_some_client_is_admitted(per_ip_max, &overrides)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_dynamic_change_names_addresses_and_admits_some_client() {
+        let allows = |before: &[(&str, &str)], after: &[(&str, &str)]| {
+            let layers = Layers {
+                cluster: before.iter().copied().collect(),
+                ..Layers::default()
+            };
+            check_per_ip_change(&layers.cluster, &after.iter().copied().collect(), &layers).is_ok()
+        };
+        let (nobody, one_address) = ((PER_IP, "0"), (PER_IP_OVERRIDES, "10.0.0.1:5"));
+        assert!(allows(&[], &[nobody, one_address]));
+        assert!(allows(&[nobody, one_address], &[]));
+        assert!(!allows(&[], &[nobody]));
+        assert!(!allows(&[nobody, one_address], &[nobody]));
+        assert!(!allows(&[], &[(PER_IP_OVERRIDES, "host:5")]));
+    }
 
     #[test]
     fn an_override_is_a_host_and_a_count() {

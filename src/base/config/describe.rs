@@ -7,10 +7,18 @@ use super::broker::BrokerConfig;
 use super::broker_table::BROKER_SETTINGS;
 use super::layers::{Candidate, Source};
 use super::listener_override::listener_override;
+use super::no_effect_settings::NO_EFFECT_SETTINGS;
 use super::overrides::Overrides;
 use super::setting::{Scope, Setting, ValueType};
 use super::topic::TopicConfig;
 use super::topic_settings::TOPIC_SETTINGS;
+
+/// Kafka describes these configs only while they are set. Cruise Control deletes a throttle, and then waits until it is no longer described.
+const DESCRIBED_ONLY_IF_SET: [&str; 3] = [
+    "follower.replication.throttled.rate",
+    "leader.replication.throttled.rate",
+    "replica.alter.log.dirs.io.max.bytes.per.second",
+];
 
 /// One setting as DescribeConfigs shows it.
 #[derive(Clone, Debug)]
@@ -61,18 +69,17 @@ impl BrokerConfig {
                 .into_iter()
                 .chain(self.layers().topic_candidates(setting))
                 .collect();
-            let value =
-                candidates
-                    .first()
-                    .map(Candidate::converted)
-                    .or_else(|| match setting.name {
-                        "min.insync.replicas" => Some(
-                            TopicConfig::default()
-                                .min_in_sync_count(replication_factor as usize)
-                                .to_string(),
-                        ),
-                        _ => setting.default.map(str::to_owned),
-                    });
+            let value = candidates
+                .first()
+                .map(|candidate| setting.canonical(&candidate.converted()))
+                .or_else(|| match setting.name {
+                    "min.insync.replicas" => Some(
+                        TopicConfig::default()
+                            .min_in_sync_count(replication_factor as usize)
+                            .to_string(),
+                    ),
+                    _ => setting.default.map(str::to_owned),
+                });
             DescribedSetting {
                 name: setting.name.into(),
                 setting,
@@ -94,7 +101,7 @@ impl BrokerConfig {
             };
             let value = (self.layers().in_force.get(setting.name).map(str::to_owned))
                 .or(computed)
-                .or_else(|| candidates.first().map(Candidate::converted));
+                .or_else(|| Some(setting.canonical(&candidates.first()?.converted())));
             DescribedSetting {
                 name: setting.name.into(),
                 setting,
@@ -105,7 +112,12 @@ impl BrokerConfig {
         };
         let described = BROKER_SETTINGS
             .iter()
+            .chain(NO_EFFECT_SETTINGS)
             .map(describe)
+            .filter(|entry| {
+                entry.source != Source::Default
+                    || !DESCRIBED_ONLY_IF_SET.contains(&entry.setting.name)
+            })
             .chain(self.describe_listener_overrides());
         described.map(DescribedSetting::without_secret).collect()
     }
@@ -324,6 +336,48 @@ mod tests {
                 (Some(value), source),
                 "{name}"
             );
+        }
+    }
+
+    #[test]
+    fn a_throttle_is_described_only_while_it_is_set() {
+        for name in DESCRIBED_ONLY_IF_SET {
+            let unset = broker(&[], &[]).describe_broker(1);
+            assert!(unset.iter().all(|entry| entry.name != name), "{name}");
+            let set = find(broker(&[], &[(name, "5")]).describe_broker(1), name);
+            assert_eq!(set.value.as_deref(), Some("5"));
+        }
+    }
+
+    #[test]
+    fn values_are_described_in_canonical_form_except_for_the_default_broker() {
+        let config = broker(&[], &[("log.cleaner.min.cleanable.ratio", "1")]);
+        let own = [("cleanup.policy", "compact, delete")]
+            .into_iter()
+            .collect();
+        for (described, name, value) in [
+            (
+                config.describe_topic(&own, 1),
+                "cleanup.policy",
+                "compact,delete",
+            ),
+            (
+                config.describe_topic(&own, 1),
+                "min.cleanable.dirty.ratio",
+                "1.0",
+            ),
+            (
+                config.describe_broker(1),
+                "log.cleaner.min.cleanable.ratio",
+                "1.0",
+            ),
+            (
+                config.describe_all_brokers(),
+                "log.cleaner.min.cleanable.ratio",
+                "1",
+            ),
+        ] {
+            assert_eq!(find(described, name).value.as_deref(), Some(value));
         }
     }
 

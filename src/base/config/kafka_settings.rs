@@ -1,4 +1,4 @@
-//! Lists the broker configs of Apache Kafka 3 and 4 that are not in `BROKER_SETTINGS`, and what Corelog does with each.
+//! Lists the broker configs of Apache Kafka 3 and 4 that are not in `BROKER_SETTINGS` or `NO_EFFECT_SETTINGS`, and what Corelog does with each.
 //!
 //! A config is accepted and ignored only if no client or operator can rely on the difference. A config that limits, secures, places or
 //! extends something is rejected unless its value requests nothing. Names are listed one by one, so that a misspelt name is rejected too.
@@ -15,6 +15,7 @@ pub(super) enum Meaning {
     ReplacedBy(&'static str),
 }
 
+use super::no_effect_settings::no_effect_setting;
 use Meaning::{NoEffect, Only, ReplacedBy};
 
 const LONG_MAX: &str = "9223372036854775807";
@@ -55,7 +56,7 @@ const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
     (Only(&["true"], "topics with cleanup.policy=compact are always compacted"), "log.cleaner.enable"),
     (Only(&["true"], "a broker always transfers its leaderships before it shuts down"), "controlled.shutdown.enable"),
     (Only(&["false"], "remote storage is not supported"), "remote.log.storage.system.enable"),
-    (Only(&["false"], "share groups are not supported"), "errors.deadletterqueue.auto.create.topics.enable group.share.enable"),
+    (Only(&["false"], "share groups are not supported"), "group.share.enable"),
     (Only(&["false"], "two-phase commit is not supported"), "transaction.two.phase.commit.enable"),
     (Only(&["-1"], "the memory for requests is derived from the memory limit of the process"), "queued.max.request.bytes"),
     (Only(&[LONG_MAX], "set default quotas with corelog quota or kafka-configs"), "quota.consumer.default quota.producer.default"),
@@ -69,12 +70,10 @@ const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
     // Sizes of Kafka's thread pools, buffers and caches.
     (
         NoEffect,
-        "background.threads delete.records.purgatory.purge.interval.requests fetch.purgatory.purge.interval.requests
-         group.coordinator.background.threads group.coordinator.cached.buffer.max.bytes group.coordinator.threads
-         log.cleaner.io.buffer.load.factor log.cleaner.io.buffer.size log.cleaner.threads
-         num.io.threads num.network.threads num.recovery.threads.per.data.dir num.replica.alter.log.dirs.threads num.replica.fetchers
-         offsets.load.buffer.size offsets.topic.compression.codec producer.purgatory.purge.interval.requests queued.max.requests
-         socket.listen.backlog.size socket.receive.buffer.bytes socket.send.buffer.bytes",
+        "delete.records.purgatory.purge.interval.requests fetch.purgatory.purge.interval.requests group.coordinator.background.threads
+         group.coordinator.threads num.replica.alter.log.dirs.threads offsets.load.buffer.size offsets.topic.compression.codec
+         producer.purgatory.purge.interval.requests queued.max.requests socket.listen.backlog.size socket.receive.buffer.bytes
+         socket.send.buffer.bytes",
     ),
     // Tuning of Kafka's protocols between nodes. The peer protocol has timers and sizes of its own.
     (
@@ -101,9 +100,9 @@ const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
     (
         NoEffect,
         "broker.id.generation.enable cluster.id control.plane.listener.name controller.message.queue.size eligible.leader.replicas.enable
-         group.coordinator.new.enable inter.broker.protocol.version log.cleanup.interval.mins log.message.downconversion.enable
-         log.message.format.version password.encoder. replica.lag.max.messages reserved.broker.max.id unstable.api.versions.enable
-         unstable.feature.versions.enable unstable.metadata.versions.enable zookeeper.",
+         group.coordinator.new.enable log.cleanup.interval.mins log.message.downconversion.enable log.message.format.version
+         password.encoder. replica.lag.max.messages reserved.broker.max.id unstable.api.versions.enable unstable.feature.versions.enable
+         unstable.metadata.versions.enable zookeeper.",
     ),
     // Client configs that are often pasted into a broker's file, where Kafka ignores them too.
     (
@@ -148,52 +147,42 @@ const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
     // Remote storage:
     (
         NoEffect,
-        "follower.fetch.last.tiered.offset.enable log.local.retention.bytes log.local.retention.ms log.remote.copy.lag.bytes
-         log.remote.copy.lag.ms remote.fetch.max.wait.ms remote.list.offsets.request.timeout.ms
-         remote.log.index.file.cache.total.size.bytes remote.log.manager.copier.thread.pool.size
-         remote.log.manager.copy.max.bytes.per.second remote.log.manager.copy.quota.window.num
-         remote.log.manager.copy.quota.window.size.seconds remote.log.manager.expiration.thread.pool.size
-         remote.log.manager.fetch.max.bytes.per.second remote.log.manager.fetch.quota.window.num
-         remote.log.manager.fetch.quota.window.size.seconds remote.log.manager.follower.thread.pool.size
-         remote.log.manager.task.interval.ms remote.log.manager.task.retry.backoff.max.ms remote.log.manager.task.retry.backoff.ms
-         remote.log.manager.task.retry.jitter remote.log.manager.thread.pool.size remote.log.metadata.custom.metadata.max.bytes
-         remote.log.metadata.manager.class.name remote.log.metadata.manager.class.path remote.log.metadata.manager.impl.prefix
-         remote.log.metadata.manager.listener.name remote.log.reader.max.pending.tasks remote.log.reader.threads
-         remote.log.index.file.cache.ttl.ms remote.log.metadata.topic.num.partitions remote.log.metadata.topic.replication.factor
-         remote.log.metadata.topic.retention.ms
-         remote.log.storage.manager.class.name remote.log.storage.manager.class.path remote.log.storage.manager.impl.prefix",
+        "remote.log.manager.copy.quota.window.num remote.log.manager.copy.quota.window.size.seconds
+         remote.log.manager.fetch.quota.window.num remote.log.manager.fetch.quota.window.size.seconds remote.log.manager.task.interval.ms
+         remote.log.manager.task.retry.backoff.max.ms remote.log.manager.task.retry.backoff.ms remote.log.manager.task.retry.jitter
+         remote.log.manager.thread.pool.size remote.log.metadata.custom.metadata.max.bytes remote.log.metadata.manager.class.name
+         remote.log.metadata.manager.class.path remote.log.metadata.manager.impl.prefix remote.log.metadata.manager.listener.name
+         remote.log.reader.max.pending.tasks remote.log.index.file.cache.ttl.ms remote.log.metadata.topic.num.partitions
+         remote.log.metadata.topic.replication.factor remote.log.metadata.topic.retention.ms remote.log.storage.manager.class.name
+         remote.log.storage.manager.class.path remote.log.storage.manager.impl.prefix",
     ),
     // Transactions:
     (
         NoEffect,
-        "add.partitions.to.txn.retry.backoff.max.ms add.partitions.to.txn.retry.backoff.ms transaction.partition.verification.enable
-         transaction.state.log.load.buffer.size",
+        "add.partitions.to.txn.retry.backoff.max.ms add.partitions.to.txn.retry.backoff.ms transaction.state.log.load.buffer.size",
     ),
     // Consumer groups of KIP-848, share groups and streams groups:
     (
         NoEffect,
-        "errors.deadletterqueue.topic.name.prefix group.consumer.assignment.interval.ms group.consumer.assignor.offload.enable
-         group.consumer.assignors group.consumer.heartbeat.interval.ms group.consumer.max.assignment.interval.ms
-         group.consumer.max.heartbeat.interval.ms group.consumer.max.session.timeout.ms group.consumer.max.size
-         group.consumer.migration.policy group.consumer.min.assignment.interval.ms group.consumer.min.heartbeat.interval.ms
-         group.consumer.min.session.timeout.ms group.consumer.regex.refresh.interval.ms group.consumer.session.timeout.ms
-         group.share.assignment.interval.ms group.share.assignor.offload.enable group.share.assignors group.share.delivery.count.limit
+        "group.consumer.assignor.offload.enable group.consumer.assignors group.consumer.heartbeat.interval.ms
+         group.consumer.max.assignment.interval.ms group.consumer.max.heartbeat.interval.ms group.consumer.max.session.timeout.ms
+         group.consumer.max.size group.consumer.migration.policy group.consumer.min.assignment.interval.ms
+         group.consumer.min.heartbeat.interval.ms group.consumer.min.session.timeout.ms group.consumer.regex.refresh.interval.ms
+         group.consumer.session.timeout.ms group.share.assignor.offload.enable group.share.assignors group.share.delivery.count.limit
          group.share.heartbeat.interval.ms group.share.max.assignment.interval.ms group.share.max.delivery.count.limit
          group.share.max.groups group.share.max.heartbeat.interval.ms group.share.max.partition.max.record.locks
          group.share.max.record.lock.duration.ms group.share.max.session.timeout.ms group.share.max.share.sessions group.share.max.size
          group.share.min.assignment.interval.ms group.share.min.delivery.count.limit group.share.min.heartbeat.interval.ms
          group.share.min.partition.max.record.locks group.share.min.record.lock.duration.ms group.share.min.session.timeout.ms
          group.share.partition.max.record.locks group.share.persister.class.name group.share.record.lock.duration.ms
-         group.share.session.timeout.ms group.streams.assignment.interval.ms group.streams.assignor.offload.enable
-         group.streams.assignors group.streams.heartbeat.interval.ms group.streams.initial.rebalance.delay.ms
-         group.streams.max.assignment.interval.ms group.streams.max.heartbeat.interval.ms group.streams.max.session.timeout.ms
-         group.streams.max.size group.streams.max.standby.replicas group.streams.min.assignment.interval.ms
-         group.streams.min.heartbeat.interval.ms group.streams.min.session.timeout.ms group.streams.num.standby.replicas
-         group.streams.rack.aware.assignment.tags group.streams.session.timeout.ms share.coordinator.append.linger.ms
-         share.coordinator.cached.buffer.max.bytes share.coordinator.cold.partition.snapshot.interval.ms
-         share.coordinator.load.buffer.size share.coordinator.snapshot.update.records.per.snapshot
-         share.coordinator.state.topic.compression.codec share.coordinator.state.topic.min.isr
-         share.coordinator.state.topic.num.partitions share.coordinator.state.topic.prune.interval.ms
+         group.share.session.timeout.ms group.streams.assignor.offload.enable group.streams.assignors group.streams.heartbeat.interval.ms
+         group.streams.initial.rebalance.delay.ms group.streams.max.assignment.interval.ms group.streams.max.heartbeat.interval.ms
+         group.streams.max.session.timeout.ms group.streams.max.size group.streams.max.standby.replicas
+         group.streams.min.assignment.interval.ms group.streams.min.heartbeat.interval.ms group.streams.min.session.timeout.ms
+         group.streams.num.standby.replicas group.streams.rack.aware.assignment.tags group.streams.session.timeout.ms
+         share.coordinator.append.linger.ms share.coordinator.cold.partition.snapshot.interval.ms share.coordinator.load.buffer.size
+         share.coordinator.snapshot.update.records.per.snapshot share.coordinator.state.topic.compression.codec
+         share.coordinator.state.topic.min.isr share.coordinator.state.topic.num.partitions share.coordinator.state.topic.prune.interval.ms
          share.coordinator.state.topic.replication.factor share.coordinator.state.topic.segment.bytes share.coordinator.threads
          share.coordinator.write.timeout.ms share.fetch.purgatory.purge.interval.requests share.fetch.max.fetch.records
          group.share.dlq.manager.class.name group.share.initialize.retry.interval.ms group.streams.acceptable.recovery.lag
@@ -223,6 +212,9 @@ const KAFKA_DEFAULTS: [(&str, &str); 3] = [
 pub(super) fn kafka_setting(name: &str) -> Option<Meaning> {
     if let Some(rest) = name.strip_prefix("listener.name.") {
         return of_one_listener(rest.split_once('.')?.1);
+    }
+    if no_effect_setting(name).is_some() {
+        return Some(NoEffect);
     }
     let matches =
         |pattern: &str| pattern == name || pattern.ends_with('.') && name.starts_with(pattern);

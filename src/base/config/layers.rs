@@ -47,7 +47,7 @@ impl Candidate {
     pub(super) fn of_topic(setting: &'static Setting, value: &str) -> Self {
         Self {
             name: setting.name.into(),
-            value: value.into(),
+            value: setting.canonical(value),
             source: Source::Topic,
             factor: 1,
         }

@@ -26,6 +26,14 @@ pub fn listener_override(name: &str) -> Option<(&str, &'static Setting)> {
     Some((listener, setting?))
 }
 
+/// The name under which `setting` is stored if it was given as `name`.
+pub(super) fn stored_name(name: &str, setting: &Setting) -> String {
+    match listener_override(name) {
+        Some(_) => name.to_ascii_lowercase(),
+        None => setting.name.to_owned(),
+    }
+}
+
 /// Whether the value must be hidden. For a config that Corelog does not define, the name decides.
 pub(super) fn is_secret(name: &str) -> bool {
     match broker_setting(name).or_else(|| Some(listener_override(name)?.1)) {

@@ -17,7 +17,8 @@ use super::environment::ConfigVariable;
 use super::error::ConfigError;
 use super::kafka_settings::{Meaning, is_kafka_default, kafka_setting};
 use super::listener::{HostName, parse_endpoints};
-use super::listener_override::listener_override;
+use super::listener_override::{listener_override, stored_name};
+use super::no_effect_settings::no_effect_setting;
 use super::overrides::Overrides;
 use super::peer_security::plaintext_controller_warning;
 use super::properties::{decode, properties_entries};
@@ -220,6 +221,9 @@ impl Given {
 
     fn take(&mut self, entry: Entry) {
         match named(&entry.name) {
+            Ok(Some(setting)) if no_effect_setting(setting.name).is_some() => {
+                self.take_without_effect(setting, entry)
+            }
             Ok(Some(setting)) => self.take_supported(setting, entry),
             Ok(None) => self.take_unsupported(entry),
             Err(reason) => self.refuse(entry, reason.into()),
@@ -260,12 +264,17 @@ impl Given {
         {
             return self.refuse(entry, "node.id and broker.id must be equal".into());
         }
-        let stored_name = match listener_override(name) {
-            Some(_) => name.to_ascii_lowercase(),
-            None => setting.name.to_owned(),
-        };
+        let stored_name = stored_name(name, setting);
         self.settings.set(&stored_name, value);
         self.places.insert(stored_name, entry.place);
+    }
+
+    /// Any value is accepted. A valid value of a dynamic config is kept for DescribeConfigs.
+    fn take_without_effect(&mut self, setting: &Setting, Entry { name, value, .. }: Entry) {
+        if !setting.is_read_only() && setting.check_value(&value).is_ok() {
+            self.settings.set(&stored_name(&name, setting), &value);
+        }
+        self.without_effect.push(name);
     }
 
     fn take_unsupported(&mut self, entry: Entry) {

@@ -27,6 +27,7 @@ mod layers;
 mod listener;
 mod listener_override;
 mod load;
+mod no_effect_settings;
 mod overrides;
 mod peer_listener;
 mod peer_security;
@@ -65,6 +66,8 @@ pub use layers::{Candidate, Source};
 pub use listener::{HostName, HostPort, Listener};
 pub use listener_override::listener_override;
 pub use load::{LoadError, Loaded, Sources};
+#[doc(hidden)]
+pub use no_effect_settings::{KAFKA_METADATA_LEVEL, no_effect_setting};
 pub use overrides::Overrides;
 pub use peer_security::PeerTlsConfig;
 pub use properties::{decode as decode_text, parse_properties};

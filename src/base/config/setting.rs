@@ -1,6 +1,6 @@
 //! `Setting`: the definition of one config, with its type, default, check and description.
 
-use super::check::{Check, check};
+use super::check::{Check, canonical, check};
 use super::error::ConfigError;
 
 /// Kafka's types of a value, with the numbers that DescribeConfigs puts on the wire.
@@ -261,6 +261,10 @@ impl Setting {
     pub fn check_value(&self, value: &str) -> Result<(), ConfigError> {
         check(self.value_type, &self.check, value)
             .map_err(|reason| ConfigError::invalid(self.name, value, reason))
+    }
+
+    pub(super) fn canonical(&self, value: &str) -> String {
+        canonical(self.value_type, &self.check, value)
     }
 
     /// Describes the range or set of valid values. Returns `None` if the type or the description already says it.

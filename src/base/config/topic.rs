@@ -37,8 +37,8 @@ pub enum RecordValidation {
     Header,
 }
 
-/// The settings that a partition of one topic acts by: every layer resolved, every value parsed. A setting whose only served
-/// value is its default has no field.
+/// The settings that a partition of one topic acts by: every layer resolved, every value parsed. A config without effect has no
+/// field.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct TopicConfig {
     pub cleanup_policy: CleanupPolicy,
@@ -107,7 +107,7 @@ impl TopicConfig {
             .min(replica_count)
     }
 
-    /// Stores one value that passed its check. A name without a field has only one supported value, or is a list of throttled replicas.
+    /// Stores one value that passed its check. A name without a field has no effect, or is a list of throttled replicas.
     pub(super) fn set(&mut self, name: &str, raw: &str) -> Result<(), String> {
         let raw = raw.trim();
         match name {
@@ -237,7 +237,7 @@ fn size(raw: &str) -> Result<usize, String> {
     usize::try_from(parse_int(raw)?).map_err(|_| "must not be negative".into())
 }
 
-/// A limit where -1 is none.
+/// A negative value means no limit.
 fn limit(raw: &str) -> Result<Option<u64>, String> {
     Ok(u64::try_from(parse_long(raw)?).ok())
 }
@@ -245,7 +245,6 @@ fn limit(raw: &str) -> Result<Option<u64>, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::check::Check;
 
     fn overridden(entries: &[(&str, &str)]) -> Result<TopicConfig, ConfigError> {
         TopicConfig::default().with_overrides(&entries.iter().copied().collect())
@@ -273,12 +272,31 @@ mod tests {
         );
     }
 
-    /// A setting that has more than one served value but no field would be stored and ignored.
+    /// Values that Kafka accepts and that change no guarantee here.
+    const WITHOUT_EFFECT: [(&str, &str); 10] = [
+        ("errors.deadletterqueue.group.enable", "true"),
+        ("local.retention.bytes", "1000"),
+        ("local.retention.ms", "3600000"),
+        ("max.decompressed.message.bytes", "2147483639"),
+        ("preallocate", "true"),
+        ("remote.copy.lag.bytes", "1000"),
+        ("remote.copy.lag.ms", "-1"),
+        ("remote.log.copy.disable", "true"),
+        ("remote.log.delete.on.disable", "true"),
+        ("remote.storage.enable", "FALSE"),
+    ];
+
+    #[test]
+    fn a_value_that_changes_no_guarantee_is_accepted_without_effect() {
+        assert_eq!(overridden(&WITHOUT_EFFECT), Ok(TopicConfig::default()));
+    }
+
+    /// Any other config without a field would be ignored by mistake.
     #[test]
     fn every_setting_with_a_choice_changes_the_typed_view() {
         for setting in TOPIC_SETTINGS {
             // `ThrottleSide::lists` reads the throttled replicas from the overrides.
-            if matches!(setting.check, Check::Only { .. })
+            if WITHOUT_EFFECT.iter().any(|(name, _)| *name == setting.name)
                 || setting.name.ends_with(".throttled.replicas")
             {
                 continue;
@@ -347,15 +365,17 @@ mod tests {
 
     #[test]
     fn what_the_broker_does_not_do_is_refused_with_the_reason() {
-        let refused = [
-            ("remote.storage.enable", "true"),
-            ("preallocate", "true"),
-            ("local.retention.ms", "1000"),
-        ];
-        for (name, value) in refused {
+        for (name, value, reason) in [
+            ("remote.storage.enable", "true", "only"),
+            (
+                "max.decompressed.message.bytes",
+                "1000",
+                "must be from 67108864",
+            ),
+        ] {
             let error = overridden(&[(name, value)]).unwrap_err().to_string();
             assert!(
-                error.starts_with(&format!("{name}={value}: only")),
+                error.starts_with(&format!("{name}={value}: {reason}")),
                 "{error}"
             );
         }

@@ -3,6 +3,7 @@
 use super::check::{Check, parse_int};
 use super::setting::{Setting, Synonym};
 use super::throttled_replicas;
+use crate::model::limits::INFLATED_BATCH_BYTES_MAX;
 
 pub(super) const COMPRESSION_TYPES: Check =
     Check::OneOf(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]);
@@ -13,11 +14,14 @@ pub(super) const GZIP_LEVELS: Check = Check::Form(|raw| match parse_int(raw)? {
 pub(super) const LZ4_LEVELS: Check = Check::Between(1, 17);
 pub(super) const ZSTD_LEVELS: Check = Check::Between(-131_072, 22);
 
-pub(super) const INFLATION_BOUND: &str = "the limit is the same for all topics";
-const NO_TIERS: &str = "remote storage is not supported";
+/// A value below the broker's own limit would not be enforced. The upper end is Kafka's.
+pub(super) const DECOMPRESSED_SIZES: Check =
+    Check::Between(INFLATED_BATCH_BYTES_MAX as i64, 2_147_483_639);
 
-/// The settings of a topic: every one that Kafka 4.4 describes. Where this broker does not do yet what a value asks for, the
-/// value is refused (`fixed`), never stored and ignored. In the order of their names.
+const NO_REMOTE_STORAGE: &str = "Has no effect, as in Kafka without remote.storage.enable.";
+
+/// The configs of a topic, in the order of their names: every one that Kafka 4.4 describes. A value that changes no guarantee is stored even
+/// if it has no effect, because MirrorMaker 2 drops all configs of a topic if one is refused. A value that a user would rely on is refused.
 pub const TOPIC_SETTINGS: &[Setting] = &[
     topic(Setting::list("cleanup.policy", "delete"))
         .check(Check::ElementsOf(&["compact", "delete"]))
@@ -75,8 +79,7 @@ pub const TOPIC_SETTINGS: &[Setting] = &[
         "errors.deadletterqueue.group.enable",
         "false",
     ))
-    .fixed("share groups are not supported")
-    .doc("Whether share groups may use this topic as a dead-letter queue."),
+    .doc("Has no effect, because share groups are not supported."),
     topic(Setting::long("file.delete.delay.ms", "60000"))
         .at_least(0)
         .ms()
@@ -118,18 +121,15 @@ pub const TOPIC_SETTINGS: &[Setting] = &[
              follower that is out of sync: a list of PARTITION:BROKER pairs, or * for all.",
         ),
     topic(Setting::long("local.retention.bytes", "-2"))
+        .at_least(-2)
         .bytes()
-        .fixed(NO_TIERS)
-        .doc(
-            "With remote storage, the size of a partition's local part. -2 means retention.bytes.",
-        ),
+        .synonyms(&[Synonym::of("log.local.retention.bytes")])
+        .doc(NO_REMOTE_STORAGE),
     topic(Setting::long("local.retention.ms", "-2"))
+        .at_least(-2)
         .ms()
-        .fixed(NO_TIERS)
-        .doc(
-            "With remote storage, the retention time of a partition's local part. -2 means \
-             retention.ms.",
-        ),
+        .synonyms(&[Synonym::of("log.local.retention.ms")])
+        .doc(NO_REMOTE_STORAGE),
     topic(Setting::long(
         "max.compaction.lag.ms",
         "9223372036854775807",
@@ -143,11 +143,11 @@ pub const TOPIC_SETTINGS: &[Setting] = &[
     ),
     topic(Setting::int("max.decompressed.message.bytes", "67108864"))
         .bytes()
-        .fixed(INFLATION_BOUND)
+        .check(DECOMPRESSED_SIZES)
         .synonyms(&[Synonym::of("max.decompressed.message.bytes")])
         .doc(
-            "Maximum decompressed size of a batch that the broker has to decompress. In Kafka the \
-             limit applies to each record, and defaults to the largest possible allocation.",
+            "Maximum decompressed size of a batch that the broker has to decompress. A higher value \
+             has no effect. In Kafka the limit applies to each record, and defaults to 2147483639.",
         ),
     topic(Setting::int("max.message.bytes", "1048588"))
         .at_least(0)
@@ -198,33 +198,29 @@ pub const TOPIC_SETTINGS: &[Setting] = &[
              2 for topics with three or more replicas, and otherwise 1.",
         ),
     topic(Setting::boolean("preallocate", "false"))
-        .fixed("Corelog always preallocates space in steps, in the background")
         .synonyms(&[Synonym::of("log.preallocate")])
-        .doc("Whether a segment's whole file is allocated when the segment is created."),
+        .doc("Has no effect, because Corelog always preallocates space in steps, in the background."),
     topic(Setting::long("remote.copy.lag.bytes", "-1"))
+        .at_least(-1)
         .bytes()
-        .fixed(NO_TIERS)
-        .doc("Number of newer bytes after which a segment can be copied to remote storage."),
+        .synonyms(&[Synonym::of("log.remote.copy.lag.bytes")])
+        .doc(NO_REMOTE_STORAGE),
     topic(Setting::long("remote.copy.lag.ms", "0"))
+        .at_least(-1)
         .ms()
-        .fixed(NO_TIERS)
-        .doc("Age at which a segment can be copied to remote storage."),
-    topic(Setting::boolean("remote.log.copy.disable", "false"))
-        .fixed(NO_TIERS)
-        .doc("Whether copying segments to remote storage is disabled."),
-    topic(Setting::boolean("remote.log.delete.on.disable", "false"))
-        .fixed(NO_TIERS)
-        .doc("Whether remote segments are deleted when remote storage is disabled."),
+        .synonyms(&[Synonym::of("log.remote.copy.lag.ms")])
+        .doc(NO_REMOTE_STORAGE),
+    topic(Setting::boolean("remote.log.copy.disable", "false")).doc(NO_REMOTE_STORAGE),
+    topic(Setting::boolean("remote.log.delete.on.disable", "false")).doc(NO_REMOTE_STORAGE),
     topic(Setting::boolean("remote.storage.enable", "false"))
-        .fixed(NO_TIERS)
+        .fixed("remote storage is not supported")
         .doc("Whether sealed segments are moved to remote storage."),
     topic(Setting::long("retention.bytes", "-1"))
-        .at_least(-1)
         .bytes()
         .synonyms(&[Synonym::of("log.retention.bytes")])
         .doc(
             "With cleanup.policy=delete, the partition size above which the oldest segments are \
-             deleted. -1 means no limit.",
+             deleted. A negative value means no limit.",
         ),
     topic(Setting::long("retention.ms", "604800000"))
         .at_least(-1)

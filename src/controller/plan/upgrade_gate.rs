@@ -1,6 +1,6 @@
 //! Rejects configs that the cluster level does not allow yet. A node of an earlier release cannot start while the metadata has such a config.
 
-use corelog_base::config::{ConfigError, Overrides, listener_override};
+use corelog_base::config::{ConfigError, Overrides, listener_override, no_effect_setting};
 use corelog_metadata::{ClusterLevel, Nodes};
 
 /// The gated configs, each with the level that introduced it and the only value that lower levels support. `None`: they reject the
@@ -62,21 +62,58 @@ const GATED: &[(&str, ClusterLevel, Option<&str>)] = &[
         None,
     ),
     ("write.caching", ClusterLevel::Reassignment, None),
+    (
+        "errors.deadletterqueue.group.enable",
+        ClusterLevel::DiskFaults,
+        Some("false"),
+    ),
+    (
+        "local.retention.bytes",
+        ClusterLevel::DiskFaults,
+        Some("-2"),
+    ),
+    ("local.retention.ms", ClusterLevel::DiskFaults, Some("-2")),
+    ("log.preallocate", ClusterLevel::DiskFaults, Some("false")),
+    (
+        "max.connections.per.ip.overrides",
+        ClusterLevel::DiskFaults,
+        None,
+    ),
+    (
+        "max.decompressed.message.bytes",
+        ClusterLevel::DiskFaults,
+        Some("67108864"),
+    ),
+    ("preallocate", ClusterLevel::DiskFaults, Some("false")),
+    (
+        "remote.copy.lag.bytes",
+        ClusterLevel::DiskFaults,
+        Some("-1"),
+    ),
+    ("remote.copy.lag.ms", ClusterLevel::DiskFaults, Some("0")),
+    (
+        "remote.log.copy.disable",
+        ClusterLevel::DiskFaults,
+        Some("false"),
+    ),
+    (
+        "remote.log.delete.on.disable",
+        ClusterLevel::DiskFaults,
+        Some("false"),
+    ),
+    (
+        "remote.storage.enable",
+        ClusterLevel::DiskFaults,
+        Some("false"),
+    ),
 ];
 
 /// Checks that the cluster level allows these topic or broker configs.
 pub(super) fn check(nodes: &Nodes, overrides: &Overrides) -> Result<(), ConfigError> {
     let level = nodes.level();
-    let names = overrides.iter().map(|(name, _)| name);
-    let of_listeners = names.filter(|name| listener_override(name).is_some());
-    let of_listeners = of_listeners.map(|name| (name, ClusterLevel::Security, None));
-    for (name, needed, supported) in GATED.iter().copied().chain(of_listeners) {
-        if level.allows(needed) {
-            continue;
-        }
-        if let Some(value) = overrides
-            .get(name)
-            .filter(|value| Some(value.trim()) != supported)
+    for (name, value) in overrides.iter() {
+        if let Some(needed) =
+            needed_level(name, value.trim()).filter(|needed| !level.allows(*needed))
         {
             return Err(ConfigError::Invalid {
                 name: name.into(),
@@ -89,6 +126,28 @@ pub(super) fn check(nodes: &Nodes, overrides: &Overrides) -> Result<(), ConfigEr
         }
     }
     Ok(())
+}
+
+/// Returns `None` if every level allows this valid value.
+fn needed_level(name: &str, value: &str) -> Option<ClusterLevel> {
+    let of_listener = listener_override(name).map(|(_, setting)| setting.name);
+    let needs_level_4 = match name {
+        "retention.bytes" | "log.retention.bytes" => {
+            value.parse().is_ok_and(|bytes: i64| bytes < -1)
+        }
+        "cleanup.policy" | "log.cleanup.policy" => ["compact", "delete"]
+            .iter()
+            .any(|policy| value.matches(policy).count() > 1),
+        _ => no_effect_setting(of_listener.unwrap_or(name)).is_some(),
+    };
+    if needs_level_4 {
+        return Some(ClusterLevel::DiskFaults);
+    }
+    if of_listener.is_some() {
+        return Some(ClusterLevel::Security);
+    }
+    let (_, needed, supported) = GATED.iter().find(|(gated, ..)| *gated == name)?;
+    (Some(value) != *supported).then_some(*needed)
 }
 
 #[cfg(test)]
@@ -117,5 +176,20 @@ mod tests {
             assert!(!allows(1, name, value));
             assert!(allows(2, name, value));
         }
+        for (name, value) in [
+            ("preallocate", "true"),
+            ("local.retention.ms", "3600000"),
+            ("remote.storage.enable", "FALSE"),
+            ("retention.bytes", "-2"),
+            ("cleanup.policy", "delete,delete"),
+            ("num.io.threads", "8"),
+            ("listener.name.a.num.network.threads", "8"),
+            ("max.connections.per.ip.overrides", ""),
+        ] {
+            assert!(!allows(3, name, value), "{name}");
+            assert!(allows(4, name, value), "{name}");
+        }
+        assert!(allows(1, "preallocate", "false") && allows(1, "retention.bytes", "-1"));
+        assert!(allows(1, "cleanup.policy", "compact,delete"));
     }
 }

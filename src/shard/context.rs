@@ -98,8 +98,9 @@ impl ShardContext {
         let files = OpenFiles::new(setup.open_files_max, clock.clone());
         let pool = ChunkPool::new(memory.free_chunks_bytes);
         let cache = Cache::new(setup.cache_budget.share(), pool.clone(), metrics.clone());
-        let shard_count = usize::from(setup.router.shard_count());
-        let cache_loans = CacheLoans::new(setup.cache_budget.size_bytes() / shard_count, memory);
+        let shard_count = setup.router.shard_count();
+        let cache_bytes = setup.cache_budget.size_bytes() / usize::from(shard_count);
+        let cache_loans = CacheLoans::new(cache_bytes, memory);
         Rc::new(Self {
             budgets: setup.budgets,
             continuing: ContinuingProducers::new(setup.image.next_producer_id()),
@@ -123,6 +124,7 @@ impl ShardContext {
                 clock.clone(),
                 setup.log_dir.clone(),
                 setup.config.disk_rates,
+                shard_count,
             ),
             log_dir: setup.log_dir,
             config: RefCell::new(setup.config),

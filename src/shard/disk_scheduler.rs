@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! work          in flight per shard   rate of the whole broker
-//! write-back    1 MiB                 none
+//! write-back    1 MiB                 none, unless the disk is at its limit (see `disk_limit`)
 //! catch-up      2 writes              replica.catchup.busy.bytes.per.second
 //! throttled     see the window        leader.replication.throttled.rate and follower.replication.throttled.rate
 //! compaction    1 operation           log.cleaner.io.max.bytes.per.second; beside clients also log.cleaner.io.busy.bytes.per.second
@@ -11,11 +11,12 @@
 //! ```
 //!
 //! The excess waits here and not in the device, where a journal write would queue after it. Appends earn extra compaction and deletion,
-//! so that both speed up with the producers. No rate depends on the disk's speed; only the interval of early syncs does.
+//! so that both speed up with the producers. No configured rate depends on the disk's speed.
 
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
+use crate::disk_limit::DiskLimit;
 use crate::log_dir::LogDir;
 use crate::paid_until::Background;
 use crate::slots::{Slot, Slots};
@@ -66,13 +67,14 @@ pub struct DiskScheduler {
     earned_compaction_bytes: Cell<u64>,
     earned_deletion_bytes: Cell<u64>,
     sync_interval: RefCell<SyncInterval>,
+    limit: RefCell<DiskLimit>,
     served_count: Cell<u64>,
     /// The last `served_count` that `is_busy` saw, and when it first saw it.
     last_served: Cell<Option<(u64, Monotonic)>>,
 }
 
 impl DiskScheduler {
-    pub fn new(clock: Clock, log_dir: LogDir, rates: DiskRates) -> Self {
+    pub fn new(clock: Clock, log_dir: LogDir, rates: DiskRates, shard_count: u16) -> Self {
         Self {
             clock,
             log_dir,
@@ -82,6 +84,7 @@ impl DiskScheduler {
             earned_compaction_bytes: Cell::new(0),
             earned_deletion_bytes: Cell::new(0),
             sync_interval: RefCell::new(SyncInterval::new()),
+            limit: RefCell::new(DiskLimit::new(shard_count)),
             served_count: Cell::new(0),
             last_served: Cell::new(None),
         }
@@ -118,6 +121,32 @@ impl DiskScheduler {
 
     pub(crate) fn on_write_completed(&self, took: Duration, now: Monotonic) {
         self.sync_interval.borrow_mut().on_write(took, now);
+        self.limit.borrow_mut().on_write(took, now);
+    }
+
+    /// Whether the disk has recently stalled writes more than once.
+    pub(crate) fn is_limited(&self) -> bool {
+        self.limit.borrow().is_limited(self.clock.monotonic())
+    }
+
+    /// The time until a sync that is due after `wait`. On a limited disk it is shorter, so that the shards sync together.
+    pub(crate) fn shared_wait(&self, wait: Duration, now: Monotonic) -> Duration {
+        self.limit.borrow().shared_wait(wait, now)
+    }
+
+    pub(crate) fn on_journaled(&self, size_bytes: usize) {
+        self.limit.borrow_mut().on_journaled(size_bytes);
+    }
+
+    /// Whether write-back that is not urgent must wait. Ask again within `CREDIT_RECHECK`.
+    pub(crate) fn delays_write_back(&self) -> bool {
+        let now = self.clock.monotonic();
+        self.limit.borrow_mut().delays_write_back(now)
+    }
+
+    pub(crate) fn on_write_back_drained(&self) {
+        let now = self.clock.monotonic();
+        self.limit.borrow_mut().on_write_back_drained(now);
     }
 
     pub(crate) fn on_early_sync_completed(&self, took: Duration) {
@@ -129,8 +158,9 @@ impl DiskScheduler {
     }
 
     pub fn on_write_back_started(&self, size_bytes: usize) {
-        self.write_back_bytes
-            .update(|bytes| bytes + size_bytes.max(WRITE_COST_BYTES_MIN));
+        let cost_bytes = size_bytes.max(WRITE_COST_BYTES_MIN);
+        self.write_back_bytes.update(|bytes| bytes + cost_bytes);
+        self.limit.borrow_mut().on_write_back_started(cost_bytes);
     }
 
     pub fn on_write_back_completed(&self, size_bytes: usize) {
@@ -249,7 +279,7 @@ mod tests {
     fn scheduler(rates: DiskRates) -> DiskScheduler {
         let clock = Clock::manual(TimestampMs(0));
         clock.advance(Duration::from_secs(1));
-        DiskScheduler::new(clock, LogDir::new("unused".into()), rates)
+        DiskScheduler::new(clock, LogDir::new("unused".into()), rates, 1)
     }
 
     /// The simulated time that 100 pieces of 1 MB take, rounded up to 10 ms. `before` runs before each piece.
@@ -274,7 +304,7 @@ mod tests {
     #[test]
     fn shards_share_a_rate_and_a_pause_saves_nothing_up() {
         let disk = scheduler(RATES);
-        let other = DiskScheduler::new(disk.clock.clone(), disk.log_dir.clone(), RATES);
+        let other = DiskScheduler::new(disk.clock.clone(), disk.log_dir.clone(), RATES, 1);
         disk.clock.advance(Duration::from_secs(3_600));
         let beside = || {
             other.charge(Background::CatchUp, MB);
@@ -294,7 +324,7 @@ mod tests {
     #[test]
     fn shards_share_each_throttle_and_a_pause_saves_up_only_100_ms() {
         let disk = scheduler(RATES);
-        let other = DiskScheduler::new(disk.clock.clone(), disk.log_dir.clone(), RATES);
+        let other = DiskScheduler::new(disk.clock.clone(), disk.log_dir.clone(), RATES, 1);
         for (side, ms) in [
             (ThrottleSide::Leader, 3_900),
             (ThrottleSide::Follower, 9_900),

@@ -59,7 +59,10 @@ impl Housekeeping {
         // What the clock says now is what a jump is measured by, also one that comes before the first tick.
         parts.context.watch_clock();
         loop {
-            executor::sleep(Duration::from_millis(HOUSEKEEPING_MS)).await;
+            // The tick starts the syncs that are due.
+            let now = parts.context.clock().monotonic();
+            let interval = Duration::from_millis(HOUSEKEEPING_MS);
+            executor::sleep(parts.context.disk().shared_wait(interval, now)).await;
             self.tick(&parts).await;
         }
     }

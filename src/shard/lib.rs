@@ -19,6 +19,7 @@ pub mod context;
 mod continuing_producers;
 mod coordinators;
 pub mod disk_guard;
+mod disk_limit;
 mod disk_scheduler;
 mod follower_reads;
 mod groups;

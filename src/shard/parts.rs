@@ -94,7 +94,7 @@ impl Parts {
         let syncer = Syncer::new(&context, &replies, &queue, journal.as_ref());
         let reclaimer = journal
             .as_ref()
-            .map(|journal| Reclaimer::new(journal, &queue, &write_back, &syncer));
+            .map(|journal| Reclaimer::new(&context, journal, &queue, &write_back, &syncer));
         let checkpointer = Checkpointer::new(&context, &queue, &syncer);
         let sealer = Sealer::new(&context, &replies, &checkpointer);
         let activity = Activity::new(&context, &checkpointer, &sealer);

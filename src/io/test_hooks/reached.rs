@@ -9,6 +9,8 @@ pub enum Reached {
     JournalBypassed,
     /// Acks had to wait for write-back to free memory.
     WriteBackMemoryFull,
+    /// Write-back waited because the disk was at its limit.
+    WriteBackDelayed,
     JournalRevoked,
     /// One syncfs replaced the fdatasyncs that freeing the journal needs.
     FileSystemSynced,
@@ -45,11 +47,12 @@ pub enum Reached {
 }
 
 impl Reached {
-    pub const ALL: [Self; 21] = [
+    pub const ALL: [Self; 22] = [
         Self::RingWrapped,
         Self::RingFull,
         Self::JournalBypassed,
         Self::WriteBackMemoryFull,
+        Self::WriteBackDelayed,
         Self::JournalRevoked,
         Self::FileSystemSynced,
         Self::JournalReplayed,

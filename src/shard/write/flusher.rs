@@ -10,21 +10,24 @@
 //! An iteration consists of the core's tasks that were runnable when the first of them appended a batch. Followers get the new bytes at
 //! the same time, whichever way they take.
 
+use std::cell::Cell;
 use std::rc::Rc;
 
 use crate::context::ShardContext;
+use crate::disk_limit::CREDIT_RECHECK;
 use crate::hosted::list::PartitionList;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::places::ListKind;
 use crate::write::activity::Activity;
 use crate::write::append_memory::AppendMemory;
 use crate::write::caching::Caching;
-use crate::write::journal::Journal;
+use crate::write::journal::{Journal, is_short_of_space};
 use crate::write::queue::WriteQueue;
 use crate::write::segment_writer::SegmentWriter;
 use crate::write::syncer::Syncer;
 use crate::write::write_back::{Next, WriteBack};
 use corelog_io::executor;
+use corelog_io::reached::Reached;
 use corelog_storage::appender::Urgency;
 use corelog_storage::journal::block::{BlockBuilder, ENTRY_HEAD_BYTES};
 
@@ -50,6 +53,8 @@ pub struct Flusher {
     uncached: PartitionList,
     /// Any smaller entry fits into a block.
     entry_bytes_max: u64,
+    /// A timer will wake the flusher for delayed write-back.
+    has_recheck: Cell<bool>,
 }
 
 /// The parts that a [`Flusher`] uses.
@@ -85,6 +90,7 @@ impl Flusher {
             unjournaled: PartitionList::new(ListKind::Unjournaled),
             uncached: PartitionList::new(ListKind::Uncached),
             entry_bytes_max,
+            has_recheck: Cell::new(false),
         })
     }
 
@@ -262,6 +268,7 @@ impl Flusher {
 
     fn start_background_writes(self: &Rc<Self>) {
         while self.context.disk().admits_write_back()
+            && !self.delays_write_back()
             && let Some(next) = self.write_back.next()
         {
             let partition = match next {
@@ -279,6 +286,30 @@ impl Flusher {
                 self.start_awaited_writes(&partition);
             }
         }
+        if !self.write_back.has_backlog() {
+            self.context.disk().on_write_back_drained();
+        }
+    }
+
+    /// If it returns true, the flusher runs again within `CREDIT_RECHECK`. Write-back is never delayed if acks could soon wait for it.
+    fn delays_write_back(self: &Rc<Self>) -> bool {
+        let has_space = |journal: &Rc<Journal>| !is_short_of_space(&journal.ring());
+        let delays = self.write_back.has_backlog()
+            && self.write_back.may_wait()
+            && !self.context.is_stopping()
+            && self.journal.as_ref().is_some_and(has_space)
+            && self.context.disk().delays_write_back();
+        if delays && !self.has_recheck.replace(true) {
+            Reached::WriteBackDelayed.count();
+            let flusher = self.clone();
+            executor::spawn_local(async move {
+                executor::sleep(CREDIT_RECHECK).await;
+                flusher.has_recheck.set(false);
+                flusher.queue.wake();
+            })
+            .detach();
+        }
+        delays
     }
 
     fn start_write(self: &Rc<Self>, partition: &Rc<HostedPartition>, urgency: Urgency) {

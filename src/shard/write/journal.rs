@@ -29,6 +29,11 @@ use corelog_storage::marks::JournalRange;
 /// At the limit, appends gather for later blocks. So on a slow disk more partitions reach the size at which they bypass the journal.
 const BLOCKS_IN_FLIGHT_MAX: usize = 2;
 
+/// Whether freeing the ring must not be delayed. That work starts at the latest when the ring is half full.
+pub fn is_short_of_space(ring: &Ring) -> bool {
+    ring.used_bytes() > ring.size_bytes() / 3 * 2 || !ring.has_room()
+}
+
 /// The log ranges that one block makes durable.
 pub type BlockRanges = Vec<(Rc<HostedPartition>, JournalRange)>;
 
@@ -94,6 +99,7 @@ impl Journal {
         if !self.ring.borrow().has_room() {
             self.context.metrics().count(Counter::JournalFull, 1);
         }
+        self.context.disk().on_journaled(block.size_bytes());
         for (partition, _) in &ranges {
             partition.writes.on_journaled(head.sequence);
         }

@@ -7,12 +7,14 @@
 //!       -> write and sync a ring header whose tail is that head
 //! ```
 
+use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
 use crate::command::PartitionError;
+use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
-use crate::write::journal::Journal;
+use crate::write::journal::{Journal, is_short_of_space};
 use crate::write::queue::WriteQueue;
 use crate::write::syncer::Syncer;
 use crate::write::write_back::WriteBack;
@@ -35,6 +37,7 @@ const ROUND_BYTES_PER_PARTITION: u64 = 256 * 1024;
 const WRITE_BACKS_QUEUED_MAX: usize = 64;
 
 pub struct Reclaimer {
+    context: Rc<ShardContext>,
     journal: Rc<Journal>,
     queue: Rc<WriteQueue>,
     write_back: Rc<WriteBack>,
@@ -44,12 +47,14 @@ pub struct Reclaimer {
 
 impl Reclaimer {
     pub fn new(
+        context: &Rc<ShardContext>,
         journal: &Rc<Journal>,
         queue: &Rc<WriteQueue>,
         write_back: &Rc<WriteBack>,
         syncer: &Rc<Syncer>,
     ) -> Rc<Self> {
         Rc::new(Self {
+            context: context.clone(),
             journal: journal.clone(),
             queue: queue.clone(),
             write_back: write_back.clone(),
@@ -74,7 +79,7 @@ impl Reclaimer {
         };
         let has_news = |ring: &Ring| ring.progress() != reported || is_due(ring);
         self.journal.until(has_news).await?;
-        let filled = executor::timeout(HEADER_INTERVAL, self.journal.until(is_due)).await;
+        let filled = executor::timeout(self.header_wait(), self.journal.until(is_due)).await;
         let progress = self.journal.ring().progress();
         if filled.is_ok() {
             self.reclaim().await?;
@@ -87,6 +92,11 @@ impl Reclaimer {
         Ok(progress)
     }
 
+    fn header_wait(&self) -> Duration {
+        let now = self.context.clock().monotonic();
+        self.context.disk().shared_wait(HEADER_INTERVAL, now)
+    }
+
     /// Empties the ring for a clean stop. The flusher must not use the journal any more.
     pub async fn close(&self) -> Result<(), PartitionError> {
         self.reclaim().await?;
@@ -96,15 +106,40 @@ impl Reclaimer {
     async fn reclaim(&self) -> Result<(), PartitionError> {
         let _turn = self.headers.take().await;
         let (head, partitions) = (self.journal.ring().head(), self.write_back.take_journaled());
-        let mut written = Vec::with_capacity(partitions.len());
-        for group in partitions.chunks(WRITE_BACKS_QUEUED_MAX) {
-            written.extend(self.move_to_segments(group).await);
+        let moved = async {
+            let mut written = Vec::with_capacity(partitions.len());
+            for group in partitions.chunks(WRITE_BACKS_QUEUED_MAX) {
+                written.extend(self.move_to_segments(group).await);
+            }
+            written
+        };
+        let written = self.with_headers(moved).await?;
+        if self.context.disk().is_limited() && !self.context.is_stopping() {
+            // The other shards sync then too.
+            let is_urgent = self.journal.until(is_short_of_space);
+            let _elapsed = executor::timeout(self.header_wait(), is_urgent).await;
         }
         if !Planted::JournalFreedEarly.is_here() {
             self.syncer.sync_many_segments(&written).await;
         }
         // This fails if an error above has taken the log directory offline.
         self.journal.store_header(head).await
+    }
+
+    /// Completes `work`, and meanwhile keeps reporting new blocks in the header. The caller holds `headers`.
+    async fn with_headers<T>(&self, work: impl Future<Output = T>) -> Result<T, PartitionError> {
+        let (mut work, mut reported_below) = (pin!(work), None);
+        loop {
+            if let Ok(result) = executor::timeout(self.header_wait(), work.as_mut()).await {
+                return Ok(result);
+            }
+            let ring = self.journal.ring();
+            // Headers without news would count as progress of a disk whose segment writes hang.
+            let written_below = Some(ring.progress().written_below);
+            if std::mem::replace(&mut reported_below, written_below) != written_below {
+                self.journal.store_header(ring.tail()).await?;
+            }
+        }
     }
 
     /// Returns the offset up to which each partition's segments hold its log. A partition that is closed meanwhile needs nothing: it was

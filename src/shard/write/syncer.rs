@@ -157,7 +157,8 @@ impl Syncer {
     }
 
     fn schedule(&self, partition: &Rc<HostedPartition>, now: Monotonic) {
-        if let Some(wait) = flush_interval(partition)
+        let shared = |wait| self.context.disk().shared_wait(wait, now);
+        if let Some(wait) = flush_interval(partition).map(shared)
             && partition
                 .places
                 .due(Deadline::Sync)

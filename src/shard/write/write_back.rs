@@ -23,6 +23,8 @@ pub struct WriteBack {
     backlog: PartitionList,
     journaled: PartitionList,
     was_oldest_last: Cell<bool>,
+    /// Since `backlog` was last empty, it has held a partition with bytes that are only in memory.
+    has_cached_in_backlog: Cell<bool>,
     /// The lists may contain a closed partition.
     has_gone: Cell<bool>,
 }
@@ -49,6 +51,7 @@ impl WriteBack {
             backlog: PartitionList::new(ListKind::Backlogged),
             journaled: PartitionList::new(ListKind::Journaled),
             was_oldest_last: Cell::new(false),
+            has_cached_in_backlog: Cell::new(false),
             has_gone: Cell::new(false),
         })
     }
@@ -91,7 +94,23 @@ impl WriteBack {
 
     /// The partition has a background write ready.
     pub fn enqueue(&self, partition: &Rc<HostedPartition>) {
+        let is_cached = partition.replica.borrow().log().marks().has_cached_writes();
+        self.has_cached_in_backlog
+            .update(|has_cached| is_cached || has_cached && self.has_backlog());
         self.backlog.add(partition);
+    }
+
+    pub fn has_backlog(&self) -> bool {
+        self.backlog.count() > 0
+    }
+
+    /// Whether the backlog may wait: the journal holds all of its bytes, and memory is not short.
+    pub fn may_wait(&self) -> bool {
+        !self.has_cached_in_backlog.get() && !self.is_short()
+    }
+
+    fn is_short(&self) -> bool {
+        self.held_bytes() > self.held_bytes_max / 2
     }
 
     /// `None` if nothing needs to be written yet. A busy partition always has a write ready, and is acknowledged by its segment writes. So
@@ -108,8 +127,8 @@ impl WriteBack {
         if let Some(partition) = self.backlog.pop() {
             return Some(Next::Ready(partition));
         }
-        let is_short = self.held_bytes() > self.held_bytes_max / 2;
-        is_short.then(|| self.gathering.pop().map(Next::Oldest))?
+        self.is_short()
+            .then(|| self.gathering.pop().map(Next::Oldest))?
     }
 
     /// The partition has an entry in the journal's newest block.

@@ -2,6 +2,7 @@ use std::time::Duration;
 
 use crate::command::PartitionError;
 use crate::hosted::partition::HostedPartition;
+use crate::hosted::places::Deadline;
 use crate::test_shard::TestShard;
 use crate::write::caching::Caching;
 use crate::write::queue::WriteQueue;
@@ -255,6 +256,86 @@ fn a_shard_syncs_rarely_only_while_its_writes_stall() {
             }
             assert_eq!(shard.parts.syncer.ahead_bytes(), interval_bytes);
         }
+    });
+}
+
+async fn stall_until_limited(shard: &TestShard) {
+    let partition = shard.create("stalled", &[]).await;
+    shard.disk.set_faults(DiskFaults {
+        stalls: 1.0,
+        stall: Duration::from_millis(200),
+        ..DiskFaults::default()
+    });
+    for _ in 0..10 {
+        shard.produce(&partition, 10).await.unwrap();
+    }
+    shard.disk.set_faults(DiskFaults::default());
+    shard.pass(3).await;
+    assert!(shard.parts.context.disk().is_limited());
+}
+
+#[test]
+fn only_a_limited_disk_spreads_write_back_and_never_that_of_cached_bytes() {
+    for (is_limited, caching, is_spread) in [
+        (false, "false", false),
+        (true, "false", true),
+        (true, "true", false),
+    ] {
+        TestShard::run(async move |shard| {
+            if is_limited {
+                stall_until_limited(&shard).await;
+            }
+            let mut partitions = Vec::new();
+            for index in 0..28 {
+                let configs = [("write.caching", caching)];
+                let partition = shard.create(&format!("t{index}"), &configs).await;
+                shard.produce(&partition, 10).await.unwrap();
+                shard.pass(1).await;
+                shard.produce(&partition, 10).await.unwrap();
+                partitions.push(partition);
+            }
+            for partition in &partitions {
+                let mut replica = partition.replica.borrow_mut();
+                replica.log_mut().write_back(Urgency::Background);
+                drop(replica);
+                shard.parts.flusher.mark_dirty(partition);
+            }
+            let is_all_written = || partitions.iter().all(|it| in_segment(it) == 2);
+            executor::sleep(Duration::from_millis(70)).await;
+            assert_eq!(is_all_written(), !is_spread);
+            shard.pass(1).await;
+            assert!(is_all_written(), "no further append is needed");
+        });
+    }
+}
+
+#[test]
+fn on_a_limited_disk_acks_never_wait_for_delayed_work_and_a_kill_loses_nothing() {
+    TestShard::run(async |shard| {
+        stall_until_limited(&shard).await;
+        let (partition, clock) = (shard.create("t", &[]).await, shard.parts.context.clock());
+        let count = 4 * TestShard::RING_BYTES as i64 / 20_000;
+        for _ in 0..count {
+            let sent = clock.monotonic();
+            shard.produce(&partition, 20_000).await.unwrap();
+            assert!(clock.monotonic().since(sent) < Duration::from_millis(100));
+        }
+        shard.pass(5).await;
+        let shard = shard.restart_after_kill().await;
+        let all: Vec<_> = (0..count).collect();
+        assert_eq!(shard.offsets(&partition, 0).await.unwrap(), all);
+    });
+}
+
+#[test]
+fn on_a_limited_disk_flush_ms_ends_early_at_a_full_second() {
+    TestShard::run(async |shard| {
+        stall_until_limited(&shard).await;
+        let partition = shard.create("t", &[("flush.ms", "1000")]).await;
+        shard.produce(&partition, 10).await.unwrap();
+        let due = partition.places.due(Deadline::Sync).unwrap();
+        assert_eq!(due.as_ns() % 1_000_000_000, 0);
+        assert!(due <= shard.parts.context.clock().monotonic() + Duration::from_secs(1));
     });
 }
 

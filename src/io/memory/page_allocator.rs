@@ -27,7 +27,7 @@ use std::thread::{self, Thread};
 use corelog_base::model::limits::{PAGE_BYTES, TOUCHED_AHEAD_BYTES_MIN};
 use crossbeam::utils::CachePadded;
 
-use blocks::{Block, Blocks, ORDER_MAX};
+use blocks::{Block, Blocks};
 use page_stack::PageStack;
 use region::{HUGE_PAGE_BYTES, REGION_BYTES};
 

@@ -1,5 +1,6 @@
 use rand::{RngExt, SeedableRng};
 
+use super::blocks::ORDER_MAX;
 use super::*;
 
 const ORDER_512K: usize = 7;

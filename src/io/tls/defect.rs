@@ -28,6 +28,10 @@ pub(super) enum Defect {
     IssuerIsNoCa,
     #[error("has an intermediate CA that has expired or is not valid yet")]
     IssuerDates,
+    #[error(
+        "is not signed by a CA in the trust store: the CA of that name has another type of key, or an unsupported one"
+    )]
+    IssuerKey,
     #[error("has a key usage without digitalSignature")]
     NoDigitalSignature,
     #[error("has the wrong extended key usage: it needs {0}")]
@@ -71,7 +75,7 @@ pub(super) enum Defect {
 impl Defect {
     pub fn cause(&self) -> FailureCause {
         match self {
-            Self::IssuerIsNoCa => FailureCause::UnknownCa,
+            Self::IssuerIsNoCa | Self::IssuerKey => FailureCause::UnknownCa,
             Self::IssuerDates => FailureCause::Expired,
             _ => FailureCause::BadCertificate,
         }
@@ -107,8 +111,8 @@ pub(super) fn of_webpki(
         E::UnsupportedCertVersion => Defect::Version,
         E::NameConstraintViolation => Defect::NameConstraint,
         E::PathLenConstraintViolated => Defect::PathLength,
-        E::UnsupportedSignatureAlgorithmContext(_)
-        | E::UnsupportedSignatureAlgorithmForPublicKeyContext(_) => Defect::SignatureAlgorithm,
+        E::UnsupportedSignatureAlgorithmContext(_) => Defect::SignatureAlgorithm,
+        E::UnsupportedSignatureAlgorithmForPublicKeyContext(_) => Defect::IssuerKey,
         E::UnsupportedCriticalExtension => {
             let of_issuer = || {
                 intermediates

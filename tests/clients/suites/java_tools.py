@@ -32,6 +32,8 @@ def run(suite):
     with suite.check("kafka-features describe, and upgrade of an unknown feature"):
         out = tool(suite, "FeatureCommand", "describe")
         expect(re.search(r"Feature: \S+\s+SupportedMinVersion: .*FinalizedVersionLevel: [1-9]", out) is not None, True, out)
+        named = r"metadata.version\s+SupportedMinVersion: \d.\d-IV\d\s+SupportedMaxVersion: \d.\d-IV\d\s+FinalizedVersionLevel: \d.\d-IV\d"
+        expect(re.search(named, out) is not None, True, out)
         error = failing(suite, "FeatureCommand", "upgrade", "--feature", "no.such.feature=1")
         expect("Could not upgrade no.such.feature to 1" in error, True, error)
     topics(suite, main)

@@ -14,12 +14,13 @@ COMPACTED = ["cleanup.policy=compact", "segment.ms=200", "min.cleanable.dirty.ra
 
 class TestGoClients:
     @pytest.fixture(scope="class")
-    def cluster(self, start_cluster):
+    @classmethod
+    def cluster(cls, start_cluster):
         return start_cluster(1, ["log.cleaner.backoff.ms=100", "group.initial.rebalance.delay.ms=0", "offsets.topic.num.partitions=1"])
 
     @staticmethod
     def create(cluster, topic, configs=()):
-        run(cluster.binary, "topic", "create", topic, "--partitions", 1, "-b", cluster.bootstrap, *(f"--config={it}" for it in configs))
+        run(cluster.binary, "topic", "create", topic, "--partitions", 1, "-b", cluster.bootstrap, *(f"--set={it}" for it in configs))
 
     @staticmethod
     def produce(cluster, folder, client, topic, lines, codec="none"):

@@ -56,7 +56,8 @@ def read(bootstrap, topic, count):
 
 class TestRecreatedTopic:
     @pytest.fixture(scope="class")
-    def cluster(self, start_cluster):
+    @classmethod
+    def cluster(cls, start_cluster):
         return start_cluster(2, ["auto.create.topics.enable=false", "offsets.topic.num.partitions=1"])
 
     @pytest.mark.parametrize("meanwhile", ["idle", "sending"])
@@ -67,7 +68,9 @@ class TestRecreatedTopic:
         producer = start_producer(client, folder, cluster.bootstrap, topic)
         producer.send(["old v"] * 3)
         read(cluster.bootstrap, topic, 3)
+        assert cluster.path(1, f"data/{topic}-0").exists()
         admin.delete_topics([topic])[topic].result()
+        until("the old leader has deleted the log", lambda: not cluster.path(1, f"data/{topic}-0").exists())
         keys = [str(number) for number in range(20)]
         early_count = 10 if meanwhile == "sending" else 0
         producer.send([f"{key} v" for key in keys[:early_count]])

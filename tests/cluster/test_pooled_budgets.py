@@ -43,7 +43,8 @@ def compact(cluster, topic, removed_count):
 @pytest.mark.long
 class TestPooledBudgets:
     @pytest.fixture(scope="class")
-    def cluster(self, start_cluster, folder):
+    @classmethod
+    def cluster(cls, start_cluster, folder):
         run("cc", "-shared", "-fPIC", "-o", folder / "many_cpus.so", CHECKOUT / "tests/support/many_cpus.c", "-ldl")
         os.environ.update(LD_PRELOAD=str(folder / "many_cpus.so"), CORELOG_TEST_CPUS=str(SHARD_COUNT))
         cluster = start_cluster(1, CONFIGS)

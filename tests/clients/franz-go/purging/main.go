@@ -25,7 +25,9 @@ func main() {
 	}
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
 		key, value, _ := strings.Cut(lines.Text(), " ")
-		send := func() error { return client.ProduceSync(context.Background(), kgo.KeyStringRecord(key, value)).FirstErr() }
+		send := func() error {
+			return client.ProduceSync(context.Background(), kgo.KeyStringRecord(key, value)).FirstErr()
+		}
 		err := send()
 		for ; errors.Is(err, kerr.UnknownTopicID) || errors.Is(err, kerr.UnknownTopicOrPartition); err = send() {
 			client.PurgeTopicsFromProducing(topic)

@@ -58,18 +58,19 @@ def shape(leaf=(), ca=(), root=(CA,), trusted="root", kafka="cs", corelog=None, 
 
 # docs/tls.md lists every shape in which the two differ. `leaf=None` has no extensions, and `ca=None` no issuer.
 SHAPES = {
+    # Only the broker names the reasons for these two. They come first, because it suppresses repeated log lines.
+    "server-only": shape(["extendedKeyUsage=serverAuth"], kafka="s", logs="needs clientAuth"),
+    "netscape": shape(["nsCertType=server"], kafka="s", logs="nsCertType"),
     "plain": shape(),
     "rsa": shape(["keyUsage=critical,digitalSignature,keyEncipherment"], key="rsa"),
     "p384": shape(key="p384"),
     "ed25519": shape(key="ed25519"),
     "no-signature": shape(["keyUsage=keyEncipherment"], key="rsa", kafka="", logs="without digitalSignature"),
     "non-repudiation": shape(["keyUsage=critical,nonRepudiation"], kafka="", logs="without digitalSignature"),
-    "server-only": shape(["extendedKeyUsage=serverAuth"], kafka="s", logs="needs clientAuth"),
     "client-only": shape(["extendedKeyUsage=clientAuth"], kafka="c", logs="needs serverAuth"),
     "any-usage": shape(["extendedKeyUsage=anyExtendedKeyUsage"]),
     "any-critical": shape(["extendedKeyUsage=critical,codeSigning,anyExtendedKeyUsage"]),
     "gated": shape(["extendedKeyUsage=msSGC"], kafka="s"),
-    "netscape": shape(["nsCertType=server"], kafka="s", logs="nsCertType"),
     "ca-any-usage": shape(ca=["extendedKeyUsage=anyExtendedKeyUsage"]),
     "ca-for-servers": shape(ca=["extendedKeyUsage=serverAuth"]),
     "ca-signs": shape(ca=["keyUsage=critical,keyCertSign"]),
@@ -103,7 +104,7 @@ SHAPES = {
     "version-1": shape(None, corelog="", logs="version 1"),
     "self-signed-ca": shape([CA], None, trusted="leaf"),
     "self-signed-version-1": shape(None, None, trusted="leaf", corelog="c"),
-    "pinned-no-signature": shape(["keyUsage=keyAgreement"], trusted="leaf"),
+    "pinned-no-signature": shape(["keyUsage=keyEncipherment"], key="rsa", trusted="leaf"),
     "pinned-policy": shape([POLICY], trusted="leaf", corelog="c", logs="2.5.29.32"),
     "pinned-server-only": shape(["extendedKeyUsage=serverAuth"], trusted="leaf", corelog="s"),
     "pinned-expired": shape(options=["-days", "-1"], trusted="leaf", corelog=""),
@@ -140,7 +141,8 @@ def certificates_get_the_verdicts_of_kafka_except_where_the_docs_differ(binary, 
         for name, listener, own, trusted in made:
             port, (kafka, corelog, logs) = node.ports[listener], SHAPES[name][4:7]
             of_kafka = "".join(role for role in "cs" if next(answers) == "accepted")
-            (as_client,) = {answers_a_client(port, own, version) for version in (ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3)}
+            as_client = answers_a_client(port, own)
+            assert answers_a_client(port, own, ssl.TLSVersion.TLSv1_2) == as_client, name
             command = [binary, "topic", "list", "-b", f"localhost:{port}", "--tls-ca", trusted]
             tool = subprocess.run(command, capture_output=True, text=True, timeout=60)
             of_corelog = "c" * as_client + "s" * (tool.returncode == 0)
@@ -258,7 +260,7 @@ def key_stores_that_kafka_reads_give_the_same_chain(binary, folder):
         (folder / "tool.properties").write_text("\n".join(tool))
         run(binary, "topic", "list", "-b", f"localhost:{port}", "--command-config", folder / "tool.properties")
     for name in ("ber", "JKS-key-password", "PKCS12-key-password"):
-        for config in ["ssl.keystore.password", "ssl.key.password"][: len(stores[name]) - 1]:
+        for config in ["ssl.keystore.password", "ssl.key.password"][: len(stores[name]) - 2]:
             node = Node(binary, folder / f"{name}-{config}")
             node.settings += [*stores[name], f"{config}=wrong"]
             with node, contextlib.suppress(BrokerError):

@@ -1,10 +1,21 @@
 //! Which key and chain a key store gives. tests/cluster/scenarios/tls_parity.py compares more stores with Kafka.
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use rcgen::{ExtendedKeyUsagePurpose, Issuer, date_time_ymd};
 
 use super::trust::{Party, as_ca, handshake, issue, settings};
 use super::*;
 use crate::tls::stores;
+
+/// From `keytool -genkeypair -keyalg EC -dname CN=a -validity 36500 -storetype JKS -storepass of-store -keypass of-the-key`.
+const JKS: &str = "\
+    /u3+7QAAAAIAAAABAAAAAQABYQAAAaLC8AGzAAAAfzB9MA4GCisGAQQBKgIRAQEFAARrSjlGP/WpCKB4X0SB4UXLWw86zVxaMYHCMT3+PEkrkjnJbV7abQuG\
+    fRJ5brdNUA8EIZpZS+SuKfMOdGZJEY7lrGllRQkoGI1m39eKTdJe8gFkiqOT3ItjZ/4tuOpW2jGetwOr47OlBbIxWw8AAAABAAVYLjUwOQAAATQwggEwMIHX\
+    oAMCAQICCBMWD7dzoA/qMAoGCCqGSM49BAMCMAwxCjAIBgNVBAMTAWEwIBcNMjYxMjI5MTc1MzU4WhgPMjEyNjEyMDUxNzUzNThaMAwxCjAIBgNVBAMTAWEw\
+    WTATBgcqhkjOPQIBBggqhkjOPQMBBwNCAATMl6gXAApfXFNORaEX+AVGh7apVh8Ay7+v4426tVK+oqYfgyMadiBs0qrpr6mu0jxQRsvLACC0eXJI7NTLNt6g\
+    oyEwHzAdBgNVHQ4EFgQUTGR7EGPcXWyf9vZXVfbWdeIzk/cwCgYIKoZIzj0EAwIDSAAwRQIhANC1fUbn9Ky2+lwcMaIDrm/M+eiJxuDt3pHAE74OalaQAiBd\
+    4pCzIffPgITaeKXhtwac7dXEGHTJ7aumByIVnHnQQ5Ymr3ul9hYBoTeeLGsb1ARHlDm1";
 
 /// Each entry is the owner of a key and the certificates that are stored with the key, in that order.
 fn pkcs12(entries: &[(&Party, &[&rcgen::Certificate])]) -> Vec<u8> {
@@ -119,5 +130,47 @@ fn pem_loads_in_the_forms_that_kafka_reads() {
         node.chain.clone() + &node.identity.pem(),
     ] {
         assert_chain(text.as_bytes(), &[&node, &ca].map(certificate));
+    }
+}
+
+#[test]
+fn a_jks_store_loads_with_both_of_its_passwords_and_never_if_it_is_damaged() {
+    let folder = tempfile::tempdir().unwrap();
+    let (path, sound) = (folder.path().join("store"), STANDARD.decode(JKS).unwrap());
+    let subject = |file: &[u8], password: &str, key_password: &str| {
+        std::fs::write(&path, file).unwrap();
+        let key_store = Some(KeyStore::File {
+            path: path.clone(),
+            password: Some(Secret::new(password)),
+            key_password: Some(Secret::new(key_password)),
+        });
+        let loaded = ServerTls::load(
+            "SSL",
+            TlsSettings {
+                key_store,
+                ..TlsSettings::default()
+            },
+        );
+        loaded
+            .map(|tls| tls.certificate().subject)
+            .map_err(|error| error.to_string())
+    };
+    assert_eq!(subject(&sound, "of-store", "of-the-key").unwrap(), "CN=a");
+    assert!(
+        subject(&sound, "wrong", "of-the-key")
+            .unwrap_err()
+            .contains("ssl.keystore.password")
+    );
+    assert!(
+        subject(&sound, "of-store", "wrong")
+            .unwrap_err()
+            .contains("ssl.key.password")
+    );
+    for at in 0..sound.len() {
+        let mut changed = sound.clone();
+        changed[at] ^= 0x80;
+        for damaged in [&changed[..], &sound[..at]] {
+            assert!(subject(damaged, "of-store", "of-the-key").is_err(), "{at}");
+        }
     }
 }

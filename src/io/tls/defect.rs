@@ -9,7 +9,7 @@ use x509_parser::parse_x509_certificate;
 
 use super::failure::FailureCause;
 
-/// The extensions that webpki accepts as critical: key usage, alternative names, basic and name constraints, CRL locations, extended key usage.
+/// The extensions that webpki accepts as critical: both key usages, alternative names, basic and name constraints, and CRL locations.
 const KNOWN_EXTENSIONS: [&str; 6] = [
     "2.5.29.15",
     "2.5.29.17",

@@ -245,7 +245,7 @@ impl ServerTls {
         *latest = attempt;
     }
 
-    /// A node keeps its certificate if the new one has a worse outlook. A new trust store alone always applies: it may remove a CA on purpose.
+    /// A node keeps its certificate if the new one has a worse outlook. A new trust store alone always applies.
     fn load_replacement(&self, settings: &TlsSettings) -> Result<InUse, TlsError> {
         let loaded = InUse::load(settings, self.client_role)?.unexpired()?;
         let in_use = lock(&self.in_use);

@@ -43,7 +43,8 @@ def jks_stores_load_and_the_printed_keytool_command_converts_jceks(binary, folde
     passwords = ["-srcstorepass", PASSWORD, "-deststorepass", PASSWORD]
     for kind in ("JKS", "JCEKS"):
         run(keytool, "-importkeystore", "-srckeystore", own, "-destkeystore", folder / kind, "-deststoretype", kind, *passwords)
-    run(keytool, "-importcert", "-noprompt", "-file", authority.certificate, "-keystore", trust, "-storetype", "JKS", "-storepass", PASSWORD)
+    into_trust_store = ["-keystore", trust, "-storetype", "JKS", "-storepass", PASSWORD]
+    run(keytool, "-importcert", "-noprompt", "-file", authority.certificate, *into_trust_store)
     node = Node(binary, folder)
     node.settings += [f"ssl.keystore.location={folder / 'JCEKS'}", f"ssl.truststore.location={trust}", "ssl.client.auth=required"]
     node.settings += [f"ssl.keystore.password={PASSWORD}", f"ssl.truststore.password={PASSWORD}"]

@@ -410,6 +410,16 @@ mod tests {
     }
 
     #[test]
+    fn one_shard_can_use_all_memory_for_sessions_and_the_others_then_get_none() {
+        let slots = SessionSlots::new(10);
+        let [first, second] = [(); 2].map(|()| cache(&slots, 10).connection());
+        assert_eq!(fetch(&first, (0, 0), 10, 0), Ok(1));
+        assert_eq!(fetch(&second, (0, 0), 10, 0), Ok(NO_SESSION_ID));
+        drop(first);
+        assert_eq!(fetch(&second, (0, 0), 10, 0), Ok(2));
+    }
+
+    #[test]
     fn a_new_session_evicts_only_a_stale_one_and_the_least_recently_used_first() {
         let cache = cache(&SessionSlots::new(2), 10);
         let [first, second, third] = [(); 3].map(|()| cache.connection());

@@ -11,6 +11,7 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use corelog_base::config::HostPort;
+use corelog_io::clock::{Clock, Monotonic};
 use corelog_io::executor::timeout;
 
 /// The handshakes that all other brokers together have in flight to one listener. Each broker has an equal share, and at least one.
@@ -22,12 +23,44 @@ const HANDSHAKES_PER_BROKER_MAX: u32 = 8;
 /// After this wait the attempt to connect fails, so that its requests do not wait in line for a node that is unreachable.
 const WAIT_MAX: Duration = Duration::from_secs(2);
 
+/// A handshake that takes this long is close to its deadline of 3 s, so the listener has more than it can complete.
+const SLOW_HANDSHAKE: Duration = Duration::from_millis(1500);
+
 /// Shared by all shards. Permits are granted in the order of the calls.
 #[derive(Debug, Default)]
 pub(super) struct HandshakePermits {
     other_broker_count: AtomicU32,
     /// An entry is in use while a permit for its listener is held or awaited.
-    by_listener: Mutex<BTreeMap<HostPort, Weak<Semaphore>>>,
+    by_listener: Mutex<BTreeMap<HostPort, Weak<Listener>>>,
+}
+
+#[derive(Debug)]
+struct Listener {
+    semaphore: Arc<Semaphore>,
+    /// A handshake counts at least this many times. A slow handshake doubles the weight, and any other lowers it by 1.
+    weight: AtomicU32,
+}
+
+/// Held for one handshake.
+pub(super) struct HandshakePermit {
+    listener: Arc<Listener>,
+    granted_at: Monotonic,
+    permits: OwnedSemaphorePermit,
+}
+
+impl Drop for HandshakePermit {
+    fn drop(&mut self) {
+        // If two shards do this at once, one update is lost, which only delays the adaptation.
+        let weight = if Clock::system().monotonic().since(self.granted_at) >= SLOW_HANDSHAKE {
+            HANDSHAKES_PER_LISTENER.min(2 * self.permits.num_permits() as u32)
+        } else {
+            self.listener
+                .weight
+                .load(Ordering::Relaxed)
+                .saturating_sub(1)
+        };
+        self.listener.weight.store(weight, Ordering::Relaxed);
+    }
 }
 
 impl HandshakePermits {
@@ -37,29 +70,37 @@ impl HandshakePermits {
     }
 
     /// `None` after `WAIT_MAX`.
-    pub async fn acquire(&self, listener: &HostPort) -> Option<OwnedSemaphorePermit> {
+    pub async fn acquire(&self, address: &HostPort) -> Option<HandshakePermit> {
+        let listener = self.listener_at(address);
         // A handshake counts once for each broker, because every broker may be doing the same.
         let weight = self.other_broker_count.load(Ordering::Relaxed).clamp(
             HANDSHAKES_PER_LISTENER / HANDSHAKES_PER_BROKER_MAX,
             HANDSHAKES_PER_LISTENER,
         );
-        let permit = self.semaphore_of(listener).acquire_many_owned(weight);
-        timeout(WAIT_MAX, permit).await.ok()?.ok()
+        let weight = weight.max(listener.weight.load(Ordering::Relaxed));
+        let permits = listener.semaphore.clone().acquire_many_owned(weight);
+        let permits = timeout(WAIT_MAX, permits).await.ok()?.ok()?;
+        Some(HandshakePermit {
+            listener,
+            granted_at: Clock::system().monotonic(),
+            permits,
+        })
     }
 
-    fn semaphore_of(&self, listener: &HostPort) -> Arc<Semaphore> {
+    fn listener_at(&self, address: &HostPort) -> Arc<Listener> {
         let mut all = self
             .by_listener
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
-        all.get(listener)
-            .and_then(Weak::upgrade)
-            .unwrap_or_else(|| {
-                let semaphore = Arc::new(Semaphore::new(HANDSHAKES_PER_LISTENER as usize));
-                all.retain(|_, other| other.strong_count() > 0);
-                all.insert(listener.clone(), Arc::downgrade(&semaphore));
-                semaphore
-            })
+        all.get(address).and_then(Weak::upgrade).unwrap_or_else(|| {
+            let listener = Arc::new(Listener {
+                semaphore: Arc::new(Semaphore::new(HANDSHAKES_PER_LISTENER as usize)),
+                weight: AtomicU32::new(0),
+            });
+            all.retain(|_, other| other.strong_count() > 0);
+            all.insert(address.clone(), Arc::downgrade(&listener));
+            listener
+        })
     }
 }
 
@@ -82,9 +123,35 @@ mod tests {
                 }
                 assert_eq!(held.len(), share, "{broker_count} brokers");
                 assert!(permits.acquire(&idle).await.is_some());
-                held.pop();
+                held.clear();
                 assert!(permits.acquire(&busy).await.is_some());
             }
+        });
+    }
+
+    #[test]
+    fn slow_handshakes_lower_the_share_to_one_and_fast_handshakes_restore_it() {
+        run_alone(async |_| {
+            let (permits, address) = (
+                HandshakePermits::default(),
+                HostPort::parse("a:9093").unwrap(),
+            );
+            let _in_use = permits.listener_at(&address);
+            // Holds its permits for `WAIT_MAX`, so they are slow.
+            let share = async || {
+                let mut held = Vec::new();
+                while let Some(permit) = permits.acquire(&address).await {
+                    held.push(permit);
+                }
+                held.len()
+            };
+            for expected in [8, 4, 2, 1, 1] {
+                assert_eq!(share().await, expected);
+            }
+            for _ in 0..HANDSHAKES_PER_LISTENER {
+                assert!(permits.acquire(&address).await.is_some());
+            }
+            assert_eq!(share().await, 8);
         });
     }
 }

@@ -5,9 +5,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use tokio::sync::OwnedSemaphorePermit;
-
-use super::handshake_permits::HandshakePermits;
+use super::handshake_permits::{HandshakePermit, HandshakePermits};
 use super::refusal::Refusal;
 use super::stream::{SILENCE_MAX, StreamEnd};
 use corelog_base::config::{HostPort, PeerTlsConfig};
@@ -53,7 +51,7 @@ impl PeerTransport {
     pub(super) async fn permit_for(
         &self,
         listener: &HostPort,
-    ) -> Result<Option<OwnedSemaphorePermit>, StreamEnd> {
+    ) -> Result<Option<HandshakePermit>, StreamEnd> {
         let Some(tls) = self.outgoing_tls() else {
             return Ok(None);
         };

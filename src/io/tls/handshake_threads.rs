@@ -3,6 +3,7 @@
 //! An RSA signature takes longer than most requests, so a flood of handshakes on a shard would delay established clients. Each executor has
 //! one step in flight at a time. Its other handshakes wait in order, until their deadline.
 
+use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::OnceLock;
 use std::thread;
@@ -19,15 +20,16 @@ const CORES_PER_THREAD: usize = 4;
 /// Beside a saturated shard, a thread with this nice value gets a quarter of the core.
 const NICE: libc::c_int = 5;
 
-/// The pause after a step on the executor. Without this limit, a stall of the process during the step would be doubled.
-const PAUSE_MAX: Duration = Duration::from_millis(5);
+/// After this much time in steps, an executor pauses its handshakes for as long. A pause after every step would cost a wait for the CPU
+/// each time on a busy machine.
+const PAUSE: Duration = Duration::from_millis(5);
 
 /// Where the steps of a handshake run. Handshakes between nodes avoid the threads, which starve on an overloaded machine.
 #[derive(Clone, Copy, Debug)]
 pub enum HandshakePriority {
     /// On the handshake threads.
     Low,
-    /// On the executor, one at a time and with at most half of its time.
+    /// On the executor, one at a time and with about half of its time.
     Paced,
     /// On the executor, at once. For connections that this node opens, whose number it controls.
     Immediate,
@@ -41,6 +43,7 @@ static STEPS: OnceLock<Option<Sender<Step>>> = OnceLock::new();
 
 thread_local! {
     static TURNS: Rc<Turns> = Rc::default();
+    static WORK_SINCE_PAUSE: Cell<Duration> = const { Cell::new(Duration::ZERO) };
 }
 
 /// The threads inherit the caller's CPU affinity, so a thread that is not pinned should call this first. They end with the process.
@@ -83,7 +86,11 @@ pub(crate) async fn process(
     let Some(steps) = threads else {
         let started = Instant::now();
         let processed = process_here(tls);
-        sleep(started.elapsed().min(PAUSE_MAX)).await;
+        WORK_SINCE_PAUSE.set(WORK_SINCE_PAUSE.get() + started.elapsed());
+        if WORK_SINCE_PAUSE.get() >= PAUSE {
+            sleep(PAUSE).await;
+            WORK_SINCE_PAUSE.set(Duration::ZERO);
+        }
         return processed;
     };
     let (reply, mut processed) = foreign_lane(1);

@@ -44,6 +44,7 @@ struct Listener {
 /// Held for one handshake.
 pub(super) struct HandshakePermit {
     listener: Arc<Listener>,
+    clock: Clock,
     granted_at: Monotonic,
     permits: OwnedSemaphorePermit,
 }
@@ -51,7 +52,7 @@ pub(super) struct HandshakePermit {
 impl Drop for HandshakePermit {
     fn drop(&mut self) {
         // If two shards do this at once, one update is lost, which only delays the adaptation.
-        let weight = if Clock::system().monotonic().since(self.granted_at) >= SLOW_HANDSHAKE {
+        let weight = if self.clock.monotonic().since(self.granted_at) >= SLOW_HANDSHAKE {
             HANDSHAKES_PER_LISTENER.min(2 * self.permits.num_permits() as u32)
         } else {
             self.listener
@@ -80,9 +81,11 @@ impl HandshakePermits {
         let weight = weight.max(listener.weight.load(Ordering::Relaxed));
         let permits = listener.semaphore.clone().acquire_many_owned(weight);
         let permits = timeout(WAIT_MAX, permits).await.ok()?.ok()?;
+        let clock = Clock::system();
         Some(HandshakePermit {
             listener,
-            granted_at: Clock::system().monotonic(),
+            granted_at: clock.monotonic(),
+            clock,
             permits,
         })
     }

@@ -42,6 +42,10 @@ pub(super) fn run(arguments: BrokerArguments) -> Result<Outcome, CliError> {
         }
     })
     .map_err(CliError::Signals)?;
+    let has_tls = config
+        .admin_security()
+        .is_ok_and(|admin| admin.tls.is_some());
+    let scheme = if has_tls { "https" } else { "http" };
     let broker = Broker::start(config, &RecoveryBar::default())?;
     let broker = started.get_or_init(|| broker);
     broker.show_ready();
@@ -54,7 +58,7 @@ pub(super) fn run(arguments: BrokerArguments) -> Result<Outcome, CliError> {
         %node,
         shards = broker.shard_count(),
         data = %data.display(),
-        "ready: {serves}, console on http://{}/",
+        "ready: {serves}, console on {scheme}://{}/",
         broker.admin_address(),
     );
     broker.wait()?;

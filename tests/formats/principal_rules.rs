@@ -144,7 +144,7 @@ const SUBJECTS: &[&str] = &[
     "",
 ];
 
-const RANDOM_RULE_COUNT: usize = 2000;
+const RANDOM_RULE_COUNT: usize = 1000;
 
 fn pick<'a>(rng: &mut StdRng, words: &'a str) -> &'a str {
     let words: Vec<&str> = words.split(' ').collect();

@@ -141,7 +141,7 @@ def the_commands_of_the_security_guide_give_a_secured_cluster(binary: str, folde
     last = script.splitlines()[-1]
     script += "".join(f"echo\n{last.replace('19641', f'1964{node}')}\n" for node in (2, 3))
     metrics = last.replace("19641/api/groups", "1964{1,2,3}/metrics")
-    script += f"echo\nuntil {metrics} | grep '^corelog_consumer_group_lag_records.* 1$'; do sleep 0.2; done\n"
+    script += f"echo\nfor _ in {{1..30}}; do {metrics} | grep ^corelog_consumer_group_lag_records && break; sleep 1; done\n"
     # The guide's ports end in the node id.
     base = reserve(30, alignment=10)[0]
     script = re.sub("1909|1919|1964", lambda prefix: str(base // 10 + ["1909", "1919", "1964"].index(prefix[0])), script)
@@ -150,6 +150,8 @@ def the_commands_of_the_security_guide_give_a_secured_cluster(binary: str, folde
     has(done.stderr, "TOPIC_AUTHORIZATION_FAILED(.|\n)*requires a SASL login")
     pages = [json.loads(line) for line in done.stdout.splitlines() if line.startswith("{")]
     assert [[(row["group"], row["lag"]) for row in page["groups"]["rows"]] for page in pages] == [[("shop", 1)]] * 3, pages
+    has(done.stdout, '(?m)^corelog_consumer_group_lag_records{group="shop",topic="orders"} 1$')
+    has((folder / "node-1.broker.log").read_text(), "console on https://")
 
 
 CHECKS = [

@@ -11,15 +11,16 @@ from harness.local_cluster import LocalCluster, run, until
 from harness.replicated import FETCH, Replicated
 
 MIB = 1 << 20
-# An element of a request counts as 256 bytes, so each fetch holds about 1 MiB.
-ELEMENT_COUNT, CONSUMER_COUNT = 4_000, 64
+CONSUMER_COUNT = 40
+FETCH_BYTES = 400_000
 WAIT_MS = 3_600_000
 
 
 def idle_fetch():
-    """Above 64 KiB. It names one partition again and again, which needs no large topic."""
-    partitions = array([struct.pack(">iiqqi", 0, -1, 0, -1, MIB)] * ELEMENT_COUNT)
-    return FETCH, 9, struct.pack(">iiiibii", -1, WAIT_MS, 1, MIB, 0, 0, -1) + array([string("idle") + partitions]) + int32(0)
+    """Its size comes from forgotten partitions, which need no large topic and mean nothing outside a session."""
+    asked = array([string("idle") + array([struct.pack(">iiqqi", 0, -1, 0, -1, MIB)])])
+    forgotten = array([string("idle") + int32(FETCH_BYTES // 4) + bytes(FETCH_BYTES)])
+    return FETCH, 9, struct.pack(">iiiibii", -1, WAIT_MS, 1, MIB, 0, 0, -1) + asked + forgotten
 
 
 def test_idle_fetches_give_up_the_memory_that_a_large_produce_request_needs(binary, folder):

@@ -114,14 +114,15 @@ fn a_late_subscription_from_before_a_truncation_does_not_mark_the_leader_as_dama
 #[test]
 fn a_leader_with_too_few_replicas_takes_the_high_watermark_of_a_follower_with_the_same_records() {
     TestShard::run(async |shard| {
-        let partition = shard.create("t", &[("min.insync.replicas", "2")]).await;
-        register(&shard, BrokerEpoch(1)).await;
-        shard
-            .change_partition(&partition, |state| state.replicas.push(FOLLOWER))
-            .await;
-        let _unacknowledged =
-            [(); 3].map(|()| shard.append_with(Acks::Leader, &partition, batch(10)));
+        let (partition, _connection) = followed(&shard).await;
+        let _unacknowledged = [(); 3].map(|()| shard.produce(&partition, 10));
         shard.pass(1).await;
+        shard
+            .configure(&partition, &[("min.insync.replicas", "2")])
+            .await;
+        shard
+            .change_partition(&partition, |state| state.isr = vec![TestShard::NODE])
+            .await;
         shard.elect(&partition, Some(TestShard::NODE)).await;
         assert_eq!(partition.replica.borrow().durable_end(), Offset(3));
         // The first follower has a record that the leader lacks.

@@ -18,7 +18,8 @@ def shell(cluster, line, code=0, cwd=None, **variables):
     """Runs a line as a user would paste it. The default cluster is a closed port of this test."""
     path = f"{os.path.dirname(cluster.binary)}:{os.environ['PATH']}"
     environment = {"PATH": path, "CORELOG_BOOTSTRAP": cluster.closed_address, **variables}
-    done = subprocess.run(["sh", "-c", line], env=environment, cwd=cwd, capture_output=True, encoding="utf-8", timeout=2 * WAIT_S, check=False)
+    command = ["sh", "-c", line]
+    done = subprocess.run(command, env=environment, cwd=cwd, capture_output=True, encoding="utf-8", timeout=2 * WAIT_S, check=False)
     assert code in (None, done.returncode), f"{line} exited with {done.returncode}: {done.stdout}{done.stderr}"
     return done.stdout + done.stderr
 

@@ -56,7 +56,18 @@ class TestOperators:
 
 
 # The differences that docs/configuration.md and docs/quotas.md list: a pattern for the question, and one for Corelog's answer.
+STATIC = r"(ssl\.|sasl\.|listeners|listener\.security|config\.providers|metric\.reporters|principal\.builder)"
 DIFFERENCES = [
+    (rf"(broker|default) {STATIC}\S*: (set|validate)", "40"),
+    (rf"broker {STATIC}\S*: described after delete", "None|.*is_read_only=True"),
+    (r"(broker|default) no.such.config: set", "40"),
+    (r"broker log.(cleaner.backoff.ms|cleaner.io.max.bytes.per.second|flush.interval.ms|retention.ms): validate '(-\d|0|1e-4)'", "40"),
+    (r"broker (log.cleaner.threads|log.retention.ms|max.connection.creation.rate): validate '0'", "0"),
+    (r"broker log.local.retention.ms: validate '-1'", "0"),
+    (r"topic \S+ set, spelling '(delete,|0:\+1)'", "0"),
+    (r"(create with|set) crossed compaction lags", "0"),
+    (r"quota {'(request_percentage|controller_mutation_rate)': 1000", r"\(42, {}"),
+    (r"quota .* of {'(user|client-id)': ''}", r"\(0|\(42, {'"),
 ]
 # Corelog has another default for these configs, or describes the value in force where Kafka describes null.
 OTHER_DEFAULTS = r"flush\.ms|max\.decompressed\.message\.bytes|max\.connections|log\.(flush\.interval|retention|roll|roll\.jitter)\.ms"

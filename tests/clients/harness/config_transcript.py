@@ -167,6 +167,10 @@ def quota_answers(probe: ConfigProbe) -> Answers:
             if code == 0:
                 probe.settle()
             yield f"quota {change} of {entity}: step {number}", (code, probe.quotas(entity))
+    # Corelog lists these entities differently, which would hide other differences in the listings.
+    for entity in ({"user": ""}, {"client-id": ""}, {"ip": "2001:db8:0:0:0:0:0:1"}):
+        probe.alter_quotas(entity, dict.fromkeys(QUOTAS))
+    probe.settle()
     for strict in (True, False):
         for kinds in [(), ("user",), ("client-id",), ("user", "client-id"), ("ip",), ("ip", "user"), ("user", "user"), ("group",)]:
             yield f"quotas of any {kinds}, strict={strict}", probe.quotas({}, any_of=kinds, strict=strict)

@@ -13,16 +13,18 @@ TOPIC_SOURCE, DEFAULT_SOURCE = 1, 5
 INVALID_CONFIG, INVALID_REQUEST = 40, 42
 
 
+@pytest.fixture(scope="class")
+def cluster(start_cluster):
+    return start_cluster(1)
+
+
+@pytest.fixture(scope="class")
+def probe(cluster):
+    with SchemaWire(cluster.bootstrap) as wire:
+        yield ConfigProbe(wire)
+
+
 class TestOperators:
-    @pytest.fixture(scope="class")
-    def cluster(self, start_cluster):
-        return start_cluster(1)
-
-    @pytest.fixture(scope="class")
-    def probe(self, cluster):
-        with SchemaWire(cluster.bootstrap) as wire:
-            yield ConfigProbe(wire)
-
     def test_a_mirrored_topic_keeps_configs_that_have_no_effect(self, probe):
         configs = {"retention.ms": "-1", "preallocate": "true", "local.retention.ms": "3600000", "remote.log.copy.disable": "true"}
         assert probe.create_topic("mirrored", configs) == 0
@@ -98,7 +100,7 @@ def unexpected_differences(of_kafka, of_corelog):
     for question in [question for question in of_kafka if question in of_corelog or "described after step" in question]:
         expected, answer = of_kafka[question], of_corelog.get(question)
         if answer != expected:
-            reasons = {(asked, answered) for asked, answered in DIFFERENCES if re.match(asked, question) and re.match(answered, str(answer))}
+            reasons = {pair for pair in DIFFERENCES if re.match(pair[0], question) and re.match(pair[1], str(answer))}
             unused -= reasons
             if not reasons:
                 problems.append(f"{question}: Kafka {expected}, Corelog {answer}")

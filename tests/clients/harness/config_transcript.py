@@ -1,4 +1,4 @@
-"""Sets, describes and deletes every dynamic config and quota on one broker, and records the answers for a comparison with another broker."""
+"""Sets, describes and deletes every dynamic config and quota on one broker, and records the answers for a comparison."""
 
 from collections.abc import Iterator, Mapping
 
@@ -17,7 +17,7 @@ DYNAMIC_ONLY = dict.fromkeys(
     ],
     "2000000",
 ) | {"listener.name.plaintext.num.network.threads": "4"}
-# By the end of the name. Other configs get a value that suits their type. Odd spellings show whether a value is described as it was written.
+# By the end of the name. Other configs get a value by their type. Odd spellings show whether a value is described as it was written.
 VALUES = {
     "cleanup.policy": "compact , delete",
     "compression.type": " zstd",
@@ -64,7 +64,8 @@ ENTITIES: list[Entity] = [
     {"group": "g"},
     {},
 ]
-QUOTAS = ["producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate", "connection_creation_rate", "no_such_quota"]
+CLIENT_QUOTAS = ["producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate"]
+QUOTAS = [*CLIENT_QUOTAS, "connection_creation_rate", "no_such_quota"]
 
 # What was asked, and the answer.
 Answers = Iterator[tuple[str, object]]
@@ -146,7 +147,8 @@ def combination_answers(probe: ConfigProbe) -> Answers:
     def described(step: str) -> Answers:
         probe.settle()
         for label, names in watched.items():
-            yield from ((f"{label} {name}: described after {step}", entry) for name, entry in probe.describe(RESOURCES[label], names).items())
+            for name, entry in probe.describe(RESOURCES[label], names).items():
+                yield f"{label} {name}: described after {step}", entry
 
     for number, (resource, name, operation, value) in enumerate(steps):
         yield f"step {number}", probe.alter(resource, [(name, operation, value)])
@@ -161,7 +163,7 @@ def quota_answers(probe: ConfigProbe) -> Answers:
         rate = "connection_creation_rate" if "ip" in entity else "producer_byte_rate"
         changes: list[dict[str, float | None]] = [{key: value} for key in QUOTAS for value in (None, 1000.0, None)]
         changes += [{rate: value} for value in (0.0, -1.0, 1.5, 2.0**31, 1e30, None)]
-        changes.append(dict.fromkeys(QUOTAS[:4]) | {rate: 5000.0})
+        changes.append(dict.fromkeys(CLIENT_QUOTAS) | {rate: 5000.0})
         for number, change in enumerate(changes):
             code = probe.alter_quotas(entity, change)
             if code == 0:

@@ -231,11 +231,17 @@ impl StoredLog {
 }
 
 /// The producer is idempotent, so each record gets the offset of its sequence number.
+/// A record with another key follows the tombstones, because compaction never empties the last batch of a log.
 async fn write_and_delete_keys(load: &Load) {
     let value = vec![7; VALUE_BYTES];
-    for offset in 0..2 * KEY_COUNT {
-        let key = [(offset % KEY_COUNT) as u8];
-        let value = (offset < KEY_COUNT).then_some(&value[..]);
+    for offset in 0..=2 * KEY_COUNT {
+        let is_last = offset == 2 * KEY_COUNT;
+        let key = [(if is_last {
+            KEY_COUNT
+        } else {
+            offset % KEY_COUNT
+        }) as u8];
+        let value = (offset < KEY_COUNT || is_last).then_some(&value[..]);
         let batch = BatchBuilder::new()
             .producer(PRODUCER, ProducerEpoch(0), Sequence(offset as i32))
             .record(Clock::system().now(), Some(&key), value);

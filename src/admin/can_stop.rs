@@ -28,6 +28,7 @@ pub(super) fn respond(
         Err(error) => return failure(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()),
     };
     let mut report = health::can_stop_with_faults(&cluster, faults, config.node_id, &allowed);
+    health::allow_for_own_fault(config.node_id, faults, &mut report.problems);
     // A caller that has skipped the login does not learn the brokers' addresses.
     let shown = view.filter(|_| viewer.principal.is_some());
     connection_flags(shown, config).add_to(&mut report.problems);

@@ -7,7 +7,7 @@
 
 use std::slice;
 
-use super::problem::{Problem, ProblemKind, Remedy, named};
+use super::problem::{Problem, ProblemKind, Remedy, START_COMMAND, named};
 use super::verdict::{HealthReport, Verdict};
 use crate::BrokerFault;
 use corelog_base::model::NodeId;
@@ -87,6 +87,26 @@ pub(super) fn runs_with_failed_disk(node: NodeId, faults: &[NodeFault]) -> bool 
     faults.iter().any(|entry| {
         entry.node == node && entry.fault != BrokerFault::CrashLoop && !entry.directory.is_empty()
     })
+}
+
+/// For a report from the metadata that `node` has stored. While its disk hangs, it sees no controller even if the other voters run.
+pub fn allow_for_own_fault(node: NodeId, faults: &[NodeFault], problems: &mut [Problem]) {
+    let hangs = |entry: &NodeFault| entry.node == node && entry.fault == BrokerFault::DiskHangs;
+    if !faults.iter().any(hangs) {
+        return;
+    }
+    for problem in problems
+        .iter_mut()
+        .filter(|problem| problem.kind == ProblemKind::NoController)
+    {
+        problem
+            .remedies
+            .retain(|remedy| remedy.command != START_COMMAND);
+        problem.remedies.push(Remedy::new(
+            "check the rest of the cluster: this node cannot store new metadata while its disk hangs",
+            "corelog cluster health",
+        ));
+    }
 }
 
 /// One remedy for each kind of disk fault among `nodes`.
@@ -186,6 +206,18 @@ mod tests {
             (start_count(&[hung(1)]), start_count(&[hung(1), hung(2)])),
             (1, 0)
         );
+    }
+
+    #[test]
+    fn a_node_whose_own_disk_hangs_does_not_take_the_other_voters_for_stopped() {
+        let mut cluster = ClusterState::example(&[], &[]);
+        cluster.controller = None;
+        let faults = [of_node_2(BrokerFault::DiskHangs)];
+        for (viewpoint, start_count) in [(1, 1), (2, 0)] {
+            let mut problems = assess_with_faults(&cluster, &faults).problems;
+            allow_for_own_fault(NodeId(viewpoint), &faults, &mut problems);
+            assert_eq!(starts(&problems).len(), start_count);
+        }
     }
 
     #[test]

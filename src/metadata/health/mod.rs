@@ -21,6 +21,8 @@ pub use can_stop::{StopReport, can_stop};
 pub use command::{ConnectionFlags, shell_word};
 pub use disks::{DiskState, NEARLY_FULL_RATIO};
 pub use faults::NodeFault;
+#[doc(hidden)]
+pub use faults::allow_for_own_fault;
 pub use problem::{AffectedPartition, Problem, ProblemKind, Remedy};
 pub use state::{ClusterState, METADATA_AGE_MAX, PartitionState, TopicState};
 #[doc(hidden)]

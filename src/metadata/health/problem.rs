@@ -211,7 +211,7 @@ impl Problem {
     }
 }
 
-const START_COMMAND: &str = "systemctl start corelog";
+pub(super) const START_COMMAND: &str = "systemctl start corelog";
 
 impl Remedy {
     pub(super) fn new(description: impl Into<String>, command: impl Into<String>) -> Self {

@@ -43,6 +43,8 @@ pub fn build(context: &Context, survey: Option<&Surveyed<Nodes>>) -> Result<Over
     let faults = context.console.node.cluster.disk_health().faults();
     let mut health = health::assess_with_faults(&cluster, &faults);
     health.add_disks(&nodes.iter().filter_map(NodeRow::disk_state).collect());
+    let node = context.console.node.config.node_id;
+    health::allow_for_own_fault(node, &faults, &mut health.problems);
     context.connection_flags().add_to(&mut health.problems);
     let history = lock(&context.console.history).points(None);
     Ok(Overview {

@@ -21,7 +21,7 @@ use crate::hosted::places::ListKind;
 use crate::write::activity::Activity;
 use crate::write::append_memory::AppendMemory;
 use crate::write::caching::Caching;
-use crate::write::journal::{Journal, is_short_of_space};
+use crate::write::journal::{Journal, is_nearly_full};
 use crate::write::queue::WriteQueue;
 use crate::write::segment_writer::SegmentWriter;
 use crate::write::syncer::Syncer;
@@ -293,7 +293,7 @@ impl Flusher {
 
     /// If it returns true, the flusher runs again within `CREDIT_RECHECK`. Write-back is never delayed if acks could soon wait for it.
     fn delays_write_back(self: &Rc<Self>) -> bool {
-        let has_space = |journal: &Rc<Journal>| !is_short_of_space(&journal.ring());
+        let has_space = |journal: &Rc<Journal>| !is_nearly_full(&journal.ring());
         let delays = self.write_back.has_backlog()
             && self.write_back.may_wait()
             && !self.context.is_stopping()

@@ -29,9 +29,14 @@ use corelog_storage::marks::JournalRange;
 /// At the limit, appends gather for later blocks. So on a slow disk more partitions reach the size at which they bypass the journal.
 const BLOCKS_IN_FLIGHT_MAX: usize = 2;
 
-/// Whether freeing the ring must not be delayed. That work starts at the latest when the ring is half full.
+/// Whether the syncs that free the ring must not be delayed. Freeing starts at the latest when the ring is half full.
 pub fn is_short_of_space(ring: &Ring) -> bool {
     ring.used_bytes() > ring.size_bytes() / 3 * 2 || !ring.has_room()
+}
+
+/// Whether write-back must not be delayed either. This comes later, so that its backlog does not start as a burst during those syncs.
+pub fn is_nearly_full(ring: &Ring) -> bool {
+    ring.used_bytes() > ring.size_bytes() / 5 * 4 || !ring.has_room()
 }
 
 /// The log ranges that one block makes durable.

@@ -42,9 +42,8 @@ pub(super) enum Defect {
         "is X.509 version 1, or has such an intermediate CA: issue it again with a subject alternative name, which makes it version 3"
     )]
     Version,
-    #[error(
-        "is a CA certificate: issue one with basicConstraints=CA:FALSE, or add this certificate itself to the trust store"
-    )]
+    /// An entry in the trust store would admit it too, but would let its owner sign a certificate for any principal.
+    #[error("is a CA certificate: issue one with basicConstraints=CA:FALSE")]
     IsCa,
     #[error(
         "has the unsupported critical extension {0}: issue it again with that extension not critical"

@@ -205,6 +205,18 @@ mod tests {
     }
 
     #[test]
+    fn a_batch_is_refused_again_after_a_batch_whose_sequence_was_not_read() {
+        TestShard::run(async |shard| {
+            let topic = created_again(&shard).await;
+            assert_eq!(send(&shard, &topic, &[7]).await, "r");
+            let mut corrupt = sequenced(6, 1).to_vec();
+            *corrupt.last_mut().unwrap() ^= 1;
+            assert!(shard.append(&topic, corrupt.into()).await.is_err());
+            assert_eq!(send(&shard, &topic, &[7, 6, 6, 7]).await, "rraa");
+        });
+    }
+
+    #[test]
     fn a_producer_continues_although_the_broker_has_restarted_since_the_deletion() {
         TestShard::run(async |shard| {
             let id = created_again(&shard).await.partition;

@@ -8,6 +8,7 @@ use crate::hosted::partition::{HostedPartition, HostedProgress};
 use crate::hosted::token::AppendToken;
 use crate::long_poll::DataWaiter;
 use corelog_base::metrics::Counter;
+use corelog_base::model::TopicPartition;
 use corelog_io::planted::Planted;
 use corelog_partition::leader::Acks;
 
@@ -75,8 +76,20 @@ impl Replies {
             self.context.reviews().call(partition.partition);
         }
         for token in partition.parked.take_tokens() {
-            self.refuse(token, why.clone());
+            self.refuse_unread(partition.partition, token, why.clone());
         }
+    }
+
+    /// Refuses a batch whose sequence was not checked.
+    pub(crate) fn refuse_unread(
+        &self,
+        partition: TopicPartition,
+        token: AppendToken,
+        why: PartitionError,
+    ) {
+        let continuing = self.context.continuing_producers();
+        continuing.on_refused_unread(partition);
+        self.refuse(token, why);
     }
 
     /// Drops the parked batches and the pending acks of closed connections.

@@ -204,6 +204,10 @@ impl Lookups {
                 break;
             }
             let slot = self.slots.take().await;
+            let large = self.context.reserve_large_inflate_bounds().await;
+            let bounds = large
+                .as_ref()
+                .map_or(self.context.inflate_bounds(), |(bounds, _)| *bounds);
             let (segments, start, below) = {
                 let replica = partition.replica.borrow();
                 let (log, end) = (replica.log(), replica.confirmed_end());
@@ -215,11 +219,11 @@ impl Lookups {
                 start,
                 below,
                 &misleading,
-                self.context.inflate_bounds(),
+                bounds,
                 self.context.read_ahead(),
             );
             let newest = newest.await;
-            drop(slot);
+            drop((large, slot));
             let newest = newest.map_err(|error| self.lookup_failed(partition, keys, error))?;
             if newest == TimestampMs::NONE {
                 break;

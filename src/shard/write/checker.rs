@@ -154,7 +154,7 @@ impl Checker {
         if let Err(PartitionError::InvalidBatch(InvalidBatch::InflatingTakesTooMuch { .. })) =
             validated
         {
-            // The slot first, so that the broker's only large window is never held by a task that waits.
+            // The slot first, so that no task holds the broker's only large window while it waits for a slot.
             let slot = self.slots.take().await;
             if let Some((bounds, _reservation)) = self.context.reserve_large_inflate_bounds().await
             {
@@ -181,7 +181,7 @@ impl Checker {
         records: &[u8],
         plan: RecompressionPlan,
     ) -> Result<(CheckedBatch, Option<Growth>), PartitionError> {
-        // Memory first: a task that holds a slot never waits for anything but its turn to run.
+        // Memory first, so that no task holds a slot while it waits for memory.
         let growth = self.growth.reserve(plan.growth_bytes_max()).await;
         let _slot = if plan.is_one_step() {
             None

@@ -125,12 +125,7 @@ impl Intake {
                                 ),
                             }
                         }
-                        Err(why) => {
-                            self.context
-                                .continuing_producers()
-                                .on_refused_unread(item.partition);
-                            self.replies.refuse(token, why);
-                        }
+                        Err(why) => self.replies.refuse_unread(item.partition, token, why),
                     }
                 }
             }
@@ -288,7 +283,9 @@ impl Intake {
                 partition.parked.push(Parked::Unchecked(batch));
                 self.check_parked(partition);
             }
-            Err(why) => self.replies.refuse(batch.token, why),
+            Err(why) => self
+                .replies
+                .refuse_unread(partition.partition, batch.token, why),
         }
     }
 
@@ -476,7 +473,9 @@ impl Intake {
                         intake.append_checked(&partition, batch, token.with_growth(growth));
                     }
                     Err(why) => {
-                        intake.replies.refuse(token, why.clone());
+                        intake
+                            .replies
+                            .refuse_unread(partition.partition, token, why.clone());
                         // It passes: what came later must not be appended before this one is sent again.
                         if matches!(why, PartitionError::NoRoom(_)) {
                             intake.replies.refuse_parked(&partition, &why);

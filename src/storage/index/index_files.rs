@@ -206,6 +206,17 @@ pub fn rebuild_sealed(
     end: SegmentEnd,
     interval_bytes: u64,
 ) -> Result<Rebuilt, FileError> {
+    rebuild_sealed_with(dir, base_offset, end, interval_bytes, true)
+}
+
+/// Like [`rebuild_sealed`]. Without `stores_damaged`, a damaged segment gets no index files, so the next start finds the damage again.
+pub(crate) fn rebuild_sealed_with(
+    dir: &Path,
+    base_offset: Offset,
+    end: SegmentEnd,
+    interval_bytes: u64,
+    stores_damaged: bool,
+) -> Result<Rebuilt, FileError> {
     let log_path = path(dir, base_offset, SegmentFileKind::Log);
     let mut builder = IndexBuilder::new(base_offset, interval_bytes);
     let start = ScanStart::of_segment(base_offset, LeaderEpoch::UNKNOWN);
@@ -214,8 +225,9 @@ pub fn rebuild_sealed(
     })?;
     builder.seal();
     let tail = IndexTail::of(&builder, IndexLengths::default());
+    let is_intact = scanned.next_offset >= end.offset;
     Ok(Rebuilt {
-        is_stored: tail.write_if_there_is_space(dir)?,
+        is_stored: (is_intact || stores_damaged) && tail.write_if_there_is_space(dir)?,
         indexes: builder,
         scanned,
     })

@@ -2,7 +2,7 @@
 
 use tracing::{debug, error};
 
-use super::{Below, DamagedSegment, Recovery, SealedSegmentInfo};
+use super::{Below, DamagedSegment, Recovery, Repair, SealedSegmentInfo};
 use crate::directory::partition_files::written_at;
 use crate::index::index_files;
 use crate::index::offset_index::SegmentEnd;
@@ -41,11 +41,13 @@ impl Recovery<'_> {
                         indexes,
                         scanned,
                         is_stored,
-                    } = index_files::rebuild_sealed(
+                    } = index_files::rebuild_sealed_with(
                         self.dir,
                         base_offset,
                         end,
                         self.rules.index_interval_bytes,
+                        // A salvage that is interrupted must be repeated.
+                        !matches!(self.repair, Repair::Salvage { .. }),
                     )?;
                     below.bytes_read += scanned.bytes_read;
                     if scanned.next_offset < end_offset {

@@ -53,6 +53,10 @@ pub fn interrupt(stage: &mut Stage, [first, second, down]: [usize; 3]) -> Option
     })
 }
 
+/// How long the large topic of [`fail_over_meanwhile`] may take to create. The stalls of all its file operations add up, and they outlast
+/// the fault.
+pub const SLOW_CREATION_MAX: Duration = Duration::from_secs(6);
+
 /// A leader dies while the other replicas create a topic on slow disks. Their Metadata answers must follow the election at once.
 pub fn fail_over_meanwhile(stage: &mut Stage, replicas: [usize; 3]) -> Option<()> {
     let [leader, asked, other] = replicas;

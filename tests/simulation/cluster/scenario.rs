@@ -24,6 +24,8 @@ struct Scenario {
     seat_change: Option<Running<()>>,
     /// The last one that was taken out of a machine.
     old_disk: Option<(usize, DiskCopy)>,
+    /// Until then, a disk operation that began on a slow disk may still be in flight.
+    may_stall_until: Duration,
 }
 
 pub fn run(seed: u64, keeps_trace: bool, planted: Option<Planted>) -> Report {
@@ -40,6 +42,7 @@ pub fn run(seed: u64, keeps_trace: bool, planted: Option<Planted>) -> Report {
         clients,
         seat_change: None,
         old_disk: None,
+        may_stall_until: Duration::ZERO,
     };
     let mut played = scenario.play(upgrade);
     if seed.is_multiple_of(3) {
@@ -86,7 +89,8 @@ impl Scenario {
             .expect("clients have their answers", 60_000, |_| {
                 clients.iter().all(Running::is_finished)
             })?;
-        self.stage.run_for(1_000)?;
+        let stalled = self.may_stall_until.saturating_sub(self.stage.world.now());
+        self.stage.run_for(1_000.max(stalled.as_millis() as u64))?;
         let image = self.settle()?.image.as_ref().clone();
         let inspection = self.spawn(|it| it.inspect(image));
         self.stage
@@ -160,7 +164,10 @@ impl Scenario {
             22 => self.expect_progress_on_slow_disks(at)?,
             21 => self.restore_older_copy(at)?,
             24 => self.with_three_brokers(creation::interrupt)?,
-            25 => self.with_three_brokers(creation::fail_over_meanwhile)?,
+            25 => {
+                self.with_three_brokers(creation::fail_over_meanwhile)?;
+                self.may_stall_until = self.stage.world.now() + creation::SLOW_CREATION_MAX;
+            }
             26 => self.with_three_brokers(creation::ask_before_election)?,
             _ => self.expect_fencing(at)?,
         }

@@ -1,10 +1,10 @@
-//! The definitions of the broker configs for the admin listener's TLS and login.
+//! The definitions of the broker configs for the admin listener's TLS, login and access to records.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use super::broker::BrokerConfig;
-use super::check::Check;
+use super::check::{Check, parse_boolean};
 use super::error::ConfigError;
 use super::peer_security::check_protocol;
 use super::setting::Setting;
@@ -19,6 +19,10 @@ pub(super) const ADMIN_SETTINGS: &[Setting] = &[
     ),
     Setting::string("admin.listener.name", "ADMIN").doc(
         "The listener whose listener.name overrides of ssl.* and sasl.* apply to the admin listener. Kafka has no such config.",
+    ),
+    Setting::boolean("admin.records.visible", "false").doc(
+        "Whether this node's console shows the keys, values and headers of records. With ACLs, a user also needs Read on the topic. \
+         Kafka has no such config.",
     ),
     Setting::string("admin.security.protocol", "PLAINTEXT").check(Check::Form(check_protocol)).doc(
         "Security of the admin listener. SSL and SASL_SSL serve HTTPS. SASL_SSL and SASL_PLAINTEXT require HTTP Basic or Bearer \
@@ -79,6 +83,14 @@ impl BrokerConfig {
             tls,
             uses_sasl: protocol.uses_sasl(),
         })
+    }
+
+    pub fn are_admin_records_visible(&self) -> bool {
+        let values = Values::new(self.layers());
+        matches!(
+            values.parsed("admin.records.visible", parse_boolean),
+            Ok(true)
+        )
     }
 
     pub fn admin_client_config_file(&self) -> Option<PathBuf> {

@@ -140,6 +140,8 @@ impl Checker {
                 None,
             ));
         }
+        // The topic may have been deleted while the batch was parked, and then its config no longer applies.
+        partition.check_usable()?;
         let config = partition.config.get();
         let target = recompression_for(&config, source, &records);
         let mut rules = rules_for(&config, source);
@@ -323,6 +325,17 @@ mod tests {
                     .is_err()
             );
             assert!(check(BatchSource::Broker).await.is_ok());
+        });
+    }
+
+    #[test]
+    fn a_batch_of_a_deleted_topic_is_not_refused_for_its_size() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", &[("max.message.bytes", "1000")]).await;
+            let checker = Checker::new(&shard.parts.context);
+            partition.set_gone(PartitionError::Unknown(partition.partition));
+            let checked = checker.check_in_steps(&partition, batch(2000), BatchSource::Producer);
+            assert!(matches!(checked.await, Err(PartitionError::Unknown(_))));
         });
     }
 

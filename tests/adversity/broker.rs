@@ -239,6 +239,14 @@ impl Broker {
     /// Freezes the process: its sockets stay open and it answers nothing.
     pub fn freeze(&self) {
         kill_process(Pid::from_child(&self.process), Signal::STOP).unwrap();
+        // One thread takes the signal, and the others run on until that thread has had the CPU.
+        let threads = format!("/proc/{}/task", self.process.id());
+        until("every thread has stopped", || {
+            fs::read_dir(&threads).unwrap().all(|thread| {
+                let status = fs::read_to_string(thread.unwrap().path().join("status"));
+                status.is_ok_and(|status| status.contains("State:\tT"))
+            })
+        });
     }
 
     pub fn kill(mut self) {

@@ -166,7 +166,7 @@ def a_loss_is_found_in_a_copy_that_is_opened_after_the_start(cluster, _relay):
         directory.write_text("in the way")
     for node in (1, 2):
         cluster.script("restart", node)
-    os.kill(cluster.pids[1], signal.SIGSTOP)
+    cluster.freeze(1)
     for directory, elsewhere in aside.items():
         directory.unlink()
         if elsewhere.exists():

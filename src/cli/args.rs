@@ -10,6 +10,7 @@ use super::cluster::ClusterCommand;
 use super::config::ConfigArguments;
 use super::consume::ConsumeArguments;
 use super::group::GroupCommand;
+use super::help;
 use super::produce::ProduceArguments;
 use super::quota::QuotaCommand;
 use super::reassign::partitions::PartitionCommand;
@@ -24,7 +25,7 @@ const EXIT_CODES: &str = "Exit codes:
   0    success; for a broker, a clean shutdown with everything flushed
   1    failure: the broker could not start or hit an error, or the cluster rejected the request or is unreachable
   2    invalid arguments, or an unknown or invalid config
-  3    a check failed: preflight reported FAIL, log verify found damage, or cluster health found a problem
+  3    a check failed: preflight reported FAIL, log verify found damage, or cluster health or transaction list --hanging found a problem
   128+N  a second signal N ended the process immediately (SIGINT: 130, SIGTERM: 143)
   134  the process panicked (SIGABRT); this is a bug, and has the same effect on the data as kill -9
 
@@ -33,6 +34,7 @@ Logs go to stderr. RUST_LOG sets the level, for example RUST_LOG=debug or RUST_L
 /// Corelog, a message broker that speaks the Kafka protocol.
 #[derive(Debug, Parser)]
 #[command(name = "corelog", version, after_help = EXIT_CODES)]
+#[command(after_long_help = format!("{}\n\n{EXIT_CODES}", help::COMMON))]
 pub(super) struct Arguments {
     #[command(subcommand)]
     pub(super) command: Command,
@@ -52,6 +54,7 @@ pub(super) enum Command {
         json: bool,
     },
     /// Dump or verify log files.
+    #[command(after_long_help = help::LOG)]
     Log {
         #[command(subcommand)]
         command: LogCommand,
@@ -67,6 +70,7 @@ pub(super) enum Command {
         command: TopicCommand,
     },
     /// Move partitions to other brokers, and list or cancel moves.
+    #[command(after_long_help = help::PARTITION)]
     Partition {
         #[command(subcommand)]
         command: PartitionCommand,
@@ -77,11 +81,13 @@ pub(super) enum Command {
         command: GroupCommand,
     },
     /// Add, list and remove ACLs.
+    #[command(after_long_help = help::ACL)]
     Acl {
         #[command(subcommand)]
         command: AclCommand,
     },
     /// List, describe and abort transactions.
+    #[command(after_long_help = help::TRANSACTION)]
     Transaction {
         #[command(subcommand)]
         command: TransactionCommand,
@@ -89,6 +95,7 @@ pub(super) enum Command {
     /// List all configs, or show and change the configs of a topic or broker.
     Config(ConfigArguments),
     /// Create, alter, delete and list SCRAM users.
+    #[command(after_long_help = help::USER)]
     User {
         #[command(subcommand)]
         command: UserCommand,
@@ -99,8 +106,10 @@ pub(super) enum Command {
         command: QuotaCommand,
     },
     /// Produce one record per line of stdin or a file.
+    #[command(after_long_help = help::PRODUCE)]
     Produce(ProduceArguments),
     /// Consume and print records, alone or as a member of a consumer group.
+    #[command(after_long_help = help::CONSUME)]
     Consume(ConsumeArguments),
     /// Print a shell completion script, for example: source <(corelog completions bash)
     Completions {

@@ -31,6 +31,18 @@ Verdicts:
   degraded     all requests can succeed, but a node is down, a disk hangs or is offline, or a partition is under-replicated
   unavailable  a partition has no leader, is read-only or is below min.insync.replicas, or there is no active controller
 
+In JSON, each entry of problems has a kind, a summary, nodes, partitions and remedies. A partition is listed only under its worst problem, and a \
+replica that a move is adding does not count as missing. The kinds are:
+  degraded     under_replicated, brokers_down, voters_down, disk_unwritable
+  unavailable  offline, unverified_leader, under_min_isr, no_controller
+
+With --can-stop, the kind says what a stop would cause:
+  at_min_isr            a partition would be below min.insync.replicas
+  last_in_sync_replica  a replicated partition would go offline
+  single_replica        a partition with replication factor 1 would go offline
+  quorum_loss           no majority of the voters would be up, as always with one or two voters
+  no_controller         unknown, because the answering node has no current metadata
+
 The exit code is 0 if the cluster is healthy (with --can-stop: if the node can be stopped), 3 if not, and 1 if no broker answers.";
 
 #[derive(Args, Debug)]

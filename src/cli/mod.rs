@@ -18,6 +18,7 @@ mod escape;
 mod exit;
 mod group;
 mod health;
+mod help;
 mod list_settings;
 mod log_dump;
 mod log_files;

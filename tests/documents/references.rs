@@ -193,7 +193,7 @@ fn the_metric_reference_matches_the_metrics_page() {
     let text = format!(
         "# Metric reference
 
-This page lists every metric on `/metrics`. [Alerts](alerts.md) says which ones to alert on. A metric with the label `shard` has one series
+This page lists every metric on `/metrics`. [Monitoring](monitoring.md#alerts-and-dashboard) says which ones to alert on. A metric with the label `shard` has one series
 per shard; sum the series, or take their maximum, for the whole broker.
 
 | Metric | Type | Labels | Description |

@@ -1,4 +1,4 @@
-//! The rule of each API. `docs/authorization.md` lists the same rules for operators.
+//! The rule of each API. `src/api/README.md` lists the same rules as a table.
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::*;

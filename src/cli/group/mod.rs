@@ -13,12 +13,14 @@ use crate::model::{Offset, TimestampMs};
 
 use super::cluster_arguments::ClusterArguments;
 use super::exit::{CliError, Outcome};
+use super::help;
 use super::partition_choice::PartitionChoice;
 use super::time::{parse_time, parse_timeout};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum GroupCommand {
     /// List the groups with their lag.
+    #[command(after_long_help = help::GROUP_LIST)]
     List(ListArguments),
     /// Show members, committed offsets and lag of groups.
     Describe(DescribeArguments),

@@ -25,7 +25,8 @@ pub(super) const MOVE_HELP: &str = "\
 Without --yes, the command prints the plan and changes nothing.
 
 Ctrl-C or SIGTERM cancels the moves that have not completed and removes the throttle. Completed moves stay. If the command ends in any \
-other way, the moves continue: follow them with `corelog partition moves --wait`, or stop them with `corelog partition cancel`.";
+other way, the moves continue: follow them with `corelog partition moves --wait`, or stop them with `corelog partition cancel`. \
+`corelog partition --help` has the details.";
 
 const WAIT_FOR_MOVES: &str = "partition moves --wait";
 const CANCEL_MOVES: &str = "partition cancel";

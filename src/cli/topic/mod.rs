@@ -13,6 +13,7 @@ use clap::{Args, Subcommand};
 use super::assignment::parse_assignment;
 use super::cluster_arguments::ClusterArguments;
 use super::exit::{CliError, Outcome};
+use super::help;
 use super::reassign::{MOVE_HELP, MoveOptions};
 use delete_records::DeleteRecordsArguments;
 use hot::HotArguments;
@@ -22,6 +23,7 @@ pub(super) enum TopicCommand {
     /// Create topics.
     Create(CreateArguments),
     /// List the topics with their sizes.
+    #[command(after_long_help = help::TOPIC_LIST)]
     List(ListArguments),
     /// Show the configs, leaders, replicas and offsets of topics.
     Describe(DescribeArguments),
@@ -31,8 +33,10 @@ pub(super) enum TopicCommand {
     /// Delete topics and all their records.
     Delete(DeleteArguments),
     /// Delete the oldest records of partitions. This is a dry run unless --yes is given.
+    #[command(after_long_help = help::DELETE_RECORDS)]
     DeleteRecords(DeleteRecordsArguments),
     /// Show the hottest partitions, shards and keys of a topic.
+    #[command(after_long_help = help::HOT)]
     Hot(HotArguments),
 }
 

@@ -1,0 +1,146 @@
+//! The longer explanations that `--help` prints after a command's flags. They also go into the man pages and the command reference.
+
+pub(super) const COMMON: &str = "\
+Commands that take --bootstrap use the Kafka protocol, so they also work against Apache Kafka.
+
+Timeouts: --timeout limits how long a command waits for the cluster without progress. The default is 10s, 70s for joining a group (which always \
+gets at least 4s), and 2m for an outage while replicas move. After 2s of waiting, and every 10s after that, the command prints the broker, the \
+request and the last error to stderr.
+
+Names: write a name that starts with a hyphen after --, or join it to its flag, as in --topic=-orders. Output and logs show control characters \
+and bidirectional overrides as escapes. Only `corelog consume` without --json prints keys, values and headers as they are.
+
+Suggested commands: a command in a remedy or an error message repeats your -b, TLS and SASL flags, quoted for a POSIX shell. It never contains a \
+password or a token. Words in capitals are placeholders.
+
+Client properties: flags override the file in --command-config. The file may set bootstrap.servers, security.protocol and sasl.mechanism, and these \
+properties of the Java client (first line) or of librdkafka (second line):
+  Trusted CAs
+    ssl.truststore.location, .password, .certificates
+    ssl.ca.location, ssl.ca.pem
+  Client certificate, with ssl.key.password for an encrypted key
+    ssl.keystore.location, .password, .key, .certificate.chain
+    ssl.certificate.location, ssl.key.location, or their .pem forms
+  No host name check
+    ssl.endpoint.identification.algorithm=
+    ssl.endpoint.identification.algorithm=none
+  User and password
+    username and password in sasl.jaas.config
+    sasl.username, sasl.password
+  OAuth client, for sasl.oauthbearer.token.endpoint.url (https:, http: or file:)
+    clientId, clientSecret and scope in sasl.jaas.config, or
+      sasl.oauthbearer.client.credentials.client.id and .secret
+    sasl.oauthbearer.client.id, .client.secret, .scope
+  CAs of the token endpoint
+    ssl.truststore.* in sasl.jaas.config
+    https.ca.location
+
+Any other ssl.* or sasl.* property of a client is an error. That includes GSSAPI, SASL extensions, JWT assertions, Java classes and turning \
+certificate verification off. Unrelated properties, such as acks, and broker configs are ignored. Values may come from Kafka's config providers. \
+Connections log in again before their session expires.";
+
+pub(super) const PRODUCE: &str = "\
+With acks=all, the producer is idempotent. It maps keys to the same partitions as Kafka's Java client.
+
+Input that uses only CR as its line ending is split at CR. An empty line becomes an empty record, but --key-separator skips blank lines.
+
+A JSON record has these fields:
+  value         a string, null, or {\"base64\": \"...\"} for bytes that are not UTF-8; required
+  key           the same forms; null if missing
+  headers       [{\"name\": ..., \"value\": ...}] in the same forms; --header adds to them
+  timestamp_ms  the current time if missing; retention counts from this time
+  partition     chosen by key if missing; --partition overrides it
+  topic, offset and timestamp_type are ignored
+
+--json reads records only if the first line has exactly these eight fields, so your own JSON documents stay values. If that line has only some of \
+them, the command warns, unless you pass --input-format text. With --input-format json, an unknown field makes a line invalid. At an invalid line, \
+the command sends the lines before it and exits with 1.
+
+Examples:
+  seq 6 | sed 's/.*/customer-&:payment &/' | corelog produce payments --key-separator :
+  corelog consume payments --until-end --json | corelog produce payments-copy --json";
+
+pub(super) const CONSUME: &str = "\
+The command filters by key and header itself, so it reads all records.
+
+With --isolation read_committed, --until-end, --from latest and --from -N count from the first record of the oldest open transaction. Transaction \
+markers are never printed, but -N counts their offsets.
+
+With --group, the command uses the range assignor. On the first SIGINT or SIGTERM it commits its offsets (for at most 2s), leaves the group (at \
+most 1s) and exits with 0. It waits at most 4s for a blocked stdout.
+
+Examples:
+  corelog consume payments --until-end --format '%p:%o %k=%v [%h]'
+  corelog consume payments --from -1 --until-end --json";
+
+pub(super) const TOPIC_LIST: &str = "\
+SIZE (size_bytes in JSON) is the sum of each partition's largest replica, without indexes and preallocated space. ALL-REPLICAS (replicated_bytes) \
+counts all replicas on the brokers that answer. A value is - (null) if it is unknown for one of the partitions.";
+
+pub(super) const DELETE_RECORDS: &str = "\
+The command refuses the whole request for an internal topic, a topic whose cleanup.policy is only compact, an offset beyond a partition's end, or \
+a time in the future. In JSON, each partition's state is planned, deleted, unchanged or failed. After a failure, it is safe to repeat the same offset.";
+
+pub(super) const HOT: &str = "\
+Keys are hidden unless every leader of the topic has hot.keys.visible=true, so they are always hidden on Apache Kafka. The config controls only this \
+display: a client that may fetch a topic can read its keys.
+
+Use --next if producers set their own timestamps, or if retention deletes records within the period.
+
+Record counts come from offsets. Bytes per second are estimated from the average record size. Shards show only this topic's load.
+
+Keys come from a sample of up to 64 MiB, which is spread evenly over the period and fetched as a consumer would fetch it. A sketch of 16,384 keys \
+counts them, so two keys whose shares differ by a few percent can swap places. A key counts separately in each partition, and its first 128 bytes are shown.
+
+Compaction removes the records of hot keys first, which makes their shares too low. The command then warns (missing_share in JSON). Record counts \
+can be too low without a warning. Choose a period that has not been compacted yet.";
+
+pub(super) const GROUP_LIST: &str = "\
+LAG (lag in JSON) counts the offsets after the group's committed offsets. It is - (null) if the group has none, or if a partition is offline. A \
+transaction marker takes an offset, so a group that has read all of a transactional topic can show a lag of 1 for each partition.";
+
+pub(super) const TRANSACTION: &str = "\
+`abort --topic` refuses a transaction that its coordinator still tracks.
+
+With ACLs, use `list --hanging` and `abort --topic` only as a user who may describe every transactional id. Brokers hide the other ids, so their \
+transactions would seem to hang. Both commands also need Describe on the topic __transaction_state, to check that every coordinator is online.";
+
+pub(super) const ACL: &str = "\
+`list --topic orders` shows every ACL that applies to the topic, including prefixes and *. `remove --topic orders` removes only the ACLs of exactly \
+that name. For a transactional producer, add --transactional-id to --producer.";
+
+pub(super) const USER: &str = "\
+`alter` and `delete` apply to every mechanism that the user has, unless you pass --mechanism. Kafka's API changes one credential at a time, so repeat \
+a command that fails halfway. Repeat a `create` as `alter`.";
+
+pub(super) const PARTITION: &str = "\
+These rules also apply to `cluster rebalance`, `cluster drain` and `topic alter --replication-factor`.
+
+With --yes, a command plans again, starts all moves at once, and finally transfers each moved partition to its preferred leader. The estimated time \
+is what the busiest broker needs at the throttle's rate, or at 100 MB/s, without new records.
+
+A plan file is UTF-8, or UTF-16 with a byte order mark. Its optional log_dirs may only contain \"any\":
+  {\"version\": 1, \"partitions\": [{\"topic\": \"payments\", \"partition\": 0, \"replicas\": [3, 2]}]}
+
+--throttle sets Kafka's four *.replication.throttled.* configs, and restores their previous values at the end. If the command is killed, or the cluster \
+is unreachable for too long, the moves continue and the throttle stays. `moves --wait` and `cancel` remove the throttles of all topics and running \
+brokers once no move is copying.
+
+A command refuses, changes nothing and prints no JSON in these cases:
+  rebalance, drain, --throttle  any move is in progress, including one of self-healing
+  rebalance                     a broker that has replicas is down
+  move, topic alter             one of the partitions is moving or has no leader
+  move                          the plan is malformed (exit code 2), or names an unknown
+                                partition, or a new replica's broker is unknown, down,
+                                draining or too full
+  drain, topic alter            too few brokers would remain, or none has room
+
+In JSON, status is planned, started, completed, cancelled or failed. Each partition's state is planned, in_progress, completed, cancelled, rejected or \
+superseded. The exit code is 1 for the last three, and if a drained broker still has replicas. A broker stays draining after Ctrl-C.
+
+If two commands give a partition different targets at the same moment, the later command's moves are rejected, in groups of 1,000, and its throttle \
+stays. A move is superseded if `kafka-reassign-partitions.sh --additional` replaces its target.";
+
+pub(super) const LOG: &str = "\
+Both commands also read the journal. JSON reports its batches as only_in_journal (dump) and journal_batches (verify). On a running broker, the last \
+batch of a log can appear incomplete.";

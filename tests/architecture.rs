@@ -1,6 +1,8 @@
 //! The architecture as a test: `architecture/rules.rs` holds the rules that Cargo cannot enforce;
 //! here they are applied to the repository, and the documents are held to what exists.
 
+#[path = "architecture/build_commit.rs"]
+mod build_commit;
 #[path = "architecture/one_world.rs"]
 mod one_world;
 #[path = "architecture/perf_layers.rs"]

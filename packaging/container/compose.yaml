@@ -8,6 +8,7 @@ x-broker: &broker
   build:
     context: ../..
     dockerfile: packaging/container/Dockerfile
+    args: [CORELOG_COMMIT]
   security_opt:
     # Docker's default profile blocks io_uring.
     - seccomp=./seccomp.json

@@ -27,7 +27,7 @@ const EXIT_CODES: &str = "Exit codes:
   130  aborted by a second Ctrl-C";
 
 #[derive(Parser)]
-#[command(name = "corelog-perf", version, about, max_term_width = 110, after_help = EXIT_CODES)]
+#[command(name = "corelog-perf", version = env!("CORELOG_BUILD_VERSION"), about, max_term_width = 110, after_help = EXIT_CODES)]
 pub struct Cli {
     #[command(subcommand)]
     pub command: Command,

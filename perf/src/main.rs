@@ -34,6 +34,7 @@ use crate::kafka::null_broker::NullBroker;
 use crate::output::columns::Columns;
 use crate::output::progress::Progress;
 use crate::results::compare::{self, Comparison};
+use crate::results::report::provenance::WithTool;
 use crate::results::report::{self, AuditOutcome, BaselineLines};
 use crate::setup::run_flags::RunArgs;
 
@@ -235,7 +236,7 @@ fn baseline(arguments: &BaselineArgs) -> ExitCode {
     let text = BaselineLines::of(&baseline).to_string();
     print!("{}", Columns::of_stdout().fit(&text));
     match &arguments.json {
-        Some(path) => report::write_json(&baseline, path)
+        Some(path) => report::write_json(&WithTool::new(&baseline), path)
             .map_or_else(|error| fail(EXIT_FAILED, &error), |()| ExitCode::SUCCESS),
         None => ExitCode::SUCCESS,
     }
@@ -254,7 +255,7 @@ fn size(arguments: &SizeArgs) -> ExitCode {
     if arguments.json {
         println!(
             "{}",
-            serde_json::to_string_pretty(&sizing).expect("a sizing is plain data")
+            serde_json::to_string_pretty(&WithTool::new(&sizing)).expect("a sizing is plain data")
         );
         return ExitCode::SUCCESS;
     }

@@ -9,6 +9,7 @@ mod access;
 mod can_stop;
 mod cluster_figures;
 mod cluster_state;
+mod commit;
 mod connection_flags;
 mod connection_limit;
 mod console;
@@ -26,5 +27,7 @@ mod tls_figures;
 mod viewer;
 mod worker;
 
+#[doc(hidden)]
+pub use commit::set_commit;
 pub use readiness::{Phase, Readiness};
 pub use server::{AdminError, AdminServer};

@@ -63,10 +63,13 @@ impl Figures {
             .duration_since(SystemTime::UNIX_EPOCH)
             .unwrap_or_default()
             .as_secs_f64();
-        let build = [("version", env!("CARGO_PKG_VERSION"))];
+        let build = [
+            ("version", env!("CARGO_PKG_VERSION")),
+            ("commit", super::commit::commit()),
+        ];
         let info = encoder.encode_descriptor(
             "corelog_build_info",
-            "Always 1; the label has the Corelog version",
+            "Always 1; the labels have the Corelog version and commit",
             None,
             MetricType::Gauge,
         )?;

@@ -33,7 +33,7 @@ Logs go to stderr. RUST_LOG sets the level, for example RUST_LOG=debug or RUST_L
 
 /// Corelog, a message broker that speaks the Kafka protocol.
 #[derive(Debug, Parser)]
-#[command(name = "corelog", version, after_help = EXIT_CODES)]
+#[command(name = "corelog", version = env!("CORELOG_BUILD_VERSION"), after_help = EXIT_CODES)]
 #[command(after_long_help = format!("{}\n\n{EXIT_CODES}", help::COMMON))]
 pub(super) struct Arguments {
     #[command(subcommand)]

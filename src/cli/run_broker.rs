@@ -20,6 +20,9 @@ pub(super) fn run(arguments: BrokerArguments) -> Result<Outcome, CliError> {
         warnings,
     } = load(&arguments)?;
     logging::start(config.log_format);
+    let (version, commit) = (env!("CARGO_PKG_VERSION"), env!("CORELOG_BUILD_COMMIT"));
+    tracing::info!(%version, %commit, "starting Corelog");
+    crate::admin::set_commit(commit);
     if !without_effect.is_empty() {
         tracing::warn!(
             "these Kafka configs have no effect in Corelog: {}",

@@ -164,15 +164,25 @@ fn the_admin_listener_shows_figures_and_health_of_a_running_broker() {
     let broker = Broker::start_and_wait(data.path(), &["--set", "cores=0"]);
     let metrics = broker.get("/metrics").unwrap();
     for family in [
-        "corelog_build_info",
+        concat!(
+            "corelog_build_info{version=\"",
+            env!("CARGO_PKG_VERSION"),
+            "\",commit=\"",
+            env!("CORELOG_BUILD_COMMIT"),
+            "\"} 1"
+        ),
         "corelog_partitions{shard=\"0\"} 0",
         "process_open_fds",
     ] {
         assert!(metrics.contains(family), "{family} in {metrics}");
     }
     assert!(broker.get("/healthz").unwrap().ends_with("ok\n"));
-    assert!(broker.get("/").unwrap().contains("ready"));
-    broker.stop(Signal::TERM);
+    let console = broker.get("/").unwrap();
+    assert!(console.contains("ready"));
+    let commit = format!("{:.7}", env!("CORELOG_BUILD_COMMIT"));
+    assert!(console.contains(&format!("commit {commit}")), "{console}");
+    let stopped = broker.stop(Signal::TERM);
+    assert!(text(&stopped.stderr).contains(&format!("commit={commit}")));
 }
 
 #[test]

@@ -120,7 +120,13 @@ def the_image_has_the_systems_ca_certificates(_: Installation) -> None:
     assert re.search(r"apt-get install .*\bca-certificates\b", DOCKERFILE.rpartition("\nFROM ")[2])
 
 
+def the_image_is_tagged_with_the_programs_version(installed: Installation) -> None:
+    version = run("corelog", "--version", **installed.as_user(installed.new_home())).split()[-1].partition("+")[0]
+    assert instruction("LABEL") == [f"org.opencontainers.image.version={version}"] and f"-t corelog:{version} ." in DOCKERFILE
+
+
 CHECKS = [
+    the_image_is_tagged_with_the_programs_version,
     the_image_has_the_systems_ca_certificates,
     the_compose_files_brokers_form_a_cluster_under_the_seccomp_profile,
     preflight_fails_under_the_profile_without_its_io_uring_rule,

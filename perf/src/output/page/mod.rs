@@ -24,6 +24,7 @@ pub fn page(heading: &str, body: &Markup) -> String {
             body {
                 h1 { (heading) }
                 (body)
+                footer { small { "Written by corelog-perf " (env!("CORELOG_BUILD_VERSION")) } }
             }
         }
     };

@@ -31,7 +31,7 @@ pub struct Provenance {
 #[derive(Clone, Debug, Serialize)]
 pub struct Tool {
     pub version: &'static str,
-    /// Ends in `-dirty` if the tree held changes.
+    /// Ends in `-dirty` if the sources had changes. `unknown` in a build without git.
     pub commit: &'static str,
     pub profile: &'static str,
     pub opt_level: &'static str,
@@ -43,7 +43,7 @@ impl Tool {
     pub fn this() -> Self {
         Self {
             version: env!("CARGO_PKG_VERSION"),
-            commit: env!("CORELOG_PERF_COMMIT"),
+            commit: env!("CORELOG_BUILD_COMMIT"),
             profile: env!("CORELOG_PERF_PROFILE"),
             opt_level: corelog_perf_engine::OPT_LEVEL,
             target: env!("CORELOG_PERF_TARGET"),
@@ -53,6 +53,21 @@ impl Tool {
 
     pub fn is_optimised(&self) -> bool {
         self.profile == "release"
+    }
+}
+
+/// A result that has no provenance of its own, with the field `tool` added.
+#[derive(Serialize)]
+pub struct WithTool<'a, T> {
+    #[serde(flatten)]
+    result: &'a T,
+    tool: Tool,
+}
+
+impl<'a, T> WithTool<'a, T> {
+    pub fn new(result: &'a T) -> Self {
+        let tool = Tool::this();
+        Self { result, tool }
     }
 }
 

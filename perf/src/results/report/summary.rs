@@ -46,6 +46,11 @@ fn write_all(out: &mut String, report: &Report, columns: Columns) -> std::fmt::R
     )?;
     settings::write(out, load)?;
     workers::write(out, report)?;
+    writeln!(
+        out,
+        "measured by corelog-perf {}",
+        env!("CORELOG_BUILD_VERSION")
+    )?;
     if !report.provenance.tool.is_optimised() {
         writeln!(
             out,

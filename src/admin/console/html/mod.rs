@@ -67,6 +67,7 @@ pub(super) fn document(context: &Context, page: &impl Page) -> Markup {
                     p.about {
                         span { "node " (node.config.node_id) " · " (node.readiness.phase()) }
                         span { "version " (env!("CARGO_PKG_VERSION")) }
+                        span { "commit " (crate::commit::short_commit()) }
                     }
                 }
                 main {

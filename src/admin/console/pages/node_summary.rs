@@ -26,6 +26,7 @@ pub(super) struct NodeSummary {
     pub(super) node: i32,
     phase: String,
     version: &'static str,
+    commit: &'static str,
     uptime_seconds: f64,
     /// `null` before the first measurement, and on a node that is only a controller.
     disk_used_ratio: Option<f64>,
@@ -143,6 +144,7 @@ impl NodeSummary {
             node: node.config.node_id.0,
             phase: node.readiness.phase().to_string(),
             version: env!("CARGO_PKG_VERSION"),
+            commit: crate::commit::commit(),
             uptime_seconds: node.started.elapsed().as_secs_f64(),
             disk_used_ratio: (space.used_bytes > 0 || space.free_bytes > 0)
                 .then(|| space.used_ratio()),

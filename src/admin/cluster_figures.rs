@@ -8,6 +8,7 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 
+use super::node_metrics::escape_label;
 use corelog_controller::{ClusterView, ClusterWatch, HealingState};
 use corelog_metadata::{BrokerFault, Member, Seat};
 
@@ -115,12 +116,7 @@ impl ClusterFigures {
         let hangs = faults
             .iter()
             .any(|entry| (entry.node, entry.fault) == (view.node, BrokerFault::DiskHangs));
-        // The encoder does not escape label values.
-        let directory = health
-            .directory()
-            .replace('\\', "\\\\")
-            .replace('"', "\\\"")
-            .replace('\n', "\\n");
+        let directory = escape_label(&health.directory());
         ConstGauge::new(u64::from(hangs)).encode(family.encode_family(&[("directory", directory)])?)
     }
 }

@@ -17,6 +17,7 @@ mod disk_growth;
 mod host_check;
 mod liveness;
 mod metrics_page;
+mod node_metrics;
 mod own_client;
 mod process;
 mod readiness;

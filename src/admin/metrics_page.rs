@@ -162,6 +162,11 @@ impl Figures {
             space.free_bytes as f64,
         )?;
         gauge(
+            "corelog_log_directory_limit_bytes",
+            "Used bytes of the log directory's file system at which produce requests are rejected",
+            space.refused_from_bytes as f64,
+        )?;
+        gauge(
             "corelog_disk_guard_level",
             "0: all writes are accepted; 1: produce requests are rejected, because disk usage has \
              reached log.dirs.high.watermark; 2: writes to internal topics are also rejected, \

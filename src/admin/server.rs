@@ -25,6 +25,7 @@ use super::console::{self, Console, Node};
 use super::disk_growth::DiskGrowth;
 use super::liveness::{Liveness, SAMPLE_INTERVAL};
 use super::metrics_page::Figures;
+use super::node_metrics::NodeMetrics;
 use super::process::ProcessFigures;
 use super::readiness::{Phase, Readiness};
 use super::series::Series;
@@ -192,6 +193,7 @@ impl Pages {
     ) -> Self {
         let (growth, started) = (Arc::default(), SystemTime::now());
         let series = Series::new(&metrics, &cluster, &config);
+        let node = NodeMetrics::new(&config, metrics.shards().len());
         let [registry, totals_registry] = [ShardView::Each, ShardView::Total].map(|view| {
             let mut registry = Registry::default();
             registry.register(
@@ -205,6 +207,7 @@ impl Pages {
                 started,
                 growth: Arc::clone(&growth),
             }));
+            registry.register_collector(Box::new(node.clone()));
             registry.register_collector(Box::new(ClusterFigures(cluster.clone())));
             registry.register_collector(Box::new(TlsFigures(cluster.clone())));
             registry.register_collector(series.collector());

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::kafka::client::cluster::BrokerAddress;
 use crate::kafka::client::connection::security;
-use crate::probe::broker_metrics::{MetricsError, MetricsSnapshot, MetricsUrl};
+use crate::probe::broker_metrics::{BrokerMachine, MetricsError, MetricsSnapshot, MetricsUrl};
 use crate::probe::cpu::{CpuSnapshot, CpuUse, Interface, Pid, pid_listening_on};
 use crate::setup::run_flags::RunArgs;
 
@@ -51,6 +51,8 @@ pub struct Brokers {
     brokers: Vec<Broker>,
     /// That the bootstrap connection uses.
     pub interface: Option<Interface>,
+    /// Whether the bootstrap broker is on another machine.
+    pub is_remote: bool,
 }
 
 /// What one broker had used at one instant.
@@ -94,13 +96,15 @@ impl Brokers {
                 in_sum: !(is_on_this_machine && has_processes),
             }
         };
+        let bootstrap_ends = ends_of(bootstrap);
         Self {
+            is_remote: !bootstrap_ends.is_some_and(is_one_machine),
             brokers: processes
                 .into_iter()
                 .map(of_process)
                 .chain(arguments.broker_metrics.iter().map(of_page))
                 .collect(),
-            interface: ends_of(bootstrap)
+            interface: bootstrap_ends
                 .and_then(|(local, remote)| Interface::between(local.ip(), remote.ip())),
         }
     }
@@ -112,6 +116,15 @@ impl Brokers {
             Source::Page(_) => None,
         };
         self.brokers.iter().filter_map(pid).collect()
+    }
+
+    /// Of the metrics pages that answer and describe their machine.
+    pub fn machines(&self) -> Vec<BrokerMachine> {
+        let machine = |broker: &Broker| match &broker.source {
+            Source::Page(url) => url.machine(&security()).ok()?,
+            Source::Process { .. } => None,
+        };
+        self.brokers.iter().filter_map(machine).collect()
     }
 
     pub fn read(&self) -> Vec<Reading> {
@@ -170,6 +183,8 @@ fn page_since(now: &MetricsSnapshot, before: &MetricsSnapshot) -> Option<CpuUse>
         disk_read_bytes: since(|it| it.disk_read_bytes),
         network_received_bytes: since(|it| it.network_received_bytes),
         network_sent_bytes: since(|it| it.network_sent_bytes),
+        replication_received_bytes: since(|it| it.replication_received_bytes),
+        replication_sent_bytes: since(|it| it.replication_sent_bytes),
         ..CpuUse::default()
     })
 }
@@ -255,11 +270,8 @@ mod tests {
         let told = |cpu_s, start_s| MetricsSnapshot {
             cpu_s,
             start_s: Some(start_s),
-            rss_bytes: None,
             disk_written_bytes: Some(cpu_s as u64),
-            disk_read_bytes: None,
-            network_received_bytes: None,
-            network_sent_bytes: None,
+            ..MetricsSnapshot::default()
         };
         let used = page_since(&told(5.0, 1.0), &told(2.0, 1.0)).unwrap();
         assert_eq!((used.cpu_s, used.disk_written_bytes), (3.0, Some(3)));

@@ -160,6 +160,8 @@ fn run(
     let brokers = cluster.brokers()?;
     let measured_brokers = Brokers::find(arguments, cluster.bootstrap(), &brokers);
     let mut broker = Broker::new(cluster.bootstrap(), &brokers, &measured_brokers.pids());
+    broker.is_remote = measured_brokers.is_remote;
+    broker.machines = measured_brokers.machines();
     // A broker that does not describe its settings can still be measured.
     broker.settings = brokers
         .first()

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::baseline::network::congestion_control;
 use crate::kafka::client::cluster::{BrokerAddress, Settings};
 use crate::kafka::client::connection::security;
+pub use crate::probe::broker_metrics::BrokerMachine;
 use crate::probe::cpu::Pid;
 use crate::results::report::WorkerReport;
 
@@ -180,6 +181,11 @@ pub struct Broker {
     /// Of the load's connections. Absent for PLAINTEXT.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub security_protocol: Option<&'static str>,
+    /// Whether the bootstrap broker is on another machine. `Provenance::machine` then describes only the load generator.
+    pub is_remote: bool,
+    /// From the `--broker-metrics` pages that describe their machine, in the order of that flag.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub machines: Vec<BrokerMachine>,
     /// The broker behind the bootstrap address, if it is on this machine.
     pub process: Option<BrokerProcess>,
     /// All brokers on this machine that are measured.
@@ -250,6 +256,8 @@ impl Broker {
                 .collect(),
             security_protocol: Some(security().protocol().name())
                 .filter(|name| *name != "PLAINTEXT"),
+            is_remote: false,
+            machines: Vec::new(),
             process: processes.first().cloned(),
             processes,
             settings: None,

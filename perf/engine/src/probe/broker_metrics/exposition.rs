@@ -14,6 +14,14 @@ impl Sample<'_> {
     pub fn has_label(&self, name: &str, value: &str) -> bool {
         labels(self.labels).any(|label| label == (name, value))
     }
+
+    /// The label's value, without its escapes.
+    pub fn label(&self, name: &str) -> Option<String> {
+        let (_, value) = labels(self.labels).find(|label| label.0 == name)?;
+        let unescape = |part: &str| part.replace("\\\"", "\"").replace("\\n", "\n");
+        let parts: Vec<_> = value.split("\\\\").map(unescape).collect();
+        Some(parts.join("\\"))
+    }
 }
 
 /// The samples of a page. Comments, and lines that are none, are left out.

@@ -4,6 +4,9 @@
 //! thread that asks, which waits for the answer.
 
 mod exposition;
+mod machine;
+
+pub use self::machine::BrokerMachine;
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -44,6 +47,12 @@ const NETWORK_SENT: [Name; 2] = [
     Name::plain("corelog_response_bytes_total"),
     Name::plain("process_network_transmit_bytes_total"),
 ];
+const PRODUCE_RECEIVED: [Name; 1] = [Name {
+    metric: "corelog_request_bytes_total",
+    label: Some(("api", "Produce")),
+}];
+const REPLICATION_RECEIVED: [Name; 1] = [Name::plain("corelog_replication_received_bytes_total")];
+const REPLICATION_SENT: [Name; 1] = [Name::plain("corelog_replication_sent_bytes_total")];
 const CPU_SECONDS: [Name; 1] = [Name::plain("process_cpu_seconds_total")];
 const RSS_BYTES: [Name; 1] = [Name::plain("process_resident_memory_bytes")];
 const START_SECONDS: [Name; 1] = [Name::plain("process_start_time_seconds")];
@@ -85,7 +94,7 @@ impl fmt::Display for MetricsUrl {
 }
 
 /// What a page told at one instant. None is what it does not tell.
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct MetricsSnapshot {
     pub cpu_s: f64,
     /// When the process was started: counters of another process do not continue.
@@ -95,6 +104,11 @@ pub struct MetricsSnapshot {
     pub disk_read_bytes: Option<u64>,
     pub network_received_bytes: Option<u64>,
     pub network_sent_bytes: Option<u64>,
+    /// The part of `network_received_bytes` that is Produce requests.
+    pub produce_received_bytes: Option<u64>,
+    /// Between brokers; not part of the network bytes above.
+    pub replication_received_bytes: Option<u64>,
+    pub replication_sent_bytes: Option<u64>,
 }
 
 impl MetricsUrl {
@@ -104,17 +118,25 @@ impl MetricsUrl {
     }
 
     pub fn scrape(&self, security: &Security) -> Result<MetricsSnapshot, MetricsError> {
-        let page = self.page(security).map_err(|error| MetricsError::NoPage {
-            url: self.0.clone(),
-            reason: error.to_string(),
-        })?;
-        read(&page).ok_or_else(|| MetricsError::NoCpu {
+        read(&self.page(security)?).ok_or_else(|| MetricsError::NoCpu {
             url: self.0.clone(),
         })
     }
 
+    /// None if the page does not describe its machine.
+    pub fn machine(&self, security: &Security) -> Result<Option<BrokerMachine>, MetricsError> {
+        Ok(BrokerMachine::read(&self.page(security)?))
+    }
+
+    fn page(&self, security: &Security) -> Result<String, MetricsError> {
+        self.get(security).map_err(|error| MetricsError::NoPage {
+            url: self.0.clone(),
+            reason: error.to_string(),
+        })
+    }
+
     /// Credentials go only to a server that asks for them, and never unencrypted over a network.
-    fn page(&self, security: &Security) -> Result<String, Box<dyn std::error::Error>> {
+    fn get(&self, security: &Security) -> Result<String, Box<dyn std::error::Error>> {
         let agent = security.http_agent(SCRAPE_TIMEOUT);
         let mut response = agent.get(&self.0).call()?;
         if response.status() == StatusCode::UNAUTHORIZED {
@@ -194,6 +216,9 @@ fn read(page: &str) -> Option<MetricsSnapshot> {
         disk_read_bytes: bytes(&DISK_READ),
         network_received_bytes: bytes(&NETWORK_RECEIVED),
         network_sent_bytes: bytes(&NETWORK_SENT),
+        produce_received_bytes: bytes(&PRODUCE_RECEIVED),
+        replication_received_bytes: bytes(&REPLICATION_RECEIVED),
+        replication_sent_bytes: bytes(&REPLICATION_SENT),
     })
 }
 

@@ -168,6 +168,8 @@ impl CpuSnapshot {
             disk_read_bytes: disk_bytes(|disk| disk.read),
             network_received_bytes: None,
             network_sent_bytes: None,
+            replication_received_bytes: None,
+            replication_sent_bytes: None,
             voluntary_switches: switches(|thread| thread.voluntary_switches),
             involuntary_switches: switches(|thread| thread.involuntary_switches),
             threads: threads
@@ -195,6 +197,11 @@ pub struct CpuUse {
     /// As the broker tells it.
     pub network_received_bytes: Option<u64>,
     pub network_sent_bytes: Option<u64>,
+    /// Between brokers, from a Corelog broker's metrics page.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replication_received_bytes: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replication_sent_bytes: Option<u64>,
     /// Of all threads that are listed.
     pub voluntary_switches: Option<u64>,
     pub involuntary_switches: Option<u64>,
@@ -222,6 +229,11 @@ impl CpuUse {
                 (&mut all.disk_read_bytes, part.disk_read_bytes),
                 (&mut all.network_received_bytes, part.network_received_bytes),
                 (&mut all.network_sent_bytes, part.network_sent_bytes),
+                (
+                    &mut all.replication_received_bytes,
+                    part.replication_received_bytes,
+                ),
+                (&mut all.replication_sent_bytes, part.replication_sent_bytes),
                 (&mut all.voluntary_switches, part.voluntary_switches),
                 (&mut all.involuntary_switches, part.involuntary_switches),
             ] {

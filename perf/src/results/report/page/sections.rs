@@ -381,6 +381,9 @@ pub fn settings(report: &Report) -> Markup {
             @if let Some(storage) = &provenance.storage {
                 (row("storage", &format!("{} on {} ({}), device {}, scheduler {}", storage.file_system, storage.mount_point, storage.mount_options, storage.device, storage.scheduler)))
             }
+            @for broker in &provenance.broker.machines {
+                (row(&format!("machine of broker {}", broker.node_id), &format!("{}, {:.1} GiB, disk of {:.0} GB", counted(broker.cores, "core"), broker.memory_bytes as f64 / f64::from(1 << 30), broker.disk_bytes as f64 / 1e9)))
+            }
             @if let Some(process) = &provenance.broker.process {
                 (row("broker process", &format!("{}, cores {}", process.argv.join(" "), process.cores)))
             }

@@ -1,7 +1,7 @@
 //! The HTTP admin listener: Prometheus metrics, liveness and readiness checks, the check before a stop, and the console.
 //!
 //! Owns: the admin listener and its thread, its logins, the readiness state of the process, and the output format of metrics.
-//! Must never know: clients or the log. It only reads metrics, the cluster's metadata and the readiness state.
+//! Must never know: clients or the log. It reads metrics, the cluster's metadata and the readiness state, and asks brokers as a Kafka client.
 //! Runs on: its own thread, which is not pinned to a core, so that a scrape never runs on a shard's event loop.
 //! After a crash: nothing survives. The process starts as not ready.
 

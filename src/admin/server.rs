@@ -117,6 +117,11 @@ impl AdminServer {
                 "SECURITY: the admin listener on {bound} is exposed {exposure}; set admin.security.protocol=SASL_SSL, \
                  or bind admin.listener to 127.0.0.1"
             );
+            if config.are_admin_records_visible() {
+                tracing::warn!(
+                    "SECURITY: with admin.records.visible=true, that listener also exposes the contents of records"
+                );
+            }
         }
         let tls = security.tls.clone();
         let access = Access::start(

@@ -35,7 +35,6 @@ mod recovery_bar;
 mod run_broker;
 mod signals;
 mod table;
-mod time;
 mod topic;
 mod transaction;
 mod user;
@@ -52,6 +51,7 @@ use escape::{controls_terminal, printable, printable_json, printable_lines};
 use exit::{CliError, Outcome};
 use log_dump::{DumpError, DumpOptions};
 
+use crate::client::time;
 use crate::config::BrokerConfig;
 
 /// The whole program: reads the arguments, does what they say, and tells errors on stderr.

@@ -42,6 +42,8 @@ pub mod security;
 #[doc(hidden)]
 pub mod sizes;
 pub mod skew;
+#[doc(hidden)]
+pub mod time;
 pub mod topics;
 pub mod transactions;
 pub mod users;

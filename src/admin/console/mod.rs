@@ -3,7 +3,7 @@
 //! Owns: the console's routes, the last hour of this node's metrics, and the cached answers of other brokers.
 //! Must never know: partition state inside the shards. It reads metrics and the metadata image, and asks brokers as any Kafka client does.
 //! Runs on: the admin thread only to route and to wait. Pages are built on one low-priority thread (`../worker.rs`), and brokers are asked on
-//! short-lived low-priority threads (`cached.rs`).
+//! short-lived low-priority threads (`cached.rs`, `records/`).
 //! After a crash: nothing survives. The charts start empty.
 
 mod cached;
@@ -11,6 +11,7 @@ mod history;
 mod html;
 mod pages;
 mod query;
+mod records;
 mod routes;
 mod shard_cpu;
 mod survey;
@@ -29,6 +30,7 @@ use corelog_base::config::BrokerConfig;
 use corelog_base::metrics::MetricsRegistry;
 use corelog_controller::ClusterWatch;
 use history::History;
+use records::Records;
 pub(super) use routes::routes;
 use survey::Surveys;
 
@@ -47,6 +49,8 @@ pub(super) struct Console {
     node: Node,
     history: Mutex<History>,
     surveys: Surveys,
+    /// `None` unless the config lets the console show records.
+    records: Option<Records>,
     worker: Worker,
     /// A request holds its connection while it waits for a survey or for the worker. Half of the listener's connections stay free for
     /// `/healthz`, `/readyz` and `/metrics`.
@@ -58,6 +62,7 @@ impl Console {
         Ok(Arc::new(Self {
             history: Mutex::default(),
             surveys: Surveys::new(&node.config),
+            records: Records::if_visible(&node.config),
             worker: Worker::start("console")?,
             requests: Semaphore::new(connections_max.div_ceil(2)),
             node,

@@ -10,9 +10,10 @@ use axum::{Extension, Router};
 
 use super::pages::{
     Context, Page, PageError, brokers, group, groups, hot, moves, node, overview, partitions,
-    topic, topics,
+    records, topic, topics,
 };
 use super::query::Query;
+use super::records::{Selection, VISIBLE_CONFIG};
 use super::{Console, html};
 use crate::viewer::Viewer;
 use corelog_metadata::authorizer::{Operation, Resource};
@@ -108,6 +109,7 @@ async fn dispatch(context: Context, format: Format) -> Result<Response, PageErro
             })
             .await
         }
+        ["topics", name, "records"] => browse(&context, format, name).await,
         ["partitions"] => {
             let logs = surveys.logs(context.view()?).await;
             build(&context, format, move |context| {
@@ -144,6 +146,22 @@ async fn dispatch(context: Context, format: Format) -> Result<Response, PageErro
         }
         _ => Err(PageError::not_found("There is no such page.")),
     }
+}
+
+/// The brokers see only the console's own client, so this is the only check of the viewer's right to the records.
+async fn browse(context: &Context, format: Format, name: &str) -> Result<Response, PageError> {
+    let topic = context.topic(name)?;
+    let Some(reader) = &context.console.records else {
+        return Err(PageError::forbidden(&format!(
+            "Records are user data, so they are hidden. Start this node with {VISIBLE_CONFIG}=true to show them."
+        )));
+    };
+    context.require(Operation::Read, Resource::Topic(name))?;
+    let selection = Selection::parse(&context.query, topic.partition_count())?;
+    let read = reader.read(context.view()?, &topic, &selection).await;
+    let read = read.map_err(|error| PageError::unavailable(&error.to_string()))?;
+    let page = move |_: &Context| records::build(&topic, &selection, read);
+    build(context, format, page).await
 }
 
 /// Builds and renders a page on the worker's thread.

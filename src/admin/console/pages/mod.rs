@@ -15,6 +15,7 @@ pub(super) mod node;
 mod node_summary;
 pub(super) mod overview;
 pub(super) mod partitions;
+pub(super) mod records;
 pub(super) mod topic;
 pub(super) mod topics;
 
@@ -98,10 +99,9 @@ impl Context {
             return Ok(());
         }
         let (kind, _) = resource.type_and_name();
-        Err(PageError {
-            status: StatusCode::FORBIDDEN,
-            error: format!("This page needs {operation:?} on the resource of type {kind:?}."),
-        })
+        Err(PageError::forbidden(&format!(
+            "This page needs {operation:?} on the resource of type {kind:?}."
+        )))
     }
 
     /// The topics that the viewer may describe.
@@ -121,6 +121,20 @@ impl Context {
 }
 
 impl PageError {
+    pub(super) fn bad_request(error: &str) -> Self {
+        Self {
+            status: StatusCode::BAD_REQUEST,
+            error: error.to_owned(),
+        }
+    }
+
+    pub(super) fn forbidden(error: &str) -> Self {
+        Self {
+            status: StatusCode::FORBIDDEN,
+            error: error.to_owned(),
+        }
+    }
+
     pub(super) fn not_found(error: &str) -> Self {
         Self {
             status: StatusCode::NOT_FOUND,

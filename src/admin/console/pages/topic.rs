@@ -12,6 +12,7 @@ use crate::console::html::table::Column::Text;
 use crate::console::html::table::table;
 use crate::console::html::units::{byte_rate, known, length, rate, size};
 use crate::console::query::{Paged, Query, link};
+use crate::console::records::VISIBLE_CONFIG;
 use crate::console::survey::{Coverage, Logs, Surveyed};
 use corelog_base::config::Source;
 use corelog_metadata::Topic;
@@ -25,6 +26,8 @@ pub struct TopicPage {
     partitions: Paged<PartitionRow>,
     /// The topic's own configs first. The others have the values of this node. Empty without DescribeConfigs on the topic.
     configs: Vec<ConfigRow>,
+    /// Whether this node has `admin.records.visible=true`.
+    records_visible: bool,
     survey: Coverage,
 }
 
@@ -68,6 +71,7 @@ pub fn build(
         id: topic.id.to_string(),
         partitions: partitions::rows([&state].into_iter(), &context.query, logs.data()),
         configs: configs.collect(),
+        records_visible: context.console.records.is_some(),
         survey: logs.coverage(),
     })
 }
@@ -87,9 +91,13 @@ impl Page for TopicPage {
             div.tools {
                 span { (topic.state.badge()) " " small { "id " (self.id) } }
                 span.links {
+                    @if self.records_visible { a.button href={ "/topics/" (topic.name) "/records" } { "Records" } }
                     a.button href={ "/topics/" (topic.name) "/hot" } { "Hot partitions and keys" }
                     a.button href=(link("/groups", [("topic", topic.name.as_str())])) { "Groups" }
                 }
+            }
+            @if !self.records_visible {
+                p.hint { "To browse records here, start this node with " code { (VISIBLE_CONFIG) "=true" } "." }
             }
             dl.tiles {
                 (fact("partitions", length(topic.partition_count)))

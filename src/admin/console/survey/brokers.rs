@@ -11,7 +11,7 @@ use crate::own_client;
 use corelog_base::config::BrokerConfig;
 use corelog_base::model::{NodeId, Offset, PartitionIndex};
 use corelog_client::cluster::Cluster;
-use corelog_client::connection::ClientOptions;
+use corelog_client::connection::{ClientOptions, Connection};
 use corelog_client::error::ClientError;
 use corelog_client::metadata::{Broker, TopicPartition};
 use corelog_client::offsets::OffsetAt;
@@ -40,7 +40,7 @@ const OPTIONS: ClientOptions = ClientOptions {
 };
 
 /// The brokers that are not fenced, for the duration of one survey.
-pub(super) struct Peers {
+pub(in crate::console) struct Peers {
     view: Arc<ClusterView>,
     brokers: Vec<Broker>,
     security: Result<Security, String>,
@@ -51,7 +51,7 @@ pub(super) struct Peers {
 
 impl Peers {
     /// Uses a broker's first listener if it has none with the name of this node's inter-broker listener.
-    pub(super) fn new(view: Arc<ClusterView>, config: &BrokerConfig) -> Self {
+    pub(in crate::console) fn new(view: Arc<ClusterView>, config: &BrokerConfig) -> Self {
         let listener = &config.inter_broker_listener;
         let serving = view
             .image
@@ -102,6 +102,14 @@ impl Peers {
     fn connect(&self, addresses: &[String]) -> Result<Cluster, String> {
         let wait = Wait::new(TIMEOUT, |_| {});
         Cluster::connect_secured(addresses, OPTIONS, self.security.clone()?, wait)
+            .map_err(|error| error.to_string())
+    }
+
+    /// One connection, without retries.
+    pub(in crate::console) fn open(&self, node: NodeId) -> Result<Connection, String> {
+        let broker = self.brokers.iter().find(|broker| broker.node == node);
+        let address = &broker.ok_or("it is fenced")?.address;
+        Connection::open_secured(address, &OPTIONS, &self.security.clone()?)
             .map_err(|error| error.to_string())
     }
 

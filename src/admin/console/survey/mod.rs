@@ -16,7 +16,7 @@ use std::time::Duration;
 use serde::Serialize;
 
 use super::cached::{Aged, Cached};
-use brokers::Peers;
+pub(super) use brokers::Peers;
 use corelog_base::config::BrokerConfig;
 use corelog_client::skew::{self, Skew};
 use corelog_controller::ClusterView;

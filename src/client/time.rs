@@ -6,10 +6,10 @@ use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use jiff::{SpanRelativeTo, Timestamp};
 
-use crate::model::TimestampMs;
+use corelog_base::model::TimestampMs;
 
 /// `500ms`, `10s`, `1m30s`, `2h`, `7d`.
-pub(super) fn parse_duration(text: &str) -> Result<Duration, String> {
+pub fn parse_duration(text: &str) -> Result<Duration, String> {
     let span: jiff::Span = text
         .parse()
         .map_err(|_| "expected a duration, such as 500ms, 10s, 1m30s, 2h or 7d".to_owned())?;
@@ -20,7 +20,7 @@ pub(super) fn parse_duration(text: &str) -> Result<Duration, String> {
 }
 
 /// A duration that is not zero.
-pub(super) fn parse_timeout(text: &str) -> Result<Duration, String> {
+pub fn parse_timeout(text: &str) -> Result<Duration, String> {
     let timeout = parse_duration(text)?;
     match timeout.is_zero() {
         true => Err("the duration must be greater than 0".to_owned()),
@@ -28,12 +28,12 @@ pub(super) fn parse_timeout(text: &str) -> Result<Duration, String> {
     }
 }
 
-pub(super) fn now() -> TimestampMs {
+pub fn now() -> TimestampMs {
     TimestampMs(Timestamp::now().as_millisecond())
 }
 
 /// A moment: ISO 8601 (UTC where no zone is given), milliseconds since 1970, or how long ago.
-pub(super) fn parse_time(text: &str) -> Result<TimestampMs, String> {
+pub fn parse_time(text: &str) -> Result<TimestampMs, String> {
     parse_time_at(text, Timestamp::now())
 }
 

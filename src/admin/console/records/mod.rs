@@ -1,0 +1,109 @@
+//! Reads one page of a topic's records from the partition leaders, as a `read_committed` consumer without a group would.
+//!
+//! Owns: the limits of a read, the order of the records, and the text that stands for their bytes. Nothing is cached.
+//! Must never know: HTML, or who is asking. The route has checked the viewer's ACLs, because the console's own client may read any topic.
+//! Runs on: one short-lived low-priority thread for each read. Only the waiting runs on the admin thread.
+//! After a crash: nothing survives.
+
+mod budget;
+mod cursor;
+mod display;
+mod kept;
+mod leaders;
+mod merge;
+mod selection;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use tokio::sync::{Semaphore, oneshot};
+use tokio::time::timeout;
+
+use super::survey::Peers;
+use crate::worker::spawn_low_priority;
+use budget::Budget;
+use corelog_base::config::BrokerConfig;
+use corelog_controller::ClusterView;
+use corelog_metadata::Topic;
+pub(super) use display::{Displayed, Format, display};
+pub(super) use kept::KeptRecord;
+use leaders::Leaders;
+pub(super) use merge::{PartitionRead, Read};
+pub(super) use selection::{Direction, PARTITIONS_MAX, RECORDS_MAX, Selection};
+
+pub(super) const VISIBLE_CONFIG: &str = "admin.records.visible";
+
+/// A further request waits for `QUEUE_TIME_MAX`, and is then refused.
+const READS_AT_ONCE_MAX: usize = 2;
+const QUEUE_TIME_MAX: Duration = Duration::from_secs(1);
+
+/// A read may overrun its budget by one request. The page gives up before the listener closes the connection.
+const WAIT_TIME_MAX: Duration = Duration::from_secs(7);
+
+/// After a read its thread rests for as long as the read took, up to this time. This limits the load that clients can put on the shards.
+const REST_MAX: Duration = Duration::from_millis(500);
+
+pub(super) struct Records {
+    /// The static config, which says how to reach the inter-broker listeners.
+    config: Arc<BrokerConfig>,
+    reads: Arc<Semaphore>,
+}
+
+#[derive(Debug, PartialEq, thiserror::Error)]
+pub(super) enum NotRead {
+    #[error("The console is busy with other records. Try again.")]
+    Busy,
+    #[error("The brokers did not send the records in time. Try again, or select one partition.")]
+    Late,
+}
+
+impl Records {
+    /// `None` unless the config enables browsing.
+    pub(super) fn if_visible(config: &BrokerConfig) -> Option<Self> {
+        config.are_admin_records_visible().then(|| Self {
+            config: Arc::new(config.clone()),
+            reads: Arc::new(Semaphore::new(READS_AT_ONCE_MAX)),
+        })
+    }
+
+    pub(super) async fn read(
+        &self,
+        view: &Arc<ClusterView>,
+        topic: &Arc<Topic>,
+        selection: &Selection,
+    ) -> Result<Read, NotRead> {
+        let (view, config) = (view.clone(), self.config.clone());
+        let (topic, selection) = (topic.clone(), selection.clone());
+        run_limited(&self.reads, move || {
+            let budget = Budget::start();
+            let mut leaders = Leaders::new(Peers::new(view, &config), topic, budget.deadline());
+            merge::read(&mut leaders, &selection, budget)
+        })
+        .await
+    }
+}
+
+/// The thread holds its permit until it ends, even if the client has left.
+async fn run_limited<T: Send + 'static>(
+    permits: &Arc<Semaphore>,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, NotRead> {
+    let Ok(Ok(permit)) = timeout(QUEUE_TIME_MAX, permits.clone().acquire_owned()).await else {
+        return Err(NotRead::Busy);
+    };
+    let (done, result) = oneshot::channel();
+    let spawned = spawn_low_priority("console-records", move || {
+        let started = Instant::now();
+        drop(done.send(work()));
+        thread::sleep(started.elapsed().min(REST_MAX));
+        drop(permit);
+    });
+    spawned.map_err(|_| NotRead::Busy)?;
+    match timeout(WAIT_TIME_MAX, result).await {
+        Ok(Ok(value)) => Ok(value),
+        _ => Err(NotRead::Late),
+    }
+}

@@ -1,0 +1,115 @@
+//! Parses which records a request asks for.
+
+use std::ops::Range;
+
+use crate::console::pages::PageError;
+use crate::console::query::Query;
+use corelog_base::model::TimestampMs;
+use corelog_client::time::parse_time;
+
+const RECORDS_DEFAULT: usize = 50;
+
+/// A larger `limit` counts as this one.
+pub const RECORDS_MAX: usize = 200;
+
+/// Of a longer range of partitions, a page reads the first ones and links to the others.
+pub const PARTITIONS_MAX: i32 = 64;
+
+/// The records of a page share these bytes equally. A record is truncated to its share.
+pub const SHOWN_BYTES_MAX: usize = 1024 * 1024;
+
+/// The partitions together read this many pages ahead, so that a page from few of them needs few fetches.
+const PAGES_AHEAD_MAX: usize = 8;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
+pub enum Direction {
+    #[serde(rename = "oldest_first")]
+    Forward,
+    #[serde(rename = "newest_first")]
+    Backward,
+}
+
+/// A partition is read from its offset if it has one, or else from `time`, or else from its end.
+#[derive(Clone, Debug)]
+pub struct Selection {
+    /// Not empty.
+    pub partitions: Range<i32>,
+    pub direction: Direction,
+    /// One for each partition.
+    pub offsets: Vec<Option<i64>>,
+    pub time: Option<TimestampMs>,
+    pub limit: usize,
+}
+
+impl Selection {
+    pub fn parse(query: &Query, partition_count: i32) -> Result<Self, PageError> {
+        let get = |name| query.get(name).trim();
+        let partitions = parse_partitions(get("partition"), partition_count)?;
+        let (direction, offsets) = match (get("offset"), get("before"), get("time")) {
+            ("", "", "") => (Direction::Backward, ""),
+            (offsets, "", _) => (Direction::Forward, offsets),
+            ("", offsets, _) => (Direction::Backward, offsets),
+            _ => return Err(PageError::bad_request("Give either offset or before.")),
+        };
+        let time = (!get("time").is_empty()).then(|| parse_time(get("time")));
+        let time = time
+            .transpose()
+            .map_err(|reason| PageError::bad_request(&format!("Invalid time: {reason}.")))?;
+        let limit = get("limit").parse().unwrap_or(RECORDS_DEFAULT);
+        Ok(Self {
+            offsets: parse_offsets(offsets, partitions.len())?,
+            partitions,
+            direction,
+            time,
+            limit: limit.clamp(1, RECORDS_MAX),
+        })
+    }
+
+    /// Each partition holds at least one record during the merge, so many partitions reduce the share too.
+    pub fn record_bytes_max(&self) -> usize {
+        SHOWN_BYTES_MAX / self.limit.max(self.partitions.len())
+    }
+
+    /// How many records one partition may hold for the merge.
+    pub fn ahead_count_max(&self) -> usize {
+        (PAGES_AHEAD_MAX * self.limit / self.partitions.len()).clamp(1, self.limit)
+    }
+}
+
+/// Takes `3`, `0-9`, or nothing for all partitions.
+fn parse_partitions(text: &str, partition_count: i32) -> Result<Range<i32>, PageError> {
+    let bounds = match text.split_once('-').unwrap_or((text, text)) {
+        _ if text.is_empty() => Some((0, i32::MAX)),
+        (first, last) => first.parse::<i32>().ok().zip(last.parse().ok()),
+    };
+    let Some((first, last)) = bounds.filter(|(first, last)| first <= last) else {
+        return Err(PageError::bad_request(
+            "Invalid partition: expected a number, or a range such as 0-9.",
+        ));
+    };
+    if first >= partition_count {
+        return Err(PageError::not_found("There is no such partition."));
+    }
+    let end = last.min(partition_count - 1) + 1;
+    Ok(first..end.min(first.saturating_add(PARTITIONS_MAX)))
+}
+
+/// Takes one offset for all partitions, or a comma-separated list with an offset or nothing for each.
+fn parse_offsets(text: &str, partition_count: usize) -> Result<Vec<Option<i64>>, PageError> {
+    let invalid = || {
+        PageError::bad_request(
+            "Invalid offset: expected a number from 0 without separators, or one for each partition.",
+        )
+    };
+    let parse = |entry: &str| match entry.parse::<i64>() {
+        _ if entry.is_empty() => Ok(None),
+        Ok(offset @ 0..) => Ok(Some(offset)),
+        _ => Err(invalid()),
+    };
+    let offsets: Vec<_> = text.split(',').map(parse).collect::<Result<_, _>>()?;
+    match offsets[..] {
+        [offset] => Ok(vec![offset; partition_count]),
+        _ if offsets.len() == partition_count => Ok(offsets),
+        _ => Err(invalid()),
+    }
+}

@@ -19,6 +19,7 @@ mod placement;
 mod planner;
 mod reassign;
 mod security;
+mod shard_spread;
 mod upgrade_gate;
 
 #[cfg(any(test, feature = "testing"))]

@@ -4,9 +4,11 @@
 //! the topic, and then to the broker that leads the fewest partitions overall. Followers go to other racks where possible. The second
 //! replica takes over when the leader fails, so the second replicas of one leader's partitions are spread over the other brokers.
 //! A draining broker gets no new replicas. A faulty broker gets one only if the partition needs more brokers than are sound.
+//! `shard_spread` then decides which partition gets which of these replica lists.
 
 use std::collections::BTreeMap;
 
+use super::shard_spread;
 use crate::error::LayoutError;
 use corelog_base::config::is_cordoned;
 use corelog_base::model::NodeId;
@@ -35,6 +37,7 @@ struct Load {
     rack: usize,
     is_fenced: bool,
     is_faulty: bool,
+    shard_count: u16,
     leader_count: usize,
     replica_count: usize,
 }
@@ -53,6 +56,7 @@ impl Placement {
                 .count(),
             is_fenced: broker.is_fenced,
             is_faulty: image.nodes().fault(broker.node).is_some(),
+            shard_count: broker.shard_count,
             leader_count: counts.preferred_count(broker.node),
             replica_count: counts.replica_count(broker.node),
         });
@@ -110,9 +114,11 @@ impl Placement {
         }
         self.check_room(count)?;
         let (mut led_by_broker, mut led_by_rack) = (vec![0; brokers], vec![0; brokers]);
+        let present = present.into_iter();
+        let present: Vec<_> = present.map(|partition| &partition.replicas[..]).collect();
         for at in present
-            .into_iter()
-            .filter_map(|it| self.position(*it.replicas.first()?))
+            .iter()
+            .filter_map(|replicas| self.position(replicas[0]))
         {
             led_by_broker[at] += 1;
             led_by_rack[self.brokers[at].rack] += 1;
@@ -137,9 +143,19 @@ impl Placement {
             led_by_rack[leader.rack] += 1;
             let replicas = placed.with_followers(at, replication_factor as usize);
             placed.count_one(replicas.iter().copied());
-            self.assigned(&replicas, replicas.len())
+            Ok(replicas)
         };
-        (0..count).map(place_one).collect()
+        let new = (0..count)
+            .map(place_one)
+            .collect::<Result<_, LayoutError>>()?;
+        let shard_counts = self
+            .brokers
+            .iter()
+            .map(|load| (load.node, load.shard_count));
+        shard_spread::reorder(&shard_counts.collect(), &present, new)
+            .iter()
+            .map(|replicas| self.assigned(replicas, replicas.len()))
+            .collect()
     }
 
     /// Validates `replicas` and builds a new partition from them. The unfenced replicas form the ISR, and the first of those is the leader.
@@ -241,6 +257,8 @@ mod tests {
 
     use super::*;
     use corelog_base::config::CORDONED_LOG_DIRS;
+    use corelog_base::model::placement::owner_of;
+    use corelog_base::model::{PartitionIndex, TopicId, TopicPartition};
     use corelog_metadata::{ClusterId, MetadataRecord, NodeRecord, Registration};
 
     /// Brokers 0 to 5 in three racks: 0 and 1 share a rack, and so on.
@@ -351,5 +369,81 @@ mod tests {
             counts.iter().all(|it| matches!(it, (4, 11..=13))),
             "{counts:?}"
         );
+    }
+
+    /// The first `broker_count` brokers, in one rack unless `has_racks`.
+    fn with_shards(broker_count: usize, shard_count: u16, has_racks: bool) -> Placement {
+        let mut placement = six_brokers();
+        placement.brokers.truncate(broker_count);
+        for load in &mut placement.brokers {
+            load.shard_count = shard_count;
+            load.rack *= usize::from(has_racks);
+        }
+        placement
+    }
+
+    /// For each shard of a broker that has any: how many partitions have one of their first `depth` replicas there.
+    fn per_shard(partitions: &[PartitionRecord], shard_count: u16, depth: usize) -> Vec<usize> {
+        let mut counts = BTreeMap::new();
+        for (index, record) in (0..).zip(partitions) {
+            let partition = TopicPartition {
+                topic: TopicId(uuid::Uuid::from_u64_pair(1, 0x5eed)),
+                partition: PartitionIndex(index),
+            };
+            for broker in &record.replicas[..depth] {
+                let shard = owner_of(partition, shard_count);
+                *counts.entry((broker, shard)).or_insert(0) += 1;
+            }
+        }
+        counts.into_values().collect()
+    }
+
+    #[test]
+    fn a_broker_leads_and_follows_on_all_its_shards_whatever_their_number() {
+        for (broker_count, has_racks) in [(3, false), (4, false), (6, false), (6, true)] {
+            for shard_count in [2, 6, 7, 15, 63] {
+                let case = format!("{broker_count} brokers, {shard_count} shards");
+                let all_shards = broker_count * usize::from(shard_count);
+                let placement = with_shards(broker_count, shard_count, has_racks);
+                let partitions = placement.spread(&[], 2 * all_shards, 3).unwrap();
+                let led = per_shard(&partitions, shard_count, 1);
+                assert_eq!(led, vec![2; all_shards], "{case}");
+                let hosted = per_shard(&partitions, shard_count, 3);
+                let is_even = hosted.iter().all(|count| (4..=8).contains(count));
+                assert!(is_even, "{case}: {hosted:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn added_partitions_are_led_on_the_shards_that_the_topic_has_left_out() {
+        let mut placement = with_shards(3, 15, false);
+        let mut partitions = placement.spread(&[], 15, 3).unwrap();
+        placement.count(&partitions);
+        let replicas = |record: &PartitionRecord| {
+            record
+                .replicas
+                .iter()
+                .copied()
+                .map(NodeId)
+                .collect::<Vec<_>>()
+        };
+        let present: Vec<_> = partitions
+            .iter()
+            .map(replicas)
+            .map(Partition::new)
+            .collect();
+        partitions.extend(placement.spread(&present, 30, 3).unwrap());
+        assert_eq!(per_shard(&partitions, 15, 1), [1; 45]);
+    }
+
+    #[test]
+    fn a_topic_with_no_more_partitions_than_shards_keeps_the_order_of_its_leaders() {
+        let partitions = with_shards(3, 15, false).spread(&[], 15, 3).unwrap();
+        let leaders: Vec<_> = partitions
+            .iter()
+            .filter_map(|record| record.leader)
+            .collect();
+        assert_eq!(leaders, [0, 1, 2].repeat(5));
     }
 }

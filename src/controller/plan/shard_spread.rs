@@ -1,0 +1,106 @@
+//! Orders the replica lists of new partitions so that each broker's leaders and replicas are spread over its shards.
+//!
+//! Partitions go round a broker's shards, and leaders go round the brokers. If the two counts have a common factor, each broker would lead
+//! on only some of its shards. Only the order of the lists changes, so the counts for each broker and rack stay as they were placed.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use corelog_base::model::NodeId;
+
+/// How many of a leader's next replica lists are compared for one partition.
+const CANDIDATES_MAX: usize = 16;
+
+type Replicas = Vec<NodeId>;
+
+/// `present` has the replicas of the topic's existing partitions, and `new` those of the partitions after them. `shard_counts` has every
+/// broker of `new`. Partitions that are the topic's first on their shards keep their lists.
+pub(super) fn reorder(
+    shard_counts: &BTreeMap<NodeId, u16>,
+    present: &[&[NodeId]],
+    mut new: Vec<Replicas>,
+) -> Vec<Replicas> {
+    let mut counts = PartitionsPerShard {
+        shard_counts,
+        counts: BTreeMap::new(),
+    };
+    for (partition, replicas) in present.iter().enumerate() {
+        counts.add(&replicas[..1], partition);
+    }
+    spread_leaders(&mut counts, present.len(), &mut new);
+    for (partition, replicas) in present.iter().enumerate() {
+        counts.add(&replicas[1..], partition);
+    }
+    spread_followers(&mut counts, present.len(), new)
+}
+
+/// Rotates each round, in which every broker leads once, to where the leaders' shards lead the fewest partitions.
+fn spread_leaders(counts: &mut PartitionsPerShard<'_>, first: usize, new: &mut [Replicas]) {
+    let leaders: BTreeSet<_> = new.iter().map(|replicas| replicas[0]).collect();
+    let round_size = leaders.len().max(1);
+    for (start, round) in (first..)
+        .step_by(round_size)
+        .zip(new.chunks_mut(round_size))
+    {
+        let load = |steps: &usize| -> usize {
+            let rotated = round[*steps..].iter().chain(&round[..*steps]);
+            (start..)
+                .zip(rotated)
+                .map(|(partition, replicas)| counts.sum(&replicas[..1], partition))
+                .sum()
+        };
+        let steps = (0..round.len()).min_by_key(load).unwrap_or(0);
+        round.rotate_left(steps);
+        for (partition, replicas) in (start..).zip(round.iter()) {
+            counts.add(&replicas[..1], partition);
+        }
+    }
+}
+
+/// `counts` has the leaders of all partitions. Gives each partition the list of its leader whose followers' shards have the fewest replicas.
+fn spread_followers(
+    counts: &mut PartitionsPerShard<'_>,
+    first: usize,
+    new: Vec<Replicas>,
+) -> Vec<Replicas> {
+    let leaders: Vec<_> = new.iter().map(|replicas| replicas[0]).collect();
+    let mut unused = BTreeMap::<_, VecDeque<_>>::new();
+    for replicas in new {
+        unused.entry(replicas[0]).or_default().push_back(replicas);
+    }
+    let choose = |(partition, leader): (usize, NodeId)| {
+        let lists = unused.get_mut(&leader).expect("it leads this partition");
+        let least = (0..lists.len().min(CANDIDATES_MAX))
+            .min_by_key(|at| counts.sum(&lists[*at][1..], partition));
+        let replicas = least.and_then(|at| lists.remove(at));
+        let replicas = replicas.expect("a leader has one list for each of its partitions");
+        counts.add(&replicas[1..], partition);
+        replicas
+    };
+    (first..).zip(leaders).map(choose).collect()
+}
+
+/// Counts partitions of one topic. `placement::owner_of` puts two of them on the same shard if their indexes are equal modulo the broker's
+/// shard count, whatever the topic id.
+struct PartitionsPerShard<'a> {
+    shard_counts: &'a BTreeMap<NodeId, u16>,
+    counts: BTreeMap<(NodeId, usize), usize>,
+}
+
+impl PartitionsPerShard<'_> {
+    fn add(&mut self, brokers: &[NodeId], partition: usize) {
+        for broker in brokers {
+            let shard = self.shard(*broker, partition);
+            *self.counts.entry(shard).or_default() += 1;
+        }
+    }
+
+    fn sum(&self, brokers: &[NodeId], partition: usize) -> usize {
+        let count = |broker: &NodeId| self.counts.get(&self.shard(*broker, partition));
+        brokers.iter().filter_map(count).sum()
+    }
+
+    fn shard(&self, broker: NodeId, partition: usize) -> (NodeId, usize) {
+        let shard_count = self.shard_counts.get(&broker).copied().unwrap_or(1);
+        (broker, partition % usize::from(shard_count.max(1)))
+    }
+}

@@ -204,20 +204,19 @@ fn intermediates_may_sign(path: &VerifiedPath<'_>) -> Result<(), webpki::Error> 
         .ok_or(webpki::Error::EndEntityUsedAsCa)
 }
 
-/// Java's rule for trust anchors, except that Java takes every certificate of version 1 for a CA.
+/// Java's rule for trust anchors, except that Java takes every certificate of version 1 for a CA. Version 1 has no extensions, so an old
+/// root CA cannot be told from a client's self-signed certificate.
 fn is_authority(certificate: &X509Certificate<'_>) -> bool {
-    if certificate.version() == X509Version::V1 {
-        // Version 1 has no extensions, so an old root CA looks like any other self-signed certificate.
-        let is_root = certificate.subject().as_raw() == certificate.issuer().as_raw();
-        if is_root {
-            tracing::warn!(
-                subject = %certificate.subject(),
-                "a self-signed X.509 version 1 certificate in a trust store counts as a CA: remove it if a client has its key"
-            );
-        }
-        return is_root;
+    if certificate.version() != X509Version::V1 {
+        return usage::is_ca(certificate);
     }
-    usage::is_ca(certificate)
+    if certificate.subject().as_raw() == certificate.issuer().as_raw() {
+        tracing::warn!(
+            subject = %certificate.subject(),
+            "an X.509 version 1 certificate in a trust store admits only itself: if it is a CA, issue it again with the same key and basicConstraints=CA:TRUE"
+        );
+    }
+    false
 }
 
 /// webpki refuses every certificate below such a CA.
@@ -256,10 +255,10 @@ mod tests {
         -----END CERTIFICATE-----";
 
     #[test]
-    fn an_entry_of_version_1_is_a_ca_only_if_it_is_self_signed() {
-        for (entry, ca_count) in [(VERSION_1_ROOT, 1), (VERSION_1_LEAF, 0)] {
+    fn an_entry_of_version_1_is_never_a_ca() {
+        for entry in [VERSION_1_ROOT, VERSION_1_LEAF] {
             let trust = Trust::of(pem::certificates(entry.as_bytes()).unwrap()).unwrap();
-            assert_eq!(trust.authorities.len(), ca_count);
+            assert_eq!((trust.entries.len(), trust.authorities.len()), (1, 0));
         }
     }
 }

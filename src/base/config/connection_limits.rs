@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use super::broker::BrokerConfig;
 use super::check::parse_list;
 use super::error::ConfigError;
 use super::layers::Layers;
@@ -61,6 +62,27 @@ pub(super) fn check_some_client_is_admitted(
         return Err(ConfigError::invalid(PER_IP, "0", reason.into()));
     }
     Ok(())
+}
+
+impl BrokerConfig {
+    /// Fails if a broker with these dynamic configs and this broker's file would refuse every client.
+    #[doc(hidden)]
+    pub fn check_admits_some_client(
+        &self,
+        cluster: &Overrides,
+        node: &Overrides,
+    ) -> Result<(), ConfigError> {
+        let layers = [node, cluster, &self.layers().file];
+        let value = |name| {
+            layers
+                .iter()
+                .find_map(|layer| layer.get(name))
+                .unwrap_or_default()
+        };
+        let per_ip_max = value(PER_IP).trim().parse().unwrap_or(u32::MAX);
+        let overrides = parse_overrides(value(PER_IP_OVERRIDES)).unwrap_or_default();
+        check_some_client_is_admitted(per_ip_max, &overrides)
+    }
 }
 
 /// Checks a change of the dynamic configs from `before` to `after`. `layers` are this broker's, before the change.

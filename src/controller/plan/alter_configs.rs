@@ -10,6 +10,7 @@ use corelog_base::config::{
     AlterOperation, AlterScope, Alteration, BrokerConfig, CORDONED_LOG_DIRS, ConfigError,
     Overrides, alter, check_cordoned_dirs, check_not_cordoned, listener_override,
 };
+use corelog_base::model::NodeId;
 use corelog_metadata::{MetadataImage, MetadataRecord};
 
 /// Returns the record or the error for each change. The record is `None` if the change has no effect.
@@ -22,14 +23,62 @@ pub(super) fn plan(
     for change in changes {
         *named.entry(&change.resource).or_default() += 1;
     }
+    let mut planned = PlannedBrokerConfigs {
+        image,
+        changed: BTreeMap::new(),
+    };
     let plan_one = |change: &ConfigChange| {
         if named[&change.resource] > 1 {
             return Err(AlterConfigError::Twice);
         }
         check_stores_are_local(config, change)?;
-        plan_change(image, config, change)
+        let record = plan_change(image, config, change)?;
+        if let Some(MetadataRecord::BrokerSettingsReplaced { node_id, settings }) = &record {
+            planned.replace(
+                node_id.map(NodeId),
+                settings.iter().cloned().collect(),
+                config,
+            )?;
+        }
+        Ok(record)
     };
     changes.iter().map(plan_one).collect()
+}
+
+/// The brokers' dynamic configs after the changes of a request that are planned so far. `None` stands for the cluster-wide configs.
+struct PlannedBrokerConfigs<'a> {
+    image: &'a MetadataImage,
+    changed: BTreeMap<Option<NodeId>, Overrides>,
+}
+
+impl PlannedBrokerConfigs<'_> {
+    fn of(&self, node: Option<NodeId>) -> Overrides {
+        let changed = self.changed.get(&node).cloned();
+        changed.unwrap_or_else(|| self.image.broker_settings(node))
+    }
+
+    /// Refuses a change that would lock all clients out of a broker. The files of other brokers are unknown, so this one's stands for them.
+    fn replace(
+        &mut self,
+        node: Option<NodeId>,
+        after: Overrides,
+        config: &BrokerConfig,
+    ) -> Result<(), ConfigError> {
+        let cluster = self.of(None);
+        for broker in self.image.nodes().brokers() {
+            let own = self.of(Some(broker.node));
+            let (cluster_after, own_after) = match node {
+                None => (&after, &own),
+                Some(node) if node == broker.node => (&cluster, &after),
+                Some(_) => continue,
+            };
+            if config.check_admits_some_client(&cluster, &own).is_ok() {
+                config.check_admits_some_client(cluster_after, own_after)?;
+            }
+        }
+        self.changed.insert(node, after);
+        Ok(())
+    }
 }
 
 impl SettingsChange {
@@ -155,4 +204,50 @@ fn changed(
             .map(|(name, value)| (name.into(), value.into()))
             .collect()
     }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use corelog_metadata::{ClusterId, NodeRecord, Registration};
+
+    #[test]
+    fn no_change_locks_all_clients_out_of_another_broker() {
+        let config = BrokerConfig::from_file_settings(Overrides::default()).unwrap();
+        let other = NodeId(config.node_id.0 + 1);
+        let replace = |resource, settings: &[(&str, &str)]| {
+            let settings = settings
+                .iter()
+                .map(|(name, value)| ((*name).into(), Some((*value).into())));
+            ConfigChange {
+                resource,
+                settings: SettingsChange::ReplaceAll(settings.collect()),
+            }
+        };
+        let overrides = [("max.connections.per.ip.overrides", "10.0.0.1:5")];
+        let no_overrides = || replace(ConfigResource::AllBrokers, &[]);
+        let no_clients = || {
+            replace(
+                ConfigResource::Broker(other),
+                &[("max.connections.per.ip", "0")],
+            )
+        };
+        let cluster_wide = MetadataRecord::BrokerSettingsReplaced {
+            node_id: None,
+            settings: overrides
+                .map(|(name, value)| (name.to_owned(), value.to_owned()))
+                .to_vec(),
+        };
+        let registered = NodeRecord::BrokerRegistered(Registration::example(other, None));
+        let image = MetadataImage::new(ClusterId::from_bits(1));
+        let image = image.apply(&[registered.into(), cluster_wide]).unwrap();
+        let config = image.config_of(&config).unwrap();
+        assert!(plan(&image, &config, &[no_overrides()])[0].is_ok());
+
+        let mut together = plan(&image, &config, &[no_clients(), no_overrides()]);
+        assert!(together[1].is_err());
+        let limited = together.remove(0).unwrap().unwrap();
+        let image = image.apply(&[limited]).unwrap();
+        assert!(plan(&image, &config, &[no_overrides()])[0].is_err());
+    }
 }

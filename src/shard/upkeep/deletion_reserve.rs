@@ -28,14 +28,18 @@ const FILE_SYSTEM_DIVISOR: u64 = 256;
 
 const RELEASE_STEP_BYTES: u64 = 128 << 10;
 
-/// Creates the reserve, or restores its size, unless the disk is full. After an error, the next call tries again.
+/// Creates the reserve, or restores its size. On a full disk the reserve grows only to half of the free space, because other checkpoints and
+/// the metadata log need the rest. After an error, the next call tries again.
 pub async fn refill(context: &ShardContext, space: FileSystemSpace) {
     let log_dir = context.log_dir();
-    if log_dir.room() == Room::Full || log_dir.failure().is_some() {
+    let mut size_bytes = RESERVE_BYTES_MAX.min(space.total_bytes() / FILE_SYSTEM_DIVISOR);
+    if log_dir.room() == Room::Full {
+        size_bytes = size_bytes.min(space.free_bytes / 2 / RELEASE_STEP_BYTES * RELEASE_STEP_BYTES);
+    }
+    if size_bytes == 0 || log_dir.failure().is_some() {
         return;
     }
     let path = log_dir.path().join(RESERVE_FILE);
-    let size_bytes = RESERVE_BYTES_MAX.min(space.total_bytes() / FILE_SYSTEM_DIVISOR);
     if let Err(error) = blocking::run(move || grow(&path, size_bytes)).await {
         tracing::debug!(%error, "cannot preallocate the space that deletions need on a full disk");
     }
@@ -137,6 +141,22 @@ mod tests {
             assert_eq!(stored_checkpoint(&partition).log_start_offset, Offset(1));
             assert_eq!(partition.replica.borrow().log().size_bytes(), 0);
             assert_eq!(refilled_bytes().await, reserve_bytes);
+        });
+    }
+
+    #[test]
+    fn a_disk_above_its_watermarks_gets_a_reserve_of_at_most_half_of_its_free_space() {
+        TestShard::run(async |shard| {
+            let context = &shard.parts.context;
+            let space = FileSystemSpace {
+                used_bytes: 1 << 30,
+                free_bytes: 1 << 20,
+            };
+            let now = context.clock().monotonic();
+            context.log_dir().guard().set_room(Room::Full, now);
+            refill(context, space).await;
+            let path = context.log_dir().path().join(RESERVE_FILE);
+            assert_eq!(fs::metadata(path).unwrap().size_bytes(), 512 << 10);
         });
     }
 }

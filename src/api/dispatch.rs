@@ -19,7 +19,7 @@ use crate::groups::{
 };
 use crate::records::{delete_records, fetch, list_offsets, offset_for_leader_epoch, produce};
 use crate::reply::{PendingReply, Reply, RequestId};
-use crate::reply_budget::{ReplyBudget, ReplySize};
+use crate::reply_budget::{REPLY_GRANT_BYTES_MIN, ReplyBudget, ReplySize};
 use crate::security::acls;
 use crate::security::client_quotas;
 use crate::security::{sasl_session, scram_credentials};
@@ -77,6 +77,22 @@ pub fn reply_size(key: ApiKey) -> ReplySize {
         // Joining brings the members' data to the leader, but must not wait for one another: two members may share a connection.
         _ => ReplySize::OfRequest,
     }
+}
+
+/// The most that such a request collects from the shards before it builds its reply. `None` if the estimate of its reply covers that.
+#[doc(hidden)]
+pub fn collected_bytes(context: &ApiContext, key: ApiKey) -> Option<usize> {
+    let bytes = match key {
+        ApiKey::DescribeGroups | ApiKey::ListGroups | ApiKey::OffsetFetch => {
+            context.shard.budgets().group_bytes()
+        }
+        ApiKey::DescribeTransactions | ApiKey::ListTransactions => {
+            context.shard.budgets().transaction_bytes()
+        }
+        ApiKey::DescribeProducers => usize::MAX,
+        _ => 0,
+    };
+    (bytes > REPLY_GRANT_BYTES_MIN).then_some(bytes)
 }
 
 /// Authorizes the request, decodes the body and hands it to its API. A fetch takes its place in `replies` itself.

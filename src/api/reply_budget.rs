@@ -7,6 +7,9 @@
 //! for each other. The size of any other response is known only when it is built. If that size depends on the broker's state rather than on
 //! the request, an estimate is reserved until then, and a connection may have only one such request in flight.
 //!
+//! Such a response can be far larger than its estimate. While one of those keeps the shard over its limit, no other is built. What requests
+//! collect from other shards before they build their responses has a separate limit of the same size.
+//!
 //! A connection may hold at most as many bytes as remain free on the shard. So `n` greedy connections each hold `1 / (n + 1)` of the
 //! shard's budget, and the same amount remains for all others. It takes hundreds of greedy connections to make the others wait.
 
@@ -38,6 +41,10 @@ pub enum ReplySize {
 #[derive(Clone, Debug)]
 pub struct ShardReplies {
     account: Rc<Account>,
+    /// What the requests with a [`Collection`] may collect.
+    collected: Rc<Account>,
+    /// Unsent `OfState` replies that exceed their estimate.
+    oversized_count: Rc<Cell<usize>>,
     connection_bytes_max: usize,
     shard_bytes_max: usize,
 }
@@ -68,6 +75,8 @@ impl ShardReplies {
     pub fn with_limits(connection_bytes_max: usize, shard_bytes_max: usize) -> Self {
         Self {
             account: Rc::default(),
+            collected: Rc::default(),
+            oversized_count: Rc::default(),
             connection_bytes_max,
             shard_bytes_max,
         }
@@ -136,11 +145,28 @@ impl ReplyBudget {
         is_shard_lack.then(|| shard.account.released.wait())
     }
 
+    /// Waits until a request may collect up to `bytes` from the shards. One request always may. The connection's earlier requests must be
+    /// completed, and this waits until their replies are sent, so that a slow client holds nothing that others wait for.
+    #[doc(hidden)]
+    pub async fn collect(&self, bytes: usize) -> Collection {
+        while self.used_bytes() > 0 {
+            self.own.released.wait().await;
+        }
+        let (account, bytes_max) = (self.shard.collected.clone(), self.shard.shard_bytes_max);
+        let bytes = bytes.min(bytes_max);
+        while account.bytes.get() + bytes > bytes_max {
+            account.released.wait().await;
+        }
+        account.bytes.update(|before| before + bytes);
+        Collection { account, bytes }
+    }
+
     /// The place of the reply to a request that is being dispatched.
     pub fn hold(&self, size: ReplySize) -> HeldReply {
         let mut held = HeldReply {
             budget: self.clone(),
             bytes: 0,
+            is_oversized: false,
             is_of_state: size == ReplySize::OfState,
         };
         if held.is_of_state {
@@ -151,12 +177,28 @@ impl ReplyBudget {
     }
 }
 
+/// Counts until it is dropped, which is when the reply is built.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Collection {
+    account: Rc<Account>,
+    bytes: usize,
+}
+
+impl Drop for Collection {
+    fn drop(&mut self) {
+        self.account.bytes.update(|before| before - self.bytes);
+        self.account.released.notify();
+    }
+}
+
 /// Counts until it is dropped, which is after the reply was sent.
 #[derive(Debug)]
 pub struct HeldReply {
     budget: ReplyBudget,
     bytes: usize,
     is_of_state: bool,
+    is_oversized: bool,
 }
 
 impl HeldReply {
@@ -188,11 +230,25 @@ impl HeldReply {
         Some(granted_bytes)
     }
 
+    /// What to wait for before the reply may be built; look again then. `None`: nothing.
+    #[doc(hidden)]
+    pub fn lack_to_build(&self) -> Option<impl Future<Output = ()> + use<>> {
+        let shard = &self.budget.shard;
+        // An oversized reply is already being sent, so the wait ends when its client reads it or is disconnected.
+        let must_wait = self.is_of_state
+            && shard.oversized_count.get() > 0
+            && shard.used_bytes() > shard.shard_bytes_max;
+        must_wait.then(|| shard.account.released.wait())
+    }
+
     /// What the reply really takes, now that this is known.
     pub fn settle(&mut self, bytes: usize) {
         if std::mem::take(&mut self.is_of_state) {
             self.budget.own.makes_reply_of_state.set(false);
             self.budget.own.released.notify();
+            self.is_oversized = bytes > REPLY_GRANT_BYTES_MIN;
+            let oversized_count = &self.budget.shard.oversized_count;
+            oversized_count.update(|count| count + usize::from(self.is_oversized));
         }
         self.count(bytes);
     }
@@ -211,6 +267,8 @@ impl HeldReply {
 
 impl Drop for HeldReply {
     fn drop(&mut self) {
+        let oversized_count = &self.budget.shard.oversized_count;
+        oversized_count.update(|count| count - usize::from(self.is_oversized));
         self.settle(0);
     }
 }
@@ -366,5 +424,20 @@ mod tests {
             std::iter::from_fn(|| fetch(&budget)).collect::<Vec<_>>()
         };
         assert!(first.grant(50 * MIB) >= Some(REPLY_GRANT_BYTES_MIN));
+    }
+
+    #[test]
+    fn requests_collect_no_more_than_the_limit_together_and_a_slow_client_collects_nothing() {
+        let shard = shard();
+        let [slow, first, second] = [(); 3].map(|()| shard.connection());
+        let mut unsent = slow.hold(ReplySize::OfRequest);
+        unsent.settle(10);
+        assert!(block_on(poll_once(slow.collect(MIB))).is_none());
+        let held = [(); 2].map(|()| block_on(first.collect(12 * MIB)));
+        assert!(block_on(poll_once(second.collect(12 * MIB))).is_none());
+        let mut unlimited = Box::pin(second.collect(usize::MAX));
+        assert!(block_on(poll_once(&mut unlimited)).is_none());
+        drop(held);
+        assert!(block_on(poll_once(&mut unlimited)).is_some());
     }
 }

@@ -194,7 +194,15 @@ async fn receive(
                     .without_haste(context.shard.clock(), admitted)
                     .await?;
             }
-            let ready = admission.ready_to_dispatch(router, size);
+            let key = request.as_ref().ok().map(|request| request.key);
+            let mut collection = None;
+            let ready = async {
+                if let Some(bytes) = key.and_then(|key| dispatch::collected_bytes(context, key)) {
+                    order.drained().await;
+                    collection = Some(admission.replies.collect(bytes).await);
+                }
+                admission.ready_to_dispatch(router, size).await;
+            };
             presence.without_haste(context.shard.clock(), ready).await;
             let mut admitted = admission.take(&mut undispatched, frame.len(), size);
             // The quota never refuses a small fetch, so charging its long poll would only block larger requests.
@@ -222,9 +230,16 @@ async fn receive(
             if !dispatched.holds_bytes {
                 admitted.permit.release_bytes();
             }
+            let mut reply = dispatched.reply;
+            if let Some(collection) = collection {
+                reply = Box::pin(async move {
+                    let _until_built = collection;
+                    reply.await
+                });
+            }
             order.push(Dispatched {
                 id,
-                reply: dispatched.reply,
+                reply,
                 received_at: now,
                 frame_bytes,
                 admitted,

@@ -2,10 +2,11 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
-use std::future::Future;
-use std::pin::Pin;
+use std::future::poll_fn;
 use std::rc::Rc;
 use std::task::Poll;
+
+use futures_lite::future::poll_once;
 
 use crate::admission::Admitted;
 use corelog_api::reply::{PendingReply, Reply, RequestId};
@@ -96,13 +97,10 @@ impl ResponseOrder {
     /// The next request's reply if it is ready now.
     pub async fn next_ready(&self) -> Option<Completed> {
         let mut request = self.inner.queue.borrow_mut().pop_front()?;
-        let reply = std::future::poll_fn(|context| {
-            Poll::Ready(match Pin::new(&mut request.reply).poll(context) {
-                Poll::Ready(reply) => Some(reply),
-                Poll::Pending => None,
-            })
-        })
-        .await;
+        let reply = match request.admitted.reply.lack_to_build() {
+            Some(_) => None,
+            None => poll_once(&mut request.reply).await,
+        };
         match reply {
             Some(reply) => Some(self.completed(request, reply)),
             None => {
@@ -113,8 +111,17 @@ impl ResponseOrder {
     }
 
     async fn complete(&self, mut request: Dispatched) -> Completed {
-        let reply = request.reply.as_mut().await;
-        self.completed(request, reply)
+        loop {
+            // Any poll may build the reply, so the budget is checked before each.
+            let step = poll_fn(|context| match request.admitted.reply.lack_to_build() {
+                Some(lack) => Poll::Ready(Err(lack)),
+                None => request.reply.as_mut().poll(context).map(Ok),
+            });
+            match step.await {
+                Ok(reply) => return self.completed(request, reply),
+                Err(lack) => lack.await,
+            }
+        }
     }
 
     fn completed(&self, request: Dispatched, reply: Result<Reply, ResponseError>) -> Completed {
@@ -152,11 +159,11 @@ mod tests {
     use super::*;
     use crate::in_flight::ShardQuota;
     use corelog_api::reply_budget::{ReplySize, ShardReplies};
-    use futures_lite::future::{block_on, poll_once};
+    use futures_lite::future::block_on;
     use kafka_protocol::messages::ApiKey;
 
     fn request(correlation_id: i32, done: Rc<Cell<bool>>) -> Dispatched {
-        let reply = std::future::poll_fn(move |_| match done.get() {
+        let reply = poll_fn(move |_| match done.get() {
             true => Poll::Ready(Ok(Reply::default())),
             false => Poll::Pending,
         });
@@ -211,5 +218,32 @@ mod tests {
         assert!(block_on(order.next()).is_some());
         assert!(block_on(order.next()).is_none());
         assert!(block_on(poll_once(order.drained())).is_some());
+    }
+
+    #[test]
+    fn large_replies_that_were_admitted_together_exceed_the_limit_by_at_most_one() {
+        const MIB: usize = 1 << 20;
+        let shard = ShardReplies::with_limits(8 * MIB, 16 * MIB);
+        let admit = |_| {
+            let mut listing = request(1, Rc::default());
+            listing.admitted.reply = shard.connection().hold(ReplySize::OfState);
+            listing.reply = Box::pin(async {
+                Ok(Reply {
+                    pieces: vec![vec![0; 10 * MIB].into()],
+                    ..Reply::default()
+                })
+            });
+            let order = ResponseOrder::default();
+            order.push(listing);
+            order
+        };
+        let orders: Vec<_> = (0..10).map(admit).collect();
+        let unsent = block_on(orders[0].next()).unwrap();
+        assert!(block_on(orders[1].next_ready()).is_none());
+        let mut waiting = Box::pin(orders[2].next());
+        assert!(block_on(poll_once(&mut waiting)).is_none());
+        assert_eq!(shard.used_bytes(), 19 * MIB);
+        drop(unsent);
+        assert!(block_on(poll_once(&mut waiting)).is_some());
     }
 }

@@ -20,6 +20,7 @@ use crate::replication::repair::scrubber::Scrubber;
 use crate::router::Router;
 use crate::sampler::serve_samples;
 use crate::send_turns::SendTurns;
+use crate::shared_budgets::SharedBudgets;
 use crate::upkeep::disk_watch::DiskWatch;
 use crate::write::high_watermark_saver::HighWatermarkSaver;
 use corelog_base::config::BrokerConfig;
@@ -271,6 +272,11 @@ impl Shard {
 
     pub fn send_turns(&self) -> &SendTurns {
         self.parts.context.send_turns()
+    }
+
+    #[doc(hidden)]
+    pub fn budgets(&self) -> &SharedBudgets {
+        self.parts.context.budgets()
     }
 
     pub fn metrics(&self) -> &ShardMetrics {

@@ -19,6 +19,18 @@ pub struct SharedBudgets {
     pub(crate) aborted_indexes: Total,
 }
 
+impl SharedBudgets {
+    /// The memory of all groups on this broker.
+    pub fn group_bytes(&self) -> usize {
+        self.groups.bytes()
+    }
+
+    /// The memory of all transactional ids on this broker.
+    pub fn transaction_bytes(&self) -> usize {
+        self.transactions.bytes()
+    }
+}
+
 /// The memory that several owners use together. Owners on different shards may pass a limit by one request each.
 #[derive(Clone, Default)]
 pub(crate) struct Total(Arc<AtomicUsize>);

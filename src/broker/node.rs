@@ -315,7 +315,13 @@ impl Node {
         let mut doubtful =
             journal_start::report_losses(log_dir.stored_journal(), &image, config.node_id);
         log_dir.high_watermarks().load(log_dir.path())?;
-        let opened = RecoveredSet::new(parts.cache.size_bytes(), parts.memory, threads);
+        let opened = RecoveredSet::new(
+            parts.cache.size_bytes(),
+            parts.memory,
+            threads,
+            &config,
+            clock.now(),
+        );
         let limits = (threads, opened);
         let mut recovered = recovery::recover_all(
             &log_dir, &config, &image, &created, limits, readiness, progress,

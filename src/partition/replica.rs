@@ -121,7 +121,7 @@ pub enum ProducerRefusal {
     NoTransactionalId,
     /// POLICY_VIOLATION
     #[error(
-        "the partition has {OPEN_TRANSACTIONS_PER_PARTITION_MAX} open transactions, which is the limit, or its memory for aborted transactions is full"
+        "the partition has {OPEN_TRANSACTIONS_PER_PARTITION_MAX} open transactions, which is the limit, or its memory for transactional producers or aborted transactions is full"
     )]
     TooManyTransactions,
 }

@@ -6,6 +6,9 @@ use corelog_storage::producers::producer_state::PRODUCERS_PER_PARTITION_MAX;
 /// One remembered producer, with its part of the hash table's free slots.
 pub(crate) const PRODUCER_BYTES: usize = 400;
 
+/// What a partition keeps to fence one transactional producer, with its part of the hash table's free slots.
+pub(crate) const TRANSACTIONAL_PRODUCER_BYTES: usize = 200;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemoryShare {
     /// Disk reads in flight. At the limit nothing is prefetched.
@@ -43,6 +46,8 @@ pub(crate) struct CacheLoans {
     pub active_index_bytes: usize,
     /// Idempotent producers. At the limit the least recent are forgotten.
     pub producer_count: usize,
+    /// Transactional producers. At the limit those that need no fencing any more are forgotten, and then new ones are refused.
+    pub transactional_count: usize,
     /// Aborted-transaction indexes. At the limit new transactions are refused.
     pub aborted_bytes: usize,
 }
@@ -57,6 +62,8 @@ impl CacheLoans {
             index_bytes: base_bytes / 8,
             active_index_bytes: base_bytes / 8,
             producer_count: (base_bytes / 4 / PRODUCER_BYTES).max(PRODUCERS_PER_PARTITION_MAX),
+            transactional_count: (base_bytes / 8 / TRANSACTIONAL_PRODUCER_BYTES)
+                .max(2 * PRODUCERS_PER_PARTITION_MAX),
             aborted_bytes: base_bytes / 4,
         }
     }

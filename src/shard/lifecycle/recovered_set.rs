@@ -6,7 +6,10 @@
 use crate::lifecycle::opening::RecoveredPartition;
 use crate::memory_share::{CacheLoans, MemoryShare};
 use crate::write::index_memory::{THINNED_DIVISOR, spacings_bytes};
-use corelog_storage::producers::producer_state::ProducerState;
+use crate::write::producer_memory::fencing_expiry;
+use corelog_base::config::BrokerConfig;
+use corelog_base::model::TimestampMs;
+use corelog_storage::producers::producer_state::{Expiry, ProducerState};
 use corelog_storage::recovery::recover::ActiveSegmentInfo;
 
 pub struct RecoveredSet {
@@ -14,25 +17,43 @@ pub struct RecoveredSet {
     producer_count: usize,
     /// Forgetting leaves this many producers, and begins at a quarter more.
     kept_producer_count: usize,
+    transactional_count: usize,
+    /// Beyond this many, only the transactional producers that still need fencing are kept.
+    transactional_count_max: usize,
+    fencing_expiry: Expiry,
     index_bytes: usize,
     index_bytes_max: usize,
 }
 
 impl RecoveredSet {
     /// `cache_bytes` is the size of all shards' caches together.
-    pub fn new(cache_bytes: usize, memory: MemoryShare, shard_count: usize) -> Self {
+    pub fn new(
+        cache_bytes: usize,
+        memory: MemoryShare,
+        shard_count: usize,
+        config: &BrokerConfig,
+        now: TimestampMs,
+    ) -> Self {
         let limits = CacheLoans::new(cache_bytes / shard_count, memory);
         Self {
             partitions: Vec::new(),
             producer_count: 0,
             // A running shard may exceed its limit by an eighth between two counts.
             kept_producer_count: shard_count * (limits.producer_count + limits.producer_count / 8),
+            transactional_count: 0,
+            transactional_count_max: shard_count * limits.transactional_count,
+            fencing_expiry: fencing_expiry(config, now),
             index_bytes: 0,
             index_bytes_max: shard_count * limits.active_index_bytes,
         }
     }
 
-    pub fn push(&mut self, partition: RecoveredPartition) {
+    pub fn push(&mut self, mut partition: RecoveredPartition) {
+        let transactions = partition.recovered_mut().producers.transactions_mut();
+        if self.transactional_count + transactions.producer_count() > self.transactional_count_max {
+            transactions.expire(self.fencing_expiry);
+        }
+        self.transactional_count += transactions.producer_count();
         self.producer_count += partition.recovered().producers.len();
         self.index_bytes += partition.recovered().active.indexes.memory_bytes();
         self.partitions.push(partition);
@@ -53,8 +74,7 @@ impl RecoveredSet {
     }
 }
 
-/// Keeps the `count` producers that wrote last, in whichever partition, and those with an open transaction. Returns how many of the former
-/// are left.
+/// Keeps `count` producers, the most recent of each partition, and those with an open transaction. Returns how many of the former are left.
 fn keep_most_recent(states: Vec<&mut ProducerState>, count: usize) -> usize {
     let mut writes: Vec<_> = states
         .iter()
@@ -90,9 +110,7 @@ mod tests {
     use std::ops::Range;
 
     use super::*;
-    use corelog_base::model::{
-        FilePosition, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs,
-    };
+    use corelog_base::model::{FilePosition, Offset, ProducerEpoch, ProducerId, Sequence};
     use corelog_storage::index::index_builder::IndexBuilder;
     use corelog_storage::producers::producer_snapshot;
     use corelog_storage::producers::producer_state::ProducerBatch;
@@ -114,12 +132,12 @@ mod tests {
     }
 
     #[test]
-    fn the_most_recent_producers_stay_whichever_partition_is_recovered_last() {
+    fn each_partition_keeps_its_most_recent_producers_whatever_their_timestamps() {
         let mut states = [100..200, 0..100, 200..300].map(snapshot);
         assert_eq!(keep_most_recent(states.iter_mut().collect(), 300), 300);
         assert_eq!(keep_most_recent(states.iter_mut().collect(), 130), 130);
-        assert_eq!(states.each_ref().map(ProducerState::len), [30, 0, 100]);
-        assert!(states[0].knows(ProducerId(170)));
+        assert_eq!(states.each_ref().map(ProducerState::len), [43, 43, 44]);
+        assert!(states[1].knows(ProducerId(57)));
     }
 
     #[test]

@@ -236,3 +236,61 @@ fn a_partition_with_too_many_aborted_transactions_refuses_new_ones_until_they_le
         fixture.send((1, 0), 0).await.unwrap();
     });
 }
+
+#[test]
+fn at_the_limit_of_transactional_producers_new_ones_wait_and_known_ones_stay_fenced() {
+    TestShard::run(async |shard| {
+        let others = [shard.create("a", &[]).await, shard.create("b", &[]).await];
+        let fixture = Fixture::new(shard, Classic, &[]).await;
+        let context = &fixture.shard.parts.context;
+        let ended_count = context.cache_loans().transactional_count as i64 / 3 + 1;
+        let end_transactions = |partition: &HostedPartition, at: TimestampMs| {
+            let mut replica = partition.replica.borrow_mut();
+            let state = replica.producers_mut().transactions_mut();
+            for id in 100..100 + ended_count {
+                let marker = Marker {
+                    producer_id: ProducerId(id),
+                    producer_epoch: ProducerEpoch(3),
+                    coordinator_epoch: CoordinatorEpoch(5),
+                    outcome: Abort,
+                };
+                state.on_marker(&marker, Offset::ZERO, at);
+            }
+            state.on_committed(Offset(1));
+        };
+        let now = context.clock().now();
+        for partition in others.iter().chain([&fixture.partition]) {
+            end_transactions(partition, now);
+        }
+        let refusal = async |producer| match fixture.send(producer, 0).await {
+            Err(PartitionError::Producer(refusal)) => refusal,
+            other => panic!("{other:?}"),
+        };
+        assert!(matches!(
+            refusal((1, 0)).await,
+            ProducerRefusal::TooManyTransactions
+        ));
+        let marker = fixture.end((1, 0), Abort).await;
+        assert!(matches!(marker, Err(PartitionError::TimedOut)));
+        assert!(matches!(
+            refusal((100, 2)).await,
+            ProducerRefusal::Fenced { .. }
+        ));
+        fixture.send((100, 3), 0).await.unwrap();
+        fixture.end((101, 3), Abort).await.unwrap();
+
+        let timeout_ms = context.config().transactions.timeout_ms_max;
+        end_transactions(&others[0], TimestampMs(now.0 - i64::from(timeout_ms)));
+        fixture.shard.pass(2).await;
+        fixture.send((1, 0), 0).await.unwrap();
+        let counts = others.map(|other| {
+            other
+                .replica
+                .borrow()
+                .producers()
+                .transactions()
+                .producer_count() as i64
+        });
+        assert_eq!(counts, [0, ended_count]);
+    });
+}

@@ -41,7 +41,7 @@ pub(super) mod intake;
 pub(super) mod journal;
 pub(super) mod preallocation;
 pub(super) mod preparer;
-mod producer_memory;
+pub(crate) mod producer_memory;
 pub(super) mod queue;
 pub(super) mod reclaimer;
 pub(super) mod sealer;

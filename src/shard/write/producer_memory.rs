@@ -1,9 +1,13 @@
 //! Limits the producer state and the aborted-transaction indexes of all partitions of a shard together.
 //!
 //! ```text
-//! producers              the shard forgets those that wrote least recently, in whichever partition
-//! aborted transactions   a partition with more than an equal share of the limit refuses new transactions
+//! idempotent producers      the shard forgets those that wrote least recently, in whichever partition
+//! transactional producers   the shard forgets those whose last transaction ended `transaction.max.timeout.ms` ago; if that is not
+//!                           enough, a partition with more than an equal share of the limit refuses producers that it does not know
+//! aborted transactions      a partition with more than an equal share of the limit refuses new transactions
 //! ```
+//!
+//! A transactional producer is not forgotten earlier, because its epochs fence the batches and markers that may still be in flight.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -12,10 +16,12 @@ use std::time::Duration;
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::table::PartitionTable;
-use crate::memory_share::PRODUCER_BYTES;
+use crate::memory_share::{PRODUCER_BYTES, TRANSACTIONAL_PRODUCER_BYTES};
 use crate::shared_budgets::Usage;
+use corelog_base::config::BrokerConfig;
+use corelog_base::model::{ProducerId, TimestampMs};
 use corelog_io::clock::Monotonic;
-use corelog_storage::producers::producer_state::ProducerState;
+use corelog_storage::producers::producer_state::{Expiry, ProducerState};
 
 /// Adding up the partitions waits until they have grown by this part of the smaller limit.
 const GROWTH_PART: usize = 8;
@@ -29,6 +35,7 @@ pub struct ProducerMemory {
     context: Rc<ShardContext>,
     table: Rc<PartitionTable>,
     producer_count_max: usize,
+    transactional_count_max: usize,
     aborted_bytes_max: usize,
     aborted_usage: Usage,
     grown_bytes: Cell<usize>,
@@ -36,12 +43,26 @@ pub struct ProducerMemory {
     counted_at: Cell<Option<Monotonic>>,
     /// Set while the aborted-transaction indexes are over their limit: one partition's share of it.
     aborted_share_bytes: Cell<Option<usize>>,
+    /// The same for transactional producers.
+    transactional_share_count: Cell<Option<usize>>,
     warned_at: Cell<Option<Monotonic>>,
 }
 
 /// The memory that the limits cover, of one partition.
 pub fn memory_bytes(state: &ProducerState) -> usize {
-    state.len() * PRODUCER_BYTES + state.transactions().aborted().memory_bytes()
+    let transactions = state.transactions();
+    state.len() * PRODUCER_BYTES
+        + transactions.producer_count() * TRANSACTIONAL_PRODUCER_BYTES
+        + transactions.aborted().memory_bytes()
+}
+
+/// When a transactional producer may be forgotten at the limit. Markers have a broker's timestamp, so the monotonic clock is not needed.
+pub fn fencing_expiry(config: &BrokerConfig, now: TimestampMs) -> Expiry {
+    Expiry {
+        now,
+        now_ns: 0,
+        after_ms: config.transactions.timeout_ms_max.unsigned_abs().into(),
+    }
 }
 
 impl ProducerMemory {
@@ -51,11 +72,13 @@ impl ProducerMemory {
             context: context.clone(),
             table: table.clone(),
             producer_count_max: limits.producer_count,
+            transactional_count_max: limits.transactional_count,
             aborted_bytes_max: limits.aborted_bytes,
             aborted_usage: context.budgets().aborted_indexes.usage(),
             grown_bytes: Cell::new(0),
             counted_at: Cell::new(None),
             aborted_share_bytes: Cell::new(None),
+            transactional_share_count: Cell::new(None),
             warned_at: Cell::new(None),
         }
     }
@@ -66,28 +89,80 @@ impl ProducerMemory {
 
     /// Call this before appends, with no replica borrowed.
     pub fn enforce(&self) {
-        let smaller_bytes = (self.producer_count_max * PRODUCER_BYTES).min(self.aborted_bytes_max);
+        let smaller_bytes = (self.producer_count_max * PRODUCER_BYTES)
+            .min(self.transactional_count_max * TRANSACTIONAL_PRODUCER_BYTES)
+            .min(self.aborted_bytes_max);
         if self.grown_bytes.get() > smaller_bytes / GROWTH_PART || self.counted_at.get().is_none() {
             self.recount();
         }
     }
 
-    pub fn takes_transaction(&self, partition: &HostedPartition) -> bool {
+    pub fn takes_transaction(&self, partition: &HostedPartition, producer: ProducerId) -> bool {
         let is_over = || {
             let share_bytes = self.aborted_share_bytes.get();
             share_bytes.is_some_and(|share_bytes| aborted_bytes(partition) > share_bytes)
         };
+        !self.stays_over(is_over) && self.takes_producer(partition, producer)
+    }
+
+    /// Always true for a transactional producer that the partition knows, such as one with an open transaction.
+    pub fn takes_producer(&self, partition: &HostedPartition, producer: ProducerId) -> bool {
+        !self.stays_over(|| {
+            self.transactional_share_count
+                .get()
+                .is_some_and(|share_count| {
+                    let replica = partition.replica.borrow();
+                    let state = replica.producers().transactions();
+                    state.producer_count() > share_count && state.producer(producer).is_none()
+                })
+        })
+    }
+
+    fn stays_over(&self, is_over: impl Fn() -> bool) -> bool {
         if is_over() && self.has_passed(&self.counted_at, RECOUNT_INTERVAL) {
             self.recount();
         }
-        !is_over()
+        is_over()
     }
 
     fn recount(&self) {
         self.grown_bytes.set(0);
         self.counted_at.set(Some(self.context.clock().monotonic()));
         let partitions = self.table.all();
+        self.limit_aborted(&partitions);
+        self.limit_transactional(&partitions);
+        self.limit_idempotent(&partitions);
+    }
 
+    fn limit_transactional(&self, partitions: &[Rc<HostedPartition>]) {
+        let limit_count = self.transactional_count_max;
+        let count_of = |hosted: &Rc<HostedPartition>| {
+            hosted
+                .replica
+                .borrow()
+                .producers()
+                .transactions()
+                .producer_count()
+        };
+        let is_over = || partitions.iter().map(count_of).sum::<usize>() > limit_count;
+        if is_over() {
+            let expiry = fencing_expiry(&self.context.config(), self.context.judging_time());
+            for partition in partitions {
+                let mut replica = partition.replica.borrow_mut();
+                replica.producers_mut().transactions_mut().expire(expiry);
+            }
+        }
+        let share_count = is_over().then(|| limit_count / partitions.len());
+        self.transactional_share_count.set(share_count);
+        if share_count.is_some() && self.may_warn() {
+            tracing::warn!(
+                limit_count,
+                "the memory for transactional producers is full: the partitions with the most of them refuse new ones; reuse transactional ids, lower transaction.max.timeout.ms or give the broker more memory"
+            );
+        }
+    }
+
+    fn limit_aborted(&self, partitions: &[Rc<HostedPartition>]) {
         let index_bytes: usize = partitions.iter().map(|hosted| aborted_bytes(hosted)).sum();
         self.aborted_usage.set(index_bytes);
         // A shard cannot give back what it has borrowed, so borrowing ends when half of all shares is used.
@@ -105,14 +180,16 @@ impl ProducerMemory {
                 "the memory for aborted transactions is full: the partitions with the most of them refuse new transactions; shorten their retention or give the broker more memory"
             );
         }
+    }
 
+    fn limit_idempotent(&self, partitions: &[Rc<HostedPartition>]) {
         let count_of = |hosted: &Rc<HostedPartition>| hosted.replica.borrow().producers().len();
         let count: usize = partitions.iter().map(count_of).sum();
         if count <= self.producer_count_max {
             return;
         }
         let mut writes = Vec::with_capacity(count);
-        for partition in &partitions {
+        for partition in partitions {
             writes.extend(partition.replica.borrow().producers().last_writes());
         }
         let excess_count = count - self.producer_count_max / 4 * 3;
@@ -120,7 +197,7 @@ impl ProducerMemory {
             return;
         };
         let (_, &mut newest_forgotten, _) = writes.select_nth_unstable(last);
-        for partition in &partitions {
+        for partition in partitions {
             let mut replica = partition.replica.borrow_mut();
             replica.producers_mut().forget_up_to(newest_forgotten);
         }

@@ -1,3 +1,5 @@
+use std::cmp::Reverse;
+
 use rustc_hash::FxHashMap;
 use smallvec::SmallVec;
 
@@ -118,7 +120,9 @@ pub(crate) struct ProducerEntry {
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum LastWrite {
-    Replayed(TimestampMs, Offset),
+    /// Only the order within its partition is known, so this counts the producers that wrote there later. Clients choose the timestamp,
+    /// so it only breaks ties.
+    Replayed(Reverse<usize>, TimestampMs, Offset),
     /// In nanoseconds of the monotonic clock.
     Live(u64, Offset),
 }
@@ -397,17 +401,30 @@ impl ProducerState {
     /// Of the producers that have no open transaction.
     #[doc(hidden)]
     pub fn last_writes(&self) -> impl Iterator<Item = LastWrite> {
-        let producers = self.producers.iter();
-        let closed = producers.filter(|(id, _)| !self.transactions.is_open(**id));
-        closed.map(|(_, entry)| entry.last_write())
+        self.idle_producers().map(|(_, write)| write)
     }
 
     /// Keeps open transactions.
     #[doc(hidden)]
     pub fn forget_up_to(&mut self, newest: LastWrite) {
-        self.producers
-            .retain(|id, entry| entry.last_write() > newest || self.transactions.is_open(*id));
+        for (id, _) in self.idle_producers().filter(|(_, write)| *write <= newest) {
+            self.producers.remove(&id);
+        }
         self.producers.shrink_to_fit();
+    }
+
+    /// Those without an open transaction, newest first.
+    fn idle_producers(&self) -> impl Iterator<Item = (ProducerId, LastWrite)> + use<> {
+        let producers = self.producers.iter();
+        let mut idle: Vec<_> = producers
+            .filter(|(id, _)| !self.transactions.is_open(**id))
+            .collect();
+        idle.sort_unstable_by_key(|(id, entry)| Reverse((entry.last().last_offset, **id)));
+        let ranked = idle.into_iter().enumerate();
+        let writes: Vec<_> = ranked
+            .map(|(later_count, (id, entry))| (*id, entry.last_write(later_count)))
+            .collect();
+        writes.into_iter()
     }
 
     fn forget_oldest(&mut self, count: usize) {
@@ -428,12 +445,12 @@ impl ProducerState {
 }
 
 impl ProducerEntry {
-    fn last_write(&self) -> LastWrite {
+    fn last_write(&self, later_count: usize) -> LastWrite {
         let last = self.last();
         if self.is_live {
             LastWrite::Live(self.seen_ns, last.last_offset)
         } else {
-            LastWrite::Replayed(last.timestamp, last.last_offset)
+            LastWrite::Replayed(Reverse(later_count), last.timestamp, last.last_offset)
         }
     }
 

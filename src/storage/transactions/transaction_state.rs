@@ -131,6 +131,11 @@ impl TransactionState {
         self.producers.iter().map(|(id, producer)| (*id, producer))
     }
 
+    #[doc(hidden)]
+    pub fn producer_count(&self) -> usize {
+        self.producers.len()
+    }
+
     pub fn is_open(&self, id: ProducerId) -> bool {
         self.producer(id)
             .is_some_and(|producer| producer.open.is_some())
@@ -286,7 +291,9 @@ impl TransactionState {
         self.changes.shrink_to_fit();
     }
 
-    pub(crate) fn expire(&mut self, expiry: Expiry) {
+    /// Forgets the producers without an open transaction whose last marker has expired.
+    #[doc(hidden)]
+    pub fn expire(&mut self, expiry: Expiry) {
         self.producers.retain(|_, row| !row.has_expired(expiry));
         self.producers.shrink_to(2 * self.producers.len());
         self.changes.shrink_to(2 * self.changes.len());

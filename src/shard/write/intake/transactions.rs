@@ -147,7 +147,7 @@ impl Intake {
             }
             Ok(guard)
                 if guard.verified_at.is_some()
-                    && !self.producer_memory.takes_transaction(partition) =>
+                    && !self.producer_memory.takes_transaction(partition, id) =>
             {
                 let why = PartitionError::Producer(ProducerRefusal::TooManyTransactions);
                 return self.replies.refuse(batch.token, why);
@@ -278,10 +278,15 @@ impl Intake {
 
     /// Fills `slot` when the whole ISR has the marker.
     pub fn write_marker(self: &Rc<Self>, item: MarkerItem, slot: ReplySlot<AppendReply>) {
-        let token = self.own_token(slot);
+        let (token, memory) = (self.own_token(slot), &self.producer_memory);
+        memory.enforce();
         match self.table.led(item.partition) {
             Ok(_) if self.context.is_stopping() => {
                 self.replies.refuse(token, PartitionError::Stopping);
+            }
+            // The coordinator retries. The producer has no open transaction here, so no consumer of this partition waits for the marker.
+            Ok(partition) if !memory.takes_producer(&partition, item.marker.producer_id) => {
+                self.replies.refuse(token, PartitionError::TimedOut);
             }
             Ok(partition) => self.append_marker(&partition, item, token),
             Err(why) => self.replies.refuse(token, why),

@@ -141,8 +141,22 @@ pub struct BaselineArgs {
 }
 
 #[cfg(test)]
+#[path = "../../tests/support/command_reference.rs"]
+mod command_reference;
+
+#[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_command_reference_matches_the_definitions() {
+        let security = command_reference::SharedFlags::of::<SecurityArguments>(
+            "TLS and SASL flags",
+            Some("TLS and SASL"),
+        );
+        let program = <Cli as clap::CommandFactory>::command();
+        command_reference::check("../docs/command-reference.md", program, &[security]);
+    }
 
     fn is_refused_by_clap(arguments: &[&str]) -> bool {
         Cli::try_parse_from(["corelog-perf", "run"].iter().chain(arguments)).is_err()

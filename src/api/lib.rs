@@ -45,6 +45,8 @@ pub use groups::{
 pub use records::{
     delete_records, fetch, fetch_session_cache, list_offsets, offset_for_leader_epoch, produce,
 };
+#[doc(hidden)]
+pub use security::client_quotas::check_quota;
 pub use security::{sasl_session, scram_credentials};
 pub use topics::{create_partitions, create_topics, delete_topics, describe_topic_partitions};
 pub use transactions::{describe_producers, init_producer_id};

@@ -11,6 +11,7 @@ use super::config::ConfigArguments;
 use super::consume::ConsumeArguments;
 use super::group::GroupCommand;
 use super::help;
+use super::migrate::MigrateCommand;
 use super::produce::ProduceArguments;
 use super::quota::QuotaCommand;
 use super::reassign::partitions::PartitionCommand;
@@ -25,7 +26,7 @@ const EXIT_CODES: &str = "Exit codes:
   0    success; for a broker, a clean shutdown with everything flushed
   1    failure: the broker could not start or hit an error, or the cluster rejected the request or is unreachable
   2    invalid arguments, or an unknown or invalid config
-  3    a check failed: preflight reported FAIL, log verify found damage, or cluster health or transaction list --hanging found a problem
+  3    a check failed: preflight reported FAIL, log verify found damage, migrate check found something that Corelog refuses, or cluster health or transaction list --hanging found a problem
   128+N  a second signal N ended the process immediately (SIGINT: 130, SIGTERM: 143)
   134  the process panicked (SIGABRT); this is a bug, and has the same effect on the data as kill -9
 
@@ -111,6 +112,11 @@ pub(super) enum Command {
     /// Consume and print records, alone or as a member of a consumer group.
     #[command(after_long_help = help::CONSUME)]
     Consume(ConsumeArguments),
+    /// Check a Kafka cluster before a move to Corelog, and copy what MirrorMaker 2 leaves behind.
+    Migrate {
+        #[command(subcommand)]
+        command: MigrateCommand,
+    },
     /// Print a shell completion script, for example: source <(corelog completions bash)
     Completions {
         #[arg(value_enum)]

@@ -26,6 +26,7 @@ mod log_journal;
 mod log_verify;
 mod logging;
 mod man_pages;
+mod migrate;
 mod partition_choice;
 pub mod preflight;
 mod produce;
@@ -109,6 +110,7 @@ fn run(command: Command) -> Result<Outcome, CliError> {
         Command::Quota { command } => quota::run(command),
         Command::Produce(arguments) => produce::run(&arguments),
         Command::Consume(arguments) => consume::run(&arguments),
+        Command::Migrate { command } => migrate::run(command),
         Command::Completions { shell } => completions::run(shell),
         Command::ManPages { directory } => man_pages::run(&directory),
     }
@@ -179,4 +181,29 @@ fn print_described<T: serde::Serialize + std::fmt::Display>(
 fn to_json(value: &impl serde::Serialize) -> String {
     let json = serde_json::to_string_pretty(value);
     printable_json(&json.expect("command output has string keys and always serializes"))
+}
+
+#[cfg(test)]
+#[path = "../../tests/support/command_reference.rs"]
+mod command_reference;
+
+#[cfg(test)]
+mod tests {
+    use clap::CommandFactory;
+
+    use super::cluster_arguments::ClusterArguments;
+    use super::command_reference::{self, SharedFlags};
+
+    #[test]
+    fn the_command_reference_matches_the_definitions() {
+        let shared = [
+            SharedFlags::of::<ClusterArguments>("Connection flags", None),
+            SharedFlags::of::<ClusterArguments>("TLS and SASL flags", Some("TLS and SASL")),
+        ];
+        command_reference::check(
+            "docs/command-reference.md",
+            super::Arguments::command(),
+            &shared,
+        );
+    }
 }

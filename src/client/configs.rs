@@ -130,6 +130,9 @@ pub type ResourceChanges = (Resource, Vec<ConfigChange>);
 /// A resource and the configs that are set on it, by name.
 pub type OwnConfigs = (Resource, BTreeMap<String, String>);
 
+#[doc(hidden)]
+pub type TopicConfigs = BTreeMap<String, Result<Vec<ConfigEntry>, ErrorCode>>;
+
 /// Longer lists of topics are sent in several requests.
 const TOPICS_PER_REQUEST_MAX: usize = 500;
 
@@ -157,6 +160,38 @@ impl Cluster {
             entries.sort_by(|a, b| a.name.cmp(&b.name));
             Ok(entries)
         })
+    }
+
+    /// All configs of each topic, or the reason why that topic's configs were not returned. Leaves out deleted topics.
+    #[doc(hidden)]
+    pub fn describe_topic_configs(
+        &mut self,
+        topics: &[String],
+    ) -> Result<TopicConfigs, ClientError> {
+        let mut found = BTreeMap::new();
+        for batch in topics.chunks(TOPICS_PER_REQUEST_MAX) {
+            let wanted = batch.iter().map(|topic| {
+                DescribeConfigsResource::default()
+                    .with_resource_type(Resource::Topic(String::new()).type_id())
+                    .with_resource_name(text(topic))
+                    .with_configuration_keys(None)
+            });
+            let request = DescribeConfigsRequest::default().with_resources(wanted.collect());
+            let results = self
+                .ask(&self.contact(), |broker| broker.call(&request))?
+                .results;
+            for result in results
+                .iter()
+                .filter(|result| !is_deleted_topic(result.error_code))
+            {
+                let configs = match ErrorCode(result.error_code) {
+                    ErrorCode::NONE => Ok(result.configs.iter().map(ConfigEntry::read).collect()),
+                    code => Err(code),
+                };
+                found.insert(result.resource_name.to_string(), configs);
+            }
+        }
+        Ok(found)
     }
 
     /// Carries out all changes or none.

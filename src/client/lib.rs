@@ -18,6 +18,7 @@ pub mod consumer_protocol;
 pub mod delete_records;
 pub mod elections;
 pub mod error;
+mod features;
 pub mod fetch;
 #[doc(hidden)]
 pub mod group_member;

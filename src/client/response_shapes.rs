@@ -5,6 +5,7 @@
 //! ends before the request would need a different form, such as topic ids or batched groups.
 
 mod acls;
+mod api_versions;
 mod consumer_groups;
 mod login;
 mod nodes;
@@ -357,19 +358,6 @@ const LIST_GROUPS: &[Field] = &[
     ),
 ];
 
-const API_VERSIONS: &[Field] = &[
-    field("ErrorCode", INT16),
-    array(
-        "ApiKeys",
-        &Kind::Struct(&[
-            field("ApiKey", INT16),
-            field("MinVersion", INT16),
-            field("MaxVersion", INT16),
-        ]),
-    ),
-    field("ThrottleTimeMs", INT32).since(1),
-];
-
 const CREATE_TOPICS: &[Field] = &[
     field("ThrottleTimeMs", INT32),
     array(
@@ -516,7 +504,7 @@ pub const SPOKEN: &[SpokenApi] = &[
     api(ApiKey::DescribeGroups, (0, 6), 5, DESCRIBE_GROUPS),
     api(ApiKey::ListGroups, (0, 5), 3, LIST_GROUPS),
     api(ApiKey::SaslHandshake, (1, 1), i16::MAX, login::HANDSHAKE),
-    api(ApiKey::ApiVersions, (0, 2), 3, API_VERSIONS),
+    api(ApiKey::ApiVersions, (0, 2), 3, api_versions::FIELDS),
     api(ApiKey::CreateTopics, (2, 7), 5, CREATE_TOPICS),
     api(ApiKey::DeleteTopics, (1, 5), 4, DELETE_TOPICS),
     api(ApiKey::DeleteRecords, (0, 2), 2, replicas::DELETE_RECORDS),

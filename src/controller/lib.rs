@@ -58,5 +58,10 @@ pub use log::{
 };
 #[cfg(any(test, feature = "testing"))]
 pub use plan::LonePlanner;
+#[doc(hidden)]
+pub use plan::{
+    ACL_BYTES_MAX, ACLS_MAX, ACLS_TEXT_BYTES_MAX, ENTRY_BYTES_MAX, QUOTA_ENTITIES_MAX,
+    SCRAM_USERS_MAX,
+};
 pub use state::Controller;
 pub use view::{ClusterView, ClusterWatch};

@@ -47,6 +47,47 @@ impl Authenticator {
             reason,
         })
     }
+
+    /// The checks of `for_listener` that need no file, no secret and no token issuer.
+    #[doc(hidden)]
+    pub fn check_configs(config: &BrokerConfig, listener: &str) -> Result<(), SetupError> {
+        let settings = config.sasl_settings(listener);
+        let settings = settings.map_err(|error| error.to_string());
+        let checked = settings.and_then(|settings| checked_mechanisms(&settings).map(drop));
+        checked.map_err(|reason| SetupError {
+            listener: listener.to_owned(),
+            reason,
+        })
+    }
+}
+
+/// Each enabled mechanism once, with its configs.
+fn checked_mechanisms(
+    settings: &SaslSettings,
+) -> Result<Vec<(Mechanism, &MechanismSettings)>, String> {
+    let mut mechanisms = Vec::new();
+    for own in &settings.mechanisms {
+        let name = &own.name;
+        let mechanism = Mechanism::parse(name).ok_or_else(|| {
+            format!("sasl.enabled.mechanisms has {name}, but only {SUPPORTED} are supported")
+        })?;
+        if mechanisms.iter().any(|(earlier, _)| *earlier == mechanism) {
+            continue;
+        }
+        check_class(
+            "sasl.server.callback.handler.class",
+            &own.callback_handler,
+            mechanism,
+        )?;
+        if mechanism == Mechanism::OauthBearer {
+            check_oauth(&settings.oauth)?;
+        }
+        mechanisms.push((mechanism, own));
+    }
+    if mechanisms.is_empty() {
+        return Err(format!("set sasl.enabled.mechanisms to any of {SUPPORTED}"));
+    }
+    Ok(mechanisms)
 }
 
 fn build(settings: &SaslSettings, listener: &str) -> Result<Authenticator, String> {
@@ -55,19 +96,7 @@ fn build(settings: &SaslSettings, listener: &str) -> Result<Authenticator, Strin
         plain_users: PlainUsers::default(),
         tokens: None,
     };
-    for own in &settings.mechanisms {
-        let name = &own.name;
-        let mechanism = Mechanism::parse(name).ok_or_else(|| {
-            format!("sasl.enabled.mechanisms has {name}, but only {SUPPORTED} are supported")
-        })?;
-        if built.mechanisms.contains(&mechanism) {
-            continue;
-        }
-        check_class(
-            "sasl.server.callback.handler.class",
-            &own.callback_handler,
-            mechanism,
-        )?;
+    for (mechanism, own) in checked_mechanisms(settings)? {
         let modules = login_modules(settings, own, mechanism, listener)?;
         match mechanism {
             Mechanism::Plain => built.plain_users = PlainUsers::from_modules(&modules),
@@ -75,9 +104,6 @@ fn build(settings: &SaslSettings, listener: &str) -> Result<Authenticator, Strin
             Mechanism::ScramSha256 | Mechanism::ScramSha512 => {}
         }
         built.mechanisms.push(mechanism);
-    }
-    if built.mechanisms.is_empty() {
-        return Err(format!("set sasl.enabled.mechanisms to any of {SUPPORTED}"));
     }
     if built.mechanisms.contains(&Mechanism::Plain)
         && built.plain_users.is_empty()
@@ -134,10 +160,7 @@ fn login_modules(
     Ok(modules)
 }
 
-fn tokens(
-    settings: &OauthSettings,
-    modules: &[LoginModule],
-) -> Result<(KeySource, ClaimRules), String> {
+fn check_oauth(settings: &OauthSettings) -> Result<(), String> {
     for (name, is_missing) in [
         ("jwks.endpoint.url", settings.key_set_url.is_empty()),
         ("expected.issuer", settings.issuer.is_empty()),
@@ -154,7 +177,13 @@ fn tokens(
         "sasl.oauthbearer.jwt.validator.class",
         &settings.validator,
         Mechanism::OauthBearer,
-    )?;
+    )
+}
+
+fn tokens(
+    settings: &OauthSettings,
+    modules: &[LoginModule],
+) -> Result<(KeySource, ClaimRules), String> {
     let source = Download::new(&settings.key_set_url, issuer_roots(modules)?)
         .and_then(|download| KeySource::start(download, settings))
         .map_err(|error| format!("sasl.oauthbearer.jwks.endpoint.url: {error}"))?;

@@ -225,6 +225,28 @@ fn parts_of(entity: &QuotaEntity) -> Vec<(&'static str, &QuotaName)> {
     }
 }
 
+/// Whether AlterClientQuotas accepts this value. `entity` has the names by entity type, and `None` is the default.
+pub fn check_quota(
+    entity: &BTreeMap<String, Option<String>>,
+    key: &str,
+    value: f64,
+) -> Result<(), String> {
+    let parts = entity.iter().map(|(kind, name)| {
+        alter_request::EntityData::default()
+            .with_entity_type(text(kind))
+            .with_entity_name(name.as_deref().map(text))
+    });
+    let operation = alter_request::OpData::default()
+        .with_key(text(key))
+        .with_value(value);
+    let entry = alter_request::EntryData::default()
+        .with_entity(parts.collect())
+        .with_ops(vec![operation]);
+    change_of(&entry)
+        .map(drop)
+        .map_err(|invalid| invalid.to_string())
+}
+
 fn change_of(entry: &alter_request::EntryData) -> Result<QuotaChange, Invalid> {
     let parts = entry.entity.iter().map(|part| {
         let kind = part.entity_type.as_str();

@@ -547,6 +547,14 @@ fn known_names() -> impl Iterator<Item = &'static str> {
         .map(|setting| setting.name)
 }
 
+impl LoadError {
+    /// One message for each problem.
+    #[doc(hidden)]
+    pub fn messages(&self) -> impl Iterator<Item = String> {
+        self.0.iter().map(Problem::to_string)
+    }
+}
+
 impl fmt::Display for LoadError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let [problem] = self.0.as_slice() {

@@ -28,3 +28,7 @@ pub use offsets_copies::add_offsets_copies;
 pub(super) use placement::is_draining;
 pub(super) use planner::{Basis, Planner};
 pub(super) use reassign::plan_reassignments;
+pub use security::{
+    ACL_BYTES_MAX, ACLS_MAX, ACLS_TEXT_BYTES_MAX, ENTRY_BYTES_MAX, QUOTA_ENTITIES_MAX,
+    SCRAM_USERS_MAX,
+};

@@ -10,15 +10,15 @@ use corelog_metadata::{
     Acl, AclFilter, ClusterLevel, MetadataImage, MetadataRecord, QuotaValue, SecurityRecord,
 };
 
-const ACLS_MAX: usize = 100_000;
+pub const ACLS_MAX: usize = 100_000;
 /// The total length of the names, principals and hosts of all ACLs.
-const ACLS_TEXT_BYTES_MAX: usize = 16 * 1024 * 1024;
-const SCRAM_USERS_MAX: usize = 10_000;
-const QUOTA_ENTITIES_MAX: usize = 10_000;
+pub const ACLS_TEXT_BYTES_MAX: usize = 16 * 1024 * 1024;
+pub const SCRAM_USERS_MAX: usize = 10_000;
+pub const QUOTA_ENTITIES_MAX: usize = 10_000;
 /// The total length of the names in one ACL.
-const ACL_BYTES_MAX: usize = 4096;
+pub const ACL_BYTES_MAX: usize = 4096;
 /// The length of a user's name plus a salt, or of the names in one quota entity.
-const ENTRY_BYTES_MAX: usize = 512;
+pub const ENTRY_BYTES_MAX: usize = 512;
 /// The number of ACLs that the filters of one request may read, because planning blocks Raft. A filter without a name reads all ACLs.
 const ACL_READS_MAX: usize = 10 * ACLS_MAX;
 

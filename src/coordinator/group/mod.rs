@@ -36,6 +36,8 @@ pub use answer::{
     Committed, DescribedGroup, DescribedMember, FetchedOffset, GroupAnswer, GroupError,
     JoinRefused, Joined, JoinedMember, ListedGroup, Synced,
 };
+#[doc(hidden)]
+pub use check::GROUP_NAME_BYTES_MAX;
 pub use coordinator::{Coordinator, Replayed};
 pub use group_offsets::TopicIds;
 pub use id::{Generation, GroupId, InstanceId, MemberId};

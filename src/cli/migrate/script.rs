@@ -1,0 +1,161 @@
+//! `corelog migrate script`: writes the `corelog` commands that recreate topic configs, ACLs and quotas.
+
+use std::fmt;
+
+use super::security::{describe_acl, describe_entity};
+use super::{survey, topics};
+use crate::api::check_quota;
+use crate::authorizer::HostPattern;
+use crate::cli::escape::{controls_terminal, printable};
+use crate::cli::exit::CliError;
+use crate::client::acls::{Acl, PatternType, Permission, ResourceType};
+use crate::client::cluster::{Cluster, Topics};
+use crate::client::configs::{ConfigEntry, ConfigSource};
+use crate::client::quotas::{QuotaEntity, QuotaValues};
+use crate::config::TOPIC_SETTINGS;
+use crate::health::shell_word;
+
+#[derive(Default)]
+pub(super) struct Script {
+    lines: Vec<String>,
+}
+
+/// Fails unless everything can be read, because a partial script would look complete.
+pub(super) fn of_cluster(cluster: &mut Cluster) -> Result<String, CliError> {
+    let mut script = Script::default();
+    let metadata = cluster.metadata(Topics::All)?;
+    if let Some(topic) = survey::hidden_topics(cluster, &metadata)?
+        .iter()
+        .find(|topic| topics::is_mirrored(topic))
+    {
+        return Err(CliError::Input(format!(
+            "the principal may not describe the topic '{topic}'"
+        )));
+    }
+    let names = metadata.topics.into_iter().map(|topic| topic.name);
+    let names: Vec<String> = names.filter(|name| topics::is_mirrored(name)).collect();
+    for (topic, configs) in cluster.describe_topic_configs(&names)? {
+        let unread = |code| {
+            CliError::Input(format!(
+                "cannot read the configs of the topic '{topic}': {code}"
+            ))
+        };
+        script.add_topic(&topic, &configs.map_err(unread)?);
+    }
+    script.add_acls(&survey::acls(cluster)?);
+    for (entity, values) in cluster.quotas()? {
+        script.add_quota(&entity, &values);
+    }
+    Ok(script.to_string())
+}
+
+impl Script {
+    pub(super) fn add_topic(&mut self, topic: &str, entries: &[ConfigEntry]) {
+        let mut flags = vec![flag("topic", topic)];
+        for entry in entries
+            .iter()
+            .filter(|entry| entry.source == ConfigSource::Topic)
+        {
+            let (name, value) = (&entry.name, entry.value.as_deref().unwrap_or_default());
+            if is_portable(name) && topics::check_value(name, value).is_ok() {
+                flags.push(flag("set", &format!("{name}={value}")));
+            } else {
+                self.skip(&format!("{name}={value} of the topic {topic}"));
+            }
+        }
+        if flags.len() > 1 {
+            self.command("config alter", &flags);
+        }
+    }
+
+    /// Denials come first, so that no principal has more access in between than at the end.
+    pub(super) fn add_acls(&mut self, acls: &[Acl]) {
+        let (denials, grants): (Vec<&Acl>, Vec<&Acl>) = acls
+            .iter()
+            .partition(|acl| acl.permission == Permission::Deny);
+        for acl in denials.into_iter().chain(grants) {
+            match acl_flags(acl) {
+                Some(flags) => self.command("acl add", &flags),
+                None => self.skip(&describe_acl(acl)),
+            }
+        }
+    }
+
+    pub(super) fn add_quota(&mut self, entity: &QuotaEntity, values: &QuotaValues) {
+        let names = entity.iter().map(|(kind, name)| match name {
+            Some(name) => flag(kind, name),
+            None => format!("--{}-defaults", kind.trim_end_matches("-id")),
+        });
+        let mut flags: Vec<String> = names.collect();
+        for (key, &value) in values {
+            match check_quota(entity, key, value) {
+                Ok(()) => flags.push(flag(&key.replace('_', "-"), &(value as i64).to_string())),
+                Err(_) => self.skip(&format!("{key}={value} of {}", describe_entity(entity))),
+            }
+        }
+        if flags.len() > entity.len() {
+            self.command("quota set", &flags);
+        }
+    }
+
+    fn command(&mut self, subcommand: &str, flags: &[String]) {
+        let line = format!("corelog {subcommand} {} \"$@\"", flags.join(" "));
+        // The output escapes control characters, so the command would name something else.
+        if line.contains(controls_terminal) {
+            self.skip(&line);
+        } else {
+            self.lines.push(line);
+        }
+    }
+
+    fn skip(&mut self, what: &str) {
+        self.lines
+            .push(format!("# Not copied: {}", printable(what)));
+    }
+}
+
+impl fmt::Display for Script {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "#!/bin/sh\nset -e")?;
+        write!(
+            f,
+            ": \"${{1:?give the connection flags of the target cluster}}\""
+        )?;
+        self.lines.iter().try_for_each(|line| write!(f, "\n{line}"))
+    }
+}
+
+/// Throttles name the source's brokers, and Kafka refuses Corelog's own configs.
+fn is_portable(name: &str) -> bool {
+    let is_own = TOPIC_SETTINGS
+        .iter()
+        .any(|setting| setting.name == name && setting.doc.ends_with("Kafka has no such config."));
+    !is_own && !name.ends_with(".throttled.replicas")
+}
+
+/// `None` if `corelog acl add` cannot express the ACL.
+fn acl_flags(acl: &Acl) -> Option<Vec<String>> {
+    acl.host.parse::<HostPattern>().ok()?;
+    let is_prefixed = acl.pattern_type == PatternType::Prefixed;
+    let resource = match acl.resource_type {
+        ResourceType::Topic => flag("topic", &acl.name),
+        ResourceType::Group => flag("group", &acl.name),
+        ResourceType::TransactionalId => flag("transactional-id", &acl.name),
+        ResourceType::Cluster if !is_prefixed => "--cluster".to_owned(),
+        _ => return None,
+    };
+    let mut flags = vec![
+        flag("principal", &acl.principal),
+        resource,
+        flag("operation", &acl.operation.to_string()),
+    ];
+    flags.extend((acl.host != Acl::WILDCARD).then(|| flag("host", &acl.host)));
+    flags.extend(is_prefixed.then(|| "--prefixed".to_owned()));
+    flags.extend((acl.permission == Permission::Deny).then(|| "--deny".to_owned()));
+    Some(flags)
+}
+
+/// With `=`, a value may start with a hyphen.
+fn flag(name: &str, value: &str) -> String {
+    format!("--{name}={}", shell_word(value))
+}

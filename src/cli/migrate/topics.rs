@@ -1,0 +1,130 @@
+//! Checks the names, sizes and configs of topics.
+
+use super::findings::{Area, Findings, Verdict};
+use crate::client::configs::{ConfigEntry, ConfigSource};
+use crate::client::metadata::TopicMetadata;
+use crate::config::{ConfigError, TOPIC_SETTINGS, check_topic_overrides};
+use crate::model::TopicName;
+use crate::model::limits::{INFLATED_BATCH_BYTES_MAX, PARTITIONS_PER_CLUSTER_MAX};
+
+/// Kafka does not mark this topic of tiered storage as internal.
+const REMOTE_LOG_METADATA: &str = "__remote_log_metadata";
+
+/// The default of `max.request.size` in MirrorMaker's producer, and the batch overhead that Kafka's `max.message.bytes` adds to it.
+const MIRRORED_BYTES_MAX: usize = 1024 * 1024 + 12;
+
+pub(super) fn is_internal(topic: &TopicMetadata) -> bool {
+    topic.is_internal || topic.name == REMOTE_LOG_METADATA
+}
+
+/// MirrorMaker's default `topics.exclude`, and the names that its replication policy treats as internal.
+pub(super) fn is_mirrored(topic: &str) -> bool {
+    let is_mirror_state = topic.ends_with(".checkpoints.internal")
+        || topic.starts_with("mm2") && topic.ends_with(".internal");
+    !(is_mirror_state
+        || topic.starts_with("__")
+        || topic.starts_with('.')
+        || topic.ends_with(".replica"))
+}
+
+pub(super) fn check_value(name: &str, value: &str) -> Result<(), ConfigError> {
+    check_topic_overrides(&[(name, value)].into_iter().collect())
+}
+
+pub(super) fn check_names_and_sizes(topics: &[TopicMetadata], findings: &mut Findings) {
+    findings.checked(Area::Topics, topics.len());
+    let partition_count = topics.iter().map(|topic| topic.partitions.len()).sum();
+    findings.limit(
+        Area::Topics,
+        "cluster",
+        "partitions",
+        partition_count,
+        PARTITIONS_PER_CLUSTER_MAX,
+    );
+    for topic in topics.iter().filter(|topic| !is_internal(topic)) {
+        let name = &topic.name;
+        if let Err(error) = TopicName::new(name) {
+            let remedy = "copy the records to a topic with another name";
+            findings.add(
+                Verdict::Refused,
+                Area::Topics,
+                name,
+                &error.to_string(),
+                remedy,
+            );
+        } else if !is_mirrored(name) {
+            findings.add(
+                Verdict::Differs,
+                Area::Topics,
+                name,
+                "MirrorMaker skips topics with such names",
+                "if you need the records, create the topic and pipe `corelog consume --json` into `corelog produce --json`",
+            );
+        }
+    }
+}
+
+pub(super) fn check_configs(topic: &str, entries: &[ConfigEntry], findings: &mut Findings) {
+    let mut add = |verdict, problem: &str, remedy: &str| {
+        findings.add(verdict, Area::Topics, topic, problem, remedy)
+    };
+    for entry in entries {
+        let (name, Some(value)) = (entry.name.as_str(), &entry.value) else {
+            continue;
+        };
+        if name == "max.message.bytes" {
+            let bytes: usize = value.parse().unwrap_or(0);
+            if bytes > INFLATED_BATCH_BYTES_MAX {
+                let problem = format!(
+                    "{name}={value}, but Corelog refuses a batch that decompresses to more than {INFLATED_BATCH_BYTES_MAX} bytes"
+                );
+                add(
+                    Verdict::Differs,
+                    &problem,
+                    "keep the producers' batches below that size",
+                );
+            }
+            if bytes > MIRRORED_BYTES_MAX {
+                let problem =
+                    format!("{name}={value}, but MirrorMaker stops at a record above 1 MiB");
+                add(
+                    Verdict::Differs,
+                    &problem,
+                    "raise max.request.size for MirrorMaker's producer",
+                );
+            }
+        }
+        if entry.source != ConfigSource::Topic {
+            continue;
+        }
+        match check_value(name, value) {
+            Err(error) if name == "remote.storage.enable" => add(
+                Verdict::Refused,
+                &error.to_string(),
+                "add the config to MirrorMaker's config.properties.exclude, and size Corelog's disks for the whole retention",
+            ),
+            Err(error) => add(
+                Verdict::Refused,
+                &error.to_string(),
+                "change the config in Kafka, or add it to MirrorMaker's config.properties.exclude",
+            ),
+            Ok(()) if has_no_effect(name, value) => {
+                add(
+                    Verdict::Differs,
+                    &format!("{name}={value} is stored but has no effect"),
+                    "keep or remove it",
+                );
+            }
+            Ok(()) => {}
+        }
+    }
+}
+
+fn has_no_effect(name: &str, value: &str) -> bool {
+    let mut settings = TOPIC_SETTINGS.iter();
+    settings.any(|setting| {
+        setting.name == name
+            && setting.default != Some(value)
+            && setting.doc.starts_with("Has no effect")
+    })
+}

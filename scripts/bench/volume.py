@@ -9,6 +9,7 @@ import sys
 from . import scratch
 
 LIMIT = pathlib.Path("/sys/fs/cgroup/blkio/blkio.throttle.write_bps_device")
+READ_LIMIT = LIMIT.with_name("blkio.throttle.read_bps_device")
 SIZE = "16G"
 
 
@@ -17,8 +18,8 @@ def run(*command):
 
 
 @contextlib.contextmanager
-def throttled(within, mb_per_s):
-    """Gives where it is mounted. Its file lies in `within`."""
+def throttled(within, mb_per_s, limits=(LIMIT,)):
+    """Yields the mount point. The image is a file in `within`. Each of `limits` is a separate budget of `mb_per_s`."""
     # A limit of cgroup v1 does not hold for the groups below its own.
     if not (LIMIT.exists() and ":blkio:/\n" in pathlib.Path("/proc/self/cgroup").read_text()):
         sys.exit(f"a throttled disk needs {LIMIT} (cgroup v1), and this process must be in the root blkio group")
@@ -32,7 +33,8 @@ def throttled(within, mb_per_s):
         run("mount", device, mounted)
         undo.callback(run, "umount", "--lazy", mounted)
         number = pathlib.Path("/sys/block", pathlib.Path(device).name, "dev").read_text().strip()
-        LIMIT.write_text(f"{number} {mb_per_s * 10**6}")
-        undo.callback(LIMIT.write_text, f"{number} 0")
+        for limit in limits:
+            limit.write_text(f"{number} {mb_per_s * 10**6}")
+            undo.callback(limit.write_text, f"{number} 0")
         undo.callback(scratch.heed, signal.SIG_IGN)
         yield mounted

@@ -9,7 +9,7 @@ const PERF_LAYERS: &[(&str, &str)] = &[
     ("plural", ""),
     (
         "input",
-        "bootstrap interrupt quantity replay_from spelling text_file settings_file",
+        "bootstrap interrupt units quantity replay_from spelling text_file settings_file",
     ),
     ("output", "plural columns page progress"),
     ("probe", "clock histogram cpu broker_metrics"),

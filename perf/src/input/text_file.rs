@@ -22,7 +22,8 @@ fn decode(bytes: &[u8]) -> io::Result<String> {
 /// Windows-1252 has punctuation where Latin-1 has control characters, which YAML forbids even in comments.
 fn latin1(byte: u8) -> char {
     match byte {
-        0x80..=0x9f => char::REPLACEMENT_CHARACTER,
+        0x80 => '€',
+        0x81..=0x9f => char::REPLACEMENT_CHARACTER,
         _ => char::from(byte),
     }
 }

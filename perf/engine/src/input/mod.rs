@@ -3,3 +3,4 @@
 pub mod interrupt;
 pub mod quantity;
 pub mod replay_from;
+mod units;

@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use serde::Serialize;
 
+use crate::input::units::{self, UnitError};
+
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum QuantityError {
     #[error("'{0}' does not start with a number")]
@@ -19,6 +21,8 @@ pub enum QuantityError {
     },
     #[error("'{text}' has no unit; use a value such as {example}")]
     NoUnit { text: String, example: &'static str },
+    #[error("'{text}' is ambiguous: {advice}")]
+    Ambiguous { text: String, advice: &'static str },
     #[error("'{0}' must be greater than zero")]
     Zero(String),
     #[error("'{0}' is too large")]
@@ -37,7 +41,25 @@ fn split(text: &str) -> Result<(f64, &str), QuantityError> {
         .replace('_', "")
         .parse()
         .map_err(|_| QuantityError::NoNumber(text.to_owned()))?;
+    if text[end..].starts_with(',') {
+        return Err(QuantityError::Ambiguous {
+            text: text.to_owned(),
+            advice: "write the number without commas, as in 1500 or 1.5",
+        });
+    }
     Ok((number, text[end..].trim()))
+}
+
+fn unit_error(error: UnitError, text: &str, unit: &str, known: &'static str) -> QuantityError {
+    let text = text.to_owned();
+    match error {
+        UnitError::Ambiguous(advice) => QuantityError::Ambiguous { text, advice },
+        UnitError::Unknown => QuantityError::UnknownUnit {
+            text,
+            unit: unit.to_owned(),
+            known,
+        },
+    }
 }
 
 /// A whole number of at least 1 from a number and what its unit stands for.
@@ -50,20 +72,8 @@ fn positive(text: &str, number: f64, unit: f64) -> Result<u64, QuantityError> {
     }
 }
 
-fn byte_unit(unit: &str) -> Option<f64> {
-    Some(match unit {
-        "B" => 1.0,
-        "kB" | "KB" => 1e3,
-        "MB" => 1e6,
-        "GB" => 1e9,
-        "TB" => 1e12,
-        "KiB" => 1024.0,
-        "MiB" => 1024f64.powi(2),
-        "GiB" => 1024f64.powi(3),
-        "TiB" => 1024f64.powi(4),
-        _ => return None,
-    })
-}
+const SIZE_UNITS: &str =
+    "B, kB, MB, GB, TB, PB (powers of 1000) and KiB, MiB, GiB, TiB, PiB (powers of 1024)";
 
 /// A number of bytes whose unit is not left out, as `1KB` or `20TB`.
 pub fn bytes_with_unit(text: &str) -> Result<Bytes, QuantityError> {
@@ -88,11 +98,7 @@ impl FromStr for Bytes {
         let (number, unit) = split(text)?;
         let unit_bytes = match unit {
             "" => 1.0,
-            _ => byte_unit(unit).ok_or_else(|| QuantityError::UnknownUnit {
-                text: text.to_owned(),
-                unit: unit.to_owned(),
-                known: "B, kB, MB, GB, TB (powers of 1000) and KiB, MiB, GiB, TiB (powers of 1024)",
-            })?,
+            _ => units::size(unit).map_err(|error| unit_error(error, text, unit, SIZE_UNITS))?,
         };
         positive(text, number, unit_bytes).map(Self)
     }
@@ -134,11 +140,6 @@ impl FromStr for Rate {
             return Ok(Self::Max);
         }
         let (number, unit) = split(text)?;
-        let unknown = || QuantityError::UnknownUnit {
-            text: text.to_owned(),
-            unit: unit.to_owned(),
-            known: RATE_EXAMPLE,
-        };
         match unit {
             "" => Err(QuantityError::NoUnit {
                 text: text.to_owned(),
@@ -146,16 +147,11 @@ impl FromStr for Rate {
             }),
             "%" if number > 0.0 => Ok(Self::PercentOfMax(number)),
             "%" => Err(QuantityError::Zero(text.to_owned())),
-            "msg/s" => positive(text, number, 1.0).map(Self::Records),
-            "kmsg/s" => positive(text, number, 1e3).map(Self::Records),
-            "Mmsg/s" => positive(text, number, 1e6).map(Self::Records),
-            _ => {
-                let unit_bytes = unit
-                    .strip_suffix("/s")
-                    .and_then(byte_unit)
-                    .ok_or_else(unknown)?;
-                positive(text, number, unit_bytes).map(Self::Bytes)
-            }
+            _ => match (units::record_rate(unit), units::byte_rate(unit)) {
+                (Ok(records), _) => positive(text, number, records).map(Self::Records),
+                (_, Ok(bytes)) => positive(text, number, bytes).map(Self::Bytes),
+                (_, Err(error)) => Err(unit_error(error, text, unit, RATE_EXAMPLE)),
+            },
         }
     }
 }
@@ -171,27 +167,19 @@ impl fmt::Display for Rate {
     }
 }
 
-const BYTE_RATE_EXAMPLE: &str = "500MB/s, 1.2GB/s or 10Gbit/s";
+const BYTE_RATE_EXAMPLE: &str = "500MB/s, 5TB/day, 10Gbit/s or 10Gbps";
 
-/// Bytes a second, as `500MB/s`, or as networks are sold, `10Gbit/s`.
+/// Bytes per second, from `500MB/s`, `5TB/day`, `10Gbit/s` or `10Gbps`.
 pub fn bytes_per_s(text: &str) -> Result<u64, QuantityError> {
     let (number, unit) = split(text)?;
-    let unit_bytes = match unit {
-        "" => {
-            return Err(QuantityError::NoUnit {
-                text: text.to_owned(),
-                example: BYTE_RATE_EXAMPLE,
-            });
-        }
-        "Mbit/s" => Some(1e6 / 8.0),
-        "Gbit/s" => Some(1e9 / 8.0),
-        _ => unit.strip_suffix("/s").and_then(byte_unit),
-    };
-    let unit_bytes = unit_bytes.ok_or_else(|| QuantityError::UnknownUnit {
-        text: text.to_owned(),
-        unit: unit.to_owned(),
-        known: BYTE_RATE_EXAMPLE,
-    })?;
+    if unit.is_empty() {
+        return Err(QuantityError::NoUnit {
+            text: text.to_owned(),
+            example: BYTE_RATE_EXAMPLE,
+        });
+    }
+    let unit_bytes =
+        units::byte_rate(unit).map_err(|error| unit_error(error, text, unit, BYTE_RATE_EXAMPLE))?;
     positive(text, number, unit_bytes)
 }
 
@@ -312,31 +300,29 @@ impl Serialize for Rate {
     }
 }
 
-/// A time as `20s`, `500ms`, `2m`, `1.5h` or `7d`; zero is allowed.
+/// A time such as `500ms`, `1.5h`, `7 days`, `1y` or `1h30m`; zero is allowed.
 pub fn duration(text: &str) -> Result<Duration, QuantityError> {
-    let (number, unit) = split(text)?;
-    let seconds = match unit {
-        "ms" => 1e-3,
-        "s" => 1.0,
-        "m" | "min" => 60.0,
-        "h" => 3600.0,
-        "d" => 86_400.0,
-        "" => {
+    const KNOWN: &str = "ms, s, min, h, d, w, mo (30 days) and y (365 days)";
+    let (mut seconds, mut rest) = (0.0, text);
+    loop {
+        let (number, after) = split(rest)?;
+        let unit_end = after.find(|c: char| c.is_ascii_digit() || c == '.');
+        let (unit, next) = after.split_at(unit_end.unwrap_or(after.len()));
+        if unit.is_empty() {
             return Err(QuantityError::NoUnit {
                 text: text.to_owned(),
                 example: "20s, 500ms, 2m, 1h or 7d",
             });
         }
-        _ => {
-            return Err(QuantityError::UnknownUnit {
-                text: text.to_owned(),
-                unit: unit.to_owned(),
-                known: "ms, s, m, h and d",
-            });
+        let unit = unit.trim();
+        seconds +=
+            number * units::time(unit).map_err(|error| unit_error(error, text, unit, KNOWN))?;
+        if next.is_empty() {
+            return Duration::try_from_secs_f64(seconds)
+                .map_err(|_| QuantityError::TooLarge(text.to_owned()));
         }
-    };
-    Duration::try_from_secs_f64(number * seconds)
-        .map_err(|_| QuantityError::TooLarge(text.to_owned()))
+        rest = next;
+    }
 }
 
 #[cfg(test)]
@@ -355,7 +341,7 @@ mod tests {
     #[test]
     fn a_size_with_an_unknown_unit_or_no_number_is_refused() {
         assert!(matches!(
-            "1mb".parse::<Bytes>(),
+            "1MX".parse::<Bytes>(),
             Err(QuantityError::UnknownUnit { .. })
         ));
         assert!(matches!(
@@ -416,6 +402,87 @@ mod tests {
             Err(QuantityError::TooLarge("1001ms".to_owned()))
         );
         assert!(no_unit(bytes_with_unit("1000").unwrap_err()));
+    }
+
+    #[test]
+    fn sizes_are_accepted_as_people_type_them() {
+        for (text, bytes) in [
+            ("20tb", 20_000_000_000_000),
+            ("2 terabytes", 2_000_000_000_000),
+            ("1.5 PB", 1_500_000_000_000_000),
+            ("64Gi", 64 << 30),
+            ("64 GIB", 64 << 30),
+            ("16kib", 16 << 10),
+            ("512 bytes", 512),
+        ] {
+            assert_eq!(bytes_with_unit(text), Ok(Bytes(bytes)), "{text}");
+        }
+    }
+
+    #[test]
+    fn data_rates_are_accepted_as_people_type_them() {
+        for (texts, expected) in [
+            (
+                "10Gbps|10 gbps|10 Gbit/s|10GBit/s|10GbE|10 Gigabit|10000Mbps|10 gigabits per second",
+                1_250_000_000,
+            ),
+            (
+                "200MBps|200 MB/sec|200 MB / s|200MB/S|12GB/min|720GB/h",
+                200_000_000,
+            ),
+            (
+                "5TB/day|5 tb/d|5 TB per day|5 TB a day|35TB/week|150TB/month",
+                57_870_370,
+            ),
+        ] {
+            for text in texts.split('|') {
+                assert_eq!(bytes_per_s(text), Ok(expected), "{text}");
+                assert_eq!(text.parse(), Ok(Rate::Bytes(expected)), "{text}");
+            }
+        }
+    }
+
+    #[test]
+    fn record_rates_are_accepted_as_people_type_them() {
+        let texts =
+            "1Mmsg/s|1M msgs/s|1000k records/sec|1000000 messages/s|86.4 billion events per day";
+        for text in texts.split('|') {
+            assert_eq!(text.parse(), Ok(Rate::Records(1_000_000)), "{text}");
+        }
+    }
+
+    #[test]
+    fn times_are_accepted_as_people_type_them() {
+        for (texts, seconds) in [
+            ("1w|7 days|7D|1 Week|168 hrs|6d 24h", 7 * 86_400),
+            ("1y|1 year|365d", 365 * 86_400),
+            ("3mo|3 months", 90 * 86_400),
+            ("90m|90 mins|1h30m|1.5 hours", 5_400),
+        ] {
+            for text in texts.split('|') {
+                assert_eq!(duration(text), Ok(Duration::from_secs(seconds)), "{text}");
+            }
+        }
+        for text in ["", "1h30", "7 dys", "1h.", "1 2h"] {
+            assert!(duration(text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn an_ambiguous_spelling_is_refused_with_what_to_write() {
+        for (error, advice) in [
+            (bytes_per_s("200mb/s").unwrap_err(), "Mbit"),
+            (bytes_per_s("10GBPS").unwrap_err(), "Gbit"),
+            ("200Mb/s".parse::<Rate>().unwrap_err(), "Mbit"),
+            (bytes_per_s("5TB/m").unwrap_err(), "months"),
+            (bytes_with_unit("64Gb").unwrap_err(), "bytes"),
+            (bytes_with_unit("64G").unwrap_err(), "GiB"),
+            (bytes_with_unit("1,500GB").unwrap_err(), "without commas"),
+            (duration("6M").unwrap_err(), "months"),
+        ] {
+            assert!(matches!(error, QuantityError::Ambiguous { .. }), "{error}");
+            assert!(error.to_string().contains(advice), "{error}");
+        }
     }
 
     #[test]

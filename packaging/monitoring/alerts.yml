@@ -1,4 +1,4 @@
-# Prometheus alert rules for Corelog. docs/alerts.md describes them.
+# Prometheus alert rules for Corelog. docs/monitoring.md describes them.
 #
 # Each cluster is one scrape job whose name starts with "corelog".
 # critical: requests fail now. warning: redundancy is reduced, or requests are slow or will fail later.

@@ -1,4 +1,4 @@
-"""The parts of scripts/lab. docs/lab.md describes the lab.
+"""The parts of scripts/lab. scripts/fault_lab/README.md describes the lab.
 
 machine    prerequisites, the lab's own namespaces, and the removal of everything that a lab creates
 rig        the cluster, with a `disk` (on a `fuse_disk`), a `memory` cgroup and a `network` namespace for each broker

@@ -1,4 +1,4 @@
-"""Finds the anomalies in a `History`. Each rule is one pass over a partition, a transaction or a group. docs/lab.md lists the rules."""
+"""Finds the anomalies in a `History`. Each rule is one pass over a partition, a transaction or a group. README.md lists the rules."""
 
 import bisect
 import collections

@@ -48,7 +48,7 @@ KEY_COUNT = 60
 LARGE_BYTES = 30_000
 TRANSACTION_PAUSE_S = 1.0
 TRANSACTION_TIMEOUT_S = 10
-# librdkafka can block past its timeouts: see docs/transactions.md.
+# librdkafka can block past its timeouts: see docs/compatibility.md#clients.
 BLOCKED_S = 15
 COMMIT_INTERVAL_S = 1.0
 REJOIN_INTERVAL_S = 20.0

@@ -21,7 +21,7 @@ CLIENT_CONFIG: Config = {
     "socket.nagle.disable": True,
     "reconnect.backoff.max.ms": 1000,
     "topic.metadata.refresh.interval.ms": 3000,
-    # See docs/transactions.md.
+    # See docs/compatibility.md#clients.
     "metadata.recovery.strategy": "none",
 }
 PRODUCER_CONFIG: Config = {**CLIENT_CONFIG, "enable.idempotence": True, "request.timeout.ms": 3000}

@@ -57,7 +57,7 @@ class TestOperators:
         assert (entry.value, entry.is_read_only) == ("4.0-IV3", True)
 
 
-# The differences that docs/configuration.md and docs/quotas.md list: a pattern for the question, and one for Corelog's answer.
+# The differences that docs/compatibility.md and src/api/README.md list: a pattern for the question, and one for Corelog's answer.
 STATIC = r"(ssl\.|sasl\.|listeners|listener\.security|config\.providers|metric\.reporters|principal\.builder)"
 DIFFERENCES = [
     (rf"(broker|default) {STATIC}\S*: (set|validate)", "40"),

@@ -111,5 +111,5 @@ def test_cgroup_v2_limits_memory_and_swap_and_counts_kills(folder: pathlib.Path)
 
 
 def test_the_documentation_lists_every_fault_and_every_rule():
-    page = (CHECKOUT / "docs/lab.md").read_text()
+    page = (CHECKOUT / "scripts/fault_lab/README.md").read_text()
     assert not [name for name in [*FAULTS, *KINDS] if f"`{name}`" not in page]

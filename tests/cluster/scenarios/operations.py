@@ -1,4 +1,4 @@
-"""Executes the procedures of docs/operations.md. That page names the other tests, which cover the remaining procedures."""
+"""Executes the procedures of docs/operations.md and docs/cluster.md. tests/README.md names the other tests, which cover the remaining procedures."""
 
 import concurrent.futures
 import itertools

@@ -1,4 +1,4 @@
-"""The procedures of docs/tls.md that are too slow for every run: `tests/cluster/run tls_operations`."""
+"""The TLS procedures of docs/security.md that are too slow for every run: `tests/cluster/run tls_operations`."""
 
 import contextlib
 import re

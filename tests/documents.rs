@@ -1,23 +1,30 @@
-//! Checks the documentation: links resolve, stored reports stay small, and the generated references are current.
+//! Checks the documentation: links resolve, the manual and the stored reports stay small, and the generated references are current.
 
+#[path = "documents/links.rs"]
+mod links;
 #[path = "documents/references.rs"]
 mod references;
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 /// What a checkout carries of reports.
 const RESULTS_BYTES_MAX: u64 = 4 * 1000 * 1000;
 
+/// The manual is `docs/` without the generated references.
+const MANUAL_PAGES_MAX: usize = 13;
+const MANUAL_WORDS_MAX: usize = 25_000;
+const README_WORDS_MAX: usize = 899;
+
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// What git keeps of `results/`; runs that somebody made and did not commit are nobody else's.
-fn kept_results() -> Vec<String> {
+/// The files that git tracks in a folder. That leaves out builds, and reports that a user has not committed.
+fn tracked_files(folder: &str) -> Vec<String> {
     let listed = Command::new("git")
-        .args(["ls-files", "results"])
+        .args(["ls-files", folder])
         .current_dir(root())
         .output()
         .expect("git lists the files of this checkout");
@@ -25,55 +32,34 @@ fn kept_results() -> Vec<String> {
     listed.lines().map(str::to_owned).collect()
 }
 
-fn documents() -> Vec<PathBuf> {
-    let mut documents: Vec<PathBuf> = [
-        "README.md",
-        "ARCHITECTURE.md",
-        "CHANGELOG.md",
-        "CONTRIBUTING.md",
-    ]
-    .iter()
-    .map(|name| root().join(name))
-    .collect();
-    documents.push(root().join("results/README.md"));
-    for folder in ["docs", "perf"] {
-        let entries = fs::read_dir(root().join(folder)).expect("the folder is there");
-        documents.extend(
-            entries
-                .map(|entry| entry.expect("the folder reads").path())
-                .filter(|path| path.extension().is_some_and(|it| it == "md")),
-        );
-    }
-    documents
-}
-
-/// Where the `[text](target)` of a Markdown text lead, but for other sites and places in the same page.
-fn links(text: &str) -> impl Iterator<Item = &str> {
-    text.split("](")
-        .skip(1)
-        .filter_map(|rest| rest.split(')').next())
-        .map(|target| target.split('#').next().unwrap_or_default())
-        .filter(|target| !target.is_empty() && !target.contains("://"))
+/// Counts as `wc -w` does.
+fn word_count(file: &str) -> usize {
+    let text = fs::read_to_string(root().join(file)).expect("the page reads");
+    text.split_whitespace().count()
 }
 
 #[test]
-fn every_link_of_the_documents_leads_to_a_file() {
-    let mut count = 0;
-    for document in documents() {
-        let text = fs::read_to_string(&document).expect("the document reads");
-        for target in links(&text) {
-            let path = document.parent().expect("it is in a folder").join(target);
-            assert!(path.exists(), "{}: {target}", document.display());
-            count += 1;
-        }
-    }
-    assert!(count > 20, "only {count} links were found");
+fn the_manual_stays_short() {
+    let pages: Vec<_> = tracked_files("docs")
+        .into_iter()
+        .filter(|file| file.ends_with(".md") && !file.ends_with("-reference.md"))
+        .map(|file| (word_count(&file), file))
+        .collect();
+    assert!((1..=MANUAL_PAGES_MAX).contains(&pages.len()), "{pages:?}");
+    let words: usize = pages.iter().map(|(words, _)| words).sum();
+    assert!(words <= MANUAL_WORDS_MAX, "{words} words: {pages:?}");
+}
+
+#[test]
+fn the_readme_stays_short() {
+    let words = word_count("README.md");
+    assert!(words <= README_WORDS_MAX, "README.md has {words} words");
 }
 
 #[test]
 fn every_folder_of_results_is_explained_and_all_are_small() {
     let index = fs::read_to_string(root().join("results/README.md")).expect("it reads");
-    let files = kept_results();
+    let files = tracked_files("results");
     assert!(!files.is_empty(), "git keeps no results");
     let mut bytes = 0;
     for file in files {
@@ -104,7 +90,7 @@ fn attribute_values<'a>(page: &'a str, name: &str) -> Vec<&'a str> {
 
 #[test]
 fn every_link_and_anchor_in_the_stored_pages_resolves() {
-    let kept = kept_results();
+    let kept = tracked_files("results");
     let read = |path: &Path| fs::read_to_string(path).expect("the page reads");
     let mut count = 0;
     for file in kept.iter().filter(|file| file.ends_with(".html")) {

@@ -17,9 +17,9 @@ pub(super) fn is_internal(topic: &TopicMetadata) -> bool {
     topic.is_internal || topic.name == REMOTE_LOG_METADATA
 }
 
-/// MirrorMaker's default `topics.exclude`, and the names that its replication policy treats as internal.
+/// MirrorMaker's default `topics.exclude`, and the names that its replication policy treats as internal or renames.
 pub(super) fn is_mirrored(topic: &str) -> bool {
-    let is_mirror_state = topic.ends_with(".checkpoints.internal")
+    let is_mirror_state = topic.ends_with("heartbeats") || topic.ends_with(".checkpoints.internal")
         || topic.starts_with("mm2") && topic.ends_with(".internal");
     !(is_mirror_state
         || topic.starts_with("__")
@@ -57,7 +57,7 @@ pub(super) fn check_names_and_sizes(topics: &[TopicMetadata], findings: &mut Fin
                 Verdict::Differs,
                 Area::Topics,
                 name,
-                "MirrorMaker skips topics with such names",
+                "MirrorMaker skips or renames topics with such names",
                 "if you need the records, create the topic and pipe `corelog consume --json` into `corelog produce --json`",
             );
         }

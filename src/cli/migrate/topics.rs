@@ -19,7 +19,8 @@ pub(super) fn is_internal(topic: &TopicMetadata) -> bool {
 
 /// MirrorMaker's default `topics.exclude`, and the names that its replication policy treats as internal or renames.
 pub(super) fn is_mirrored(topic: &str) -> bool {
-    let is_mirror_state = topic.ends_with("heartbeats") || topic.ends_with(".checkpoints.internal")
+    let is_mirror_state = topic.ends_with("heartbeats")
+        || topic.ends_with(".checkpoints.internal")
         || topic.starts_with("mm2") && topic.ends_with(".internal");
     !(is_mirror_state
         || topic.starts_with("__")

@@ -1,0 +1,250 @@
+"""Runs the commands of docs/migration.md against Apache Kafka and MirrorMaker 2, to Corelog and back."""
+
+import contextlib
+import json
+import os
+import re
+import subprocess
+import threading
+import time
+from pathlib import Path
+
+import pytest
+from confluent_kafka import Consumer, Producer, TopicPartition
+from harness.apache_kafka import ApacheKafka
+from harness.config_probe import TOPIC, ConfigProbe
+from harness.ports import reserve
+from harness.schema_wire import SchemaWire
+from harness.suite import CACHE, CHECKOUT
+
+PAGE = (CHECKOUT / "docs/migration.md").read_text()
+WAIT_S = 300
+TOPIC_SOURCE = 1
+PLAIN = "org.apache.kafka.common.security.plain.PlainLoginModule required"
+SECURITY = [
+    "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    # The nodes and the test's own probes use the plaintext listener.
+    "super.users=User:admin;User:ANONYMOUS",
+    "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256",
+    f'listener.name.sasl_plaintext.plain.sasl.jaas.config={PLAIN} user_admin="secret" user_viewer="secret";',
+    "listener.name.sasl_plaintext.scram-sha-256.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;",
+    "group.initial.rebalance.delay.ms=0",
+    "offsets.topic.num.partitions=2",
+    "transaction.state.log.num.partitions=2",
+]
+CONFIGS = {
+    "orders": {"retention.ms": "-1", "preallocate": "true", "min.insync.replicas": "1"},
+    "events": {"cleanup.policy": "compact", "message.timestamp.type": "LogAppendTime"},
+}
+# For each partition of `orders`.
+RECORD_COUNT, LAGGING_OFFSET = 20, 12
+
+
+def blocks(step, language="sh"):
+    section = PAGE.split("\n## ")[step]
+    return re.findall(rf"^```{language}\n(.*?)^```$", section, re.MULTILINE | re.DOTALL)
+
+
+def until(what, holds):
+    deadline = time.monotonic() + WAIT_S
+    while not holds():
+        assert time.monotonic() < deadline, f"not within {WAIT_S} s: {what}"
+        time.sleep(2)
+
+
+class Shell:
+    """The user's directory, with `corelog` and MirrorMaker on the path."""
+
+    def __init__(self, folder, binary):
+        self.folder = folder
+        (folder / "bin").mkdir(parents=True)
+        (folder / "bin/corelog").symlink_to(Path(binary).resolve())
+        libs = CACHE / "mirror-maker/libs"
+        assert libs.exists(), "run scripts/install-test-peers --transactions"
+        java = f"java -Xmx384m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp '{libs}/*' org.apache.kafka.connect.mirror.MirrorMaker"
+        launcher = folder / "bin/connect-mirror-maker.sh"
+        launcher.write_text(f'#!/bin/sh\nexec {java} "$@"\n')
+        launcher.chmod(0o755)
+
+    def attempt(self, commands):
+        environment = os.environ | {"PATH": f"{self.folder}/bin:{os.environ['PATH']}"}
+        command = ["bash", "-e", "-o", "pipefail", "-c", commands]
+        return subprocess.run(command, cwd=self.folder, env=environment, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=WAIT_S)
+
+    def run(self, commands, code=0):
+        done = self.attempt(commands)
+        assert done.returncode == code, f"{commands}\n{done.stdout}{done.stderr}"
+        return done.stdout
+
+    def json(self, command, side, code=0):
+        return json.loads(self.run(f"corelog {command} --json --command-config {side}.properties", code))
+
+    def write_properties(self, side, bootstrap, user="admin"):
+        (example,) = blocks(0, "properties")
+        text = example.replace("kafka-1:9092", bootstrap).replace("SASL_SSL", "SASL_PLAINTEXT").replace('"admin"', f'"{user}"')
+        (self.folder / f"{side}.properties").write_text(text)
+
+    def records(self, topic, side):
+        """In the order of each partition, without what mirroring changes."""
+        done = self.attempt(f"corelog consume {topic} --until-end --isolation read_committed --json --command-config {side}.properties")
+        records = [json.loads(line) for line in done.stdout.splitlines()]
+        return sorted(([record[name] for name in ("partition", "timestamp_ms", "key", "value", "headers")] for record in records), key=lambda r: r[0])
+
+
+class Application:
+    """The clients of the user alice, who needs her password and her ACLs."""
+
+    def __init__(self, bootstrap):
+        login = {"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "SCRAM-SHA-256", "sasl.username": "alice", "sasl.password": "wonderland"}
+        self.configs = {"bootstrap.servers": bootstrap, **login}
+
+    def produce(self, label, count, commit=True):
+        producer = Producer(self.configs | {"transactional.id": "shop-1"})
+        producer.init_transactions(WAIT_S)
+        producer.begin_transaction()
+        for number in range(count):
+            for partition in (0, 1):
+                producer.produce("orders", f"{label}-{number}", f"key-{number}", partition, timestamp=1_000_000 + number, headers={"from": label})
+        assert producer.flush(WAIT_S) == 0
+        (producer.commit_transaction if commit else producer.abort_transaction)(WAIT_S)
+
+    def consume(self, group, count, **configs):
+        """Continues at the group's offsets, and commits."""
+        configs = self.configs | {"group.id": group, "auto.offset.reset": "earliest", "enable.auto.commit": False} | configs
+        with contextlib.closing(Consumer(configs)) as consumer:
+            consumer.subscribe(["orders"])
+            messages = consumer.consume(count, WAIT_S)
+            assert len(messages) == count and not any(message.error() for message in messages), [message.error() for message in messages]
+            consumer.commit(asynchronous=False)
+        return sorted(message.value().decode() for message in messages)
+
+
+def committed(bootstrap, group):
+    with contextlib.closing(Consumer({"bootstrap.servers": bootstrap, "group.id": group})) as consumer:
+        return [partition.offset for partition in consumer.committed([TopicPartition("orders", 0), TopicPartition("orders", 1)], WAIT_S)]
+
+
+def own_configs(bootstrap, topic):
+    with SchemaWire(bootstrap) as wire:
+        return {name: entry.value for name, entry in ConfigProbe(wire).describe((TOPIC, topic)).items() if entry.source == TOPIC_SOURCE}
+
+
+def set_request_quota(bootstrap, percentage):
+    with SchemaWire(bootstrap) as wire:
+        assert ConfigProbe(wire).alter_quotas({"user": "bob"}, {"request_percentage": percentage}) == 0
+
+
+def subjects(report, verdict):
+    return {(finding["area"], subject) for finding in report["findings"] if finding["verdict"] == verdict for subject in finding["subjects"]}
+
+
+def fill_kafka(shell, application):
+    def corelog(arguments):
+        shell.run(f"corelog {arguments} --command-config old.properties")
+
+    until("Kafka answers", lambda: shell.attempt("corelog topic list --command-config old.properties").returncode == 0)
+    (shell.folder / "passwords").mkdir()
+    (shell.folder / "passwords/alice").write_text("wonderland\n")
+    corelog("user create alice --password-file passwords/alice")
+    corelog("acl add --principal User:alice --topic orders --transactional-id shop-1 --producer")
+    corelog("acl add --principal User:alice --topic orders --group billing --group audit --group modern --consumer")
+    corelog("acl add --principal 'User:CN=etl, O=a&b' --topic staging- --prefixed --operation All --host 10.0.0.1")
+    corelog("acl add --principal User:bob --topic events --operation Write --deny")
+    corelog("acl add --principal User:viewer --cluster --operation Describe")
+    corelog("quota set --user alice --producer-byte-rate 5000000")
+    corelog("quota set --client-defaults --consumer-byte-rate 9000000")
+    for topic, configs in CONFIGS.items():
+        corelog(f"topic create {topic} --partitions 2 " + " ".join(f"--set {name}={value}" for name, value in configs.items()))
+    shell.run("seq 9 | sed 's/.*/&:event/' | corelog produce events --key-separator : --command-config old.properties")
+    application.produce("aborted", 5, commit=False)
+    application.produce("first", RECORD_COUNT)
+    assert len(application.consume("billing", 2 * RECORD_COUNT)) == 2 * RECORD_COUNT
+    # The aborted records and their marker take six offsets.
+    corelog(f"group reset-offsets audit --topic orders --to-offset {6 + LAGGING_OFFSET} --yes")
+
+
+def check_kafka(shell, application, kafka):
+    application.consume("modern", 1, **{"group.protocol": "consumer"})
+    set_request_quota(kafka.bootstrap, 50.0)
+    until("the quota is listed", lambda: "request_percentage" in str(shell.json("quota list", "old")))
+    print(shell.run("corelog migrate check --command-config old.properties", code=3))
+    report = shell.json("migrate check", "old", code=3)
+    assert subjects(report, "refused") == {("groups", "modern"), ("quotas", "user=bob")}
+    assert {("topics", "orders"), ("users", "alice"), ("acls", "cluster"), ("features", "group.version=1")} <= subjects(report, "differs")
+    assert not subjects(report, "unread")
+
+    shell.run("corelog group delete modern --command-config old.properties")
+    set_request_quota(kafka.bootstrap, None)
+    until("the quota is gone", lambda: "request_percentage" not in str(shell.json("quota list", "old")))
+    unread = subjects(shell.json("migrate check", "viewer", code=1), "unread")
+    assert {("brokers", "broker 1"), ("topics", "orders"), ("topics", "events"), ("quotas", "cluster")} <= unread
+    assert not shell.run("corelog migrate script --command-config viewer.properties", code=1)
+    print(shell.run(*blocks(1)))
+
+
+def mirror(shell, target, record_count):
+    """Steps 3 and 4. `target` is the plaintext address of the cluster in new.properties."""
+    shell.run(*blocks(3))
+    # This process adopts MirrorMaker, and must reap it as the user's shell would.
+    threading.Thread(target=os.waitpid, args=(int((shell.folder / "mm2.pid").read_text()), 0), daemon=True).start()
+    try:
+        until("the records are equal", lambda: shell.attempt(*blocks(4)).returncode == 0)
+        until("the other topic is mirrored", lambda: shell.records("events", "new") == shell.records("events", "old"))
+        until("the group has no lag", lambda: committed(target, "billing") == [record_count] * 2)
+    finally:
+        print(*(line for line in (shell.folder / "mm2.log").read_text().splitlines() if re.search(r" (WARN|ERROR) ", line)), sep="\n")
+    assert len(shell.records("orders", "new")) == 2 * record_count
+    assert shell.records("orders", "new") == shell.records("orders", "old")
+    assert own_configs(target, "orders").items() >= {"retention.ms": "-1", "preallocate": "true"}.items()
+
+
+def move_clients(shell, target):
+    """Step 5."""
+    shell.run(*blocks(5))
+    until("the ACLs are copied", lambda: all(acl in shell.json("acl list", "new") for acl in shell.json("acl list", "old")))
+    until("the quotas are copied", lambda: shell.json("quota list", "new") == shell.json("quota list", "old"))
+    for topic, configs in CONFIGS.items():
+        assert own_configs(target, topic).items() >= configs.items()
+
+
+@pytest.mark.long
+def test_the_migration_guide_moves_a_cluster_to_corelog_and_back(binary, folder, start_cluster):
+    (folder / "kafka").mkdir()
+    plaintext, login, controller = reserve(3)
+    listeners = f"listeners=PLAINTEXT://127.0.0.1:{plaintext},SASL_PLAINTEXT://127.0.0.1:{login},CONTROLLER://127.0.0.1:{controller}"
+    kafka = ApacheKafka(CACHE / "kafka/libs", folder / "kafka", [listeners, *SECURITY], ports=[(plaintext, controller)])
+    shell, on_kafka = Shell(folder / "user", binary), Application(f"127.0.0.1:{login}")
+    shell.write_properties("old", f"127.0.0.1:{login}")
+    shell.write_properties("viewer", f"127.0.0.1:{login}", "viewer")
+    (shell.folder / "server.properties").write_text(kafka.config_path.read_text())
+    kafka.start()
+    try:
+        fill_kafka(shell, on_kafka)
+        check_kafka(shell, on_kafka, kafka)
+        topics_of_kafka = shell.run("corelog topic list --command-config old.properties | cut -d ' ' -f 1")
+
+        corelog = start_cluster(1, SECURITY, sasl=True)
+        address, on_corelog = corelog.plaintext.format(id=1), Application(corelog.sasl_bootstrap)
+        shell.write_properties("new", corelog.sasl_bootstrap)
+        shell.run(*blocks(2))
+        mirror(shell, address, RECORD_COUNT)
+        until("the lagging group has offsets", lambda: min(committed(address, "audit")) >= 0)
+        assert max(committed(address, "audit")) <= LAGGING_OFFSET
+        mirrored = {(acl["name"], acl["operation"], acl["permission"]) for acl in shell.json("acl list", "new")}
+        assert mirrored == {("orders", name, "Allow") for name in ("Read", "Describe", "Create")} | {("events", "Write", "Deny")}
+        assert shell.json("quota list", "new") == []
+        move_clients(shell, address)
+        assert shell.json("acl list", "new") == shell.json("acl list", "old")
+        assert shell.run("corelog topic list --command-config old.properties | cut -d ' ' -f 1") == topics_of_kafka
+
+        on_corelog.produce("second", 1)
+        assert on_corelog.consume("billing", 2) == ["second-0"] * 2
+
+        delete, swap = blocks(6)
+        shell.run(delete + delete.replace("orders", "events") + swap)
+        mirror(shell, kafka.bootstrap, RECORD_COUNT + 1)
+        move_clients(shell, kafka.bootstrap)
+        on_kafka.produce("third", 1)
+        assert on_kafka.consume("billing", 2) == ["third-0"] * 2
+    finally:
+        kafka.kill9()

@@ -1,16 +1,13 @@
-"""corelog and corelog-perf with TLS and SASL, and the secured clusters of scripts/cluster and docs/security.md."""
+"""corelog and corelog-perf with TLS and SASL, and the secured cluster of scripts/cluster."""
 
 import json
-import os
 import pathlib
-import re
 import subprocess
 
 from certificates import Authority
 from harness.broker import Corelog, free_ports
 from harness.cluster import has
 from harness.local_cluster import SCRIPT, LocalCluster, run
-from harness.ports import reserve
 from harness.secured import CLIENT_SECRET, ONLY_THE_USER, PASSWORD, USER, WAYS, SecuredBroker
 
 SHORT_LOAD = "--rate 2MB/s --partitions 2 --warmup 0s --read-duration 0s --baseline-seconds 0s".split()
@@ -112,54 +109,10 @@ def the_cluster_script_writes_the_only_way_into_a_secure_cluster(binary: str, fo
     has(run(SCRIPT, "start", folder, 2, "--binary", binary, code=1), "was started with --secure")
 
 
-def commands_of_the_guide(section: str) -> str:
-    guide = (SCRIPT.parent.parent / "docs/security.md").read_text()
-    text = guide.partition(f"\n## {section}\n")[2].partition("\n## ")[0]
-    return "".join(re.findall(r"^```sh\n(.*?)^```", text, re.M | re.S))
-
-
-def run_in_bash(script: str, binary: str, folder: pathlib.Path) -> subprocess.CompletedProcess[str]:
-    environment = os.environ | {"PATH": f"{pathlib.Path(binary).parent}:{os.environ['PATH']}", "no_proxy": "127.0.0.1"}
-    done = subprocess.run(["timeout", "180", "bash", "-euc", script], cwd=folder, env=environment, capture_output=True, text=True)
-    assert done.returncode == 0, done.stdout + done.stderr
-    return done
-
-
-def the_guides_test_cluster_serves_kcat_and_its_console(binary: str, folder: pathlib.Path) -> None:
-    base = reserve(9)[0]
-    script = commands_of_the_guide("A secured test cluster")
-    script = script.replace("scripts/cluster start", f"{SCRIPT} start --binary {binary} --base-port {base}")
-    login = '--cacert corelog-cluster/security/ca.crt --user "$(tr = : < corelog-cluster/security/users.properties)"'
-    script += f"curl -sS --fail {login} https://127.0.0.1:{base + 2}/api/overview\n"
-    done = run_in_bash(f"trap '{SCRIPT} stop corelog-cluster' EXIT\n{script}", binary, folder)
-    has(done.stdout, r'(?s)Metadata for all topics.*"verdict"')
-
-
-def the_commands_of_the_security_guide_give_a_secured_cluster(binary: str, folder: pathlib.Path) -> None:
-    script = commands_of_the_guide("Set up a cluster")
-    # The guide's last command shows the groups. Every node's console must show them.
-    last = script.splitlines()[-1]
-    script += "".join(f"echo\n{last.replace('19641', f'1964{node}')}\n" for node in (2, 3))
-    metrics = last.replace("19641/api/groups", "1964{1,2,3}/metrics")
-    script += f"echo\nfor _ in {{1..30}}; do {metrics} | grep ^corelog_consumer_group_lag_records && break; sleep 1; done\n"
-    # The guide's ports end in the node id.
-    base = reserve(30, alignment=10)[0]
-    script = re.sub("1909|1919|1964", lambda prefix: str(base // 10 + ["1909", "1919", "1964"].index(prefix[0])), script)
-    done = run_in_bash("trap 'kill $(jobs -p) 2>/dev/null || true; wait' EXIT\n" + script, binary, folder)
-    has(done.stdout, "(?m)^first order$")
-    has(done.stderr, "TOPIC_AUTHORIZATION_FAILED(.|\n)*requires a SASL login")
-    pages = [json.loads(line) for line in done.stdout.splitlines() if line.startswith("{")]
-    assert [[(row["group"], row["lag"]) for row in page["groups"]["rows"]] for page in pages] == [[("shop", 1)]] * 3, pages
-    has(done.stdout, '(?m)^corelog_consumer_group_lag_records{group="shop",topic="orders"} 1$')
-    has((folder / "node-1.broker.log").read_text(), "console on https://")
-
-
 CHECKS = [
     corelog_connects_in_every_way_and_names_each_misconfiguration,
     a_certificate_for_another_host_is_refused_unless_the_check_is_off,
     loads_outlast_their_sessions_and_their_reports_hold_no_secret,
     metrics_are_scraped_over_https_with_the_login_of_the_load,
     the_cluster_script_writes_the_only_way_into_a_secure_cluster,
-    the_guides_test_cluster_serves_kcat_and_its_console,
-    the_commands_of_the_security_guide_give_a_secured_cluster,
 ]

@@ -1,0 +1,49 @@
+"""Runs the shell commands of a page as a reader would. tests/README.md describes the conventions."""
+
+import os
+import pathlib
+import re
+import subprocess
+
+from harness.suite import CHECKOUT
+
+AS_ROOT = [] if os.geteuid() == 0 else ["sudo", "--non-interactive"]
+NOT_TESTED = "# Not tested: "
+# These fetch, build or test Corelog. The binaries under test stand in for them, and scripts/reproduce has its own test.
+BUILD_COMMANDS = ("git clone ", "cargo install ", "scripts/quickstart", "scripts/test", "scripts/reproduce")
+SHORT_LOAD = "--rate 2MB/s --duration 1s --warmup 0s --read-duration 0s --baseline-seconds 0s"
+TIMEOUT_S = 900
+
+
+def commands(markdown: str) -> list[str]:
+    """The lines of the `sh` blocks that can run in a test, with continued lines joined."""
+    blocks = re.findall(r"^```sh\n(.*?)^```", markdown, re.MULTILINE | re.DOTALL)
+    text = "".join(block for block in blocks if not block.startswith(NOT_TESTED))
+    lines = [line for line in text.replace("\\\n", "").splitlines() if not line.startswith(BUILD_COMMANDS)]
+    return [f"in_other_terminal {line}" if line.startswith("corelog broker ") and not line.endswith("&") else line for line in lines]
+
+
+def with_short_load(line: str) -> str:
+    """Replaces the rate and the duration of a benchmark, and leaves other commands as they are."""
+    if not line.startswith(("corelog-perf run", "corelog-perf local")):
+        return line
+    return re.sub(r" --(rate|duration|warmup) \S+| #.*", "", line) + " " + SHORT_LOAD
+
+
+def run_in_bash(lines: list[str], binary: str, folder: pathlib.Path) -> subprocess.CompletedProcess[str]:
+    """Runs the lines in `folder`, and fails at the first command that fails.
+
+    In its own network namespace, a page can use its fixed ports and reaches nothing else. Its processes end with its PID namespace.
+    """
+    (folder / "scripts").symlink_to(CHECKOUT / "scripts")
+    (folder / "page.sh").write_text("\n".join([f"source '{CHECKOUT}/tests/pages/prelude.sh'", *lines, ""]))
+    path = f"{pathlib.Path(binary).parent}:{os.environ['PATH']}"
+    namespaces = ["unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]
+    # This shell is the namespace's init process, so it must stay to reap the nodes of scripts/cluster.
+    init = ["bash", "-c", 'ip link set lo up && "$@"; exit $?', "init"]
+    as_user = ["setpriv", f"--reuid={os.getuid()}", f"--regid={os.getgid()}", "--clear-groups"]
+    shell = ["env", "-i", f"PATH={path}", f"HOME={folder}", f"BINARY={binary}", "timeout", str(TIMEOUT_S), "bash", "page.sh"]
+    command = [*AS_ROOT, *namespaces, *init, *as_user, *shell]
+    done = subprocess.run(command, cwd=folder, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done

@@ -61,7 +61,7 @@ Examples:
   corelog consume payments --until-end --json | corelog produce payments-copy --json";
 
 pub(super) const CONSUME: &str = "\
-The command filters by key and header itself, so it reads all records.
+The command filters by key and header itself, so it reads all records. Without --until-end, it waits for an --until-time that is still to come.
 
 With --isolation read_committed, --until-end, --from latest and --from -N count from the first record of the oldest open transaction. Transaction \
 markers are never printed, but -N counts their offsets.

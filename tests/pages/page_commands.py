@@ -11,7 +11,8 @@ AS_ROOT = [] if os.geteuid() == 0 else ["sudo", "--non-interactive"]
 NOT_TESTED = "# Not tested: "
 # These fetch, build or test Corelog. The binaries under test stand in for them, and scripts/reproduce has its own test.
 BUILD_COMMANDS = ("git clone ", "cargo install ", "scripts/quickstart", "scripts/test", "scripts/reproduce")
-SHORT_LOAD = "--rate 2MB/s --duration 1s --warmup 0s --read-duration 0s --baseline-seconds 0s"
+# On a busy machine, a run at a fixed rate is not valid if it sends late. At the maximum rate, no record is late.
+SHORT_LOAD = "--rate max --duration 300ms --warmup 0s --read-duration 0s --baseline-seconds 0s"
 TIMEOUT_S = 900
 
 

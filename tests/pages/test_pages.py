@@ -16,7 +16,8 @@ def page(name):
 
 
 def test_only_marked_blocks_and_builds_are_left_out():
-    markdown = "```sh\n# Not tested: needs Docker.\ndocker ps\n```\n```text\nout\n```\n```sh\ncargo install x\nls \\\n-l\ncorelog broker -x\n```\n"
+    markdown = "```sh\n# Not tested: needs Docker.\ndocker ps\n```\n```text\noutput\n```\n"
+    markdown += "```sh\ncargo install x\nls \\\n-l\ncorelog broker -x\n```\n"
     assert commands(markdown) == ["ls -l", "in_other_terminal corelog broker -x"]
 
 
@@ -78,7 +79,7 @@ def test_the_cluster_page_restarts_every_node_and_replaces_one(optimized_binary,
     lines = [*commands(page("docs/cluster.md")), "corelog cluster health --wait --timeout 1m"]
     has(run_in_bash(lines, optimized_binary, folder).stdout, r"healthy: 3 of 3 brokers.*\n\Z")
     for node in (1, 2, 3):
-        assert (folder / f"corelog-cluster/node-{node}/broker.log").read_text().count("console on http://") == 2, f"node {node}"
+        assert (folder / f"corelog-cluster/node-{node}/broker.log").read_text().count("ready: ") == 2, f"node {node}"
 
 
 @pytest.mark.long

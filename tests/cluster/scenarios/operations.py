@@ -1,4 +1,4 @@
-"""Executes the procedures of docs/operations.md and docs/cluster.md. tests/README.md names the other tests, which cover the remaining procedures."""
+"""Executes the procedures of docs/operations.md and docs/cluster.md. tests/README.md names the tests of the remaining ones."""
 
 import concurrent.futures
 import itertools

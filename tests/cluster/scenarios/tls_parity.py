@@ -56,7 +56,7 @@ def shape(leaf=(), ca=(), root=(CA,), trusted="root", kafka="cs", corelog=None, 
     return leaf, ca, root, trusted, kafka, kafka if corelog is None else corelog, logs, arguments
 
 
-# docs/security.md and src/io/tls/README.md list every shape in which the two differ. `leaf=None` has no extensions, and `ca=None` no issuer.
+# docs/security.md and src/io/tls/README.md list the shapes in which they differ. `leaf=None` has no extensions, and `ca=None` no issuer.
 SHAPES = {
     # Only the broker names the reasons for these two. They come first, because it suppresses repeated log lines.
     "server-only": shape(["extendedKeyUsage=serverAuth"], kafka="s", logs="needs clientAuth"),

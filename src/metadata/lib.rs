@@ -23,6 +23,8 @@ mod nodes;
 mod partition;
 mod partitions;
 mod petition;
+#[doc(hidden)]
+pub mod placement;
 pub mod quota;
 mod reassignment;
 mod record;

@@ -49,6 +49,12 @@ impl LonePlanner {
         self.follow(Arc::new(self.image().apply(&[record.into()]).unwrap()));
     }
 
+    /// Adds a broker to the cluster, or replaces the one with the same node id.
+    pub fn register(&mut self, broker: Registration) {
+        let record = NodeRecord::BrokerRegistered(broker);
+        self.follow(Arc::new(self.image().apply(&[record.into()]).unwrap()));
+    }
+
     pub fn image(&self) -> &Arc<MetadataImage> {
         &self.basis.image
     }

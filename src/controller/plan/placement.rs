@@ -1,10 +1,5 @@
-//! Assigns the replicas of new partitions to brokers.
-//!
-//! The leader is the broker that leads the fewest partitions of the topic. Ties go to the broker whose rack leads the fewest partitions of
-//! the topic, and then to the broker that leads the fewest partitions overall. Followers go to other racks where possible. The second
-//! replica takes over when the leader fails, so the second replicas of one leader's partitions are spread over the other brokers.
-//! A draining broker gets no new replicas. A faulty broker gets one only if the partition needs more brokers than are sound.
-//! `shard_spread` then decides which partition gets which of these replica lists.
+//! Assigns the replicas of new partitions to brokers, and validates explicit assignments. `BrokerLoads` chooses the brokers.
+//! A draining broker gets no new replicas. `shard_spread` decides which partition gets which of the chosen replica lists.
 
 use std::collections::BTreeMap;
 
@@ -13,6 +8,7 @@ use crate::error::LayoutError;
 use corelog_base::config::is_cordoned;
 use corelog_base::model::NodeId;
 use corelog_base::model::limits::PARTITIONS_PER_CLUSTER_MAX;
+use corelog_metadata::placement::BrokerLoads;
 use corelog_metadata::{MetadataImage, Partition, PartitionRecord};
 
 /// Whether `node` must get no new replicas.
@@ -20,63 +16,41 @@ pub fn is_draining(image: &MetadataImage, node: NodeId) -> bool {
     is_cordoned(&image.broker_settings(Some(node)))
 }
 
-#[derive(Clone)]
 pub(super) struct Placement {
-    /// The brokers that are not draining, sorted by node id.
-    brokers: Vec<Load>,
+    /// The brokers that are not draining.
+    loads: BrokerLoads,
+    shard_counts: BTreeMap<NodeId, u16>,
     draining: Vec<NodeId>,
     partition_count: usize,
-    /// The number of partitions for each pair of first and second replica.
-    successions: BTreeMap<(NodeId, NodeId), usize>,
-}
-
-#[derive(Clone, Copy)]
-struct Load {
-    node: NodeId,
-    /// Identifies the rack by the index of its first broker in `brokers`.
-    rack: usize,
-    is_fenced: bool,
-    is_faulty: bool,
-    shard_count: u16,
-    leader_count: usize,
-    replica_count: usize,
 }
 
 impl Placement {
     pub fn of(image: &MetadataImage) -> Self {
-        let counts = image.replica_counts();
         let registered = image.nodes().brokers();
         let (draining, open): (Vec<_>, Vec<_>) =
             registered.partition(|broker| is_draining(image, broker.node));
-        let brokers = open.iter().map(|broker| Load {
-            node: broker.node,
-            rack: open
-                .iter()
-                .take_while(|other| other.rack != broker.rack)
-                .count(),
-            is_fenced: broker.is_fenced,
-            is_faulty: image.nodes().fault(broker.node).is_some(),
-            shard_count: broker.shard_count,
-            leader_count: counts.preferred_count(broker.node),
-            replica_count: counts.replica_count(broker.node),
-        });
         Self {
-            brokers: brokers.collect(),
+            loads: BrokerLoads::of(image, &open),
+            shard_counts: open
+                .iter()
+                .map(|broker| (broker.node, broker.shard_count))
+                .collect(),
             draining: draining.iter().map(|broker| broker.node).collect(),
-            partition_count: counts.partition_count(),
-            successions: counts.successions().clone(),
+            partition_count: image.replica_counts().partition_count(),
         }
     }
 
     /// The number of registered brokers that are not draining.
     pub fn broker_count(&self) -> usize {
-        self.brokers.len()
+        self.loads.broker_count()
     }
 
     /// Adds planned partitions to the load counts.
     pub fn count(&mut self, partitions: &[PartitionRecord]) {
+        self.partition_count += partitions.len();
         for partition in partitions {
-            self.count_one(partition.replicas.iter().copied().map(NodeId));
+            self.loads
+                .count(partition.replicas.iter().copied().map(NodeId));
         }
     }
 
@@ -96,7 +70,7 @@ impl Placement {
         count: usize,
         replication_factor: i16,
     ) -> Result<Vec<PartitionRecord>, LayoutError> {
-        let brokers = self.brokers.len();
+        let brokers = self.broker_count();
         if replication_factor < 1 {
             return Err(LayoutError::ReplicationFactor);
         }
@@ -113,46 +87,14 @@ impl Placement {
             });
         }
         self.check_room(count)?;
-        let (mut led_by_broker, mut led_by_rack) = (vec![0; brokers], vec![0; brokers]);
         let present = present.into_iter();
         let present: Vec<_> = present.map(|partition| &partition.replicas[..]).collect();
-        for at in present
-            .iter()
-            .filter_map(|replicas| self.position(replicas[0]))
-        {
-            led_by_broker[at] += 1;
-            led_by_rack[self.brokers[at].rack] += 1;
-        }
-        let mut placed = self.clone();
-        let place_one = |_| {
-            let serving = placed
-                .brokers
-                .iter()
-                .enumerate()
-                .filter(|(_, it)| !it.is_fenced);
-            let least = serving.min_by_key(|(at, it)| {
-                (
-                    it.is_faulty,
-                    led_by_broker[*at],
-                    led_by_rack[it.rack],
-                    it.leader_count,
-                )
-            });
-            let (at, leader) = least.ok_or(LayoutError::AllFenced)?;
-            led_by_broker[at] += 1;
-            led_by_rack[leader.rack] += 1;
-            let replicas = placed.with_followers(at, replication_factor as usize);
-            placed.count_one(replicas.iter().copied());
-            Ok(replicas)
-        };
-        let new = (0..count)
-            .map(place_one)
-            .collect::<Result<_, LayoutError>>()?;
-        let shard_counts = self
-            .brokers
-            .iter()
-            .map(|load| (load.node, load.shard_count));
-        shard_spread::reorder(&shard_counts.collect(), &present, new)
+        let leaders: Vec<NodeId> = present.iter().map(|replicas| replicas[0]).collect();
+        let placed = self
+            .loads
+            .spread(&leaders, count, replication_factor as usize)
+            .ok_or(LayoutError::AllFenced)?;
+        shard_spread::reorder(&self.shard_counts, &present, placed)
             .iter()
             .map(|replicas| self.assigned(replicas, replicas.len()))
             .collect()
@@ -169,13 +111,14 @@ impl Placement {
             if self.draining.contains(&replica) {
                 return Err(LayoutError::Draining(replica));
             }
-            let at = self
-                .position(replica)
+            let is_fenced = self
+                .loads
+                .is_fenced(replica)
                 .ok_or(LayoutError::UnknownBroker(replica))?;
             if replicas[..index].contains(&replica) {
                 return Err(LayoutError::BrokerTwice(replica));
             }
-            serving.extend((!self.brokers[at].is_fenced).then_some(replica));
+            serving.extend((!is_fenced).then_some(replica));
         }
         match serving.first() {
             _ if replicas.is_empty() => Err(LayoutError::NoBroker),
@@ -191,63 +134,7 @@ impl Placement {
 
     /// Picks a sound, unfenced broker for one more replica of a partition that has `replicas`.
     pub fn add_follower(&mut self, replicas: &[NodeId]) -> Option<NodeId> {
-        let racks: Vec<_> = self
-            .brokers
-            .iter()
-            .filter(|it| replicas.contains(&it.node))
-            .map(|it| it.rack)
-            .collect();
-        let free = self
-            .brokers
-            .iter_mut()
-            .filter(|it| !it.is_fenced && !it.is_faulty && !replicas.contains(&it.node));
-        let least = free.min_by_key(|it| (racks.contains(&it.rack), it.replica_count))?;
-        least.replica_count += 1;
-        Some(least.node)
-    }
-
-    fn with_followers(&self, leader: usize, replication_factor: usize) -> Vec<NodeId> {
-        let mut free = self.brokers.clone();
-        free.rotate_left(leader);
-        let mut in_rack = vec![0; free.len()];
-        let mut next = 0;
-        let take_one = |index| {
-            let taken = free.remove(next);
-            in_rack[taken.rack] += 1;
-            let burden = |at: &usize| {
-                (
-                    free[*at].is_faulty,
-                    in_rack[free[*at].rack],
-                    free[*at].is_fenced,
-                    self.successions
-                        .get(&(taken.node, free[*at].node))
-                        .filter(|_| index == 0),
-                    free[*at].replica_count - free[*at].leader_count,
-                )
-            };
-            next = (0..free.len()).min_by_key(burden).unwrap_or(0);
-            taken.node
-        };
-        (0..replication_factor).map(take_one).collect()
-    }
-
-    fn count_one(&mut self, replicas: impl Iterator<Item = NodeId>) {
-        self.partition_count += 1;
-        let mut first = None;
-        for (index, replica) in replicas.enumerate() {
-            let first = *first.get_or_insert(replica);
-            if index == 1 {
-                *self.successions.entry((first, replica)).or_default() += 1;
-            }
-            if let Some(at) = self.position(replica) {
-                self.brokers[at].leader_count += usize::from(index == 0);
-                self.brokers[at].replica_count += 1;
-            }
-        }
-    }
-
-    fn position(&self, node: NodeId) -> Option<usize> {
-        self.brokers.binary_search_by_key(&node, |it| it.node).ok()
+        self.loads.add_follower(replicas)
     }
 }
 
@@ -282,21 +169,18 @@ mod tests {
 
     #[test]
     fn leaders_and_replicas_are_spread_over_brokers_and_racks() {
-        let mut placement = six_brokers();
-        let partitions = placement.spread(&[], 60, 3).unwrap();
+        let partitions = six_brokers().spread(&[], 60, 3).unwrap();
         assert_eq!(racks(partitions[..3].iter().filter_map(|it| it.leader)), 3);
         assert!(
             partitions
                 .iter()
                 .all(|it| racks(it.replicas.iter().copied()) == 3 && it.isr.len() == 3)
         );
-        placement.count(&partitions);
-        assert!(
-            placement
-                .brokers
-                .iter()
-                .all(|it| (it.leader_count, it.replica_count) == (10, 30))
-        );
+        for node in 0..6 {
+            let held = partitions.iter().filter(|it| it.replicas.contains(&node));
+            let led = partitions.iter().filter(|it| it.leader == Some(node));
+            assert_eq!((led.count(), held.count()), (10, 30));
+        }
     }
 
     #[test]
@@ -325,12 +209,17 @@ mod tests {
 
     #[test]
     fn topics_of_one_partition_go_round_the_brokers_that_serve() {
-        let mut placement = six_brokers();
-        placement.brokers[0].is_fenced = true;
+        let fenced = NodeRecord::BrokerRegistered(Registration {
+            is_fenced: true,
+            ..Registration::example(NodeId(0), Some("rack-0".into()))
+        });
+        let mut placement = Placement::of(&image_of_six().apply(&[fenced.into()]).unwrap());
+        let mut leaders = [0; 6];
         for _ in 0..10 {
-            placement.count(&placement.spread(&[], 1, 1).unwrap());
+            let partitions = placement.spread(&[], 1, 1).unwrap();
+            leaders[partitions[0].replicas[0] as usize] += 1;
+            placement.count(&partitions);
         }
-        let leaders: Vec<_> = placement.brokers.iter().map(|it| it.leader_count).collect();
         assert_eq!(leaders, [0, 2, 2, 2, 2, 2]);
         assert_eq!(
             placement.assigned(&[NodeId(0)], 1),
@@ -352,34 +241,19 @@ mod tests {
         );
     }
 
-    #[test]
-    fn what_a_lost_broker_led_is_shared_by_all_brokers_of_the_other_racks() {
-        let mut placement = six_brokers();
-        for count in [10, 7, 7] {
-            placement.count(&placement.spread(&[], count, 3).unwrap());
-        }
-        assert_eq!(placement.successions.len(), 6 * 4);
-        let counts: Vec<_> = placement
-            .brokers
-            .iter()
-            .map(|it| (it.leader_count, it.replica_count))
-            .collect();
-        // Spreading the second replicas may leave a broker with one replica more or less than its share.
-        assert!(
-            counts.iter().all(|it| matches!(it, (4, 11..=13))),
-            "{counts:?}"
-        );
-    }
-
     /// The first `broker_count` brokers, in one rack unless `has_racks`.
     fn with_shards(broker_count: usize, shard_count: u16, has_racks: bool) -> Placement {
-        let mut placement = six_brokers();
-        placement.brokers.truncate(broker_count);
-        for load in &mut placement.brokers {
-            load.shard_count = shard_count;
-            load.rack *= usize::from(has_racks);
-        }
-        placement
+        let register = |id| {
+            let rack = has_racks.then(|| format!("rack-{}", id / 2));
+            let broker = Registration {
+                shard_count,
+                ..Registration::example(NodeId(id), rack)
+            };
+            NodeRecord::BrokerRegistered(broker).into()
+        };
+        let records: Vec<MetadataRecord> = (0..broker_count as i32).map(register).collect();
+        let image = MetadataImage::new(ClusterId::from_bits(1));
+        Placement::of(&image.apply(&records).unwrap())
     }
 
     /// For each shard of a broker that has any: how many partitions have one of their first `depth` replicas there.

@@ -10,6 +10,7 @@ const PLAIN_INTERVAL: Duration = Duration::from_secs(5);
 
 pub struct Progress {
     is_terminal: bool,
+    is_quiet: bool,
     bar: ProgressBar,
     name: String,
     phase_began: Instant,
@@ -38,10 +39,20 @@ impl Progress {
         let bar = ProgressBar::with_draw_target(None, ProgressDrawTarget::hidden());
         Self {
             is_terminal: std::io::stderr().is_terminal(),
+            is_quiet: false,
             bar,
             name: String::new(),
             phase_began: Instant::now(),
             last_plain: Instant::now(),
+        }
+    }
+
+    /// Shows only notes.
+    pub fn quiet() -> Self {
+        Self {
+            is_terminal: false,
+            is_quiet: true,
+            ..Self::new()
         }
     }
 
@@ -51,6 +62,9 @@ impl Progress {
         self.name = name.to_owned();
         self.phase_began = Instant::now();
         self.last_plain = self.phase_began;
+        if self.is_quiet {
+            return;
+        }
         if !self.is_terminal {
             eprintln!("{name}");
             return;
@@ -75,7 +89,7 @@ impl Progress {
         if self.is_terminal {
             self.bar.set_position(done.units());
             self.bar.set_message(message.to_owned());
-        } else if self.last_plain.elapsed() >= PLAIN_INTERVAL {
+        } else if !self.is_quiet && self.last_plain.elapsed() >= PLAIN_INTERVAL {
             let elapsed = self.phase_began.elapsed();
             eprintln!("  {:.0} s: {message}", elapsed.as_secs_f64());
             self.last_plain = Instant::now();

@@ -1,6 +1,8 @@
 //! The flags of `corelog-perf run`. `plan` merges them with the driver and the workload, and validates the result.
 
 use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use clap::{Args, Parser, ValueEnum};
@@ -49,8 +51,23 @@ const CONSUMERS: &str = "Consumers";
 const MEASURED: &str = "Audit, broker resources and baselines";
 const REPORT: &str = "Report";
 
+/// What another subcommand sets for a run that is one of its parts.
+#[derive(Clone, Default)]
+pub struct Embedding {
+    /// Shows no progress, only warnings.
+    pub is_quiet: bool,
+    /// Measures brokers only through `--broker-metrics`, even if they run on this machine.
+    pub ignores_processes: bool,
+    /// Runs with the same number may use a worker at the same time.
+    pub worker_group: Option<u64>,
+    /// Once set, the load ends as if its duration had passed, and the audit follows.
+    pub ends_load: Arc<AtomicBool>,
+}
+
 #[derive(Args)]
 pub struct RunArgs {
+    #[arg(skip)]
+    pub embedding: Embedding,
     /// The whole command line, for the report
     #[arg(skip)]
     pub argv: Vec<String>,

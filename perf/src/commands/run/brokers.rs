@@ -73,7 +73,7 @@ impl Brokers {
     pub fn find(arguments: &RunArgs, bootstrap: &str, cluster: &[(i32, BrokerAddress)]) -> Self {
         let addresses = std::iter::once(bootstrap).chain(cluster.iter().map(|(_, it)| &*it.0));
         let mut processes: Vec<(Pid, Option<SocketAddr>)> = Vec::new();
-        if arguments.broker_pid.is_empty() {
+        if arguments.broker_pid.is_empty() && !arguments.embedding.ignores_processes {
             for (pid, address) in addresses.filter_map(listener_at) {
                 if processes.iter().all(|(known, _)| *known != pid) {
                     processes.push((pid, Some(address)));

@@ -1,5 +1,6 @@
 //! Crews at work: the main thread watches the clock, the broker's CPU and what the crews tell.
 
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -48,6 +49,7 @@ struct Watch {
     brought: Vec<Option<Brought>>,
     lost: Option<WorkerError>,
     is_stopped: bool,
+    is_ending: bool,
     opened: Option<Meter>,
     closed: Option<Meter>,
     released: bool,
@@ -102,6 +104,7 @@ impl Run<'_> {
             brought: controls.iter().map(|_| None).collect(),
             lost: None,
             is_stopped: false,
+            is_ending: false,
             opened: None,
             closed: None,
             released: false,
@@ -111,6 +114,15 @@ impl Run<'_> {
             if !watch.is_stopped && (self.interrupt.is_asked() || watch.lost.is_some()) {
                 controls.iter().for_each(HandControl::stop);
                 watch.is_stopped = true;
+            }
+            if !watch.is_ending && self.arguments.embedding.ends_load.load(Relaxed) {
+                controls
+                    .iter()
+                    .for_each(|control| control.enter(LoadStage::Ending));
+                course
+                    .timeline
+                    .end_at(self.clock.now_ns().saturating_sub(start_ns));
+                watch.is_ending = true;
             }
             if let Some(backlog) = &mut course.backlog {
                 let elapsed_ns = self.clock.now_ns().saturating_sub(start_ns);

@@ -121,10 +121,10 @@ pub struct Crews(Vec<Helper>);
 
 impl Crews {
     /// Takes every worker for this run.
-    pub fn open(workers: &[String], clock: Clock) -> Result<Self, WorkerError> {
+    pub fn open(workers: &[String], clock: Clock, group: Option<u64>) -> Result<Self, WorkerError> {
         let open = |address: &String| {
             Ok(Helper {
-                link: Link::open(address, clock)?,
+                link: Link::open_in_group(address, clock, group)?,
                 clock: None,
                 producers: Vec::new(),
                 cpu_s: 0.0,

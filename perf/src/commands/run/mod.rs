@@ -147,7 +147,11 @@ fn run(
 ) -> Result<Finished, RunError> {
     let started_unix_ms = unix_ms_now();
     let clock = Clock::start();
-    let mut progress = Progress::new();
+    let mut progress = if arguments.embedding.is_quiet {
+        Progress::quiet()
+    } else {
+        Progress::new()
+    };
     if !plan.not_applied.is_empty() {
         let names = plan.not_applied.join(", ");
         progress.note(&format!(
@@ -155,7 +159,7 @@ fn run(
         ));
     }
     progress.phase("connecting", None);
-    let crews = Crews::open(&plan.workers, clock)?;
+    let crews = Crews::open(&plan.workers, clock, arguments.embedding.worker_group)?;
     let cluster = Cluster::connect(&plan.bootstrap)?;
     let brokers = cluster.brokers()?;
     let measured_brokers = Brokers::find(arguments, cluster.bootstrap(), &brokers);

@@ -11,18 +11,22 @@ use super::report::ReplicationCosts;
 use super::stretch::{self, Shape, Stretch};
 use crate::input::interrupt::Interrupt;
 use crate::kafka::client::cluster::Cluster;
+use crate::kafka::client::connection::security;
+use crate::probe::broker_metrics::MetricsUrl;
 use crate::results::report::Report;
 
 const COPIES: u16 = 3;
 const FOLLOWERS: f64 = COPIES as f64 - 1.0;
 
 pub struct Copies<'a> {
-    /// With the leader as the bootstrap, which makes it the first broker of each report.
+    /// With the leader as the bootstrap and the first metrics page, which makes it the first broker of each report.
     flags: UnitCostsArgs,
     interrupt: &'a Interrupt,
     quiet: &'a Quiet<'a>,
     cluster: Cluster,
     brokers: Vec<i32>,
+    /// Of the runs in which one broker leads all partitions.
+    led_bytes_per_s_max: u64,
     stretches: Vec<Stretch>,
 }
 
@@ -36,18 +40,35 @@ struct Used {
 }
 
 impl<'a> Copies<'a> {
-    /// None: there are too few brokers, or only one is watched.
+    /// None: there are too few brokers, only one is watched, or their metrics pages do not name their nodes. `cluster_bytes_per_s`: a rate that the
+    /// cluster takes with ease.
     pub fn of(
         flags: &UnitCostsArgs,
         interrupt: &'a Interrupt,
         quiet: &'a Quiet<'a>,
+        cluster_bytes_per_s: f64,
     ) -> Result<Option<Self>, UnitCostsError> {
         let cluster = Cluster::connect(&flags.bootstrap)?;
         let (brokers, addresses): (Vec<_>, Vec<_>) = cluster.brokers()?.into_iter().unzip();
-        let is_possible = brokers.len() >= COPIES.into() && flags.broker_pid.is_none();
-        Ok(is_possible.then(|| Self {
+        if brokers.len() < COPIES.into() || flags.broker_pid.is_some() {
+            return Ok(None);
+        }
+        let (mut broker_metrics, mut led_bytes_per_s_max) =
+            (flags.broker_metrics.clone(), u64::MAX);
+        if !broker_metrics.is_empty() {
+            let is_of_leader = |url: &MetricsUrl| matches!(url.machine(&security()), Ok(Some(machine)) if machine.node_id == brokers[0]);
+            let Some(leader) = broker_metrics.iter().position(is_of_leader) else {
+                return Ok(None);
+            };
+            broker_metrics.swap(0, leader);
+            // On a machine of its own, a broker takes only its share of the cluster's rate.
+            led_bytes_per_s_max = cluster_bytes_per_s as u64 / brokers.len() as u64;
+        }
+        Ok(Some(Self {
+            led_bytes_per_s_max,
             flags: UnitCostsArgs {
                 bootstrap: addresses[0].0.clone(),
+                broker_metrics,
                 ..flags.clone()
             },
             interrupt,
@@ -141,6 +162,9 @@ impl<'a> Copies<'a> {
         let used = self.run(&Shape {
             name: format!("{}, one leader, {} followers", shape.name, copies - 1),
             topic: Some(topic.clone()),
+            rate_bytes_per_s: shape
+                .rate_bytes_per_s
+                .map(|rate| rate.min(self.led_bytes_per_s_max)),
             copies,
             ..shape.clone()
         });
@@ -156,7 +180,7 @@ impl<'a> Copies<'a> {
 }
 
 impl Used {
-    /// None unless all brokers are processes of this machine.
+    /// None unless all brokers were measured.
     fn of(report: &Report, broker_count: usize) -> Option<Self> {
         let step = report
             .steps
@@ -165,11 +189,15 @@ impl Used {
         let (cpu, network) = (&step.cpu, &step.network);
         let first_cpu_s = cpu.brokers[0].used.as_ref()?.cpu_s / cpu.payload_gb;
         let of_clients = network.client_sent_bytes + network.client_received_bytes;
-        let between_bytes = network
-            .interface
-            .as_ref()?
-            .sent_bytes
-            .saturating_sub(of_clients);
+        let between_bytes = match cpu.broker.as_ref()?.replication_sent_bytes {
+            Some(bytes) => bytes,
+            // The brokers share this machine's loopback interface with the client.
+            None => network
+                .interface
+                .as_ref()?
+                .sent_bytes
+                .saturating_sub(of_clients),
+        };
         Some(Self {
             first_cpu_s,
             others_cpu_s: cpu.broker_cpu_s_per_gb? - first_cpu_s,

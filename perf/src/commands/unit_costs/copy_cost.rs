@@ -12,7 +12,7 @@ pub struct CopyCost {
     pub follow_cpu_s_per_gb: f64,
     /// By each copy: with the framing of records, indexes, and blocks that are written twice.
     pub written_per_byte: f64,
-    /// Between the leader and each follower, both ways, with the headers of TCP.
+    /// Between the leader and each follower, both ways. Includes TCP's headers, unless it comes from metrics pages.
     pub wire_per_byte: f64,
     /// From the producer. A log keeps it as it is.
     pub framed_per_byte: f64,

@@ -49,9 +49,17 @@ pub enum UnitCostsError {
     )]
     FlushIncomplete { attempts: usize },
     #[error(
-        "cannot measure the broker's CPU and memory: found no readable broker process on this machine; set --broker-pid"
+        "cannot measure the broker's CPU and memory: found no readable broker process on this machine; set --broker-pid, \
+         or --broker-metrics for remote brokers"
     )]
     NoCpu,
+    #[error(
+        "--broker-metrics must name each broker's endpoint once: the cluster has {broker_count}, but {page_count} are named"
+    )]
+    PageCount {
+        broker_count: usize,
+        page_count: usize,
+    },
     #[error(transparent)]
     Client(#[from] ClientError),
     #[error("interrupted")]
@@ -65,6 +73,7 @@ impl UnitCostsError {
             Self::Zero { .. }
             | Self::Occupied(_)
             | Self::Security(_)
+            | Self::PageCount { .. }
             | Self::RateTooHigh { .. }
             | Self::CommandLine { .. } => true,
             Self::Run { source, .. } => source.is_usage(),

@@ -9,6 +9,7 @@ use corelog_client::security::SecurityArguments;
 use super::error::UnitCostsError;
 use crate::input::bootstrap;
 use crate::input::quantity;
+use crate::probe::broker_metrics::MetricsUrl;
 use crate::results::report::check_free;
 
 #[derive(Args, Clone)]
@@ -16,7 +17,13 @@ pub struct UnitCostsArgs {
     /// The whole command line, for the report
     #[arg(skip)]
     pub argv: Vec<String>,
-    /// Bootstrap server; the broker should be otherwise idle. With three or more local brokers, their CPU time is summed and
+    /// Replaces the 50MB/s in the default of --rate
+    #[arg(skip)]
+    pub preferred_bytes_per_s: Option<u64>,
+    /// The runs show no progress of their own
+    #[arg(skip)]
+    pub is_quiet: bool,
+    /// Bootstrap server; the broker should be otherwise idle. With three or more brokers, their CPU time is summed and
     /// replication costs are measured too
     #[arg(long, short, default_value_t = bootstrap::unnamed(), value_parser = bootstrap::parse)]
     pub bootstrap: String,
@@ -27,6 +34,23 @@ pub struct UnitCostsArgs {
     /// Process id of the local broker [default: the process that listens on the bootstrap port]
     #[arg(long)]
     pub broker_pid: Option<u32>,
+    /// The admin endpoint of every broker, separated by commas, such as http://10.0.0.1:9644. The brokers are then measured through
+    /// their metrics and may be on other machines
+    #[arg(
+        long,
+        value_delimiter = ',',
+        value_name = "URL",
+        conflicts_with = "broker_pid"
+    )]
+    pub broker_metrics: Vec<MetricsUrl>,
+    /// Generate the load on these 'corelog-perf worker' processes (HOST:PORT, separated by commas)
+    #[arg(
+        long,
+        value_name = "ADDRESSES",
+        value_delimiter = ',',
+        conflicts_with = "tls_bootstrap"
+    )]
+    pub workers: Vec<String>,
     /// Produce rate of the fixed-rate runs. Costs fall as a broker gets busier, so choose a rate close to the one you plan for. A
     /// first short run finds the broker's maximum with small batches, and a rate above 90 % of that maximum is rejected [default:
     /// 50MB/s, or half of the maximum if that is less]

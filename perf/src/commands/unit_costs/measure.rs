@@ -1,5 +1,6 @@
 //! The order of the runs, and what comes of them.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::copies::Copies;
@@ -18,6 +19,7 @@ use super::stretch::{self, Measures, Shape, Stretch};
 use super::tls::{self, TlsCost};
 use crate::input::interrupt::Interrupt;
 use crate::input::quantity::Bytes;
+use crate::kafka::client::cluster::Cluster;
 use crate::kafka::client::connection::SecurityScope;
 use crate::results::report::{ReadKind, ReadReport, Report};
 
@@ -58,9 +60,10 @@ pub fn measure(
     flags.check()?;
     let (flags, tls_flags) = &tls::split(flags)?;
     let _security = SecurityScope::enter(flags.security.load()?);
+    check_pages(flags)?;
     let probe = probe(flags);
     let quiet = Quiet::learn(flags, &probe, interrupt)?;
-    let rate = paced_rate(flags, &probe, interrupt)?;
+    let (rate, max_bytes_per_s) = paced_rate(flags, &probe, interrupt)?;
     let paced = |batch_bytes: u64, has_consumer: bool| Shape {
         name: format!(
             "batches of {}{}",
@@ -132,10 +135,15 @@ pub fn measure(
         stretches.extend(more);
     }
     let of_copies = BATCH_BYTES.map(|it| paced(it, false));
-    let (replication, more) = Copies::of(flags, interrupt, &quiet)?
-        .map(|it| it.measure(&of_copies, &of_check, &costs))
-        .transpose()?
-        .unzip();
+    let (replication, more) = Copies::of(
+        flags,
+        interrupt,
+        &quiet,
+        max_bytes_per_s * DEFAULT_SHARE_MAX,
+    )?
+    .map(|it| it.measure(&of_copies, &of_check, &costs))
+    .transpose()?
+    .unzip();
     stretches.extend(more.into_iter().flatten());
     let disk_writes = DiskWrites {
         flags,
@@ -164,6 +172,26 @@ pub fn measure(
     ))
 }
 
+/// A sum that lacks a broker, or counts one twice, would give wrong costs.
+fn check_pages(flags: &UnitCostsArgs) -> Result<(), UnitCostsError> {
+    let pages = &flags.broker_metrics;
+    if pages.is_empty() {
+        return Ok(());
+    }
+    let broker_count = Cluster::connect(&flags.bootstrap)?.brokers()?.len();
+    let distinct: BTreeSet<_> = pages.iter().map(ToString::to_string).collect();
+    match [pages.len(), distinct.len()]
+        .into_iter()
+        .find(|count| *count != broker_count)
+    {
+        Some(page_count) => Err(UnitCostsError::PageCount {
+            broker_count,
+            page_count,
+        }),
+        None => Ok(()),
+    }
+}
+
 fn probe(flags: &UnitCostsArgs) -> Shape {
     let [.., smallest] = BATCH_BYTES;
     Shape {
@@ -183,24 +211,25 @@ fn probe(flags: &UnitCostsArgs) -> Shape {
     }
 }
 
-/// The rate of all paced runs. Known before anything is measured, and with it that the broker's CPU can be seen at all.
+/// The rate of all paced runs, and the maximum. Known before anything is measured, and with it that the broker's CPU can be seen at all.
 fn paced_rate(
     flags: &UnitCostsArgs,
     shape: &Shape,
     interrupt: &Interrupt,
-) -> Result<u64, UnitCostsError> {
+) -> Result<(u64, f64), UnitCostsError> {
     let (probe, _) = stretch::run(flags, shape, interrupt)?;
-    let rate = rate_of(flags.rate, probe.produced_mb_per_s)?;
+    let preferred = flags.preferred_bytes_per_s.unwrap_or(RATE_DEFAULT);
+    let rate = rate_of(flags.rate, preferred, probe.produced_mb_per_s)?;
     eprintln!(
         "fixed-rate runs use {:.1} MB/s; the maximum is {:.1} MB/s",
         rate as f64 / 1e6,
         probe.produced_mb_per_s
     );
-    Ok(rate)
+    Ok((rate, probe.produced_mb_per_s * 1e6))
 }
 
 /// What was asked for, if it leaves the broker room, or else what does.
-fn rate_of(asked: Option<u64>, takes_mb_per_s: f64) -> Result<u64, UnitCostsError> {
+fn rate_of(asked: Option<u64>, preferred: u64, takes_mb_per_s: f64) -> Result<u64, UnitCostsError> {
     if takes_mb_per_s < TAKES_MB_PER_S_MIN {
         return Err(UnitCostsError::TakesTooLittle { takes_mb_per_s });
     }
@@ -214,7 +243,7 @@ fn rate_of(asked: Option<u64>, takes_mb_per_s: f64) -> Result<u64, UnitCostsErro
             batch: Bytes(BATCH_BYTES[BATCH_BYTES.len() - 1]),
         }),
         Some(asked) => Ok(asked),
-        None => Ok(RATE_DEFAULT.min((takes * DEFAULT_SHARE_MAX) as u64)),
+        None => Ok(preferred.min((takes * DEFAULT_SHARE_MAX) as u64)),
     }
 }
 
@@ -334,7 +363,9 @@ fn whole(flags: &UnitCostsArgs, parts: Parts, last: Report) -> UnitCostsReport {
         .filter(|_| parts.replication.is_none())
         .map(|cost| Absent {
             cost,
-            reason: "needs three brokers on this machine, and no --broker-pid".to_owned(),
+            reason:
+                "needs three brokers, local or with Corelog's --broker-metrics, and no --broker-pid"
+                    .to_owned(),
         })
         .collect();
     let write_factors = parts.write_factors.unwrap_or_else(|reason| {
@@ -360,7 +391,7 @@ fn whole(flags: &UnitCostsArgs, parts: Parts, last: Report) -> UnitCostsReport {
         .iter()
         .map(|stretch| stretch.others)
         .fold(0.0, f64::max);
-    if others > OTHERS_NOTED {
+    if others > OTHERS_NOTED && !last.provenance.broker.is_remote {
         remarks.push(format!(
             "Other processes used up to {:.0} % of this machine's CPU, which may have raised the costs.",
             others * 100.0
@@ -506,12 +537,15 @@ mod tests {
 
     #[test]
     fn a_rate_that_leaves_the_broker_no_room_is_refused_and_the_default_is_a_lower_one() {
-        assert_eq!(rate_of(None, 1_000.0).unwrap(), 50_000_000);
-        assert_eq!(rate_of(None, 22.0).unwrap(), 11_000_000);
-        assert_eq!(rate_of(Some(15_000_000), 22.0).unwrap(), 15_000_000);
-        let refused = rate_of(Some(50_000_000), 22.0).unwrap_err();
+        assert_eq!(rate_of(None, RATE_DEFAULT, 1_000.0).unwrap(), 50_000_000);
+        assert_eq!(rate_of(None, RATE_DEFAULT, 22.0).unwrap(), 11_000_000);
+        assert_eq!(
+            rate_of(Some(15_000_000), RATE_DEFAULT, 22.0).unwrap(),
+            15_000_000
+        );
+        let refused = rate_of(Some(50_000_000), RATE_DEFAULT, 22.0).unwrap_err();
         assert!(refused.is_usage());
-        assert!(!rate_of(None, 0.5).unwrap_err().is_usage());
+        assert!(!rate_of(None, RATE_DEFAULT, 0.5).unwrap_err().is_usage());
         let text = refused.to_string();
         assert!(
             text.contains("maximum is 22.0 MB/s") && text.contains("--rate 19MB/s"),

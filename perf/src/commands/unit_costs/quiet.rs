@@ -13,14 +13,22 @@ const LOOK: Duration = Duration::from_millis(400);
 /// After so many the next run begins all the same.
 const LOOKS_MAX: usize = 50;
 /// Beyond the wake-ups of brokers that have had no load yet. These tell in a moment what CPU time, in steps of 10 ms, does not.
-const MORE_WAKE_UPS_SHARE: f64 = 0.3;
 const MORE_WAKE_UPS_PER_S: f64 = 100.0;
+/// Metrics pages have no wake-ups. There each broker may use one step of CPU time more.
+const CPU_STEP_S: f64 = 0.01;
+const MORE_SHARE: f64 = 0.3;
 
 pub struct Quiet<'a> {
     arguments: RunArgs,
     bootstrap: &'a str,
     interrupt: &'a Interrupt,
-    wake_ups_per_s_max: f64,
+    activity_max: f64,
+}
+
+/// Wake-ups per second, or cores where those are not known.
+struct Activity {
+    level: f64,
+    noise: f64,
 }
 
 impl<'a> Quiet<'a> {
@@ -34,26 +42,38 @@ impl<'a> Quiet<'a> {
             arguments: run_arguments(flags, first)?,
             bootstrap: &flags.bootstrap,
             interrupt,
-            wake_ups_per_s_max: MORE_WAKE_UPS_PER_S,
+            activity_max: 0.0,
         };
-        quiet.wake_ups_per_s_max += (1.0 + MORE_WAKE_UPS_SHARE) * quiet.wake_ups_per_s()?;
+        quiet.arguments.embedding.ignores_processes = false;
+        let idle = quiet.activity()?;
+        quiet.activity_max = (1.0 + MORE_SHARE) * idle.level + idle.noise;
         Ok(quiet)
     }
 
     pub fn wait(&self) -> Result<(), UnitCostsError> {
         for _ in 0..LOOKS_MAX {
-            if self.wake_ups_per_s()? <= self.wake_ups_per_s_max {
+            if self.activity()?.level <= self.activity_max {
                 break;
             }
         }
         Ok(())
     }
 
-    fn wake_ups_per_s(&self) -> Result<f64, UnitCostsError> {
+    fn activity(&self) -> Result<Activity, UnitCostsError> {
         let (seconds, cpu) = run::idle(&self.arguments, self.bootstrap, LOOK, self.interrupt)?;
         if self.interrupt.is_asked() {
             return Err(UnitCostsError::Interrupted);
         }
-        Ok(cpu.broker.and_then(|it| it.voluntary_switches).unwrap_or(0) as f64 / seconds)
+        let used = cpu.broker.unwrap_or_default();
+        Ok(match used.voluntary_switches {
+            Some(count) => Activity {
+                level: count as f64 / seconds,
+                noise: MORE_WAKE_UPS_PER_S,
+            },
+            None => Activity {
+                level: used.cpu_s / seconds,
+                noise: CPU_STEP_S * (cpu.brokers.len() + 1) as f64 / seconds,
+            },
+        })
     }
 }

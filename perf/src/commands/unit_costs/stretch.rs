@@ -94,6 +94,20 @@ pub fn run_arguments(flags: &UnitCostsArgs, shape: &Shape) -> Result<RunArgs, Un
     if let Some(pid) = flags.broker_pid {
         flag("broker-pid", pid.to_string());
     }
+    for url in &flags.broker_metrics {
+        flag("broker-metrics", url.to_string());
+    }
+    // The flush after a run for disk writes relies on one producer that visits every partition.
+    let client_count = match shape.measures {
+        Measures::Cpu => flags.workers.len().clamp(1, shape.partitions as usize),
+        Measures::DiskWrites => 1,
+    };
+    for worker in flags.workers.iter().take(client_count) {
+        flag("workers", worker.clone());
+    }
+    if client_count > 1 {
+        flag("producers", client_count.to_string());
+    }
     flag("rate", rate);
     flag("duration", format!("{}ms", shape.duration.as_millis()));
     flag("batch-bytes", shape.batch_bytes.to_string());
@@ -109,7 +123,10 @@ pub fn run_arguments(flags: &UnitCostsArgs, shape: &Shape) -> Result<RunArgs, Un
     }
     flag("linger-ms", LINGER_MS.to_string());
     flag("partitions", shape.partitions.to_string());
-    flag("consumers", u32::from(shape.has_consumer).to_string());
+    flag(
+        "consumers",
+        (usize::from(shape.has_consumer) * client_count).to_string(),
+    );
     flag("audit", "watermark".to_owned());
     flag("baseline-seconds", "0s".to_owned());
     if shape.copies > 1 {
@@ -130,6 +147,8 @@ pub fn run_arguments(flags: &UnitCostsArgs, shape: &Shape) -> Result<RunArgs, Un
     let mut run = RunArgs::from_argv(argv).map_err(|error| refused(error.to_string()))?;
     // Parsing applies $CORELOG_COMMAND_CONFIG, which is not meant for the plaintext runs beside --tls-bootstrap.
     run.security.clone_from(&flags.security);
+    run.embedding.is_quiet = flags.is_quiet;
+    run.embedding.ignores_processes = !flags.broker_metrics.is_empty();
     run.plan().map_err(|error| refused(error.to_string()))?;
     Ok(run)
 }
@@ -252,6 +271,21 @@ mod tests {
             (32_768, 32_768, 1)
         );
         assert!(plan.linger.as_millis() > 1_000);
+    }
+
+    #[test]
+    fn a_remote_run_reads_only_metrics_pages_and_gives_each_worker_a_producer_and_a_consumer() {
+        let flags = flags(&[
+            "--broker-metrics=http://a:1,http://b:1",
+            "--workers=c:1,d:1",
+        ]);
+        let run = run_arguments(&flags, &shape()).unwrap();
+        assert!(run.embedding.ignores_processes && run.broker_metrics == flags.broker_metrics);
+        let plan = run.plan().unwrap();
+        assert_eq!(
+            (plan.workers.len(), plan.producers, plan.consumers),
+            (2, 2, 2)
+        );
     }
 
     #[test]

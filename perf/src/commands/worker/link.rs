@@ -65,6 +65,15 @@ impl LinkControl {
 impl Link {
     /// Takes the worker for this run.
     pub fn open(address: &str, clock: Clock) -> Result<Self, WorkerError> {
+        Self::open_in_group(address, clock, None)
+    }
+
+    /// Shares the worker with the other runs of `group`.
+    pub fn open_in_group(
+        address: &str,
+        clock: Clock,
+        group: Option<u64>,
+    ) -> Result<Self, WorkerError> {
         let not_there = |source| WorkerError::Connect {
             address: address.to_owned(),
             source,
@@ -78,6 +87,7 @@ impl Link {
         let ours = ToolVersion::this();
         let greeting = Greeting {
             coordinator: ours.clone(),
+            group,
         };
         writer.write(&greeting).map_err(no_worker)?;
         let answer: GreetingAnswer = reader.read(GREETING_BYTES_MAX).map_err(no_worker)?;

@@ -13,7 +13,7 @@ use crate::load::load_stage::LoadStage;
 use crate::probe::cpu::{CpuUse, MachineShare};
 use crate::results::report::provenance::{Machine, Tool};
 
-pub const PROTOCOL_VERSION: u32 = 7;
+pub const PROTOCOL_VERSION: u32 = 8;
 
 /// Which build this is. Only the same builds work together, for records and figures mean the same only to them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,10 +45,12 @@ impl fmt::Display for ToolVersion {
     }
 }
 
-/// The first frame, from the coordinator. Its form stays the same in all versions, as does the answer's.
+/// The first frame, from the coordinator. Every version can read it and the answer.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Greeting {
     pub coordinator: ToolVersion,
+    /// Runs of the same group may use the worker at the same time.
+    pub group: Option<u64>,
 }
 
 /// The second frame, from the worker.

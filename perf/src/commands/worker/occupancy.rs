@@ -1,4 +1,4 @@
-//! A worker serves one run at a time.
+//! A worker serves one run at a time, or the runs of one group.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
@@ -11,7 +11,14 @@ const WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// Whose run it is.
 #[derive(Clone, Default)]
-pub struct Occupancy(Arc<Mutex<Option<String>>>);
+pub struct Occupancy(Arc<Mutex<Option<Holder>>>);
+
+#[derive(Debug)]
+struct Holder {
+    name: String,
+    group: Option<u64>,
+    run_count: usize,
+}
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the worker is busy with a run from {by}")]
@@ -21,36 +28,49 @@ pub struct Occupied {
 
 /// Free again when it is dropped.
 #[derive(Debug)]
-pub struct Place<'a>(&'a Mutex<Option<String>>);
+pub struct Place<'a>(&'a Mutex<Option<Holder>>);
 
 impl Occupancy {
     /// The run before may just be ending.
-    pub fn take(&self, name: &str) -> Result<Place<'_>, Occupied> {
+    pub fn take(&self, name: &str, group: Option<u64>) -> Result<Place<'_>, Occupied> {
         let until = Instant::now() + WAIT_MAX;
         loop {
-            match self.try_take(name) {
+            match self.try_take(name, group) {
                 Err(_) if Instant::now() < until => thread::sleep(LOOK_EVERY),
                 place => return place,
             }
         }
     }
 
-    fn try_take(&self, name: &str) -> Result<Place<'_>, Occupied> {
+    fn try_take(&self, name: &str, group: Option<u64>) -> Result<Place<'_>, Occupied> {
         // A session that panicked has left its place.
-        let mut by = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        match &*by {
-            Some(by) => Err(Occupied { by: by.clone() }),
+        let mut holder = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        match &mut *holder {
+            Some(holder) if group.is_some() && holder.group == group => holder.run_count += 1,
+            Some(holder) => {
+                return Err(Occupied {
+                    by: holder.name.clone(),
+                });
+            }
             None => {
-                *by = Some(name.to_owned());
-                Ok(Place(&self.0))
+                *holder = Some(Holder {
+                    name: name.to_owned(),
+                    group,
+                    run_count: 1,
+                })
             }
         }
+        Ok(Place(&self.0))
     }
 }
 
 impl Drop for Place<'_> {
     fn drop(&mut self) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        let mut holder = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        holder.take_if(|holder| {
+            holder.run_count -= 1;
+            holder.run_count == 0
+        });
     }
 }
 
@@ -61,12 +81,26 @@ mod tests {
     #[test]
     fn a_second_run_is_refused_until_the_first_is_over() {
         let occupancy = Occupancy::default();
-        let first = occupancy.take("a").expect("it is free");
+        let first = occupancy.take("a", None).expect("it is free");
         assert_eq!(
-            occupancy.take("b").expect_err("it is not free").to_string(),
+            occupancy
+                .take("b", None)
+                .expect_err("it is not free")
+                .to_string(),
             "the worker is busy with a run from a"
         );
         drop(first);
-        assert!(occupancy.take("b").is_ok());
+        assert!(occupancy.take("b", None).is_ok());
+    }
+
+    #[test]
+    fn the_runs_of_a_group_share_the_worker_until_the_last_is_over() {
+        let occupancy = Occupancy::default();
+        let [first, second] = ["a", "b"].map(|name| occupancy.try_take(name, Some(7)).unwrap());
+        drop(first);
+        assert!(occupancy.try_take("c", Some(8)).is_err());
+        assert!(occupancy.try_take("c", None).is_err());
+        drop(second);
+        assert!(occupancy.try_take("c", None).is_ok());
     }
 }

@@ -62,7 +62,7 @@ impl Session {
         let (theirs, ours) = (greeting.coordinator, ToolVersion::this());
         let taken = if theirs == ours {
             occupancy
-                .take(name)
+                .take(name, greeting.group)
                 .map_err(|occupied| occupied.to_string())
         } else {
             Err(format!(

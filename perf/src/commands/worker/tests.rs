@@ -235,6 +235,7 @@ fn another_version_is_refused_by_either_side_and_both_versions_are_named() {
     writer
         .write(&Greeting {
             coordinator: other.clone(),
+            group: None,
         })
         .expect("it is written");
     let answer: GreetingAnswer = reader.read(GREETING_BYTES_MAX).expect("an answer");

@@ -10,6 +10,7 @@ use corelog_client::security::SecurityArguments;
 
 use crate::commands::commits::CommitsArgs;
 use crate::commands::local::LocalArgs;
+use crate::commands::reproduce::ReproduceArgs;
 use crate::commands::rerun::RerunArgs;
 use crate::commands::series::VersusArgs;
 use crate::commands::sizing::SizeArgs;
@@ -23,7 +24,7 @@ const EXIT_CODES: &str = "Exit codes:
   0    success
   1    the measurement failed or did not finish, or no broker is reachable
   2    invalid arguments or input files
-  3    a check failed: the audit, a --fail-on limit, or the check of the unit costs
+  3    a check failed: the audit, a --fail-on limit, the check of the unit costs, or a check of reproduce
   130  aborted by a second Ctrl-C";
 
 #[derive(Parser)]
@@ -45,6 +46,8 @@ pub enum Command {
     Size(Box<SizeArgs>),
     /// Measure a broker's CPU cost per byte, request and partition, as input for `size`
     UnitCosts(UnitCostsArgs),
+    /// Run the reference estimate of 1 GB/s on an existing cluster, and compare each broker's load with a prediction
+    Reproduce(Box<ReproduceArgs>),
     /// Measure the rate, latency and CPU cost of offset commits
     Commits(CommitsArgs),
     /// List the built-in workloads

@@ -22,6 +22,7 @@ use crate::baseline::BaselinePlan;
 use crate::cli::{BaselineArgs, Cli, Command, CompareArgs, NullBrokerArgs, ShowArgs, WorkerArgs};
 use crate::commands::commits::{self, CommitsArgs};
 use crate::commands::local::{self, LocalArgs, LocalError};
+use crate::commands::reproduce::{self, ReproduceArgs};
 use crate::commands::rerun::{self, RerunArgs};
 use crate::commands::run::{self, Finished};
 use crate::commands::series::{self, Series, VersusArgs};
@@ -57,6 +58,10 @@ fn main() -> ExitCode {
         Command::UnitCosts(mut arguments) => {
             arguments.argv = std::env::args().collect();
             unit_costs(&arguments)
+        }
+        Command::Reproduce(mut arguments) => {
+            arguments.argv = std::env::args().collect();
+            reproduce(&arguments)
         }
         Command::Commits(mut arguments) => {
             arguments.argv = std::env::args().collect();
@@ -293,6 +298,31 @@ fn unit_costs(arguments: &UnitCostsArgs) -> ExitCode {
     match report.valid {
         true => ExitCode::SUCCESS,
         false => ExitCode::from(EXIT_NOT_GOOD),
+    }
+}
+
+fn reproduce(arguments: &ReproduceArgs) -> ExitCode {
+    let interrupt = match Interrupt::install() {
+        Ok(interrupt) => interrupt,
+        Err(error) => return fail(EXIT_FAILED, &error),
+    };
+    let (report, directory) = match reproduce::run(arguments, &interrupt) {
+        Ok(Some(finished)) => finished,
+        Ok(None) => return ExitCode::SUCCESS,
+        Err(error) if error.is_usage() => return fail(EXIT_USAGE, &error),
+        Err(error) => return fail(EXIT_FAILED, &error),
+    };
+    print!(
+        "{}",
+        reproduce::terminal_text(&report, Columns::of_stdout())
+    );
+    println!("Report: {}", directory.join("report.html").display());
+    if report.partial.is_some() {
+        ExitCode::from(EXIT_FAILED)
+    } else if report.failures.is_empty() {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::from(EXIT_NOT_GOOD)
     }
 }
 

@@ -26,7 +26,7 @@ const PERF_LAYERS: &[(&str, &str)] = &[
     ("results", "outage ramp report search compare"),
     (
         "commands",
-        "worker run rerun commits unit_costs sizing series local",
+        "worker run rerun commits unit_costs sizing series local reproduce",
     ),
     ("cli", ""),
 ];

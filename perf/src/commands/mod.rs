@@ -2,6 +2,7 @@
 
 pub mod commits;
 pub mod local;
+pub mod reproduce;
 pub mod rerun;
 pub mod run;
 pub mod series;

@@ -33,7 +33,7 @@ const READY_TIMEOUT_PER_PARTITION: Duration = Duration::from_millis(10);
 const READY_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// What the broker may take to carry out a change.
-const ADMIN_TIMEOUT_MS: i32 = 20_000;
+pub(super) const ADMIN_TIMEOUT_MS: i32 = 20_000;
 
 /// A topic with more partitions gets the others in steps of as many: Kafka's controller takes no request that makes more than 10,000
 /// records of metadata (`QuorumController.MAX_RECORDS_PER_USER_OP`).
@@ -130,7 +130,7 @@ impl Cluster {
         &self.bootstrap
     }
 
-    fn open(&self) -> Result<Connection, ClientError> {
+    pub(super) fn open(&self) -> Result<Connection, ClientError> {
         Connection::open(&self.bootstrap).or_else(|error| {
             self.others
                 .iter()
@@ -261,7 +261,7 @@ impl Cluster {
         })
     }
 
-    fn open_controller(&self) -> Result<Connection, ClientError> {
+    pub(super) fn open_controller(&self) -> Result<Connection, ClientError> {
         let mut connection = self.open()?;
         let metadata = connection.call(
             &MetadataRequest::default().with_topics(Some(Vec::new())),

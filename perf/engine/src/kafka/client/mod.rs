@@ -18,5 +18,6 @@ pub mod fake_broker;
 pub mod fake_coordinator;
 pub mod fetch;
 pub mod offsets;
+pub mod placement;
 pub mod transaction_coordinator;
 pub mod wire;

@@ -1,0 +1,165 @@
+//! The unit costs that the prediction uses, from a report of `corelog-perf unit-costs`.
+
+use std::path::{Path, PathBuf};
+
+use clap::Parser;
+use serde::{Deserialize, Serialize};
+
+use super::error::{ReproduceError, StepError};
+use super::flags::ReproduceArgs;
+use super::plan::{BATCH_BYTES, MESSAGE_BYTES, Plan};
+use crate::commands::unit_costs::{self, CopyCost, UnitCostsArgs};
+use crate::input::interrupt::Interrupt;
+use crate::input::text_file;
+use crate::results::report::write_json;
+
+const BATCH_HEADER_BYTES: u64 = 61;
+const RECORD_FRAMING_BYTES: u64 = 10;
+const BATCH_PAYLOAD_BYTES: u64 =
+    (BATCH_BYTES - BATCH_HEADER_BYTES) / (MESSAGE_BYTES + RECORD_FRAMING_BYTES) * MESSAGE_BYTES;
+
+/// Each run takes this share of the load's duration, within the limits below.
+const RUN_SHARE: f64 = 0.04;
+const RUN_S_MIN: f64 = 1.0;
+const RUN_S_MAX: f64 = 10.0;
+
+/// At the plan's batch size.
+#[derive(Clone, Debug, Serialize)]
+pub struct UnitCosts {
+    pub produce_cpu_s_per_gb: f64,
+    pub fetch_cpu_s_per_gb: f64,
+    #[serde(flatten)]
+    pub replica: CopyCost,
+    /// Of one broker.
+    pub idle_cores: f64,
+    pub partition_cores: f64,
+    /// The highest rate that the whole cluster reached without replication.
+    pub max_bytes_per_s: f64,
+    /// Why the costs failed their own check.
+    pub doubt: Option<String>,
+    #[serde(skip)]
+    pub path: PathBuf,
+}
+
+#[derive(Parser)]
+struct CommandLine {
+    #[command(flatten)]
+    flags: UnitCostsArgs,
+}
+
+#[derive(Deserialize)]
+struct StoredReport {
+    reason: Option<String>,
+    costs: StoredCosts,
+    replication: Option<StoredReplication>,
+    stretches: Vec<StoredRun>,
+}
+
+#[derive(Deserialize)]
+struct StoredCosts {
+    idle_cores: f64,
+    partition_cores: f64,
+    produce: Vec<StoredSegment>,
+    fetch: Vec<StoredSegment>,
+}
+
+#[derive(Deserialize)]
+struct StoredSegment {
+    request_bytes_min: u64,
+    cpu_s_per_gb: f64,
+    request_cpu_s: f64,
+}
+
+#[derive(Deserialize)]
+struct StoredReplication {
+    brokers: usize,
+    costs: Vec<CopyCost>,
+}
+
+#[derive(Deserialize)]
+struct StoredRun {
+    produced_mb_per_s: f64,
+}
+
+impl UnitCosts {
+    /// Runs `unit-costs` and leaves its report at `path`.
+    pub fn measure(
+        flags: &ReproduceArgs,
+        plan: &Plan,
+        path: &Path,
+        interrupt: &Interrupt,
+    ) -> Result<Self, StepError> {
+        let run_ms = (1e3 * (RUN_SHARE * plan.seconds).clamp(RUN_S_MIN, RUN_S_MAX)) as u64;
+        let fixed = format!(
+            "unit-costs --duration={run_ms}ms --warmup={}ms --fill-duration=2s --idle-partitions=100 --partitions={}",
+            run_ms / 4,
+            plan.partition_count()
+        );
+        let mut words: Vec<_> = fixed.split(' ').map(str::to_owned).collect();
+        words.push(format!("--bootstrap={}", flags.bootstrap));
+        words.extend(
+            flags
+                .broker_metrics
+                .iter()
+                .map(|url| format!("--broker-metrics={url}")),
+        );
+        words.extend(
+            flags
+                .workers
+                .iter()
+                .map(|worker| format!("--workers={worker}")),
+        );
+        let parsed = CommandLine::try_parse_from(&words)
+            .map_err(|error| StepError::UnitCosts(error.to_string()))?;
+        let arguments = UnitCostsArgs {
+            argv: [
+                vec!["corelog-perf".to_owned()],
+                words,
+                flags.security.words(),
+            ]
+            .concat(),
+            preferred_bytes_per_s: Some(flags.rate),
+            is_quiet: true,
+            security: flags.security.clone(),
+            ..parsed.flags
+        };
+        let report = unit_costs::measure(&arguments, interrupt)
+            .map_err(|error| StepError::UnitCosts(error.to_string()))?;
+        write_json(&report, path)?;
+        Self::load(path).map_err(StepError::UnitCosts)
+    }
+
+    pub fn read(path: &Path) -> Result<Self, ReproduceError> {
+        Self::load(path).map_err(|reason| ReproduceError::UnitCosts {
+            path: path.to_owned(),
+            reason,
+        })
+    }
+
+    fn load(path: &Path) -> Result<Self, String> {
+        let text = text_file::read(path).map_err(|error| error.to_string())?;
+        let report: StoredReport = serde_json::from_str(&text)
+            .map_err(|error| format!("not a JSON report of unit-costs: {error}"))?;
+        let replication = report
+            .replication
+            .ok_or("the report has no replication costs")?;
+        let missing = "the report has no costs for batches of 128 KiB";
+        let cpu_s_per_gb = |segments: &[StoredSegment]| {
+            let segment = segments
+                .iter()
+                .find(|segment| segment.request_bytes_min <= BATCH_BYTES)?;
+            Some(segment.cpu_s_per_gb + segment.request_cpu_s * 1e9 / BATCH_PAYLOAD_BYTES as f64)
+        };
+        let rates = report.stretches.iter().map(|run| run.produced_mb_per_s);
+        Ok(Self {
+            produce_cpu_s_per_gb: cpu_s_per_gb(&report.costs.produce).ok_or(missing)?,
+            fetch_cpu_s_per_gb: cpu_s_per_gb(&report.costs.fetch).ok_or(missing)?,
+            replica: CopyCost::at(&replication.costs, BATCH_BYTES).ok_or(missing)?,
+            idle_cores: report.costs.idle_cores / replication.brokers.max(1) as f64,
+            partition_cores: report.costs.partition_cores,
+            max_bytes_per_s: 1e6 * rates.fold(0.0, f64::max),
+            doubt: report.reason,
+            path: path.to_owned(),
+        })
+    }
+}

@@ -1,0 +1,103 @@
+//! The continuous load: one `corelog-perf run` for each topic, each on its own thread.
+
+use std::sync::atomic::Ordering::Relaxed;
+use std::thread::{self, JoinHandle};
+
+use super::flags::ReproduceArgs;
+use super::plan::{BATCH_BYTES, MESSAGE_BYTES, Plan, REPLICATION_FACTOR, TopicPlan};
+use crate::commands::run::run_unwritten;
+use crate::input::interrupt::Interrupt;
+use crate::results::report::Report;
+use crate::setup::run_flags::{Embedding, RunArgs};
+
+type Outcome = Result<Report, String>;
+
+#[derive(Default)]
+pub struct Loads {
+    embedding: Embedding,
+    runs: Vec<(&'static str, JoinHandle<Outcome>)>,
+}
+
+impl Loads {
+    /// The loads run until `end`, or for `seconds_max`.
+    pub fn start(
+        flags: &ReproduceArgs,
+        plan: &Plan,
+        seconds_max: f64,
+        interrupt: &Interrupt,
+    ) -> Self {
+        let embedding = Embedding {
+            is_quiet: true,
+            // The brokers serve all three runs, so one run cannot relate their use to its own bytes.
+            ignores_processes: true,
+            worker_group: Some(rand::random()),
+            ..Embedding::default()
+        };
+        let start = |topic: &TopicPlan| {
+            let arguments = arguments(flags, topic, seconds_max);
+            let (embedding, interrupt) = (embedding.clone(), interrupt.clone());
+            let run = move || {
+                let arguments = RunArgs {
+                    embedding,
+                    ..arguments?
+                };
+                let finished = run_unwritten(&arguments, &interrupt);
+                Ok(finished.map_err(|error| error.to_string())?.report)
+            };
+            (topic.label, thread::spawn(run))
+        };
+        let runs = plan.topics.iter().map(start).collect();
+        Self { embedding, runs }
+    }
+
+    pub fn has_one_ended(&self) -> bool {
+        self.runs.iter().any(|(_, run)| run.is_finished())
+    }
+
+    /// Ends the loads and waits for their audits.
+    pub fn end(self) -> Vec<(&'static str, Outcome)> {
+        self.embedding.ends_load.store(true, Relaxed);
+        let join = |(label, run): (&'static str, JoinHandle<Outcome>)| {
+            // After a panic, the killed brokers must still be restarted.
+            (
+                label,
+                run.join()
+                    .unwrap_or_else(|_| Err("its thread panicked".to_owned())),
+            )
+        };
+        self.runs.into_iter().map(join).collect()
+    }
+}
+
+/// Batches linger until they are full, so that they have the size whose costs were measured.
+pub fn arguments(
+    flags: &ReproduceArgs,
+    topic: &TopicPlan,
+    seconds: f64,
+) -> Result<RunArgs, String> {
+    let TopicPlan {
+        name,
+        partitions,
+        bytes_per_s,
+        producers,
+        ..
+    } = topic;
+    let fixed = format!(
+        "corelog-perf run --topic={name} --partitions={partitions} --replication-factor={REPLICATION_FACTOR} --acks=all --idempotence \
+         --producers={producers} --consumers={} --rate={bytes_per_s:.0}B/s --message-size={MESSAGE_BYTES} --duration={seconds:.0}s \
+         --warmup=0s --batch-bytes={BATCH_BYTES} --request-bytes={BATCH_BYTES} --linger-ms=10000 --read-duration=0s --baseline-seconds=0s",
+        producers.min(partitions)
+    );
+    let mut argv: Vec<_> = fixed.split(' ').map(str::to_owned).collect();
+    argv.push(format!("--bootstrap={}", flags.bootstrap));
+    argv.extend(
+        flags
+            .workers
+            .iter()
+            .map(|worker| format!("--workers={worker}")),
+    );
+    argv.extend(flags.security.words());
+    let arguments = RunArgs::from_argv(argv).map_err(|error| error.to_string())?;
+    arguments.plan().map_err(|error| error.to_string())?;
+    Ok(arguments)
+}

@@ -1,0 +1,68 @@
+//! `corelog-perf reproduce`: the reference estimate's load on an existing cluster, with each broker's use predicted and measured.
+//!
+//! Owns: the order of the steps, the topics that it creates, the prediction and the report. Must never know: how to reach a broker's
+//! host; it kills and restarts brokers only through the caller's commands. Runs on: the main thread, and a thread for each topic's run.
+//! After a crash: its topics remain, and killed brokers stay down.
+
+mod costs;
+mod error;
+mod faults;
+mod flags;
+mod loads;
+mod meter;
+mod plan;
+mod prediction;
+mod render;
+mod report;
+mod sections;
+mod sizings;
+mod steps;
+mod survey;
+#[cfg(test)]
+mod tests;
+mod verdict;
+
+use std::path::PathBuf;
+
+pub use self::flags::ReproduceArgs;
+pub use self::render::terminal_text;
+
+use self::costs::UnitCosts;
+use self::error::ReproduceError;
+use self::report::ReproduceReport;
+use self::steps::Steps;
+use self::survey::Survey;
+use crate::input::interrupt::Interrupt;
+use crate::kafka::client::connection::SecurityScope;
+use crate::output::columns::Columns;
+use crate::results::report::{check_free, default_directory, make_directory, write_files};
+
+/// Returns the report and its directory, or None after `--check`. A run that stops after the checks still has a report.
+pub fn run(
+    flags: &ReproduceArgs,
+    interrupt: &Interrupt,
+) -> Result<Option<(ReproduceReport, PathBuf)>, ReproduceError> {
+    let directory = flags
+        .out
+        .clone()
+        .unwrap_or_else(|| default_directory("reproduce"));
+    check_free(&directory)?;
+    let earlier_costs = flags
+        .unit_costs
+        .as_deref()
+        .map(UnitCosts::read)
+        .transpose()?;
+    let _security = SecurityScope::enter(flags.security.load()?);
+    let survey = Survey::take(flags).map_err(ReproduceError::NotReady)?;
+    if flags.check {
+        println!("The cluster is ready: {} brokers.", survey.brokers.len());
+        survey.not_run.iter().for_each(|step| println!("{step}"));
+        return Ok(None);
+    }
+    make_directory(&directory)?;
+    let mut report = Steps::new(flags, &survey, &directory, interrupt).run(earlier_costs);
+    verdict::judge(&mut report);
+    let text = render::text(&report, Columns::OF_A_FILE);
+    write_files(&report, &text, &render::page(&report), &directory)?;
+    Ok(Some((report, directory)))
+}

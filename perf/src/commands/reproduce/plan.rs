@@ -1,0 +1,94 @@
+//! The reference estimate's load, scaled to a rate and a number of brokers.
+
+use serde::Serialize;
+
+pub const REFERENCE_BYTES_PER_S: f64 = 1e9;
+pub const REPLICATION_FACTOR: u16 = 3;
+pub const MESSAGE_BYTES: u64 = 1000;
+pub const BATCH_BYTES: u64 = 128 << 10;
+
+/// Gives each broker twelve replicas.
+const LEADERS_PER_BROKER: u32 = 4;
+const CLICKS_PARTITIONS: u32 = 10;
+
+/// A producer is one thread, so a faster topic gets several.
+const PRODUCER_BYTES_PER_S_MAX: f64 = 100e6;
+
+/// Disk space per payload byte of a replica, with framing, indexes and a margin.
+pub const DISK_BYTES_PER_BYTE: f64 = 1.1;
+
+#[derive(Clone, Debug, Serialize)]
+pub struct Plan {
+    pub bytes_per_s: f64,
+    pub brokers: usize,
+    pub seconds: f64,
+    pub topics: [TopicPlan; 3],
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub struct TopicPlan {
+    /// The name without `--topic-prefix`, which is the key in the report.
+    pub label: &'static str,
+    pub name: String,
+    pub partitions: u32,
+    pub bytes_per_s: f64,
+    /// The same number on each worker.
+    pub producers: u32,
+}
+
+impl Plan {
+    /// As in the reference estimate, `clicks` has ten partitions and half of the traffic.
+    pub fn new(
+        bytes_per_s: f64,
+        brokers: usize,
+        seconds: f64,
+        prefix: &str,
+        worker_count: usize,
+    ) -> Self {
+        assert!(brokers >= REPLICATION_FACTOR.into());
+        let topic = |label, partitions, share: f64| {
+            let needed = (bytes_per_s * share / PRODUCER_BYTES_PER_S_MAX).ceil() as u32;
+            TopicPlan {
+                label,
+                name: format!("{prefix}{label}"),
+                partitions,
+                bytes_per_s: bytes_per_s * share,
+                producers: needed.next_multiple_of(worker_count.max(1) as u32),
+            }
+        };
+        let others = (LEADERS_PER_BROKER * brokers as u32 - CLICKS_PARTITIONS) / 2;
+        Self {
+            bytes_per_s,
+            brokers,
+            seconds,
+            topics: [
+                topic("clicks", CLICKS_PARTITIONS, 0.5),
+                topic("orders", others, 0.25),
+                topic("logs", others, 0.25),
+            ],
+        }
+    }
+
+    pub fn partition_count(&self) -> u32 {
+        self.topics.iter().map(|topic| topic.partitions).sum()
+    }
+
+    /// The reference rate divided by this run's.
+    pub fn scale(&self) -> f64 {
+        REFERENCE_BYTES_PER_S / self.bytes_per_s
+    }
+
+    /// Of all replicas.
+    pub fn disk_bytes_per_s(&self) -> f64 {
+        DISK_BYTES_PER_BYTE * f64::from(REPLICATION_FACTOR) * self.bytes_per_s
+    }
+
+    /// The relative error of a partition's measured rate if the window holds one batch more or less from each producer.
+    pub fn resolution(&self, window_s: f64) -> f64 {
+        let of_topic = |topic: &TopicPlan| {
+            let round_bytes = BATCH_BYTES * u64::from(topic.producers * topic.partitions);
+            round_bytes as f64 / (topic.bytes_per_s * window_s)
+        };
+        self.topics.iter().map(of_topic).fold(0.0, f64::max)
+    }
+}

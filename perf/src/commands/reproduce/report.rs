@@ -1,0 +1,191 @@
+//! The report of `reproduce`, as it is written to JSON. `perf/REPORT.md` documents the fields.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+use serde_json::Value;
+
+use super::costs::UnitCosts;
+use super::plan::Plan;
+use crate::probe::histogram::LatencySummary;
+use crate::results::report::provenance::{BrokerMachine, Machine, Tool, unix_ms_now};
+use crate::results::report::{AuditReport, Report, WorkerReport};
+
+const SCHEMA: &str = "corelog-perf-reproduce";
+const SCHEMA_VERSION: u32 = 1;
+
+/// The keys of `sizings`.
+pub const REFERENCE_DISK: &str = "the text's disk";
+pub const MEASURED_DISK: &str = "this machine's disk";
+
+#[derive(Clone, Debug, Serialize)]
+pub struct ReproduceReport {
+    pub schema: &'static str,
+    pub schema_version: u32,
+    /// Bytes and records are the same on any machine, so a miss is a failure.
+    pub failures: Vec<String>,
+    /// CPU use and catch-up rates vary between runs, so a miss is only a warning.
+    pub doubts: Vec<String>,
+    pub not_run: Vec<String>,
+    /// Why the run stopped early.
+    pub partial: Option<String>,
+    pub provenance: Provenance,
+    pub plan: Plan,
+    pub brokers: Vec<BrokerMachine>,
+    pub shares_disk: bool,
+    pub workers: Vec<WorkerReport>,
+    /// The lines of the reference estimate.
+    pub text: Vec<Value>,
+    pub replicas: BTreeMap<&'static str, Vec<Vec<i32>>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub costs: Option<UnitCosts>,
+    pub sizings: BTreeMap<&'static str, Value>,
+    pub stretches: BTreeMap<Phase, Window>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub refill: Option<CatchUp>,
+    pub loads: BTreeMap<&'static str, TopicLoad>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub struct Provenance {
+    pub started_unix_ms: u64,
+    pub argv: Vec<String>,
+    pub tool: Tool,
+    pub machine: Machine,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub enum Phase {
+    #[serde(rename = "whole")]
+    AllRunning,
+    #[serde(rename = "one killed")]
+    BrokerKilled,
+    #[serde(rename = "rack lost")]
+    RackKilled,
+}
+
+/// The measured part of a phase.
+#[derive(Clone, Debug, Serialize)]
+pub struct Window {
+    pub down: Vec<i32>,
+    pub seconds: f64,
+    pub predicted: BrokerLoads,
+    pub measured: BrokerLoads,
+}
+
+/// By node id.
+pub type BrokerLoads = BTreeMap<i32, BrokerLoad>;
+
+/// Rates are in bytes per second.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
+pub struct BrokerLoad {
+    pub leaders: u32,
+    /// In-sync replicas that do not lead.
+    pub followers: u32,
+    /// Produce requests.
+    pub taken_in: f64,
+    pub disk_writes: f64,
+    /// From clients and other brokers.
+    pub network_in: f64,
+    pub network_out: f64,
+    /// The part of `network_in` that comes from other brokers.
+    pub replication_in: f64,
+    pub replication_out: f64,
+    /// Growth of the logs.
+    pub storage: f64,
+    /// In cores.
+    pub cpu: f64,
+}
+
+#[derive(Clone, Copy, Debug, Serialize)]
+pub struct CatchUp {
+    /// What the broker missed while it was down.
+    pub bytes: f64,
+    /// In bytes per second.
+    pub predicted: f64,
+    /// None if the catch-up was too short to measure.
+    pub measured: Option<f64>,
+    /// From the start of the restart command.
+    pub in_sync_after_s: f64,
+}
+
+/// From the report of one topic's run.
+#[derive(Clone, Debug, Serialize)]
+pub struct TopicLoad {
+    pub audit: AuditReport,
+    pub seconds: f64,
+    pub offered_mb_per_s: f64,
+    pub acked_mb_per_s: f64,
+    pub consumed_mb_per_s: f64,
+    pub errors: BTreeMap<String, u64>,
+    pub resent: BTreeMap<String, u64>,
+    pub unsent_records: u64,
+    pub publish_latency: Option<LatencySummary>,
+    pub end_to_end_latency: Option<LatencySummary>,
+    /// None if one clock took all times.
+    pub end_to_end_uncertainty_ms: Option<f64>,
+}
+
+impl ReproduceReport {
+    pub fn new(argv: Vec<String>, plan: Plan) -> Self {
+        Self {
+            schema: SCHEMA,
+            schema_version: SCHEMA_VERSION,
+            failures: Vec::new(),
+            doubts: Vec::new(),
+            not_run: Vec::new(),
+            partial: None,
+            provenance: Provenance {
+                started_unix_ms: unix_ms_now(),
+                argv,
+                tool: Tool::this(),
+                machine: Machine::this(),
+            },
+            plan,
+            brokers: Vec::new(),
+            shares_disk: false,
+            workers: Vec::new(),
+            text: Vec::new(),
+            replicas: BTreeMap::new(),
+            costs: None,
+            sizings: BTreeMap::new(),
+            stretches: BTreeMap::new(),
+            refill: None,
+            loads: BTreeMap::new(),
+        }
+    }
+}
+
+impl Phase {
+    pub fn title(self) -> &'static str {
+        match self {
+            Self::AllRunning => "All brokers running",
+            Self::BrokerKilled => "One broker killed",
+            Self::RackKilled => "One rack killed",
+        }
+    }
+}
+
+impl TopicLoad {
+    /// None if the run ended before its load.
+    pub fn of(report: &Report) -> Option<Self> {
+        let step = report.steps.first()?;
+        Some(Self {
+            audit: report.audit.clone(),
+            seconds: step.seconds,
+            offered_mb_per_s: step.offered_mb_per_s?,
+            acked_mb_per_s: step.acked_mb_per_s,
+            consumed_mb_per_s: step.consumed_mb_per_s,
+            errors: step.errors.clone(),
+            resent: step.resent.clone(),
+            unsent_records: step.unsent_records,
+            publish_latency: step.publish_latency,
+            end_to_end_latency: step.end_to_end_latency,
+            end_to_end_uncertainty_ms: step.end_to_end_uncertainty_ms,
+        })
+    }
+
+    pub fn failed_records(&self) -> u64 {
+        self.errors.values().sum::<u64>() + self.unsent_records
+    }
+}

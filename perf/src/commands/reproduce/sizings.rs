@@ -1,0 +1,58 @@
+//! Calls `corelog-perf size` through its flags and its JSON, for the reference estimate and for the brokers needed at full scale.
+
+use clap::Parser;
+use serde_json::Value;
+
+use super::costs::UnitCosts;
+use super::plan::BATCH_BYTES;
+use crate::commands::sizing::{self, SizeArgs};
+
+pub const REFERENCE_DISK_BYTES_PER_S: f64 = 500e6;
+
+#[derive(Parser)]
+struct CommandLine {
+    #[command(flatten)]
+    flags: SizeArgs,
+}
+
+/// The lines of the reference estimate, each with `what`, `value` and `unit`.
+pub fn reference_lines() -> Result<Vec<Value>, String> {
+    let sizing = size(vec!["--reference".to_owned()])?;
+    let lines = sizing["text"]["in_the_text"].as_array();
+    lines
+        .cloned()
+        .ok_or_else(|| "the reference estimate has no lines".to_owned())
+}
+
+pub fn at_full_scale(costs: &UnitCosts, disk_bytes_per_s: f64) -> Result<Value, String> {
+    let load = format!(
+        "--ingest=1Mmsg/s --message-size=1KB --disk-space=350TB --cores=16 --memory=64GB --request-size={BATCH_BYTES}B \
+         --disk-rate={disk_bytes_per_s:.0}B/s"
+    );
+    let mut words: Vec<_> = load.split(' ').map(str::to_owned).collect();
+    if costs.doubt.is_none() {
+        words.push(format!("--from={}", costs.path.display()));
+        return size(words);
+    }
+    // `size` refuses a report whose check has failed.
+    let cpu = [
+        ("lead", costs.produce_cpu_s_per_gb),
+        ("fetch", costs.fetch_cpu_s_per_gb),
+        ("send", costs.replica.send_cpu_s_per_gb),
+        ("follow", costs.replica.follow_cpu_s_per_gb),
+    ];
+    words.extend(cpu.map(|(name, cost)| format!("--c-{name}={:.3}s/GB", cost.max(0.001))));
+    let factors = [
+        ("write", costs.replica.written_per_byte),
+        ("wire", costs.replica.wire_per_byte),
+    ];
+    words.extend(factors.map(|(name, factor)| format!("--{name}-factor={:.4}", factor.max(1.0))));
+    size(words)
+}
+
+fn size(words: Vec<String>) -> Result<Value, String> {
+    let words = std::iter::once("size".to_owned()).chain(words);
+    let parsed = CommandLine::try_parse_from(words).map_err(|error| error.to_string())?;
+    let sizing = sizing::size(&parsed.flags).map_err(|error| error.to_string())?;
+    serde_json::to_value(sizing).map_err(|error| error.to_string())
+}

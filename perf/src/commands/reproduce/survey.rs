@@ -1,0 +1,234 @@
+//! The checks before anything changes, and the choice of the brokers to kill.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use super::flags::ReproduceArgs;
+use super::loads;
+use super::plan::{Plan, REPLICATION_FACTOR};
+use crate::commands::worker::Link;
+use crate::kafka::client::cluster::{BrokerAddress, Cluster};
+use crate::kafka::client::connection::{Connection, security};
+use crate::probe::broker_metrics::{BrokerMachine, MetricsUrl};
+use crate::probe::clock::Clock;
+
+/// On each disk, for the unit costs' runs at the maximum rate and for preallocated segments.
+const SPARE_DISK_BYTES: f64 = 2e9;
+
+pub struct Broker {
+    pub address: BrokerAddress,
+    pub page: MetricsUrl,
+    pub machine: BrokerMachine,
+}
+
+pub struct Survey {
+    pub cluster: Cluster,
+    /// By node id.
+    pub brokers: BTreeMap<i32, Broker>,
+    pub shares_disk: bool,
+    pub plan: Plan,
+    pub victims: Victims,
+    /// A sentence for each step that will be skipped.
+    pub not_run: Vec<String>,
+}
+
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Victims {
+    pub broker: Option<i32>,
+    pub rack: Option<Vec<i32>>,
+}
+
+impl Survey {
+    /// The error lists every problem found.
+    pub fn take(flags: &ReproduceArgs) -> Result<Self, Vec<String>> {
+        let mut problems = Vec::new();
+        for worker in &flags.workers {
+            let link = Link::open(worker.trim(), Clock::start());
+            problems.extend(link.err().map(|error| error.to_string()));
+        }
+        let pages = read_pages(&flags.broker_metrics, &mut problems);
+        let found = Cluster::connect(&flags.bootstrap)
+            .and_then(|cluster| Ok((cluster.brokers()?, cluster)));
+        let (addresses, cluster) = match found {
+            Ok(found) => found,
+            Err(error) => return Err([problems, vec![error.to_string()]].concat()),
+        };
+        let broker_count = addresses.len();
+        let brokers = pair(addresses, pages, &mut problems);
+        if broker_count < REPLICATION_FACTOR.into() {
+            problems.push(format!("replication factor {REPLICATION_FACTOR} needs as many brokers, but the cluster has {broker_count}"));
+            return Err(problems);
+        }
+        let plan = Plan::new(
+            flags.rate as f64,
+            broker_count,
+            flags.duration.as_secs_f64(),
+            &flags.topic_prefix,
+            flags.workers.len(),
+        );
+        for topic in &plan.topics {
+            match cluster.partition_states(&topic.name) {
+                Ok(None) => {}
+                Ok(Some(_)) => problems.push(format!(
+                    "topic {} exists; choose another --topic-prefix",
+                    topic.name
+                )),
+                Err(error) => problems.push(format!("topic {}: {error}", topic.name)),
+            }
+        }
+        problems.extend(loads::arguments(flags, &plan.topics[0], plan.seconds).err());
+        let shares_disk = shares_disk(&brokers);
+        let machines: Vec<_> = brokers
+            .values()
+            .map(|broker| broker.machine.clone())
+            .collect();
+        problems.extend(space_problems(&plan, &machines, shares_disk));
+        if !problems.is_empty() {
+            return Err(problems);
+        }
+        let (victims, not_run) = choose_victims(&machines, flags.kill_command.is_some());
+        Ok(Self {
+            cluster,
+            brokers,
+            shares_disk,
+            plan,
+            victims,
+            not_run,
+        })
+    }
+}
+
+fn read_pages(
+    urls: &[MetricsUrl],
+    problems: &mut Vec<String>,
+) -> BTreeMap<i32, (MetricsUrl, BrokerMachine)> {
+    let mut pages = BTreeMap::new();
+    for url in urls {
+        match url.machine(&security()) {
+            Ok(Some(machine)) => {
+                let node = machine.node_id;
+                if let Some((other, _)) = pages.insert(node, (url.clone(), machine)) {
+                    problems.push(format!("{other} and {url} both belong to node {node}"));
+                }
+            }
+            Ok(None) => problems.push(format!(
+                "{url} does not export corelog_node_info; it needs Corelog 0.2.0 or later"
+            )),
+            Err(error) => problems.push(error.to_string()),
+        }
+    }
+    pages
+}
+
+fn pair(
+    addresses: Vec<(i32, BrokerAddress)>,
+    mut pages: BTreeMap<i32, (MetricsUrl, BrokerMachine)>,
+    problems: &mut Vec<String>,
+) -> BTreeMap<i32, Broker> {
+    let mut brokers = BTreeMap::new();
+    for (node, address) in addresses {
+        if let Err(error) = Connection::open(&address.0) {
+            problems.push(format!("broker {node}: {error}"));
+        }
+        match pages.remove(&node) {
+            Some((page, machine)) => {
+                brokers.insert(
+                    node,
+                    Broker {
+                        address,
+                        page,
+                        machine,
+                    },
+                );
+            }
+            None => problems.push(format!(
+                "broker {node} at {} has no working endpoint in --broker-metrics",
+                address.0
+            )),
+        }
+    }
+    for (node, (page, _)) in pages {
+        problems.push(format!(
+            "{page} belongs to node {node}, which is not an active broker of this cluster"
+        ));
+    }
+    brokers
+}
+
+/// Brokers on one host whose file systems have the same size are taken to use one disk.
+fn shares_disk(brokers: &BTreeMap<i32, Broker>) -> bool {
+    let disks = brokers.values().map(|broker| {
+        let host = broker.address.0.rsplit_once(':').map(|(host, _)| host);
+        let is_loopback = |host: &&str| host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback());
+        (
+            host.filter(|host| !is_loopback(host)),
+            broker.machine.disk_bytes,
+        )
+    });
+    disks.collect::<BTreeSet<_>>().len() == 1
+}
+
+pub fn space_problems(plan: &Plan, machines: &[BrokerMachine], shares_disk: bool) -> Vec<String> {
+    let disk_count = if shares_disk { 1 } else { plan.brokers };
+    let needed_bytes =
+        plan.disk_bytes_per_s() * plan.seconds / disk_count as f64 + SPARE_DISK_BYTES;
+    let short = machines
+        .iter()
+        .filter(|machine| (machine.disk_available_bytes as f64) < needed_bytes);
+    let problem = |machine: &BrokerMachine| {
+        format!(
+            "broker {} has {:.1} GB of disk space available, but {:.1} GB are needed; lower --rate or --duration",
+            machine.node_id,
+            machine.disk_available_bytes as f64 / 1e9,
+            needed_bytes / 1e9
+        )
+    };
+    short.map(problem).collect()
+}
+
+/// Neither loss may take a majority of the voters. The rack excludes the single broker, so that the audit reads a replica that caught up.
+pub fn choose_victims(machines: &[BrokerMachine], has_commands: bool) -> (Victims, Vec<String>) {
+    if !has_commands {
+        let reason = "NOT RUN: killing and restarting a broker, and killing a rack. They need --kill-command and --restart-command.";
+        return (Victims::default(), vec![reason.to_owned()]);
+    }
+    let voters = machines.iter().filter(|machine| machine.is_voter);
+    let voters: Vec<_> = voters.map(|machine| machine.node_id).collect();
+    let keeps_quorum = |nodes: &[i32]| {
+        let lost_count = nodes.iter().filter(|node| voters.contains(node)).count();
+        lost_count == 0 || 2 * lost_count < voters.len()
+    };
+    let mut racks: BTreeMap<_, Vec<i32>> = BTreeMap::new();
+    for machine in machines {
+        racks
+            .entry(machine.rack.as_ref())
+            .or_default()
+            .push(machine.node_id);
+    }
+    let has_racks = racks.len() >= REPLICATION_FACTOR.into() && !racks.contains_key(&None);
+    let rack = racks
+        .into_values()
+        .filter(|nodes| has_racks && keeps_quorum(nodes))
+        .max();
+    // The first broker comes last, because clients usually bootstrap from it.
+    let nodes = machines.iter().map(|machine| machine.node_id);
+    let mut nodes = nodes.cycle().skip(1).take(machines.len());
+    let broker = nodes
+        .find(|node| keeps_quorum(&[*node]) && !rack.iter().flatten().any(|lost| lost == node));
+    let mut not_run = Vec::new();
+    if broker.is_none() {
+        not_run.push(
+            "NOT RUN: killing and restarting a broker. The controller would lose its quorum."
+                .to_owned(),
+        );
+    }
+    if !has_racks {
+        not_run.push(
+            "NOT RUN: killing a rack. It needs broker.rack on every broker, and three racks."
+                .to_owned(),
+        );
+    } else if rack.is_none() {
+        not_run.push("NOT RUN: killing a rack. The controller would lose its quorum.".to_owned());
+    }
+    (Victims { broker, rack }, not_run)
+}

@@ -1,11 +1,13 @@
-//! What limits a cluster: how much the load takes of a resource, and how much of it one broker has. Everything is
-//! spread evenly over the brokers, so each constraint is a division, in whole numbers, rounded up.
+//! What limits a cluster: how much of a resource leaders and followers take, and how much of it one broker has.
 
 use serde::Serialize;
 
 use super::broker_capacity::{BrokerCapacity, CPU_UNITS_PER_CORE};
 use super::demand::Demand;
+use super::disk_operations;
 use super::notation;
+use super::source::Sourced;
+use super::spread::{Failure, Share, Spread};
 use crate::input::quantity::Percent;
 use crate::output::plural::counted;
 
@@ -19,6 +21,11 @@ pub enum Resource {
     Cpu,
     Partitions,
     Memory,
+    /// Only if reads have a limit of their own.
+    DiskReads,
+    DiskIops,
+    /// The rate that a saturated broker reached, whatever limited it.
+    BrokerThroughput,
     /// Each copy of a partition is on a broker of its own.
     Copies,
 }
@@ -33,44 +40,83 @@ impl Resource {
             Self::Cpu => "CPU",
             Self::Partitions => "partitions",
             Self::Memory => "memory",
+            Self::DiskReads => "disk reads",
+            Self::DiskIops => "disk IOPS",
+            Self::BrokerThroughput => "broker throughput",
             Self::Copies => "replication factor",
         }
     }
 
-    /// For I ingest, R copies, F reader groups, Q Produce requests, T retention, P partitions; of the cluster, which n brokers share.
+    /// For I ingest, R copies, F reader groups of which C read from disk, Q Produce requests, T retention, P partitions; of the cluster, which n brokers share.
     pub fn formula(self) -> &'static str {
         match self {
-            Self::DiskBandwidth => "I*R*write factor",
+            Self::DiskBandwidth => "I*R*write factor, + I*C unless reads have their own limit",
             Self::NetworkIn => "I*(1 + (R-1)*wire factor)",
-            Self::DiskSpace => "I*R*T, I on average",
+            Self::DiskSpace => "I*R*T + P*R*segment, I on average",
             Self::NetworkOut => "I*(F + (R-1)*wire factor)",
             Self::Cpu => {
                 "I*(c_lead + (R-1)*(c_send + c_follow) + F*c_fetch) + Q*(c_request + F*c_fetch_request) + P*R*c_partition"
             }
             Self::Partitions => "P*R",
             Self::Memory => "P*R*bytes + I*R*cached",
+            Self::DiskReads => "I*C",
+            Self::DiskIops => "R*(journal writes + segment writes) + I*C/256 KiB",
+            Self::BrokerThroughput => "I*R",
             Self::Copies => "R",
         }
+    }
+
+    /// The flag that sets the amount.
+    pub fn flag(self) -> &'static str {
+        match self {
+            Self::DiskBandwidth => "--disk-rate",
+            Self::DiskSpace => "--disk-space",
+            Self::NetworkIn | Self::NetworkOut => "--nic",
+            Self::Cpu => "--cores",
+            Self::Partitions => "--partitions-per-broker",
+            Self::Memory => "--memory",
+            Self::DiskReads => "--disk-read-rate",
+            Self::DiskIops => "--disk-iops",
+            Self::BrokerThroughput => "--broker-rate",
+            Self::Copies => "--replication-factor",
+        }
+    }
+
+    /// The flag with a round value of at least `amount`, as it is typed.
+    pub fn flag_with(self, amount: f64) -> String {
+        let value = match self {
+            Self::Cpu => notation::number(notation::rounded_up(amount / CPU_UNITS_PER_CORE as f64)),
+            _ => self.amount(notation::rounded_up(amount)),
+        };
+        let value = value.replace("bytes", "B").replace([' ', ','], "");
+        format!("{} {value}", self.flag())
     }
 
     /// An amount in this resource's own unit, as people write it.
     pub fn amount(self, amount: f64) -> String {
         match self {
-            Self::DiskBandwidth | Self::NetworkIn | Self::NetworkOut => {
-                notation::bytes_per_s(amount)
-            }
+            Self::DiskBandwidth
+            | Self::NetworkIn
+            | Self::NetworkOut
+            | Self::DiskReads
+            | Self::BrokerThroughput => notation::bytes_per_s(amount),
             Self::DiskSpace | Self::Memory => notation::bytes(amount),
             Self::Cpu => counted(notation::number(amount / CPU_UNITS_PER_CORE as f64), "core"),
-            Self::Partitions | Self::Copies => notation::number(amount),
+            Self::Partitions | Self::DiskIops | Self::Copies => notation::number(amount),
         }
     }
 
     fn unit(self) -> &'static str {
         match self {
-            Self::DiskBandwidth | Self::NetworkIn | Self::NetworkOut => "bytes_per_s",
+            Self::DiskBandwidth
+            | Self::NetworkIn
+            | Self::NetworkOut
+            | Self::DiskReads
+            | Self::BrokerThroughput => "bytes_per_s",
             Self::DiskSpace | Self::Memory => "bytes",
             Self::Cpu => "cores",
             Self::Partitions => "partition_copies",
+            Self::DiskIops => "operations_per_s",
             Self::Copies => "brokers",
         }
     }
@@ -79,80 +125,113 @@ impl Resource {
 #[derive(Clone, Copy, Debug)]
 pub struct Constraint {
     pub resource: Resource,
+    /// For leading all partitions.
+    leader_needs: u128,
+    /// For one follower of every partition.
+    follower_needs: u128,
     pub cluster_needs: u128,
     pub broker_has: u128,
 }
 
 impl Constraint {
-    pub fn disk_bandwidth(demand: &Demand, disk_bytes_per_s: u64) -> Self {
+    fn new(
+        resource: Resource,
+        demand: &Demand,
+        [leader_needs, follower_needs]: [u128; 2],
+        broker_has: impl Into<u128>,
+    ) -> Self {
+        let following = follower_needs.saturating_mul(u128::from(demand.copies.value - 1));
         Self {
-            resource: Resource::DiskBandwidth,
-            cluster_needs: u128::from(demand.peak_bytes_per_s()) * u128::from(demand.copies.value),
-            broker_has: u128::from(disk_bytes_per_s),
-        }
-    }
-
-    pub fn network_in(demand: &Demand, nic_bytes_per_s: u64) -> Self {
-        Self {
-            resource: Resource::NetworkIn,
-            ..Self::disk_bandwidth(demand, nic_bytes_per_s)
-        }
-    }
-
-    /// All but the copies: what is shared by the brokers, however many they are.
-    pub fn all(demand: &Demand, broker: &BrokerCapacity) -> Vec<Self> {
-        let peak = u128::from(demand.peak_bytes_per_s());
-        let copies = u128::from(demand.copies.value);
-        let readers = u128::from(demand.reader_groups.value);
-        let partition_copies = u128::from(demand.partitions.value) * copies;
-        let of = |resource, cluster_needs, broker_has: u64| Self {
             resource,
-            cluster_needs,
-            broker_has: u128::from(broker_has),
+            leader_needs,
+            follower_needs,
+            cluster_needs: leader_needs.saturating_add(following),
+            broker_has: broker_has.into(),
+        }
+    }
+
+    /// A rate of which every replica takes the ingest once.
+    pub fn of_all_replicas(resource: Resource, demand: &Demand, bytes_per_s: u64) -> Self {
+        let peak = u128::from(demand.peak_bytes_per_s());
+        Self::new(resource, demand, [peak; 2], bytes_per_s)
+    }
+
+    pub fn disk_space(demand: &Demand, disk_bytes: u64) -> Self {
+        Self::new(
+            Resource::DiskSpace,
+            demand,
+            [demand.disk_bytes(); 2],
+            disk_bytes,
+        )
+    }
+
+    /// Every resource whose amount is known.
+    pub fn all(demand: &Demand, broker: &BrokerCapacity) -> Vec<Self> {
+        let wide = |amount: &Sourced<u64>| u128::from(amount.value);
+        let of =
+            |resource, needs, has: &Sourced<u64>| Self::new(resource, demand, needs, has.value);
+        let known = |resource, needs, has: &Option<Sourced<u64>>| {
+            has.as_ref().map(|has| of(resource, needs, has))
         };
-        let written = peak * copies * u128::from(broker.written_bytes_per_mb.value) / 1_000_000;
-        let copied = peak * (copies - 1) * u128::from(broker.wire_bytes_per_mb.value) / 1_000_000;
-        vec![
-            of(
-                Resource::DiskBandwidth,
-                written,
-                broker.disk_bytes_per_s.value,
-            ),
-            of(
+        let peak = u128::from(demand.peak_bytes_per_s());
+        let written = peak * wide(&broker.written_bytes_per_mb) / 1_000_000;
+        let read = peak * wide(&demand.cold_reader_groups);
+        let shared_read = broker.disk_read_bytes_per_s.as_ref().map_or(read, |_| 0);
+        let replicated = peak * wide(&broker.wire_bytes_per_mb) / 1_000_000;
+        let sent = peak * wide(&demand.reader_groups) + replicated * (wide(&demand.copies) - 1);
+        let cpu = [
+            broker.cost.leader_cpu(demand),
+            broker.cost.follower_cpu(demand),
+        ];
+        let partitions = wide(&demand.partitions);
+        let memory =
+            partitions * wide(&broker.partition_memory_bytes) + peak * wide(&demand.cached_s);
+        let writes = disk_operations::writes_per_s(demand, broker.cores.value);
+        let operations = [writes + disk_operations::in_large_operations(read), writes];
+        let disk = [written + shared_read, written];
+        [
+            Some(of(Resource::DiskBandwidth, disk, &broker.disk_bytes_per_s)),
+            known(
                 Resource::DiskSpace,
-                demand.kept_bytes(),
-                broker.disk_bytes.value,
+                [demand.disk_bytes(); 2],
+                &broker.disk_bytes,
             ),
-            of(
+            Some(of(
                 Resource::NetworkIn,
-                peak + copied,
-                broker.nic_bytes_per_s.value,
-            ),
-            of(
-                Resource::NetworkOut,
-                peak * readers + copied,
-                broker.nic_bytes_per_s.value,
-            ),
-            Self {
-                resource: Resource::Cpu,
-                cluster_needs: broker.cost.cluster_cpu(demand),
-                broker_has: u128::from(broker.cores.value) * CPU_UNITS_PER_CORE,
-            },
-            of(
+                [peak, replicated],
+                &broker.nic_bytes_per_s,
+            )),
+            Some(of(Resource::NetworkOut, [sent, 0], &broker.nic_bytes_per_s)),
+            Some(Self::new(
+                Resource::Cpu,
+                demand,
+                cpu,
+                wide(&broker.cores) * CPU_UNITS_PER_CORE,
+            )),
+            Some(of(
                 Resource::Partitions,
-                partition_copies,
-                broker.partitions_max.value,
+                [partitions; 2],
+                &broker.partitions_max,
+            )),
+            Some(of(Resource::Memory, [memory; 2], &broker.memory_bytes)),
+            known(
+                Resource::DiskReads,
+                [read, 0],
+                &broker.disk_read_bytes_per_s,
             ),
-            of(
-                Resource::Memory,
-                partition_copies * u128::from(broker.partition_memory_bytes.value)
-                    + peak * copies * u128::from(demand.cached_s.value),
-                broker.memory_bytes.value,
+            known(Resource::DiskIops, operations, &broker.disk_iops),
+            known(
+                Resource::BrokerThroughput,
+                [peak; 2],
+                &broker.stored_bytes_per_s_max,
             ),
         ]
+        .into_iter()
+        .flatten()
+        .collect()
     }
 
-    /// Brokers that give enough if each uses no more than this share of what it has.
+    /// The brokers that an even spread needs if each uses at most this share of what it has.
     pub fn brokers(&self, used: Percent) -> u64 {
         let of_all = u128::from(Percent::ALL.hundredths);
         let brokers = self
@@ -167,9 +246,12 @@ impl Constraint {
         self.cluster_needs as f64 / brokers as f64
     }
 
-    /// The share of what each broker has that this many brokers use: 1 is all.
-    pub fn utilisation(&self, brokers: u64) -> f64 {
-        self.per_broker(brokers) / self.broker_has as f64
+    /// The most that any broker uses of what it has, with all brokers up and after each failure up to `worst`: 1 is all.
+    pub fn utilisation(&self, spread: &Spread, worst: Failure) -> f64 {
+        let needs = |share: Share| {
+            self.leader_needs as f64 * share.led + self.follower_needs as f64 * share.followed
+        };
+        spread.shares(worst).map(needs).fold(0.0, f64::max) / self.broker_has as f64
     }
 
     /// Without rounding up, to tell which of two binds.
@@ -186,11 +268,14 @@ pub struct ConstraintReport {
     pub unit: &'static str,
     pub cluster_needs: f64,
     pub broker_has: f64,
+    /// Both assume an even spread.
     pub brokers_at_full: u64,
     pub brokers_at_headroom: u64,
-    /// At the chosen number of brokers, and when one of them is lost: 1 is all.
+    /// Of the fullest of the chosen brokers: 1 is all.
     pub utilisation: f64,
     pub utilisation_one_lost: Option<f64>,
+    /// After the loss of a rack or of a broker, whichever is worse.
+    pub utilisation_rack_lost: Option<f64>,
     #[serde(skip)]
     pub shown: Shown,
 }
@@ -203,12 +288,14 @@ pub struct Shown {
 }
 
 impl ConstraintReport {
-    pub fn at(constraint: &Constraint, brokers: u64, headroom: Percent) -> Self {
+    pub fn at(constraint: &Constraint, spread: &Spread, headroom: Percent) -> Self {
         let Constraint {
             resource,
             cluster_needs,
             broker_has,
+            ..
         } = *constraint;
+        let after = |failure| constraint.utilisation(spread, failure);
         let scale = match resource {
             Resource::Cpu => CPU_UNITS_PER_CORE as f64,
             _ => 1.0,
@@ -221,8 +308,12 @@ impl ConstraintReport {
             broker_has: broker_has as f64 / scale,
             brokers_at_full: constraint.brokers(Percent::ALL),
             brokers_at_headroom: constraint.brokers(headroom),
-            utilisation: constraint.utilisation(brokers),
-            utilisation_one_lost: (brokers > 1).then(|| constraint.utilisation(brokers - 1)),
+            utilisation: after(Failure::None),
+            utilisation_one_lost: (spread.shape.brokers > 1).then(|| after(Failure::Broker)),
+            utilisation_rack_lost: spread
+                .shape
+                .survives_rack_loss()
+                .then(|| after(Failure::Rack)),
             shown: Shown {
                 cluster_needs: resource.amount(cluster_needs as f64),
                 broker_has: resource.amount(broker_has as f64),
@@ -241,9 +332,8 @@ pub struct BrokerCounts {
 }
 
 impl BrokerCounts {
-    /// A lost broker's share of the load goes to the others, so one more carries it; and there are never fewer
-    /// brokers than copies.
-    pub fn of(constraints: &[Constraint], copies: u64, headroom: Percent) -> Self {
+    /// For an even spread: one more broker makes up for a lost one, and each replica needs its own broker.
+    pub fn even(constraints: &[Constraint], copies: u64, headroom: Percent) -> Self {
         let most = |used: Percent| {
             let brokers = constraints
                 .iter()
@@ -257,16 +347,5 @@ impl BrokerCounts {
             at_headroom: roomy.max(copies),
             at_headroom_one_lost: roomy.saturating_add(1).max(copies),
         }
-    }
-}
-
-/// Which constraint asks for the most brokers.
-pub fn binding(constraints: &[Constraint], copies: u64) -> Resource {
-    let most = constraints
-        .iter()
-        .max_by(|a, b| a.brokers_exact().total_cmp(&b.brokers_exact()));
-    match most {
-        Some(constraint) if constraint.brokers(Percent::ALL) >= copies => constraint.resource,
-        _ => Resource::Copies,
     }
 }

@@ -2,7 +2,13 @@
 
 use serde::Serialize;
 
-use super::source::Sourced;
+use super::source::{Source, Sourced};
+
+pub const INGEST_BYTES_PER_S_MAX: u64 = 1_000_000_000_000_000;
+pub const TIME_S_MAX: u64 = 100 * 365 * 86_400;
+
+/// The default of `segment.ms`.
+const SEGMENT_S_MAX: u64 = 7 * 86_400;
 
 /// The load and how long it is kept. Brokers store batches as producers send them, so compression makes everything
 /// that a broker writes, keeps and sends smaller; only producers and consumers see the payload itself.
@@ -40,6 +46,11 @@ pub struct Demand {
 }
 
 impl Demand {
+    /// False if the ingest is a result: the highest that `--brokers` can carry.
+    pub fn has_ingest(&self) -> bool {
+        self.ingest_bytes_per_s.source != Source::Derived
+    }
+
     /// Bytes a second that reach the leaders on average.
     pub fn average_bytes_per_s(&self) -> u64 {
         self.compressed(self.ingest_bytes_per_s.value as f64)
@@ -57,6 +68,27 @@ impl Demand {
             * u128::from(self.retention_s.value)
     }
 
+    /// One replica of everything on disk. Retention deletes whole segments, so each partition holds up to one segment more.
+    pub fn disk_bytes(&self) -> u128 {
+        let average = u128::from(self.average_bytes_per_s());
+        let segments = u128::from(self.partitions.value) * u128::from(self.segment_bytes.value);
+        average * u128::from(self.retention_s.value)
+            + segments.min(average * u128::from(SEGMENT_S_MAX))
+    }
+
+    /// What one replica of an average partition retains.
+    pub fn partition_bytes(&self) -> f64 {
+        self.kept_bytes() as f64 / self.copies.value as f64 / self.partitions.value as f64
+    }
+
+    /// Size of a batch after compression. Without `--batch-bytes`, a request is one batch.
+    pub fn stored_batch_bytes(&self) -> u64 {
+        match &self.batch_bytes {
+            Some(size) => size.value,
+            None => self.compressed(self.sized_request_bytes() as f64),
+        }
+    }
+
     pub fn messages_per_s(&self) -> f64 {
         self.ingest_bytes_per_s.value as f64 / self.message_bytes.value as f64
     }
@@ -72,13 +104,12 @@ impl Demand {
         self.request_bytes.value.max(self.message_bytes.value)
     }
 
-    /// Partitions of the busiest topic: all there are if it is the only one, else as many as it needs.
+    /// Partitions of the busiest topic: its share of the ingest, and at least as many as its consumers need.
     pub fn topic_partitions(&self) -> u64 {
-        if self.topic_ingest_bytes_per_s.value == self.ingest_bytes_per_s.value {
-            self.partitions.value
-        } else {
-            self.consumer_group_partitions()
-        }
+        let all = self.partitions.value;
+        let share = u128::from(all) * u128::from(self.topic_ingest_bytes_per_s.value);
+        let share = share.div_ceil(u128::from(self.ingest_bytes_per_s.value)) as u64;
+        share.max(self.consumer_group_partitions()).min(all)
     }
 
     /// Partitions that the busiest topic needs, so that a group's servers, one partition each, keep up at its peak.
@@ -109,6 +140,21 @@ impl Demand {
         demand.topic_ingest_bytes_per_s.value = scaled(self.topic_ingest_bytes_per_s.value);
         demand.ingest_bytes_per_s.value = ingest_bytes_per_s;
         demand
+    }
+
+    pub fn with_partitions(&self, partitions: u64) -> Self {
+        let mut demand = self.clone();
+        demand.partitions.value = partitions;
+        demand
+    }
+
+    /// Fills in an ingest that was left open. Partitions that no flag has set follow from it.
+    pub fn set_ingest(&mut self, bytes_per_s: u64) {
+        self.ingest_bytes_per_s.value = bytes_per_s.max(1);
+        self.topic_ingest_bytes_per_s.value = self.ingest_bytes_per_s.value;
+        if self.partitions.source == Source::Derived {
+            self.partitions.value = self.consumer_group_partitions();
+        }
     }
 
     fn compressed(&self, bytes_per_s: f64) -> u64 {

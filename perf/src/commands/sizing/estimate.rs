@@ -1,23 +1,29 @@
 //! The size of a cluster: how many brokers, what binds, and what follows for refilling, partitions and segments.
 
+use std::rc::Rc;
+
 use serde::Serialize;
 
 use super::broker_capacity::BrokerCapacity;
-use super::constraint::{BrokerCounts, Constraint, ConstraintReport, Resource, binding};
+use super::capacity::{self, Capacity};
+use super::constraint::{BrokerCounts, Constraint, ConstraintReport, Resource};
 use super::cross_rack::CrossRack;
 use super::demand::Demand;
+use super::measured::Measured;
 use super::notation;
+use super::plan::{Planner, Target};
+use super::remedy::{Obstacle, with_more_partitions};
 use super::source::{Source, Sourced};
+use super::spread::{BROKERS_MAX, Failure, Spread};
+use super::warnings;
 use crate::input::quantity::Percent;
+use crate::output::plural::counted;
 
 pub const SCHEMA: &str = "corelog-perf-sizing";
 pub const SCHEMA_VERSION: u32 = 1;
 
 /// What a database on one server is often assumed to write, row by row.
 pub const DATABASE_WRITES_PER_S: u64 = 5_000;
-
-/// How far the fullest broker may be above the mean before it is worth a remark.
-const UNEVEN: f64 = 0.1;
 
 /// Why counting copies as database writes gives a wrong number.
 pub const DATABASE_MODEL_WRONG: &str = "misleading, because a log writes many records in one sequential write; its limit is bytes per second, not records per second";
@@ -27,6 +33,9 @@ pub const DATABASE_MODEL_WRONG: &str = "misleading, because a log writes many re
 pub struct Estimate {
     pub schema: &'static str,
     pub schema_version: u32,
+    pub answer: Answer,
+    /// Only with `--brokers`.
+    pub capacity: Option<Capacity>,
     pub demand: Demand,
     pub broker: BrokerCapacity,
     pub headroom_percent: Percent,
@@ -40,14 +49,30 @@ pub struct Estimate {
     pub cross_rack: CrossRack,
     pub consumer_group: ConsumerGroup,
     pub database_model: DatabaseModel,
+    /// The warnings, followed by minor caveats.
     pub remarks: Vec<String>,
+}
+
+/// What a buyer acts on.
+#[derive(Clone, Debug, Serialize)]
+pub struct Answer {
+    /// The cluster that carries the load within all limits. None if there is a `problem`.
+    pub brokers: Option<u64>,
+    pub partitions: Option<u64>,
+    pub limited_by: Resource,
+    /// The fewest brokers for the load, even if a cluster cannot have so many.
+    pub brokers_needed: u64,
+    pub problem: Option<String>,
+    /// Changes that solve the problem. Each is enough alone.
+    pub remedies: Vec<String>,
+    pub warnings: Vec<String>,
 }
 
 /// Copying everything that a lost broker held to an empty one.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Refill {
     pub broker_bytes: f64,
-    /// The slower of its disk and its network.
+    /// The lowest of its disk rate, its network rate and its measured throughput.
     pub bytes_per_s: u64,
     pub seconds: f64,
     /// If it takes its share of the new writes meanwhile; None if those leave nothing.
@@ -81,16 +106,16 @@ impl Refill {
 pub struct Cache {
     /// The broker's default: half of its memory.
     pub broker_bytes: u64,
-    /// What one broker appends on average. Leader and follower replicas both pass through the cache.
+    /// What the fullest broker appends on average. Leader and follower replicas both pass through the cache.
     pub append_bytes_per_s: f64,
     pub lag_seconds_max: f64,
     pub lag_seconds_max_at_peak: f64,
 }
 
 impl Cache {
-    pub fn of(demand: &Demand, memory_bytes: u64, brokers: u64) -> Self {
+    pub fn of(demand: &Demand, memory_bytes: u64, spread: &Spread) -> Self {
         let broker_bytes = memory_bytes / 2;
-        let appended = |ingest: u64| ingest as f64 * demand.copies.value as f64 / brokers as f64;
+        let appended = |ingest: u64| (ingest as f64 * spread.held_max()).round().max(1.0);
         // A consumer cannot read records that retention has deleted.
         let lag_seconds = |ingest: u64| {
             (broker_bytes as f64 / appended(ingest)).min(demand.retention_s.value as f64)
@@ -166,106 +191,257 @@ impl DatabaseModel {
 }
 
 impl Estimate {
-    /// `brokers` is the number that somebody has in mind; without one it is what headroom and a lost broker ask for.
+    /// Evaluates `brokers`, or without them the smallest cluster that stays within `utilisation_max` after any failure.
     pub fn of(
-        demand: Demand,
+        mut demand: Demand,
         broker: BrokerCapacity,
-        headroom: Percent,
+        utilisation_max: Percent,
         brokers: Option<u64>,
-        mut remarks: Vec<String>,
+        measured: &Measured,
     ) -> Self {
-        let copies = demand.copies.value;
-        let constraints = Constraint::all(&demand, &broker);
-        let counts = BrokerCounts::of(&constraints, copies, headroom);
-        let chosen = match brokers {
-            Some(brokers) => Sourced::new(brokers, Source::Flag),
-            None => Sourced::new(counts.at_headroom_one_lost, Source::Derived),
+        let target = Target::planned(utilisation_max);
+        let given = brokers.map(|brokers| given_cluster(&mut demand, &broker, brokers, target));
+        let planner = Planner::new(&demand, &broker);
+        let needed = Needed::of(&planner, target, !measured.is_other_product);
+        let (spread, capacity, source) = match given {
+            Some((spread, capacity)) => (spread, Some(capacity), Source::Flag),
+            None => (
+                planner.layout(needed.brokers, target),
+                None,
+                Source::Derived,
+            ),
         };
-        let new_writes = demand.average_bytes_per_s() as f64 * copies as f64 / chosen.value as f64;
-        let refill = Refill::of(
-            demand.kept_bytes() as f64 / chosen.value as f64,
-            broker
-                .disk_bytes_per_s
-                .value
-                .min(broker.nic_bytes_per_s.value),
-            new_writes,
-            demand.retention_s.value,
-        );
-        let cache = Cache::of(&demand, broker.memory_bytes.value, chosen.value);
-        remarks.extend(own_remarks(&demand, &counts, chosen.value));
-        if cache.lag_seconds_max_at_peak
-            < demand.cached_s.value.min(demand.retention_s.value) as f64
-        {
-            remarks.push(format!(
-                "The default cache holds at most {} of the peak load, less than the {} of --cached. Add memory or brokers, or raise \
-                 log.tail.cache.bytes.",
-                notation::seconds(cache.lag_seconds_max_at_peak),
-                notation::seconds(demand.cached_s.value as f64)
-            ));
-        }
-        Self {
+        let shape = spread.shape;
+        let constraints = planner.constraints(shape.partitions);
+        let binding = binding(&constraints, &spread, target, capacity.as_ref());
+        let counts = counts(&planner, utilisation_max);
+        let (problem, remedies) = match (&capacity, needed.obstacle) {
+            (Some(_), _) if !shape.is_possible() && !measured.is_other_product => {
+                (Some(impossible(&spread)), Vec::new())
+            }
+            (Some(_), _) if target.is_met(&constraints, &spread) => (None, Vec::new()),
+            (Some(_), None) => {
+                let problem = too_few(&constraints, &spread, target, needed.brokers);
+                (Some(problem), Vec::new())
+            }
+            (_, Some(Obstacle { problem, remedies })) => (
+                Some(format!("No cluster can carry this load: {problem}")),
+                remedies,
+            ),
+            (None, None) => (None, Vec::new()),
+        };
+        let demand = demand.with_partitions(shape.partitions);
+        let mut estimate = Self {
             schema: SCHEMA,
             schema_version: SCHEMA_VERSION,
-            headroom_percent: headroom,
-            binding: binding(&constraints, copies),
+            answer: Answer {
+                brokers: problem.is_none().then_some(shape.brokers),
+                partitions: problem.is_none().then_some(shape.partitions),
+                limited_by: binding,
+                brokers_needed: needed.brokers,
+                problem,
+                remedies,
+                warnings: Vec::from_iter(needed.advice),
+            },
+            capacity,
+            headroom_percent: utilisation_max,
+            binding,
             brokers: counts,
-            refill,
-            cache,
-            cross_rack: CrossRack::of(&demand, chosen.value),
-            consumer_group: ConsumerGroup::of(&demand, chosen.value),
+            refill: refill(&demand, &broker, &spread),
+            cache: Cache::of(&demand, broker.memory_bytes.value, &spread),
+            cross_rack: CrossRack::of(&demand, shape.brokers),
+            consumer_group: ConsumerGroup::of(&demand, shape.brokers),
             database_model: DatabaseModel::of(&demand),
             constraints: constraints
                 .iter()
-                .map(|constraint| ConstraintReport::at(constraint, chosen.value, headroom))
+                .map(|constraint| ConstraintReport::at(constraint, &spread, utilisation_max))
                 .collect(),
-            chosen_brokers: chosen,
-            remarks,
+            chosen_brokers: Sourced::new(shape.brokers, source),
+            remarks: Vec::new(),
             demand,
             broker,
+        };
+        estimate.add_remarks(&constraints, &spread, measured);
+        estimate
+    }
+
+    pub fn survives_rack_loss(&self) -> bool {
+        self.cross_rack.racks > 1 && self.demand.copies.value > 1
+    }
+
+    fn add_remarks(&mut self, constraints: &[Constraint], spread: &Spread, measured: &Measured) {
+        let mut found = warnings::of_inputs(self, constraints, measured);
+        found.extend(warnings::of_cluster(self, spread));
+        let mut minor = measured.remarks.clone();
+        // A recommended count already allows for the fullest broker. A given count could carry more.
+        match self.capacity {
+            Some(_) => found.extend(warnings::uneven(spread)),
+            None => minor.extend(warnings::uneven(spread)),
+        }
+        self.answer.warnings.extend(found);
+        self.remarks = [self.answer.warnings.clone(), minor].concat();
+    }
+}
+
+/// The fewest brokers that meet a target.
+struct Needed {
+    brokers: u64,
+    /// Why no such cluster can exist.
+    obstacle: Option<Obstacle>,
+    /// How to do with fewer brokers.
+    advice: Option<String>,
+}
+
+impl Needed {
+    /// `has_corelog_limits` is false for another product, whose clusters may be larger.
+    fn of(planner: &Planner<'_>, target: Target, has_corelog_limits: bool) -> Self {
+        let even = planner.even_brokers(target);
+        let needed = |brokers, obstacle, advice| Self {
+            brokers,
+            obstacle,
+            advice,
+        };
+        if let Some(brokers) = planner.brokers(target) {
+            let better = (brokers > even).then(|| with_more_partitions(planner, target));
+            let better = better.flatten().filter(|better| better.brokers < brokers);
+            let advice = better.map(|better| {
+                format!(
+                    "The partitions spread unevenly. With --partitions {}, {} would be enough.",
+                    better.partitions,
+                    counted(better.brokers, "broker")
+                )
+            });
+            return needed(brokers, None, advice);
+        }
+        if let Some(better) = with_more_partitions(planner, target) {
+            let obstacle = Obstacle::too_few_partitions(planner, target, better);
+            return needed(better.brokers, Some(obstacle), None);
+        }
+        let partitions = planner.demand.partitions.value;
+        if planner.shape(even, partitions).has_too_many_partitions() {
+            let obstacle = has_corelog_limits.then(|| Obstacle::too_many_partitions(partitions));
+            return needed(even, obstacle, None);
+        }
+        let brokers = even.max(planner.brokers_max() + planner.step());
+        let obstacle =
+            has_corelog_limits.then(|| Obstacle::too_many_brokers(planner, target, brokers));
+        needed(brokers, obstacle, None)
+    }
+}
+
+/// Places the load on `brokers`. An ingest or a retention that `demand` leaves open becomes the most that they carry.
+fn given_cluster(
+    demand: &mut Demand,
+    broker: &BrokerCapacity,
+    brokers: u64,
+    target: Target,
+) -> (Rc<Spread>, Capacity) {
+    if !demand.has_ingest() {
+        // The consumers' need for partitions depends on the ingest, so a first guess comes before the placement.
+        let even =
+            Spread::even(Planner::new(demand, broker).shape(brokers, demand.partitions.value));
+        demand.set_ingest(capacity::highest_ingest(demand, broker, &even, target));
+    }
+    let spread = capacity::best_layout(&Planner::new(demand, broker), brokers, target);
+    let capacity = Capacity::of(demand, broker, &spread, target);
+    if !demand.has_ingest() {
+        demand.set_ingest(capacity.planned.ingest_bytes_per_s_max);
+        demand.partitions.value = spread.shape.partitions;
+        if let (None, Some(longest)) = (capacity.retention_s, capacity.planned.retention_s_max) {
+            demand.retention_s = Sourced::new(longest.max(1), Source::Derived);
         }
     }
+    (spread, capacity)
 }
 
-/// From so many on, even the fullest broker is within `UNEVEN` of the mean: one copy more than its share is at most that.
-fn partitions_to_spread(brokers: u64, copies: u64) -> u64 {
-    let copies_each = (1.0 / UNEVEN).round() as u64;
-    brokers.saturating_mul(copies_each).div_ceil(copies)
+fn counts(planner: &Planner<'_>, headroom: Percent) -> BrokerCounts {
+    let count = |utilisation_max, failure| {
+        planner.brokers_or_even(Target {
+            utilisation_max,
+            failure,
+        })
+    };
+    BrokerCounts {
+        at_full: count(Percent::ALL, Failure::None),
+        one_lost: count(Percent::ALL, Failure::Broker),
+        at_headroom: count(headroom, Failure::None),
+        at_headroom_one_lost: count(headroom, Failure::Broker),
+    }
 }
 
-fn own_remarks(demand: &Demand, counts: &BrokerCounts, chosen: u64) -> Vec<String> {
-    let mut remarks = Vec::new();
-    if demand.copies.value == 1 {
-        remarks.push(
-            "With replication factor 1, the loss of a broker loses its records, however many brokers remain."
-                .to_owned(),
-        );
+/// The resource that is closest to its limit, unless fewer brokers than replicas would have enough of every resource.
+fn binding(
+    constraints: &[Constraint],
+    spread: &Spread,
+    target: Target,
+    capacity: Option<&Capacity>,
+) -> Resource {
+    let replicas = spread.shape.replication_factor;
+    let is_idle = |constraint: &Constraint| constraint.brokers(target.utilisation_max) < replicas;
+    match capacity {
+        Some(capacity) if capacity.retention_s.is_none() => capacity.planned.limited_by,
+        None if spread.shape.brokers == replicas && constraints.iter().all(is_idle) => {
+            Resource::Copies
+        }
+        _ => target.tightest(constraints, spread).0.resource,
     }
-    let copies = demand.partitions.value * demand.copies.value;
-    let (mean, most) = (copies as f64 / chosen as f64, copies.div_ceil(chosen));
-    let above_mean = most as f64 / mean - 1.0;
-    if above_mean > UNEVEN {
-        remarks.push(format!(
-            "{} replicas do not spread evenly over {} brokers: some brokers hold {}, which is {} above the mean that this \
-             estimate assumes. With {} partitions, no broker is more than {} above the mean.",
-            notation::count(copies),
-            notation::count(chosen),
-            notation::count(most),
-            notation::share(above_mean),
-            notation::count(partitions_to_spread(chosen, demand.copies.value)),
-            notation::share(UNEVEN),
-        ));
+}
+
+fn refill(demand: &Demand, broker: &BrokerCapacity, spread: &Spread) -> Refill {
+    let rates = [&broker.disk_bytes_per_s, &broker.nic_bytes_per_s]
+        .into_iter()
+        .chain(&broker.stored_bytes_per_s_max);
+    let new_writes = (demand.average_bytes_per_s() as f64 * spread.held_max()).round();
+    Refill::of(
+        new_writes * demand.retention_s.value as f64,
+        rates.map(|rate| rate.value).fold(u64::MAX, u64::min),
+        new_writes,
+        demand.retention_s.value,
+    )
+}
+
+fn impossible(spread: &Spread) -> String {
+    let shape = spread.shape;
+    if shape.brokers > BROKERS_MAX {
+        format!(
+            "--brokers {} cannot run: a cluster has at most {BROKERS_MAX} brokers.",
+            shape.brokers
+        )
+    } else {
+        format!(
+            "This cluster cannot run: {}",
+            Obstacle::too_many_partitions(shape.partitions).problem
+        )
     }
-    if chosen < counts.at_full {
-        remarks.push(format!(
-            "--brokers {} is too few: the load needs {}.",
-            notation::count(chosen),
-            notation::count(counts.at_full)
-        ));
-    } else if chosen < counts.one_lost {
-        remarks.push(format!(
-            "With --brokers {}, the cluster cannot carry the load after the loss of one broker.",
-            notation::count(chosen)
-        ));
-    }
-    remarks
+}
+
+/// What `--brokers` lacks.
+fn too_few(constraints: &[Constraint], spread: &Spread, target: Target, needed: u64) -> String {
+    let survives = |failure| {
+        let utilisation_max = Percent::ALL;
+        Target {
+            utilisation_max,
+            failure,
+        }
+        .is_met(constraints, spread)
+    };
+    let lack = if !survives(Failure::None) {
+        "cannot carry the load".to_owned()
+    } else if !survives(Failure::Broker) {
+        "cannot carry the load after the loss of one broker".to_owned()
+    } else if !survives(Failure::Rack) {
+        "cannot carry the load after the loss of a rack".to_owned()
+    } else {
+        format!("carries the load, but exceeds {}", target.utilisation_max)
+    };
+    let brokers = spread.shape.brokers;
+    let verdict = if needed > brokers {
+        "is too few"
+    } else {
+        "spreads unevenly"
+    };
+    format!(
+        "--brokers {brokers} {verdict}: the cluster {lack}. You need {}.",
+        notation::count(needed)
+    )
 }

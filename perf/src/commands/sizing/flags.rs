@@ -6,12 +6,15 @@ use std::time::Duration;
 use clap::{Args, value_parser};
 
 use super::broker_capacity::{BrokerCapacity, UnitCosts};
-use super::demand::{Demand, partitions_for};
+use super::demand::{Demand, INGEST_BYTES_PER_S_MAX, TIME_S_MAX, partitions_for};
 use super::measured::{Measured, MeasuredError};
 use super::source::{Source, Sourced};
 use crate::input::quantity::{self, Bytes, Percent, QuantityError, Rate};
 
-pub const HEADROOM_DEFAULT: &str = "70%";
+pub const UTILISATION_MAX: Percent = Percent { hundredths: 7_000 };
+
+/// Below this value, `--headroom` was probably meant as the share that stays free.
+const HEADROOM_DOUBTFUL_MAX: Percent = Percent { hundredths: 5_000 };
 
 #[derive(Args)]
 pub struct SizeArgs {
@@ -23,14 +26,20 @@ pub struct SizeArgs {
     pub demand: DemandArgs,
     #[command(flatten)]
     pub broker: BrokerArgs,
-    /// Read measured inputs from a report, or from all reports in a directory; may be repeated. A `run` report supplies the disk
-    /// rate, cores, memory, c_lead and c_fetch. A `unit-costs` report supplies all CPU and partition costs, and the write factor
-    /// for --batch-bytes. Flags override reports
+    /// Read measured inputs from a report, or from all reports in a directory; may be repeated. A `run` report supplies the broker's
+    /// throughput, machine and CPU costs. A `unit-costs` report supplies all CPU and partition costs, and the write factor
+    /// for --batch-bytes. A `versus` report sizes both sides. Flags override reports
     #[arg(long, value_name = "PATH", help_heading = "Broker")]
     pub from: Vec<PathBuf>,
-    /// Highest acceptable utilization of each resource
-    #[arg(long, default_value = HEADROOM_DEFAULT, value_name = "PERCENT", value_parser = quantity::percent, allow_hyphen_values = true)]
-    pub headroom: Percent,
+    /// The case of a `versus` report to size [default: its first case]
+    #[arg(long, value_name = "NAME", requires = "from", help_heading = "Broker")]
+    pub case: Option<String>,
+    /// The most that a broker may use of each resource, also after the loss of a broker or a rack; 70% leaves 30% free [default: 70%]
+    #[arg(long, alias = "max-utilisation", value_name = "PERCENT", value_parser = quantity::percent, allow_hyphen_values = true, help_heading = "Broker")]
+    pub max_utilization: Option<Percent>,
+    /// The same as --max-utilization: the share that may be used, not the share that stays free
+    #[arg(long, conflicts_with = "max_utilization", value_name = "PERCENT", value_parser = quantity::percent, allow_hyphen_values = true, help_heading = "Broker")]
+    pub headroom: Option<Percent>,
     /// Print JSON instead of text
     #[arg(long)]
     pub json: bool,
@@ -39,10 +48,29 @@ pub struct SizeArgs {
     pub html: Option<PathBuf>,
 }
 
+impl SizeArgs {
+    pub fn utilisation_max(&self) -> Percent {
+        self.max_utilization
+            .or(self.headroom)
+            .unwrap_or(UTILISATION_MAX)
+    }
+
+    pub fn headroom_warning(&self) -> Option<String> {
+        let used = self.headroom?;
+        let hundredths = Percent::ALL.hundredths - used.hundredths;
+        (used.hundredths < HEADROOM_DOUBTFUL_MAX.hundredths).then(|| {
+            format!(
+                "--headroom is the share that may be used. To keep {used} free, set --max-utilization {}%.",
+                f64::from(hundredths) / 100.0
+            )
+        })
+    }
+}
+
 #[derive(Args)]
 #[command(next_help_heading = "Load")]
 pub struct DemandArgs {
-    /// Average produce rate before compression: 200MB/s, or 1Mmsg/s with --message-size
+    /// Average produce rate before compression: 200MB/s, or 1Mmsg/s with --message-size [default with --brokers: the highest]
     #[arg(long, value_name = "RATE", value_parser = ingest, allow_hyphen_values = true)]
     pub ingest: Option<Ingest>,
     /// Size of a message [default: 1KB]
@@ -57,19 +85,19 @@ pub struct DemandArgs {
     /// Replicas per partition, including the leader [default: 3]
     #[arg(long = "replication-factor", aliases = ["replication", "copies"], value_name = "COUNT", value_parser = value_parser!(u64).range(1..=100), allow_hyphen_values = true)]
     pub copies: Option<u64>,
-    /// Racks or availability zones, for the cross-rack traffic [default: 3]
+    /// Racks or availability zones that the brokers are spread over; 1 if they have no broker.rack [default: 3]
     #[arg(long, value_name = "COUNT", value_parser = value_parser!(u64).range(1..=10_000), allow_hyphen_values = true)]
     pub racks: Option<u64>,
     /// Retention time [default: 7d]
     #[arg(long, value_name = "TIME", value_parser = quantity::duration, allow_hyphen_values = true)]
     pub retention: Option<Duration>,
     /// Consumer groups that each read all records [default: 1]
-    #[arg(long, value_name = "COUNT", value_parser = value_parser!(u64).range(1..=10_000), allow_hyphen_values = true)]
+    #[arg(long, value_name = "COUNT", value_parser = value_parser!(u64).range(0..=10_000), allow_hyphen_values = true)]
     pub readers: Option<u64>,
     /// How many of the --readers lag behind and read from disk [default: 0]
     #[arg(long, value_name = "COUNT", value_parser = value_parser!(u64).range(0..=10_000), allow_hyphen_values = true)]
     pub cold_readers: Option<u64>,
-    /// Size of a Produce request before compression; affects the CPU estimate only if c_request is set [default: 1MB]
+    /// Size of a Produce request before compression; affects disk IOPS, and CPU if c_request is set [default: 1MB]
     #[arg(long, value_name = "SIZE", value_parser = quantity::bytes_with_unit, allow_hyphen_values = true)]
     pub request_size: Option<Bytes>,
     /// Typical size of a record batch after compression, which can be far below batch.size. Small batches are written to disk twice.
@@ -82,7 +110,7 @@ pub struct DemandArgs {
     /// Rate that one consumer can process [default: 50MB/s]
     #[arg(long, value_name = "RATE", value_parser = quantity::bytes_per_s, allow_hyphen_values = true)]
     pub consumer_rate: Option<u64>,
-    /// Total partitions of all topics, not counting replicas [default: the peak ingest divided by --consumer-rate]
+    /// Total partitions of all topics, not counting replicas [default: enough for --consumer-rate and for an even spread]
     #[arg(long, value_name = "COUNT", value_parser = value_parser!(u64).range(1..=100_000_000), allow_hyphen_values = true)]
     pub partitions: Option<u64>,
     /// Size of a segment file [default: 1GB]
@@ -93,15 +121,24 @@ pub struct DemandArgs {
     pub cached: Option<Duration>,
 }
 
-#[derive(Args, Default)]
+#[derive(Args, Clone, Default)]
 #[command(next_help_heading = "Broker")]
 pub struct BrokerArgs {
-    /// Evaluate this broker count [default: enough for --headroom after the loss of one broker]
+    /// Calculate the highest ingest and the longest retention of this many brokers; --ingest is then optional
     #[arg(long, value_name = "COUNT", value_parser = value_parser!(u64).range(1..=1_000_000), allow_hyphen_values = true)]
     pub brokers: Option<u64>,
     /// Sequential write rate of a broker's disks [default: 500MB/s]
     #[arg(long, value_name = "RATE", value_parser = quantity::bytes_per_s, allow_hyphen_values = true)]
     pub disk_rate: Option<u64>,
+    /// Read rate of a broker's disks, if reads have a limit of their own [default: reads share --disk-rate]
+    #[arg(long, value_name = "RATE", value_parser = quantity::bytes_per_s, allow_hyphen_values = true)]
+    pub disk_read_rate: Option<u64>,
+    /// Operations per second of a broker's disks, such as 3000 [default: unlimited]
+    #[arg(long, alias = "iops", value_name = "COUNT", value_parser = value_parser!(u64).range(1..=1_000_000_000), allow_hyphen_values = true)]
+    pub disk_iops: Option<u64>,
+    /// The most that a broker stores as leader and follower together [default: what a saturated broker reached in the --from runs]
+    #[arg(long, value_name = "RATE", value_parser = quantity::bytes_per_s, allow_hyphen_values = true)]
+    pub broker_rate: Option<u64>,
     /// Disk capacity per broker; required, because it often decides the result
     #[arg(long, value_name = "SIZE", value_parser = quantity::bytes_with_unit, allow_hyphen_values = true)]
     pub disk_space: Option<Bytes>,
@@ -173,9 +210,15 @@ fn ingest(text: &str) -> Result<Ingest, String> {
         Ok(Rate::Bytes(bytes_per_s)) => Ok(Ingest::BytesPerS(bytes_per_s)),
         Ok(Rate::Records(messages_per_s)) => Ok(Ingest::MessagesPerS(messages_per_s)),
         Ok(Rate::Max | Rate::PercentOfMax(_))
-        | Err(QuantityError::NoUnit { .. } | QuantityError::UnknownUnit { .. }) => Err(format!(
-            "'{text}' is not an ingest rate; use a value such as 200MB/s or 1Mmsg/s"
-        )),
+        | Err(QuantityError::NoUnit { .. } | QuantityError::UnknownUnit { .. }) => {
+            quantity::bytes_per_s(text)
+                .map(Ingest::BytesPerS)
+                .map_err(|_| {
+                    format!(
+                        "'{text}' is not an ingest rate; use a value such as 200MB/s or 1Mmsg/s"
+                    )
+                })
+        }
         Err(error) => Err(error.to_string()),
     }
 }
@@ -188,6 +231,11 @@ pub enum SizeError {
         flag: &'static str,
         what: &'static str,
     },
+    #[error(
+        "set {flags}: the --from report measured a remote broker, and describes only the load generator's machine. A run with \
+         --broker-metrics records a Corelog broker's cores, memory and disk size"
+    )]
+    RemoteBroker { flags: String },
     #[error("--{flag} must be at least 1s")]
     Zero { flag: &'static str },
     #[error("--{flag} is too large: the maximum is {most}")]
@@ -224,8 +272,8 @@ const MEMORY_BYTES: u64 = 64_000_000_000;
 const PARTITIONS_PER_BROKER: u64 = 4_000;
 /// One chunk of half of it that fills, and one on its way to the disk.
 const PARTITION_MEMORY_BYTES: u64 = 1_000_000;
-const LEAD_NS_PER_GB: u64 = 1_200_000_000;
-const FETCH_NS_PER_GB: u64 = 500_000_000;
+pub const LEAD_NS_PER_GB: u64 = 1_200_000_000;
+pub const FETCH_NS_PER_GB: u64 = 500_000_000;
 /// What is not measured apart is in the costs of bytes.
 const IN_THE_BYTES: u64 = 0;
 
@@ -238,14 +286,15 @@ const CONSUMER_BYTES_PER_S: u64 = 50_000_000;
 const SEGMENT_BYTES: u64 = 1_000_000_000;
 const CACHED_S: u64 = 10;
 
-const INGEST_BYTES_PER_S_MAX: u64 = 1_000_000_000_000_000;
-const TIME_S_MAX: u64 = 100 * 365 * 86_400;
-
 impl DemandArgs {
-    /// Fills in what is assumed and refuses what contradicts itself.
-    pub fn demand(&self) -> Result<Demand, SizeError> {
+    /// Fills in what is assumed and refuses what contradicts itself. With `has_brokers`, the ingest may be left open.
+    pub fn demand(&self, has_brokers: bool) -> Result<Demand, SizeError> {
         let message_bytes = Sourced::flag_or(self.message_size.map(|size| size.0), MESSAGE_BYTES);
-        let ingest = self.ingest_bytes_per_s()?;
+        let (ingest, ingest_source) = match (self.ingest, self.topic_ingest) {
+            (None, None) if has_brokers => (1, Source::Derived),
+            _ => (self.ingest_bytes_per_s()?, Source::Flag),
+        };
+        let readers = Sourced::flag_or(self.readers, 1);
         let peak_factor = Sourced::flag_or(self.peak_factor, 1.0);
         let segment_bytes = Sourced::flag_or(self.segment_bytes.map(|size| size.0), SEGMENT_BYTES);
         if message_bytes.value > segment_bytes.value {
@@ -259,14 +308,15 @@ impl DemandArgs {
         let consumer = Sourced::flag_or(self.consumer_rate, CONSUMER_BYTES_PER_S);
         let needed = partitions_for(topic_ingest.value, peak_factor.value, consumer.value);
         let partitions = match self.partitions {
-            Some(got) if got < needed => return Err(SizeError::TooFewPartitions { got, needed }),
+            Some(got) if got < needed && readers.value > 0 => {
+                return Err(SizeError::TooFewPartitions { got, needed });
+            }
             Some(partitions) => Sourced::new(partitions, Source::Flag),
             None => Sourced::new(
                 partitions_for(ingest, peak_factor.value, consumer.value),
                 Source::Derived,
             ),
         };
-        let readers = Sourced::flag_or(self.readers, 1);
         let cold_readers = Sourced::flag_or(self.cold_readers, 0);
         if cold_readers.value > readers.value {
             return Err(SizeError::ColdAboveReaders {
@@ -275,7 +325,7 @@ impl DemandArgs {
             });
         }
         Ok(Demand {
-            ingest_bytes_per_s: Sourced::new(ingest, Source::Flag),
+            ingest_bytes_per_s: Sourced::new(ingest, ingest_source),
             message_bytes,
             peak_factor,
             compression_ratio: Sourced::flag_or(self.compression_ratio, 1.0),
@@ -336,11 +386,23 @@ fn seconds(flag: &'static str, time: Option<Duration>) -> Result<Option<u64>, Si
 
 impl BrokerArgs {
     /// A flag comes before a report, a report before what is assumed.
-    pub fn capacity(&self, measured: &Measured) -> Result<BrokerCapacity, SizeError> {
-        let disk_space = self.disk_space.ok_or(SizeError::Missing {
-            flag: "disk-space",
-            what: "the disk capacity of one broker, such as 20TB",
-        })?;
+    pub fn capacity(
+        &self,
+        measured: &Measured,
+        demand: &Demand,
+    ) -> Result<BrokerCapacity, SizeError> {
+        let disk_bytes = known(self.disk_space.map(|size| size.0), &measured.disk_bytes);
+        let needs_space = demand.has_ingest() || demand.retention_s.source == Source::Flag;
+        let lacks_space = needs_space && disk_bytes.is_none();
+        if measured.is_remote {
+            self.check_remote(measured, lacks_space)?;
+        }
+        if lacks_space {
+            return Err(SizeError::Missing {
+                flag: "disk-space",
+                what: "the disk capacity of one broker, such as 20TB",
+            });
+        }
         let cost = self.unit_costs(measured);
         if self.tls && cost.tls_ns_per_gb.is_none() && !measured.includes_tls {
             return Err(SizeError::Missing {
@@ -357,7 +419,10 @@ impl BrokerArgs {
         };
         Ok(BrokerCapacity {
             disk_bytes_per_s: chosen(self.disk_rate, &measured.disk_bytes_per_s, DISK_BYTES_PER_S),
-            disk_bytes: Sourced::new(disk_space.0, Source::Flag),
+            disk_read_bytes_per_s: known(self.disk_read_rate, &None),
+            disk_iops: known(self.disk_iops, &None),
+            disk_bytes,
+            stored_bytes_per_s_max: known(self.broker_rate, &measured.stored_bytes_per_s_max),
             nic_bytes_per_s: Sourced::flag_or(self.nic, NIC_BYTES_PER_S),
             cores: chosen(self.cores, &measured.cores, CORES),
             memory_bytes: chosen(
@@ -374,6 +439,33 @@ impl BrokerArgs {
             written_bytes_per_mb: per_mb(self.write_factor, &measured.written_bytes_per_mb),
             wire_bytes_per_mb: per_mb(self.wire_factor, &measured.wire_bytes_per_mb),
             cost,
+        })
+    }
+
+    /// Measured costs and an assumed machine would give a count that fits neither, so nothing of the machine may be assumed.
+    fn check_remote(&self, measured: &Measured, lacks_space: bool) -> Result<(), SizeError> {
+        let lacking = [
+            ("--cores", self.cores.is_none() && measured.cores.is_none()),
+            (
+                "--memory",
+                self.memory.is_none() && measured.memory_bytes.is_none(),
+            ),
+            (
+                "--disk-rate",
+                self.disk_rate.is_none() && measured.disk_bytes_per_s.is_none(),
+            ),
+            ("--disk-space", lacks_space),
+        ];
+        let flags: Vec<_> = lacking
+            .iter()
+            .filter(|flag| flag.1)
+            .map(|flag| flag.0)
+            .collect();
+        if flags.is_empty() {
+            return Ok(());
+        }
+        Err(SizeError::RemoteBroker {
+            flags: flags.join(", "),
         })
     }
 
@@ -403,11 +495,13 @@ impl BrokerArgs {
     }
 }
 
+fn known(flag: Option<u64>, measured: &Option<Sourced<u64>>) -> Option<Sourced<u64>> {
+    let flag = flag.map(|value| Sourced::new(value, Source::Flag));
+    flag.or_else(|| measured.clone())
+}
+
 fn chosen(flag: Option<u64>, measured: &Option<Sourced<u64>>, default: u64) -> Sourced<u64> {
-    match (flag, measured) {
-        (None, Some(measured)) => measured.clone(),
-        _ => Sourced::flag_or(flag, default),
-    }
+    known(flag, measured).unwrap_or(Sourced::new(default, Source::Default))
 }
 
 /// Copies are on different brokers, so there are at least as many brokers.

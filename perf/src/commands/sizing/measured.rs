@@ -1,13 +1,14 @@
 //! What reports of runs tell about a broker: what its disk writes, and what producing and reading cost it.
 
-use std::fs;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
+use super::flags::{FETCH_NS_PER_GB, LEAD_NS_PER_GB};
 use super::notation;
-use super::run_report::{Machine, RunReport};
+use super::provenance::{Machine, Provenance};
+use super::run_report::{RunLimit, RunReport};
 use super::source::{Reports, Source, Sourced};
-use super::unit_cost_report::{self, Costs, Segment, UnitCostReport, segment_of};
+use super::unit_cost_report::{Costs, Segment, UnitCostReport, segment_of};
 use crate::commands::unit_costs::{CopyCost, WriteFactor};
 use crate::input::quantity::Bytes;
 use crate::output::plural::counted;
@@ -58,12 +59,33 @@ pub enum MeasuredError {
     },
     #[error("--from {path}: the report has no data for sizing: {missing}")]
     Nothing { path: PathBuf, missing: String },
+    #[error(
+        "--from {archive}: cannot read the reports in it; unpack it in its directory: {source}"
+    )]
+    Archive { archive: PathBuf, source: io::Error },
+    #[error(
+        "--from {path}: a versus report measured two brokers, so it must be the only --from; name one side's run directories instead"
+    )]
+    VersusNotAlone { path: PathBuf },
+    #[error("--case {case}: {path} has no such case; its cases are {known}")]
+    NoSuchCase {
+        path: PathBuf,
+        case: String,
+        known: String,
+    },
+    #[error("--case needs a versus report in --from")]
+    CaseWithoutSeries,
 }
 
 /// What was found. Each value is the median of the reports that have it.
 #[derive(Clone, Debug, Default)]
 pub struct Measured {
     pub disk_bytes_per_s: Option<Sourced<u64>>,
+    /// What a saturated broker stored.
+    pub stored_bytes_per_s_max: Option<Sourced<u64>>,
+    /// What one broker stored, and the size of the requests, while `lead_ns_per_gb` was measured.
+    pub cost_bytes_per_s: Option<u64>,
+    pub cost_request_bytes: Option<u64>,
     pub lead_ns_per_gb: Option<Sourced<u64>>,
     pub fetch_ns_per_gb: Option<Sourced<u64>>,
     pub send_ns_per_gb: Option<Sourced<u64>>,
@@ -78,9 +100,15 @@ pub struct Measured {
     pub fetch_request_ns: Option<Sourced<u64>>,
     pub partition_ns_per_s: Option<Sourced<u64>>,
     pub partition_memory_bytes: Option<Sourced<u64>>,
-    /// Of the machine that was measured.
+    /// Of the broker's machine.
     pub cores: Option<Sourced<u64>>,
     pub memory_bytes: Option<Sourced<u64>>,
+    pub disk_bytes: Option<Sourced<u64>>,
+    pub is_remote: bool,
+    /// Whether the broker was not Corelog.
+    pub is_other_product: bool,
+    /// Doubts that can change the count.
+    pub warnings: Vec<String>,
     /// What the reports do not tell, and why.
     pub remarks: Vec<String>,
 }
@@ -88,16 +116,166 @@ pub struct Measured {
 const TLS_INCLUDED: &str =
     "The reports were measured over TLS, so the measured costs include it. Assumed costs do not.";
 
-const BATCH_SIZE_IGNORED: &str = "The estimate cannot account for the batch size, because no report has a write factor for it. Small batches \
-     are written about twice, so disk bandwidth may be underestimated. Pass a current unit-costs report with --from, or set --write-factor.";
+const BATCH_SIZE_IGNORED: &str = "The estimate cannot account for the batch size, and small batches are written twice. \
+     Pass a unit-costs report with --from, or set --write-factor.";
+
+const LATENCIES_UNUSED: &str = "The load generator lagged in a run. That makes its latencies invalid, but not the throughput and \
+     CPU that sizing uses.";
+
+const MACHINE_SHARED: &str =
+    "The measured brokers shared one machine. A broker with a machine of its own may carry more.";
 
 impl Measured {
-    pub fn without_reports(batch_bytes: Option<u64>) -> Self {
-        let mut measured = Self::default();
-        if let Some(batch_bytes) = batch_bytes {
-            measured.select_write_factor(&Reported::default(), batch_bytes);
+    /// `request_bytes` is the size of the planned Produce requests, on which some costs depend. `batch_bytes` selects the write factor.
+    pub fn of(
+        stored: &[StoredReport],
+        request_bytes: u64,
+        batch_bytes: Option<u64>,
+    ) -> Result<Self, MeasuredError> {
+        let reports = Reported::of(stored)?;
+        let mut measured = unit_costs(&reports.units, request_bytes);
+        if let Some(first) = stored.first() {
+            measured.add_throughput(&reports.runs);
+            measured.add_run_costs(&reports.runs);
+            measured.add_machine(&reports);
+            let missing = measured.missing();
+            if measured.disk_bytes_per_s.is_none()
+                && measured.lead_ns_per_gb.is_none()
+                && measured.fetch_ns_per_gb.is_none()
+            {
+                return Err(MeasuredError::Nothing {
+                    path: first.path().to_owned(),
+                    missing: missing.join(" "),
+                });
+            }
+            measured.remarks.extend(missing);
         }
-        measured
+        if stored.iter().any(|report| report.why_late().is_some()) {
+            measured.remarks.push(LATENCIES_UNUSED.to_owned());
+        }
+        if let Some(batch_bytes) = batch_bytes {
+            measured.select_write_factor(&reports, batch_bytes);
+        } else if measured.written_bytes_per_mb.is_none() {
+            let what = "disk writes per replica in a run";
+            measured.written_bytes_per_mb =
+                median(&reports.runs, what, 1e6, RunReport::written_per_byte);
+        }
+        Ok(measured)
+    }
+
+    fn add_throughput(&mut self, runs: &[(PathBuf, RunReport)]) {
+        let what = "the disk baseline, or a saturated broker's writes if they were higher";
+        self.disk_bytes_per_s = median(runs, what, 1e6, RunReport::disk_mb_per_s);
+        let what = "what a saturated broker stored";
+        self.stored_bytes_per_s_max = median(runs, what, 1e6, RunReport::reached_mb_per_s);
+        let highest = runs
+            .iter()
+            .filter_map(|(_, run)| run.stored_mb_per_s())
+            .reduce(f64::max);
+        let Some(highest) = highest else {
+            return;
+        };
+        let highest = notation::bytes_per_s(highest * 1e6);
+        if self.stored_bytes_per_s_max.is_some() {
+            if runs
+                .iter()
+                .any(|(_, run)| run.provenance.has_shared_machine())
+            {
+                self.warnings.push(MACHINE_SHARED.to_owned());
+            }
+        } else if runs
+            .iter()
+            .any(|(_, run)| run.limit() == RunLimit::Generator)
+        {
+            self.warnings.push(format!(
+                "The load generator was the limit at {highest} per broker, so the plan may go above that rate. Measure with more producers."
+            ));
+        } else {
+            self.warnings.push(format!(
+                "The load generator offered only {highest} per broker, so the plan may go above that rate. Measure with --rate max."
+            ));
+        }
+    }
+
+    /// Fills in the CPU costs that no report of unit costs has.
+    fn add_run_costs(&mut self, runs: &[(PathBuf, RunReport)]) {
+        if self.lead_ns_per_gb.is_some() {
+            return;
+        }
+        let rate = median(runs, "", 1e6, RunReport::stored_mb_per_s);
+        self.cost_bytes_per_s = rate.map(|rate| rate.value);
+        let size = median(runs, "", 1.0, RunReport::request_bytes);
+        self.cost_request_bytes = size.map(|size| size.value);
+        let rate = notation::bytes_per_s(self.cost_bytes_per_s.unwrap_or(0) as f64);
+        let what = format!("broker CPU for produce at {rate}");
+        self.lead_ns_per_gb = median(runs, &what, 1e9, RunReport::lead_s_per_gb);
+        let what = "broker CPU for fetches from memory";
+        self.fetch_ns_per_gb = median(runs, what, 1e9, RunReport::fetch_s_per_gb);
+        if self.lead_ns_per_gb.is_some() {
+            return;
+        }
+        // The runs measured only the sum of several costs, which is divided in the ratio of the assumed ones.
+        let what = format!("an assumed part of the brokers' whole CPU at {rate}");
+        let part = |assumed_ns: u64| {
+            median(runs, &what, 1e9, |run| {
+                Some(run.cost_scale()? * assumed_ns as f64 / 1e9)
+            })
+        };
+        self.lead_ns_per_gb = part(LEAD_NS_PER_GB);
+        self.fetch_ns_per_gb = part(FETCH_NS_PER_GB).or(self.fetch_ns_per_gb.take());
+        if runs.iter().all(|(_, run)| run.is_replicated()) {
+            self.follow_ns_per_gb = part(LEAD_NS_PER_GB);
+            self.send_ns_per_gb = part(FETCH_NS_PER_GB);
+        }
+    }
+
+    fn add_machine(&mut self, reports: &Reported) {
+        let of_runs = reports
+            .runs
+            .iter()
+            .map(|(path, run)| (path.clone(), &run.provenance));
+        let of_units = reports
+            .units
+            .iter()
+            .map(|(path, units)| (path.clone(), &units.provenance));
+        let all: Vec<(PathBuf, &Provenance)> = of_runs.chain(of_units).collect();
+        let amount = |what: &str, of: fn(Machine) -> Option<u64>| {
+            median(&all, what, 1.0, |provenance| {
+                Some(of(provenance.broker_machine()?)? as f64)
+            })
+        };
+        self.cores = amount("the broker's cores", |machine| Some(machine.cores));
+        self.memory_bytes = amount("the broker's memory", |machine| Some(machine.memory_bytes));
+        self.disk_bytes = amount("the broker's file system", |machine| machine.disk_bytes);
+        let any = |holds: fn(&Provenance) -> bool| all.iter().any(|(_, of)| holds(of));
+        self.is_remote = any(Provenance::is_remote);
+        self.is_other_product = any(Provenance::is_other_product);
+        self.includes_tls = any(Provenance::uses_tls);
+        if self.includes_tls {
+            self.remarks.push(TLS_INCLUDED.to_owned());
+        }
+    }
+
+    /// One sentence for each main figure that the reports lack.
+    fn missing(&self) -> Vec<String> {
+        let figures = [
+            (
+                &self.disk_bytes_per_s,
+                "the disk's write rate (no O_DIRECT disk baseline)",
+            ),
+            (
+                &self.lead_ns_per_gb,
+                "c_lead (the broker's CPU was not measured, or it includes a backlog or a replay)",
+            ),
+            (
+                &self.fetch_ns_per_gb,
+                "c_fetch (no read of the newest records)",
+            ),
+        ];
+        let lacking = figures.iter().filter(|(figure, _)| figure.is_none());
+        lacking
+            .map(|(_, what)| format!("The reports do not contain {what}."))
+            .collect()
     }
 
     /// Takes the factor from the tables of `unit-costs` reports, or else from `run` reports. Without either, the factor is unchanged.
@@ -117,7 +295,7 @@ impl Measured {
                 .iter()
                 .flat_map(|(_, report)| &report.write_factors);
             if rows.all(|row| row.batch_bytes > batch_bytes) {
-                self.remarks.push(format!(
+                self.warnings.push(format!(
                     "The write factor may be too low: --batch-bytes is below the smallest measured batch size, {}.",
                     Bytes(first.batch_bytes)
                 ));
@@ -129,46 +307,9 @@ impl Measured {
             run.write_factor(batch_bytes)
         }) {
             Some(factor) => self.written_bytes_per_mb = Some(factor),
-            None => self.remarks.push(BATCH_SIZE_IGNORED.to_owned()),
+            None => self.warnings.push(BATCH_SIZE_IGNORED.to_owned()),
         }
     }
-}
-
-/// Reads reports; of a directory all its `*.json` and the `report.json` of each folder in it.
-///
-/// `request_bytes`: of the Produce requests to size for, on which some costs depend. `batch_bytes` selects the write factor.
-pub fn read(
-    paths: &[PathBuf],
-    request_bytes: u64,
-    batch_bytes: Option<u64>,
-) -> Result<Measured, MeasuredError> {
-    let mut files = Vec::new();
-    for path in paths {
-        files.extend(report_files(path)?);
-    }
-    let (mut first_run, mut first_units) = (None, None);
-    let mut reports = Reported::default();
-    for path in &files {
-        let report =
-            StoredReport::read_valid_one_of(path, &[Schema::RUN, unit_cost_report::SCHEMA])?;
-        if report.schema() == Schema::RUN {
-            reports.runs.push((path.clone(), report.fields()?));
-            let first: &StoredReport = first_run.get_or_insert_with(|| report.clone());
-            compare(first, &report, &SAME_IN_ALL)?;
-        } else {
-            reports.units.push((path.clone(), report.fields()?));
-            let first: &StoredReport = first_units.get_or_insert_with(|| report.clone());
-            compare(first, &report, &SAME_IN_ALL)?;
-        }
-    }
-    if let (Some(run), Some(units)) = (&first_run, &first_units) {
-        compare(run, units, &SAME_IN_BOTH)?;
-    }
-    let mut measured = figures(paths, &reports, request_bytes)?;
-    if let Some(batch_bytes) = batch_bytes {
-        measured.select_write_factor(&reports, batch_bytes);
-    }
-    Ok(measured)
 }
 
 /// The reports that were read, by their kind.
@@ -178,86 +319,26 @@ struct Reported {
     units: Vec<(PathBuf, UnitCostReport)>,
 }
 
-fn figures(
-    paths: &[PathBuf],
-    reports: &Reported,
-    request_bytes: u64,
-) -> Result<Measured, MeasuredError> {
-    let Reported { runs, units } = reports;
-    let mut measured = unit_costs(units, request_bytes);
-    let mut remarks = Vec::new();
-    let mut missing = |value: Option<Sourced<u64>>, what: &str| {
-        if value.is_none() {
-            remarks.push(format!("The reports do not contain {what}."));
+impl Reported {
+    fn of(stored: &[StoredReport]) -> Result<Self, MeasuredError> {
+        let (mut first_run, mut first_units) = (None, None);
+        let mut reports = Self::default();
+        for report in stored {
+            let path = report.path().to_owned();
+            let first = if report.schema() == Schema::RUN {
+                reports.runs.push((path, report.fields()?));
+                *first_run.get_or_insert(report)
+            } else {
+                reports.units.push((path, report.fields()?));
+                *first_units.get_or_insert(report)
+            };
+            compare(first, report, &SAME_IN_ALL)?;
         }
-        value
-    };
-    let disk = missing(
-        median(
-            runs,
-            "O_DIRECT write rate of the disk baseline",
-            1e6,
-            RunReport::disk_mb_per_s,
-        ),
-        "the disk's write rate (no O_DIRECT disk baseline)",
-    );
-    let acked = runs
-        .iter()
-        .filter_map(|(_, report)| report.busiest_step())
-        .map(|step| step.acked_mb_per_s)
-        .fold(0.0, f64::max);
-    let lead = measured.lead_ns_per_gb.clone().or_else(|| {
-        median(
-            runs,
-            &format!("broker CPU for produce at {acked:.0} MB/s"),
-            1e9,
-            RunReport::lead_s_per_gb,
-        )
-    });
-    let lead = missing(
-        lead,
-        "c_lead (the broker was remote, the replication factor was above 1, or the consumers' cost is unknown)",
-    );
-    let fetch = measured.fetch_ns_per_gb.clone().or_else(|| {
-        median(
-            runs,
-            "broker CPU for fetches from memory",
-            1e9,
-            RunReport::fetch_s_per_gb,
-        )
-    });
-    let fetch = missing(fetch, "c_fetch (no read of the newest records)");
-    if disk.is_none() && lead.is_none() && fetch.is_none() {
-        return Err(MeasuredError::Nothing {
-            path: paths.first().cloned().unwrap_or_default(),
-            missing: remarks.join(" "),
-        });
+        if let (Some(run), Some(units)) = (first_run, first_units) {
+            compare(run, units, &SAME_IN_BOTH)?;
+        }
+        Ok(reports)
     }
-    measured.disk_bytes_per_s = disk;
-    measured.lead_ns_per_gb = lead;
-    measured.fetch_ns_per_gb = fetch;
-    measured.remarks.extend(remarks);
-    let machine = |what, of: fn(&Machine) -> u64| {
-        let of_runs = median(
-            runs,
-            what,
-            1.0,
-            |it| Some(of(&it.provenance.machine) as f64),
-        );
-        of_runs.or_else(|| {
-            median(units, what, 1.0, |it| {
-                Some(of(&it.provenance.machine) as f64)
-            })
-        })
-    };
-    measured.includes_tls = runs.iter().any(|(_, run)| run.provenance.uses_tls())
-        || units.iter().any(|(_, report)| report.provenance.uses_tls());
-    if measured.includes_tls {
-        measured.remarks.push(TLS_INCLUDED.to_owned());
-    }
-    measured.cores = machine("cores of the machine", |machine| machine.cores);
-    measured.memory_bytes = machine("memory of the machine", |machine| machine.memory_bytes);
-    Ok(measured)
 }
 
 /// What reports of unit costs tell; it comes before what reports of runs tell, where requests are in the costs of bytes.
@@ -316,6 +397,9 @@ fn unit_costs(units: &[(PathBuf, UnitCostReport)], request_bytes: u64) -> Measur
         partition_memory_bytes: median(units, "memory per partition", 1.0, |report| {
             Some(report.partition_memory_bytes())
         }),
+        cost_bytes_per_s: median(units, "", 1e6, UnitCostReport::mb_per_s).map(|rate| rate.value),
+        cost_request_bytes: median(units, "", 1.0, UnitCostReport::request_bytes_min)
+            .map(|size| size.value),
         ..Measured::default()
     };
     if from_disk < COLD_FROM_DISK {
@@ -367,37 +451,6 @@ fn median_with_zeros<R>(
         most,
     });
     Some(Sourced::new((value * unit).round() as u64, source))
-}
-
-fn report_files(path: &Path) -> Result<Vec<PathBuf>, MeasuredError> {
-    let failed = |source| MeasuredError::Io {
-        path: path.to_owned(),
-        source,
-    };
-    if !fs::metadata(path).map_err(failed)?.is_dir() {
-        return Ok(vec![path.to_owned()]);
-    }
-    let mut files = Vec::new();
-    for entry in fs::read_dir(path).map_err(failed)? {
-        let entry = entry.map_err(failed)?.path();
-        let of_folder = entry.join("report.json");
-        if entry.is_file()
-            && entry
-                .extension()
-                .is_some_and(|extension| extension == "json")
-        {
-            files.push(entry);
-        } else if of_folder.is_file() {
-            files.push(of_folder);
-        }
-    }
-    if files.is_empty() {
-        return Err(MeasuredError::NoReport {
-            path: path.to_owned(),
-        });
-    }
-    files.sort();
-    Ok(files)
 }
 
 fn compare(

@@ -1,25 +1,34 @@
-//! Sizing: how many brokers a load needs, from what the load asks and what one broker gives.
+//! Sizing: how many brokers a load needs, and what a given cluster can carry.
 //!
 //! Owns: the arithmetic of the estimate, the reading of run reports for it, and its text, JSON and page. Must never
-//! know: how a run measures, or a broker; whatever it says is computed from inputs that carry their source.
+//! know: how a run measures. Every result is computed from inputs that carry their source, and from the controller's placement.
 
 mod broker_capacity;
+mod capacity;
 mod chart;
 mod constraint;
 mod cross_rack;
 mod demand;
+mod disk_operations;
 mod estimate;
 mod flags;
 mod measured;
 mod notation;
 mod page;
+mod plan;
 mod print;
+mod provenance;
+mod remedy;
+mod report_files;
 mod run_report;
 mod source;
+mod spread;
+mod summary;
 #[cfg(test)]
 mod tests;
 mod unit_cost_report;
 mod walkthrough;
+mod warnings;
 
 use std::path::{Path, PathBuf};
 
@@ -28,10 +37,14 @@ use serde::Serialize;
 pub use self::flags::{SizeArgs, SizeError};
 
 use self::estimate::Estimate;
-use self::flags::{BrokerArgs, HEADROOM_DEFAULT, check_copies};
+use self::flags::{BrokerArgs, UTILISATION_MAX, check_copies};
+use self::measured::Measured;
+use self::report_files::Found;
+use self::summary::Summary;
 use self::walkthrough::Walkthrough;
-use crate::input::quantity::{self, Percent};
+use crate::input::quantity::Percent;
 use crate::output::columns::Columns;
+use crate::results::report::StoredReport;
 
 /// What `size` answers.
 #[derive(Clone, Debug, Serialize)]
@@ -39,81 +52,139 @@ use crate::output::columns::Columns;
 pub enum Sizing {
     Estimate(Box<Estimate>),
     Walkthrough(Box<Walkthrough>),
+    Sides(Sides),
+}
+
+/// The same question, answered for each side of a `versus` report.
+#[derive(Clone, Debug, Serialize)]
+pub struct Sides {
+    pub schema: &'static str,
+    pub schema_version: u32,
+    pub case: String,
+    pub other_cases: Vec<String>,
+    pub sides: Vec<Side>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub struct Side {
+    pub name: String,
+    pub sizing: Sizing,
 }
 
 impl Sizing {
+    /// The count, the deciding resource and the warnings, in at most 15 lines.
+    pub fn short_text(&self, columns: Columns) -> String {
+        self.summary().text(columns)
+    }
+
+    /// The short text, and then the derivation.
     pub fn text(&self, columns: Columns) -> String {
-        match self {
+        let derivation = match self {
             Self::Estimate(estimate) => print::estimate(estimate, columns),
             Self::Walkthrough(walkthrough) => print::walkthrough(walkthrough, columns),
-        }
+            Self::Sides(sides) => {
+                let of_side =
+                    |side: &Side| format!("== {} ==\n{}", side.name, side.sizing.text(columns));
+                let texts: Vec<_> = sides.sides.iter().map(of_side).collect();
+                texts.join("\n")
+            }
+        };
+        format!("{}\n{derivation}", self.short_text(columns))
     }
 
     /// A page that needs nothing else.
     pub fn html(&self) -> String {
+        page::of(self)
+    }
+
+    fn summary(&self) -> Summary {
         match self {
-            Self::Estimate(estimate) => page::estimate(estimate),
-            Self::Walkthrough(walkthrough) => page::walkthrough(walkthrough),
+            Self::Estimate(estimate) => Summary::of_estimate(estimate),
+            Self::Walkthrough(walkthrough) => Summary::of_walkthrough(walkthrough),
+            Self::Sides(sides) => Summary::of_sides(sides),
         }
     }
 }
 
 /// Sizes what the flags describe.
 pub fn size(arguments: &SizeArgs) -> Result<Sizing, SizeError> {
-    if arguments.walkthrough {
-        return reference(&arguments.from, arguments.headroom);
-    }
-    let demand = arguments.demand.demand()?;
-    check_copies(&demand, arguments.broker.brokers)?;
-    // --write-factor overrides the factor that the batch size would select.
-    let batch_bytes = demand
-        .batch_bytes
-        .as_ref()
-        .filter(|_| arguments.broker.write_factor.is_none())
-        .map(|size| size.value);
-    let mut measured = match arguments.from.as_slice() {
-        [] => measured::Measured::without_reports(batch_bytes),
-        paths => measured::read(paths, demand.sized_request_bytes(), batch_bytes)?,
-    };
-    let capacity = arguments.broker.capacity(&measured)?;
-    if capacity.cost.tls_ns_per_gb.is_some() {
-        measured
-            .remarks
-            .push("TLS adds I*(1 + 2*(R-1) + F)*c_tls to the CPU formula.".to_owned());
-    }
-    Ok(Sizing::Estimate(Box::new(Estimate::of(
-        demand,
-        capacity,
-        arguments.headroom,
-        arguments.broker.brokers,
-        measured.remarks,
-    ))))
+    for_each_side(&arguments.from, arguments.case.as_deref(), |reports| {
+        if arguments.walkthrough {
+            return reference(reports, arguments.utilisation_max());
+        }
+        let estimate = estimate(arguments, &arguments.broker, reports)?;
+        Ok(Sizing::Estimate(Box::new(estimate)))
+    })
 }
 
 /// What `size --reference --from REPORT` prints.
 pub fn reference_from(report: &Path) -> Result<Sizing, SizeError> {
-    let headroom = quantity::percent(HEADROOM_DEFAULT).expect("the default is a percentage");
-    reference(&[report.to_owned()], headroom)
+    for_each_side(&[report.to_owned()], None, |reports| {
+        reference(reports, UTILISATION_MAX)
+    })
 }
 
-fn reference(reports: &[PathBuf], headroom: Percent) -> Result<Sizing, SizeError> {
-    let measured = match reports {
-        [] => None,
-        paths => Some(measured::read(
-            paths,
-            walkthrough::demand(1).sized_request_bytes(),
-            None,
-        )?),
-    };
-    let with_costs = measured.map(|measured| {
-        let costs = BrokerArgs::default().unit_costs(&measured);
-        (measured, costs)
-    });
-    let walkthrough = Walkthrough::of(
-        headroom,
-        with_costs
-            .as_ref()
-            .map(|(measured, costs)| (measured, costs)),
-    );
+fn for_each_side(
+    from: &[PathBuf],
+    case: Option<&str>,
+    size: impl Fn(&[StoredReport]) -> Result<Sizing, SizeError>,
+) -> Result<Sizing, SizeError> {
+    match report_files::find(from, case)? {
+        Found::One(reports) => size(&reports),
+        Found::Sides {
+            case,
+            other_cases,
+            sides,
+        } => {
+            let sized = sides
+                .into_iter()
+                .map(|(name, reports)| size(&reports).map(|sizing| Side { name, sizing }));
+            Ok(Sizing::Sides(Sides {
+                schema: "corelog-perf-sizing-versus",
+                schema_version: 1,
+                case,
+                other_cases,
+                sides: sized.collect::<Result<_, _>>()?,
+            }))
+        }
+    }
+}
+
+/// Sizes the load of `arguments` for one machine. `reports` supply what `machine` leaves open.
+fn estimate(
+    arguments: &SizeArgs,
+    machine: &BrokerArgs,
+    reports: &[StoredReport],
+) -> Result<Estimate, SizeError> {
+    let demand = arguments.demand.demand(machine.brokers.is_some())?;
+    check_copies(&demand, machine.brokers)?;
+    // --write-factor overrides the factor that the batch size would select.
+    let batch_bytes = demand
+        .batch_bytes
+        .as_ref()
+        .filter(|_| machine.write_factor.is_none())
+        .map(|size| size.value);
+    let mut measured = Measured::of(reports, demand.sized_request_bytes(), batch_bytes)?;
+    let broker = machine.capacity(&measured, &demand)?;
+    if broker.cost.tls_ns_per_gb.is_some() {
+        let remark = "TLS adds I*(1 + 2*(R-1) + F)*c_tls to the CPU formula.";
+        measured.remarks.push(remark.to_owned());
+    }
+    measured.warnings.splice(0..0, arguments.headroom_warning());
+    let utilisation_max = arguments.utilisation_max();
+    Ok(Estimate::of(
+        demand,
+        broker,
+        utilisation_max,
+        machine.brokers,
+        &measured,
+    ))
+}
+
+fn reference(reports: &[StoredReport], utilisation_max: Percent) -> Result<Sizing, SizeError> {
+    let measured = Measured::of(reports, walkthrough::demand(1).sized_request_bytes(), None)?;
+    let costs = BrokerArgs::default().unit_costs(&measured);
+    let with_costs = (!reports.is_empty()).then_some((&measured, &costs));
+    let walkthrough = Walkthrough::of(utilisation_max, with_costs);
     Ok(Sizing::Walkthrough(Box::new(walkthrough)))
 }

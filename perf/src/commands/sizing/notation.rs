@@ -31,6 +31,12 @@ fn grouped(digits: &str) -> String {
     out
 }
 
+/// The next whole number with at most two significant digits.
+pub fn rounded_up(value: f64) -> f64 {
+    let step = 10f64.powf((value.log10().floor() - 1.0).max(0.0));
+    (value / step).ceil() * step
+}
+
 pub fn count(value: u64) -> String {
     grouped(&value.to_string())
 }
@@ -92,5 +98,6 @@ mod tests {
         assert_eq!(count(1_000_000), "1,000,000");
         assert_eq!(share(0.5), "50 %");
         assert_eq!(number(999.96), "1,000");
+        assert_eq!([3.2, 41.1e6].map(rounded_up), [4.0, 42e6]);
     }
 }

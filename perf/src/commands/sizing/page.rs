@@ -2,11 +2,14 @@
 
 use maud::{Markup, html};
 
+use super::Sizing;
 use super::chart::{self, Curve};
 use super::constraint::{BrokerCounts, Constraint};
 use super::estimate::Estimate;
-use super::notation::{bytes_per_s, count, share};
-use super::print::{Row, broker_rows, consequence_rows, count_rows, demand_rows};
+use super::notation::{bytes_per_s, count};
+use super::print::{
+    Row, SYMBOLS, broker_rows, consequence_rows, count_rows, demand_rows, utilisations,
+};
 use super::walkthrough::{self, Line, Part, Walkthrough};
 use crate::input::quantity::Percent;
 use crate::output::page::{charts, page, remarks, row};
@@ -15,15 +18,45 @@ use crate::output::plural::counted;
 /// Constraints beside the count that one would buy: the ones that ask for the most.
 const CONSTRAINT_CURVES: usize = 4;
 
-pub fn estimate(estimate: &Estimate) -> String {
-    let demand = &estimate.demand;
-    let ingest = bytes_per_s(demand.ingest_bytes_per_s.value as f64);
-    let chosen = count(estimate.chosen_brokers.value);
-    let body = html! {
-        p {
-            (capitalised(estimate.binding.name())) " is the limiting resource. The details below assume "
-            (counted(&chosen, "broker")) ". Each input shows its source."
+pub fn of(sizing: &Sizing) -> String {
+    let heading = match sizing {
+        Sizing::Estimate(estimate) => {
+            let ingest = bytes_per_s(estimate.demand.ingest_bytes_per_s.value as f64);
+            match estimate.answer.brokers {
+                Some(brokers) => format!("{} for {ingest}", counted(count(brokers), "broker")),
+                None => format!("No plan for {ingest}"),
+            }
         }
+        Sizing::Walkthrough(_) => "The reference estimate".to_owned(),
+        Sizing::Sides(sides) => {
+            let names: Vec<&str> = sides.sides.iter().map(|side| side.name.as_str()).collect();
+            format!("Sizing for {}", names.join(" and "))
+        }
+    };
+    page(&heading, &body(sizing))
+}
+
+fn body(sizing: &Sizing) -> Markup {
+    let summary = sizing.summary();
+    let derivation = match sizing {
+        Sizing::Estimate(sized) => estimate(sized),
+        Sizing::Walkthrough(reference) => walkthrough(reference),
+        Sizing::Sides(sides) => html! {
+            @for side in &sides.sides { h1 { (side.name) } (body(&side.sizing)) }
+        },
+    };
+    html! {
+        p { b { (summary.headline) } }
+        ul { @for detail in &summary.details { li { (detail) } } }
+        (remarks(&summary.warnings))
+        (derivation)
+    }
+}
+
+fn estimate(estimate: &Estimate) -> Markup {
+    let demand = &estimate.demand;
+    let chosen = count(estimate.chosen_brokers.value);
+    html! {
         h2 { "Brokers needed" }
         @for (what, brokers) in count_rows(estimate) { (row(&what, &count(brokers), "")) }
         (figure(demand.ingest_bytes_per_s.value, &estimate_curves(estimate)))
@@ -31,15 +64,11 @@ pub fn estimate(estimate: &Estimate) -> String {
         (rows(&format!("With {}", counted(&chosen, "broker")), &consequence_rows(estimate)))
         (rows("Load", &demand_rows(estimate)))
         (rows("One broker", &broker_rows(estimate)))
-        (remarks(&estimate.remarks))
-    };
-    page(
-        &format!("{} for {ingest}", counted(&chosen, "broker")),
-        &body,
-    )
+        (remarks(&estimate.remarks[estimate.answer.warnings.len()..]))
+    }
 }
 
-pub fn walkthrough(walkthrough: &Walkthrough) -> String {
+fn walkthrough(walkthrough: &Walkthrough) -> Markup {
     let part = &walkthrough.text;
     let headroom = walkthrough.headroom_percent;
     let mut curves = part_curves(part, headroom, "assumed");
@@ -47,24 +76,23 @@ pub fn walkthrough(walkthrough: &Walkthrough) -> String {
         curves.extend(part_curves(measured, headroom, "measured"));
     }
     let ingest = walkthrough::demand(1).ingest_bytes_per_s.value;
-    let body = html! {
+    html! {
         (lines("Calculation", &part.in_the_text))
         (lines("Failures and headroom", &part.left_out))
         (figure(ingest, &curves))
         @if let Some(measured) = &walkthrough.measured {
             h2 { "Measured inputs" }
             (row(
-                "disk write rate per broker",
+                "write rate per broker",
                 &bytes_per_s(measured.disk_bytes_per_s.value as f64),
                 &measured.disk_bytes_per_s.source.to_string(),
             ))
-            (remarks(&measured.remarks))
+            (remarks(&measured.remarks[measured.warnings.len()..]))
             (lines("Calculation with measured inputs", &measured.in_the_text))
             (lines("Failures and headroom, with measured inputs", &measured.left_out))
             (lines("CPU", &measured.cpu))
         }
-    };
-    page("The reference estimate", &body)
+    }
 }
 
 fn rows(title: &str, rows: &[Row]) -> Markup {
@@ -92,15 +120,15 @@ fn constraints(estimate: &Estimate) -> Markup {
     html! {
         h2 { "Constraints" }
         p {
-            "I is the peak ingest after compression, R the replication factor, F the consumer groups, Q the Produce requests \
-             per second, T the retention time and P the partitions."
+            (SYMBOLS) " The broker counts assume an even spread. The utilization is that of the fullest of " (counted(&chosen, "broker")) "."
         }
         div class="wide" { table {
             tr {
                 th {}
                 th class="number" { "total demand" } th class="number" { "capacity per broker" }
                 th class="number" { "brokers at 100 %" } th class="number" { "brokers at " (estimate.headroom_percent) }
-                th class="number" { "utilization with " (chosen) } th class="number" { "with one lost" } th { "formula" }
+                th class="number" { "utilization" } th class="number" { "broker lost" } th class="number" { "rack lost" }
+                th { "formula" }
             }
             @for constraint in &estimate.constraints {
                 tr class=[(constraint.resource == estimate.binding).then_some("binds")] {
@@ -109,8 +137,7 @@ fn constraints(estimate: &Estimate) -> Markup {
                     td class="number" { (constraint.shown.broker_has) }
                     td class="number" { (count(constraint.brokers_at_full)) }
                     td class="number" { (count(constraint.brokers_at_headroom)) }
-                    td class="number" { (share(constraint.utilisation)) }
-                    td class="number" { (constraint.utilisation_one_lost.map_or_else(|| "-".to_owned(), share)) }
+                    @for used in utilisations(constraint) { td class="number" { (used) } }
                     td class="long" { (constraint.formula) }
                 }
             }
@@ -133,9 +160,9 @@ fn estimate_curves(estimate: &Estimate) -> Vec<Curve<'_>> {
     let at = |ingest| Constraint::all(&estimate.demand.at_ingest(ingest), &estimate.broker);
     let copies = estimate.demand.copies.value;
     let mut curves = vec![Curve {
-        name: format!("brokers at {headroom} utilization with one broker lost"),
+        name: format!("brokers at {headroom} utilization with one broker lost, if spread evenly"),
         brokers: Box::new(move |ingest| {
-            BrokerCounts::of(&at(ingest), copies, headroom).at_headroom_one_lost
+            BrokerCounts::even(&at(ingest), copies, headroom).at_headroom_one_lost
         }),
         bold: true,
     }];
@@ -168,7 +195,7 @@ fn part_curves<'a>(part: &Part, headroom: Percent, who: &str) -> Vec<Curve<'a>> 
     let counts = move |ingest| {
         let demand = walkthrough::demand(1).at_ingest(ingest);
         let writes = walkthrough::writes(&demand, disk_bytes_per_s);
-        BrokerCounts::of(&[writes], demand.copies.value, headroom)
+        BrokerCounts::even(&[writes], demand.copies.value, headroom)
     };
     vec![
         Curve {
@@ -182,11 +209,4 @@ fn part_curves<'a>(part: &Part, headroom: Percent, who: &str) -> Vec<Curve<'a>> 
             bold: false,
         },
     ]
-}
-
-fn capitalised(text: &str) -> String {
-    let mut letters = text.chars();
-    letters.next().map_or_else(String::new, |first| {
-        first.to_uppercase().chain(letters).collect()
-    })
 }

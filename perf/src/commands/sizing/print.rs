@@ -2,12 +2,16 @@
 
 use std::fmt::{self, Write};
 
+use super::constraint::ConstraintReport;
 use super::estimate::Estimate;
 use super::notation::{bytes, bytes_per_s, cost, count, cpu_us, number, seconds, share};
-use super::source::Source;
+use super::source::{Source, Sourced};
 use super::walkthrough::{Line, Part, Walkthrough};
 use crate::output::columns::{Column, Columns};
 use crate::output::plural::counted;
+
+pub const SYMBOLS: &str = "I is the peak ingest after compression, R the replication factor, F the consumer groups, C those that read \
+     from disk, Q the Produce requests per second, T the retention time and P the partitions.";
 
 /// Name, value and where it comes from.
 pub type Row = (&'static str, String, String);
@@ -81,7 +85,7 @@ pub fn demand_rows(estimate: &Estimate) -> Vec<Row> {
             None => (
                 "batch size",
                 "large".to_owned(),
-                "assumed; set --batch-bytes for small batches".to_owned(),
+                "assumed, unless the write factor was measured; see --batch-bytes".to_owned(),
             ),
         },
         row(
@@ -117,16 +121,25 @@ pub fn broker_rows(estimate: &Estimate) -> Vec<Row> {
     let broker = &estimate.broker;
     let costs = &broker.cost;
     let row = |name, value: String, source: &Source| (name, value, source.to_string());
-    vec![
+    let known = |name, amount: &Option<Sourced<u64>>, shown: fn(f64) -> String| {
+        let amount = amount.as_ref()?;
+        Some(row(name, shown(amount.value as f64), &amount.source))
+    };
+    let limits = [
+        known(
+            "broker throughput",
+            &broker.stored_bytes_per_s_max,
+            bytes_per_s,
+        ),
+        known("disk space", &broker.disk_bytes, bytes),
+        known("disk IOPS", &broker.disk_iops, number),
+        known("disk read rate", &broker.disk_read_bytes_per_s, bytes_per_s),
+    ];
+    let rest = [
         row(
             "disk write rate",
             bytes_per_s(broker.disk_bytes_per_s.value as f64),
             &broker.disk_bytes_per_s.source,
-        ),
-        row(
-            "disk space",
-            bytes(broker.disk_bytes.value as f64),
-            &broker.disk_bytes.source,
         ),
         row(
             "network, each direction",
@@ -199,22 +212,22 @@ pub fn broker_rows(estimate: &Estimate) -> Vec<Row> {
             cpu_us(costs.partition_ns_per_s.value),
             &costs.partition_ns_per_s.source,
         ),
-    ]
-    .into_iter()
-    .chain(
-        costs
-            .tls_ns_per_gb
-            .iter()
-            .map(|tls| row("c_tls", cost(tls.value), &tls.source)),
-    )
-    .collect()
+    ];
+    let tls = costs.tls_ns_per_gb.as_ref();
+    let tls = tls.map(|tls| row("c_tls", cost(tls.value), &tls.source));
+    limits
+        .into_iter()
+        .flatten()
+        .chain(rest)
+        .chain(tls)
+        .collect()
 }
 
 /// The counts, by how careful one is.
 pub fn count_rows(estimate: &Estimate) -> Vec<(String, u64)> {
     let brokers = &estimate.brokers;
     let headroom = estimate.headroom_percent;
-    vec![
+    let mut rows = vec![
         ("at 100 %".to_owned(), brokers.at_full),
         ("with one broker lost".to_owned(), brokers.one_lost),
         (format!("at {headroom}"), brokers.at_headroom),
@@ -222,7 +235,12 @@ pub fn count_rows(estimate: &Estimate) -> Vec<(String, u64)> {
             format!("at {headroom} with one broker lost"),
             brokers.at_headroom_one_lost,
         ),
-    ]
+    ];
+    if estimate.survives_rack_loss() {
+        let needed = estimate.answer.brokers_needed;
+        rows.push((format!("at {headroom} with a rack lost"), needed));
+    }
+    rows
 }
 
 /// What follows from the chosen number of brokers: what, the figure and what to know about it.
@@ -256,7 +274,7 @@ pub fn consequence_rows(estimate: &Estimate) -> Vec<Row> {
             "consumer lag served from memory",
             seconds(cache.lag_seconds_max),
             format!(
-                "an upper bound: each broker caches {} (half of its memory) and appends {} as leader and follower{at_peak}",
+                "an upper bound: the fullest broker caches {} (half of its memory) and appends {} as leader and follower{at_peak}",
                 bytes(cache.broker_bytes as f64),
                 bytes_per_s(cache.append_bytes_per_s)
             ),
@@ -325,79 +343,83 @@ pub fn consequence_rows(estimate: &Estimate) -> Vec<Row> {
 }
 
 fn write_estimate(out: &mut String, estimate: &Estimate, columns: Columns) -> fmt::Result {
-    writeln!(out, "Load")?;
-    write_rows(out, &demand_rows(estimate), columns)?;
-    writeln!(out, "\nOne broker")?;
-    write_rows(out, &broker_rows(estimate), columns)?;
-    let chosen = &estimate.chosen_brokers;
-    let n = count(chosen.value);
-    writeln!(
-        out,
-        "\nConstraints: brokers needed per resource, and utilization with {}",
-        counted(&n, "broker")
-    )?;
-    write_constraints(out, estimate, columns)?;
-    writeln!(out, "  Limiting resource: {}.", estimate.binding.name())?;
-    writeln!(
-        out,
-        "  I peak ingest after compression, R replication factor, F consumer groups, Q Produce requests/s, T retention, P partitions."
-    )?;
-    writeln!(out, "\nBrokers needed (at least the replication factor)")?;
+    let brokers = counted(count(estimate.chosen_brokers.value), "broker");
+    writeln!(out, "Brokers needed")?;
     let counts = count_rows(estimate).into_iter();
     let counts = counts.map(|(what, brokers)| vec![format!("  {what}"), count(brokers)]);
-    write!(
+    writeln!(
         out,
         "{}",
         columns.table(&[Column::Name, Column::Figure], counts)
     )?;
-    writeln!(out, "\nWith {} ({})", counted(&n, "broker"), chosen.source)?;
-    write_rows(out, &consequence_rows(estimate), columns)?;
-    write_remarks(out, &estimate.remarks)
-}
-
-/// What each asks for, and below that how it is reckoned.
-fn write_constraints(out: &mut String, estimate: &Estimate, columns: Columns) -> fmt::Result {
-    let figures = estimate.constraints.iter().map(|constraint| {
+    writeln!(out, "Utilization of the fullest of {brokers}")?;
+    let head = ["all up", "broker lost", "rack lost"].map(str::to_owned);
+    write_constraints(out, estimate, &head, columns, |constraint| {
+        utilisations(constraint).to_vec()
+    })?;
+    writeln!(
+        out,
+        "Demand, and the brokers that an even spread would need"
+    )?;
+    let at_headroom = format!("at {}", estimate.headroom_percent);
+    let head = ["demand", "per broker", "at 100 %", &at_headroom].map(str::to_owned);
+    write_constraints(out, estimate, &head, columns, |constraint| {
         vec![
-            format!("  {}", constraint.resource.name()),
             constraint.shown.cluster_needs.clone(),
             constraint.shown.broker_has.clone(),
             count(constraint.brokers_at_full),
             count(constraint.brokers_at_headroom),
-            share(constraint.utilisation),
-            constraint
-                .utilisation_one_lost
-                .map_or_else(|| "-".to_owned(), share),
         ]
-    });
-    let head = vec![
-        String::new(),
-        "demand".to_owned(),
-        "per broker".to_owned(),
-        "at 100 %".to_owned(),
-        format!("at {}", estimate.headroom_percent),
-        "used".to_owned(),
-        "one lost".to_owned(),
-    ];
-    let laid_out: Vec<Column> = std::iter::once(Column::Name)
-        .chain([Column::Range; 6])
-        .collect();
-    let figures = std::iter::once(head).chain(figures);
-    writeln!(out, "{}", columns.table(&laid_out, figures))?;
+    })?;
     let formulas = estimate.constraints.iter().map(|constraint| {
-        let binds = match constraint.resource == estimate.binding {
-            true => "  <- limit",
-            false => "",
-        };
         vec![
             format!("  {}", constraint.resource.name()),
-            format!("{}{binds}", constraint.formula),
+            constraint.formula.to_owned(),
         ]
     });
     write!(
         out,
         "{}",
         columns.table(&[Column::Name, Column::Prose], formulas)
+    )?;
+    writeln!(out, "  {SYMBOLS}")?;
+    writeln!(out, "\nWith {brokers}")?;
+    write_rows(out, &consequence_rows(estimate), columns)?;
+    writeln!(out, "\nLoad")?;
+    write_rows(out, &demand_rows(estimate), columns)?;
+    writeln!(out, "\nOne broker")?;
+    write_rows(out, &broker_rows(estimate), columns)?;
+    write_remarks(out, &estimate.remarks)
+}
+
+/// Of the fullest broker: with all brokers up, with one lost, and with a rack lost.
+pub fn utilisations(constraint: &ConstraintReport) -> [String; 3] {
+    [
+        Some(constraint.utilisation),
+        constraint.utilisation_one_lost,
+        constraint.utilisation_rack_lost,
+    ]
+    .map(|used| used.map_or_else(|| "-".to_owned(), share))
+}
+
+/// A table with one row per resource.
+fn write_constraints(
+    out: &mut String,
+    estimate: &Estimate,
+    head: &[String],
+    columns: Columns,
+    figures: impl Fn(&ConstraintReport) -> Vec<String>,
+) -> fmt::Result {
+    let laid_out = [vec![Column::Name], vec![Column::Range; head.len()]].concat();
+    let head = [vec![String::new()], head.to_vec()].concat();
+    let rows = estimate.constraints.iter().map(|constraint| {
+        let name = format!("  {}", constraint.resource.name());
+        [vec![name], figures(constraint)].concat()
+    });
+    writeln!(
+        out,
+        "{}",
+        columns.table(&laid_out, std::iter::once(head).chain(rows))
     )
 }
 
@@ -412,11 +434,11 @@ fn write_rows(out: &mut String, rows: &[Row], columns: Columns) -> fmt::Result {
 
 fn write_remarks(out: &mut String, remarks: &[String]) -> fmt::Result {
     if !remarks.is_empty() {
-        writeln!(out)?;
+        writeln!(out, "\nRemarks")?;
     }
     remarks
         .iter()
-        .try_for_each(|remark| writeln!(out, "{remark}"))
+        .try_for_each(|remark| writeln!(out, "  {remark}"))
 }
 
 fn write_walkthrough(out: &mut String, walkthrough: &Walkthrough, columns: Columns) -> fmt::Result {
@@ -434,7 +456,7 @@ fn write_measured(out: &mut String, part: &Part, columns: Columns) -> fmt::Resul
     writeln!(out, "\nThe estimate with measured inputs")?;
     writeln!(
         out,
-        "  disk write rate per broker: {} ({})",
+        "  write rate per broker: {} ({})",
         bytes_per_s(part.disk_bytes_per_s.value as f64),
         part.disk_bytes_per_s.source
     )?;

@@ -5,8 +5,29 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
+use super::flags::{FETCH_NS_PER_GB, LEAD_NS_PER_GB};
+use super::provenance::Provenance;
+
 /// Corelog writes a partition's journaled batches to its segment when this much has accumulated.
 const WRITE_BACK_BYTES_MAX: f64 = 512.0 * 1024.0;
+
+/// A thread of the load generator that is this busy limits the load. A run's own summary uses the same share.
+const THREAD_USED_UP: f64 = 0.9;
+
+/// A broker that acknowledges less than this share of the offered rate is saturated. The edges of a short step explain smaller gaps.
+const OFFER_MET: f64 = 0.9;
+
+/// The same if records remained unsent.
+const OFFER_MET_WITH_UNSENT: f64 = 0.99;
+
+/// What kept a run from a higher rate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RunLimit {
+    Broker,
+    Generator,
+    /// The broker took all that was offered.
+    Offer,
+}
 
 /// A report of schema version 1, as far as sizing reads it.
 #[derive(Deserialize)]
@@ -15,35 +36,10 @@ pub struct RunReport {
     workload: Workload,
     baseline_before: Option<Baseline>,
     baseline_after: Option<Baseline>,
+    baseline_write: Option<Write>,
+    search: Option<IgnoredAny>,
     steps: Vec<Step>,
     reads: Vec<Read>,
-}
-
-#[derive(Deserialize)]
-pub struct Provenance {
-    pub machine: Machine,
-    broker: Option<Broker>,
-}
-
-#[derive(Deserialize)]
-struct Broker {
-    security_protocol: Option<String>,
-}
-
-impl Provenance {
-    pub fn uses_tls(&self) -> bool {
-        let protocol = self
-            .broker
-            .as_ref()
-            .and_then(|broker| broker.security_protocol.as_deref());
-        protocol.is_some_and(|name| name.ends_with("SSL"))
-    }
-}
-
-#[derive(Deserialize)]
-pub struct Machine {
-    pub cores: u64,
-    pub memory_bytes: u64,
 }
 
 #[derive(Deserialize)]
@@ -80,8 +76,19 @@ struct Write {
 }
 
 #[derive(Deserialize)]
-pub struct Step {
-    pub acked_mb_per_s: f64,
+struct Step {
+    /// `open` or `closed`.
+    load: Option<String>,
+    offered_mb_per_s: Option<f64>,
+    acked_mb_per_s: f64,
+    /// After compression.
+    wire_mb_per_s: Option<f64>,
+    sent_mb_per_s: Option<f64>,
+    produce_requests_per_s: Option<f64>,
+    #[serde(default)]
+    unsent_records: u64,
+    #[serde(default)]
+    workers: Vec<Worker>,
     seconds: Option<f64>,
     consumed_mb_per_s: f64,
     /// What these cost the broker is in its CPU and is not known apart.
@@ -102,73 +109,208 @@ struct Read {
 #[derive(Deserialize)]
 struct Cpu {
     broker_cpu_s_per_gb: Option<f64>,
+    client: Option<Process>,
 }
 
+#[derive(Deserialize)]
+struct Worker {
+    cpu: Option<Process>,
+}
+
+#[derive(Deserialize)]
+struct Process {
+    #[serde(default)]
+    threads: Vec<Thread>,
+}
+
+#[derive(Deserialize)]
+struct Thread {
+    user_s: f64,
+    system_s: f64,
+}
+
+impl Step {
+    fn limit(&self) -> RunLimit {
+        let met = match self.unsent_records {
+            0 => OFFER_MET,
+            _ => OFFER_MET_WITH_UNSENT,
+        };
+        let fell_behind = |offered: f64| self.acked_mb_per_s < met * offered;
+        if self.load.as_deref() != Some("closed") && !self.offered_mb_per_s.is_some_and(fell_behind)
+        {
+            return RunLimit::Offer;
+        }
+        let workers = self.workers.iter().filter_map(|worker| worker.cpu.as_ref());
+        let generators = self.cpu.client.iter().chain(workers);
+        let is_used_up = |thread: &Thread| {
+            let busy_s = thread.user_s + thread.system_s;
+            self.seconds
+                .is_some_and(|seconds| busy_s >= THREAD_USED_UP * seconds)
+        };
+        if generators
+            .flat_map(|process| &process.threads)
+            .any(is_used_up)
+        {
+            RunLimit::Generator
+        } else {
+            RunLimit::Broker
+        }
+    }
+}
+
+/// All rates and costs count bytes as the broker stores them, after compression.
 impl RunReport {
-    /// The disk's sustained write rate, or in a report without one its best burst; the mean of before and after.
-    /// None without O_DIRECT, because the baseline then measured the page cache.
+    pub fn limit(&self) -> RunLimit {
+        let has = |limit| self.steps.iter().any(|step| step.limit() == limit);
+        if has(RunLimit::Broker) {
+            RunLimit::Broker
+        } else if has(RunLimit::Generator) {
+            RunLimit::Generator
+        } else if self.search.is_some() {
+            // The one step of a search is the highest rate that passed.
+            RunLimit::Broker
+        } else {
+            RunLimit::Offer
+        }
+    }
+
+    /// What one broker stored at the run's highest rate, as leader and follower together.
+    pub fn stored_mb_per_s(&self) -> Option<f64> {
+        let replicas = self.workload.replication_factor;
+        let brokers = self.provenance.broker_count().max(replicas);
+        let used_brokers = self
+            .partitions()
+            .map_or(brokers, |count| brokers.min(count * replicas));
+        let stored = self.busiest_step()?.acked_mb_per_s * self.compressed_share();
+        Some(stored * replicas as f64 / used_brokers as f64)
+    }
+
+    /// The same if the broker was saturated.
+    pub fn reached_mb_per_s(&self) -> Option<f64> {
+        self.stored_mb_per_s()
+            .filter(|_| self.limit() == RunLimit::Broker)
+    }
+
+    /// The disk's write rate: its baseline, or what a saturated broker wrote if that is more.
     pub fn disk_mb_per_s(&self) -> Option<f64> {
-        let rates: Vec<f64> = [&self.baseline_before, &self.baseline_after]
+        let factor = self.written_per_byte().unwrap_or(1.0);
+        let written = self.reached_mb_per_s().map(|stored| stored * factor);
+        self.baseline_mb_per_s()
+            .into_iter()
+            .chain(written)
+            .reduce(f64::max)
+    }
+
+    /// The disk's sustained write rate, or in a report without one its best burst; the mean of before and after. None without
+    /// O_DIRECT, because the baseline then measured the page cache, and for a remote broker, whose disk it did not measure.
+    fn baseline_mb_per_s(&self) -> Option<f64> {
+        if self.provenance.is_remote() {
+            return None;
+        }
+        let disks: Vec<&MeasuredDisk> = [&self.baseline_before, &self.baseline_after]
             .into_iter()
             .flatten()
             .filter_map(|baseline| baseline.disk.measured.as_ref())
-            .filter(|disk| disk.o_direct)
-            .filter_map(|disk| {
-                let rates = disk.writes.iter().map(|write| write.mb_per_s);
-                let sustained = disk.sustained_write.as_ref().map(|write| write.mb_per_s);
-                sustained.or_else(|| rates.max_by(f64::total_cmp))
-            })
             .collect();
-        mean(&rates)
+        if disks.is_empty() {
+            return self.baseline_write.as_ref().map(|write| write.mb_per_s);
+        }
+        let direct = disks.iter().filter(|disk| disk.o_direct);
+        let rates = direct.filter_map(|disk| {
+            let rates = disk.writes.iter().map(|write| write.mb_per_s);
+            let sustained = disk.sustained_write.as_ref().map(|write| write.mb_per_s);
+            sustained.or_else(|| rates.max_by(f64::total_cmp))
+        });
+        mean(&rates.collect::<Vec<_>>())
     }
 
-    /// CPU-s/GB of reading what is still in memory.
-    pub fn fetch_s_per_gb(&self) -> Option<f64> {
-        self.reads
-            .iter()
-            .find(|read| read.kind == "recent" && read.failure.is_none())
-            .and_then(|read| read.cpu.broker_cpu_s_per_gb)
+    /// The size of a Produce request before compression.
+    pub fn request_bytes(&self) -> Option<f64> {
+        let step = self.busiest_step()?;
+        let requests_per_s = step.produce_requests_per_s.filter(|rate| *rate > 0.0)?;
+        Some(step.acked_mb_per_s * 1e6 / requests_per_s)
     }
 
-    pub fn busiest_step(&self) -> Option<&Step> {
-        self.steps
-            .iter()
-            .max_by(|a, b| a.acked_mb_per_s.total_cmp(&b.acked_mb_per_s))
+    /// Bytes that one replica wrote per stored byte during the run. None if not all writes were visible.
+    pub fn written_per_byte(&self) -> Option<f64> {
+        let per_replica =
+            self.busiest_step()?.write_amplification? / self.workload.replication_factor as f64;
+        Some(per_replica / self.compressed_share()).filter(|factor| *factor >= 1.0)
     }
 
-    /// Bytes that one replica wrote per payload byte. None if the run's batches were compressed or larger than `batch_bytes`, or if
-    /// not all writes were visible: the factor would then be too low.
+    /// The same for batches of `batch_bytes`. None if the run's batches were compressed or larger: the factor would then be too low.
     ///
     /// A run counts journal writes but not the write-back after its end, so the most that can still be pending is added.
     pub fn write_factor(&self, batch_bytes: u64) -> Option<f64> {
         let config = &self.workload.producer_config;
         let run_batch_bytes: u64 = config.get("batch.size")?.parse().ok()?;
-        if run_batch_bytes > batch_bytes || config.get("compression.type")? != "none" {
+        if run_batch_bytes > batch_bytes || self.is_compressed() {
             return None;
         }
-        let (load, step) = (&self.workload, self.busiest_step()?);
-        let measured = step.write_amplification? / load.replication_factor as f64;
-        let partitions = f64::from(load.topics?) * f64::from(load.partitions_per_topic?);
+        let step = self.busiest_step()?;
         let payload_bytes = step.acked_mb_per_s * 1e6 * step.seconds?;
-        let pending = (partitions * WRITE_BACK_BYTES_MAX / payload_bytes).min(1.0);
-        (measured >= 1.0).then_some(measured + pending)
+        let pending = (self.partitions()? as f64 * WRITE_BACK_BYTES_MAX / payload_bytes).min(1.0);
+        Some(self.written_per_byte()? + pending)
+    }
+
+    /// CPU-s/GB of reading what is still in memory.
+    pub fn fetch_s_per_gb(&self) -> Option<f64> {
+        let is_recent = |read: &&Read| read.kind == "recent" && read.failure.is_none();
+        let cost = self.reads.iter().find(is_recent)?.cpu.broker_cpu_s_per_gb?;
+        Some(cost / self.compressed_share())
     }
 
     /// CPU-s/GB of producing, at the highest rate of the run: a broker with little to do spends more on each GB.
-    /// What consumers beside the producers cost is taken off, if the run tells it.
+    /// The cost of consumers beside the producers is subtracted, if the run has measured it.
     pub fn lead_s_per_gb(&self) -> Option<f64> {
-        if self.workload.replication_factor != 1 {
-            return None;
+        let (whole, readers) = self.whole_cost().filter(|_| !self.is_replicated())?;
+        if readers <= 0.0 {
+            return Some(whole);
         }
+        Some(whole - readers * self.fetch_s_per_gb()?)
+    }
+
+    /// The brokers' whole CPU cost, divided by what the assumed costs predict for this run.
+    pub fn cost_scale(&self) -> Option<f64> {
+        let (whole, readers) = self.whole_cost()?;
+        let (write, send) = (LEAD_NS_PER_GB as f64 / 1e9, FETCH_NS_PER_GB as f64 / 1e9);
+        let followers = self.workload.replication_factor as f64 - 1.0;
+        Some(whole / (write + followers * (send + write) + readers * send))
+    }
+
+    pub fn is_replicated(&self) -> bool {
+        self.workload.replication_factor > 1
+    }
+
+    /// The CPU-s/GB of all brokers at the highest rate, and how often each byte was consumed. None if a replay or a backlog had a part in it.
+    fn whole_cost(&self) -> Option<(f64, f64)> {
         let step = self.busiest_step()?;
         if step.replay_mb_per_s.is_some() || step.backlog.is_some() {
             return None;
         }
-        let whole = step.cpu.broker_cpu_s_per_gb?;
-        if step.consumed_mb_per_s <= 0.0 {
-            return Some(whole);
-        }
-        Some(whole - step.consumed_mb_per_s / step.acked_mb_per_s * self.fetch_s_per_gb()?)
+        let whole = step.cpu.broker_cpu_s_per_gb? / self.compressed_share();
+        Some((whole, step.consumed_mb_per_s / step.acked_mb_per_s))
+    }
+
+    fn busiest_step(&self) -> Option<&Step> {
+        let loaded = self.steps.iter().filter(|step| step.acked_mb_per_s > 0.0);
+        loaded.max_by(|a, b| a.acked_mb_per_s.total_cmp(&b.acked_mb_per_s))
+    }
+
+    fn partitions(&self) -> Option<u64> {
+        Some(u64::from(self.workload.topics?) * u64::from(self.workload.partitions_per_topic?))
+    }
+
+    fn is_compressed(&self) -> bool {
+        let codec = self.workload.producer_config.get("compression.type");
+        codec.is_some_and(|codec| codec != "none")
+    }
+
+    /// Stored bytes per payload byte.
+    fn compressed_share(&self) -> f64 {
+        let step = self.busiest_step().filter(|_| self.is_compressed());
+        let share = step.and_then(|step| Some(step.wire_mb_per_s? / step.sent_mb_per_s?));
+        share.filter(|share| share.is_normal()).unwrap_or(1.0)
     }
 }
 

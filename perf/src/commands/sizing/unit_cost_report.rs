@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 
-use super::run_report::Provenance;
+use super::provenance::Provenance;
 use crate::commands::unit_costs::{self, CopyCost, WriteFactor};
 use crate::results::report::Schema;
 
@@ -23,6 +23,13 @@ pub struct UnitCostReport {
     /// Absent in older reports.
     #[serde(default)]
     pub write_factors: Vec<WriteFactor>,
+    #[serde(default)]
+    stretches: Vec<Stretch>,
+}
+
+#[derive(Deserialize)]
+struct Stretch {
+    produced_mb_per_s: f64,
 }
 
 #[derive(Deserialize)]
@@ -74,6 +81,22 @@ struct Read {
 impl UnitCostReport {
     pub fn copy_cost(&self, request_bytes: u64) -> Option<CopyCost> {
         CopyCost::at(&self.replication.as_ref()?.costs, request_bytes)
+    }
+
+    /// The rate at which the costs were measured: all but a few runs have it.
+    pub fn mb_per_s(&self) -> Option<f64> {
+        let mut rates: Vec<f64> = self
+            .stretches
+            .iter()
+            .map(|run| run.produced_mb_per_s)
+            .collect();
+        rates.sort_by(f64::total_cmp);
+        rates.get(rates.len() / 2).copied()
+    }
+
+    /// The smallest requests whose costs were measured.
+    pub fn request_bytes_min(&self) -> Option<f64> {
+        Some(self.costs.produce.last()?.request_bytes_min as f64)
     }
 
     pub fn cold_s_per_gb(&self) -> Option<f64> {

@@ -61,7 +61,8 @@ impl StoredReport {
         Self::read_one_of(path, &[Schema::RUN])
     }
 
-    fn read_one_of(path: &Path, wanted: &[Schema]) -> Result<Self, StoredError> {
+    /// The same of a report of any of these schemas.
+    pub fn read_one_of(path: &Path, wanted: &[Schema]) -> Result<Self, StoredError> {
         let path = match path.is_dir() {
             true => path.join("report.json"),
             false => path.to_owned(),
@@ -70,7 +71,12 @@ impl StoredReport {
             Ok(text) => text,
             Err(source) => return Err(StoredError::Io { path, source }),
         };
-        let value: Value = match serde_json::from_str(&text) {
+        Self::parse(path, &text, wanted)
+    }
+
+    /// `path` names the report in messages.
+    pub fn parse(path: PathBuf, text: &str, wanted: &[Schema]) -> Result<Self, StoredError> {
+        let value: Value = match serde_json::from_str(text) {
             Ok(value) => value,
             Err(source) => return Err(StoredError::Json { path, source }),
         };
@@ -100,12 +106,7 @@ impl StoredReport {
     /// The same, unless its figures must not be used: the run ended early, its audit found or proved nothing that it
     /// should, or the generator was late.
     pub fn read_valid(path: &Path) -> Result<Self, StoredError> {
-        Self::read_valid_one_of(path, &[Schema::RUN])
-    }
-
-    /// The same of any report of these schemas.
-    pub fn read_valid_one_of(path: &Path, wanted: &[Schema]) -> Result<Self, StoredError> {
-        let report = Self::read_one_of(path, wanted)?;
+        let report = Self::read(path)?;
         let reason = report.why_not_whole().or_else(|| report.why_late());
         report.unless(reason)
     }
@@ -113,9 +114,13 @@ impl StoredReport {
     /// The same, unless the run ended early or its audit failed. Where the generator was late, the latencies of that
     /// step are not the broker's; everything else is.
     pub fn read_whole(path: &Path) -> Result<Self, StoredError> {
-        let report = Self::read(path)?;
-        let reason = report.why_not_whole();
-        report.unless(reason)
+        Self::read(path)?.whole()
+    }
+
+    /// This report, unless the run ended early, or its audit or its own check failed.
+    pub fn whole(self) -> Result<Self, StoredError> {
+        let reason = self.why_not_whole();
+        self.unless(reason)
     }
 
     fn unless(self, reason: Option<String>) -> Result<Self, StoredError> {
@@ -170,7 +175,8 @@ impl StoredReport {
         }
     }
 
-    fn why_late(&self) -> Option<String> {
+    /// Why the latencies of a step are not valid, if there is such a step.
+    pub fn why_late(&self) -> Option<String> {
         let steps = self.at("/steps").as_array()?;
         let late = steps
             .iter()

@@ -42,9 +42,12 @@ fn zero_negative_and_unitless_values_are_refused_with_their_flag() {
         "--request-size",
         "--batch-bytes",
         "--headroom",
+        "--max-utilization",
+        "--disk-read-rate",
+        "--broker-rate",
     ];
     let zero_of = |flag: &str| match flag {
-        "--headroom" => "0%",
+        "--headroom" | "--max-utilization" => "0%",
         "--c-request" | "--c-fetch-request" | "--c-partition" => "0us",
         flag if flag.starts_with("--c-") => "0s/GB",
         "--request-size" | "--batch-bytes" | "--message-size" | "--segment-bytes"
@@ -60,7 +63,7 @@ fn zero_negative_and_unitless_values_are_refused_with_their_flag() {
     }
     for flag in [
         "--replication-factor",
-        "--readers",
+        "--disk-iops",
         "--partitions",
         "--brokers",
         "--cores",

@@ -4,14 +4,23 @@ use std::fs;
 
 use serde_json::{Value, json};
 
+use super::super::Sizing;
 use super::super::constraint::Resource;
 use super::super::estimate::Estimate;
 use super::super::source::Source;
-use super::super::{Sizing, page};
 use super::{estimate, parse};
 use crate::output::columns::Columns;
 
-const LOAD: [&str; 4] = ["--ingest", "1GB/s", "--disk-space", "350TB"];
+const LOAD: [&str; 8] = [
+    "--ingest",
+    "1GB/s",
+    "--disk-space",
+    "350TB",
+    "--racks",
+    "1",
+    "--partitions",
+    "78",
+];
 
 fn with_table() -> Value {
     let mut report = super::unit_costs::report();
@@ -59,7 +68,8 @@ fn the_batch_size_changes_disk_bandwidth_and_no_other_resource() {
             other => assert_eq!(needs.0, needs.1, "{other:?}"),
         }
     }
-    assert_eq!((small.brokers.at_full, plain.brokers.at_full), (13, 6));
+    let even = |estimate: &Estimate| estimate.constraints[0].brokers_at_full;
+    assert_eq!((even(&small), even(&plain)), (13, 6));
 }
 
 #[test]
@@ -70,8 +80,8 @@ fn text_page_and_json_name_the_factor_and_the_measured_batch_size() {
     let written = &json["broker"]["written_bytes_per_mb"];
     assert_eq!(written["value"], 2_125_000);
     assert_eq!(written["source"], "report");
-    let html = page::estimate(&estimate);
-    let text = Sizing::Estimate(Box::new(estimate)).text(Columns::OF_A_FILE);
+    let sizing = Sizing::Estimate(Box::new(estimate));
+    let (text, html) = (sizing.text(Columns::OF_A_FILE), sizing.html());
     let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
     let origin = "batches of 16 KiB on 100 partitions";
     assert!(written["what"].as_str().unwrap().contains(origin));
@@ -122,7 +132,11 @@ fn the_write_factor_flag_overrides_the_batch_size() {
 fn a_run_supplies_the_factor_per_replica_only_for_batches_at_least_as_large_as_its_own() {
     let same = from(&run(6.0), &["--batch-bytes", "16KiB"]);
     assert_eq!(factor(&same), 2.125);
-    assert_eq!(factor(&from(&run(6.0), &[])), 1.0);
+    assert_eq!(
+        factor(&from(&run(6.0), &[])),
+        2.0,
+        "without the flag, the run's own batches count"
+    );
     let mut compressed = run(6.0);
     compressed["workload"]["producerConfig"]["compression.type"] = json!("lz4");
     for (report, size) in [

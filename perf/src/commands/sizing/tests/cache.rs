@@ -13,6 +13,8 @@ fn load<'a>(more: &[&'a str]) -> Vec<&'a str> {
         "100TB",
         "--brokers",
         "6",
+        "--partitions",
+        "18",
     ];
     [&load, more].concat()
 }

@@ -2,7 +2,7 @@
 
 use super::super::constraint::{BrokerCounts, Resource};
 use super::super::source::Source;
-use super::{estimate, sized};
+use super::{constraint, estimate, sized};
 
 /// The text's load as flags.
 const TEXT: [&str; 8] = [
@@ -35,14 +35,29 @@ fn the_texts_load_as_flags_gives_the_texts_brokers() {
     );
     assert_eq!(estimate.chosen_brokers.value, 10);
     assert_eq!(estimate.database_model.servers, 600);
-    assert_eq!(estimate.consumer_group.partitions, 10);
-    assert_eq!(estimate.consumer_group.segment_seconds, 20.0);
-    assert_eq!(estimate.consumer_group.partition_bytes, 30.24e12);
+}
+
+#[test]
+fn the_busiest_topic_has_its_share_of_the_partitions() {
+    let group = estimate(&with(&["--partitions", "20"])).consumer_group;
+    assert_eq!((group.partitions, group.segment_seconds), (10, 20.0));
+    assert_eq!(group.partition_bytes, 30.24e12);
+    let group = estimate(&with(&["--partitions", "200"])).consumer_group;
+    assert_eq!((group.partitions_needed, group.partitions), (10, 100));
 }
 
 #[test]
 fn each_constraint_is_its_formula() {
-    let estimate = estimate(&with(&["--readers", "2", "--brokers", "16"]));
+    let estimate = estimate(&with(&[
+        "--readers",
+        "2",
+        "--brokers",
+        "16",
+        "--racks",
+        "1",
+        "--partitions",
+        "32",
+    ]));
     let needs = |resource| {
         let mut constraints = estimate.constraints.iter();
         let found = constraints.find(|constraint| constraint.resource == resource);
@@ -50,23 +65,26 @@ fn each_constraint_is_its_formula() {
         (found.cluster_needs, found.brokers_at_full)
     };
     assert_eq!(needs(Resource::DiskBandwidth), (3e9, 6));
-    assert_eq!(needs(Resource::DiskSpace), (1_814.4e12, 6));
+    assert_eq!(needs(Resource::DiskSpace), (1_814.4e12 + 96e9, 6));
     assert_eq!(needs(Resource::NetworkIn), (3e9, 3));
     assert_eq!(needs(Resource::NetworkOut), (4e9, 4));
     // 1.2 + 2 * (0.5 + 1.2) + 2 * 0.5 CPU-s/GB, of 16 cores a broker.
     assert_eq!(needs(Resource::Cpu), (5.6, 1));
-    assert_eq!(needs(Resource::Partitions), (60.0, 1));
-    assert_eq!(needs(Resource::Memory), (60e6 + 30e9, 1));
+    assert_eq!(needs(Resource::Partitions), (96.0, 1));
+    assert_eq!(needs(Resource::Memory), (96e6 + 30e9, 1));
     let disk = &estimate.constraints[0];
     assert_eq!(disk.utilisation, 0.375);
-    assert_eq!(disk.utilisation_one_lost, Some(0.4));
+    assert!((disk.utilisation_one_lost.unwrap() - 0.4).abs() < 1e-9);
 }
 
 #[test]
 fn disk_space_binds_when_disks_are_small() {
     let estimate = estimate(&["--ingest", "1GB/s", "--disk-space", "20TB"]);
     assert_eq!(estimate.binding, Resource::DiskSpace);
-    assert_eq!(estimate.brokers.at_full, 91);
+    assert_eq!(
+        constraint(&estimate, Resource::DiskSpace).brokers_at_full,
+        91
+    );
 }
 
 #[test]
@@ -81,7 +99,7 @@ fn few_cores_make_the_cpu_bind() {
     let estimate = estimate(&with(&["--cores", "1", "--c-lead", "10s/GB"]));
     assert_eq!(estimate.binding, Resource::Cpu);
     // 10 + 2 * (0.5 + 1.2) + 0.5 cores.
-    assert_eq!(estimate.brokers.at_full, 14);
+    assert_eq!(constraint(&estimate, Resource::Cpu).brokers_at_full, 14);
     assert_eq!(estimate.broker.cost.lead_ns_per_gb.source, Source::Flag);
     assert_eq!(estimate.broker.cost.send_ns_per_gb.source, Source::Default);
 }
@@ -97,17 +115,17 @@ fn many_partitions_bind_and_take_memory() {
 
 #[test]
 fn the_peak_sizes_rates_and_the_average_sizes_space() {
-    let estimate = estimate(&with(&["--peak-factor", "2"]));
+    let estimate = estimate(&with(&["--peak-factor", "2", "--partitions", "40"]));
     assert_eq!(estimate.constraints[0].cluster_needs, 6e9);
-    assert_eq!(estimate.constraints[1].cluster_needs, 1_814.4e12);
+    assert_eq!(estimate.constraints[1].cluster_needs, 1_814.4e12 + 120e9);
     assert_eq!(estimate.consumer_group.partitions, 20);
 }
 
 #[test]
 fn compression_makes_less_to_write_keep_and_send() {
-    let estimate = estimate(&with(&["--compression-ratio", "4"]));
+    let estimate = estimate(&with(&["--compression-ratio", "4", "--partitions", "20"]));
     assert_eq!(estimate.constraints[0].cluster_needs, 750e6);
-    assert_eq!(estimate.constraints[1].cluster_needs, 453.6e12);
+    assert_eq!(estimate.constraints[1].cluster_needs, 453.6e12 + 60e9);
     assert_eq!(estimate.consumer_group.partitions, 10);
     assert_eq!(estimate.consumer_group.segment_seconds, 80.0);
 }
@@ -129,21 +147,16 @@ fn there_are_never_fewer_brokers_than_copies() {
 
 #[test]
 fn too_few_brokers_are_named_so() {
-    let too_few = estimate(&with(&["--brokers", "5"]));
-    assert!(too_few.constraints[0].utilisation > 1.0);
+    let problem = |brokers| estimate(&with(&["--brokers", brokers])).answer.problem;
+    let too_few = problem("5").unwrap();
+    assert!(too_few.contains("--brokers 5 is too few"), "{too_few}");
     assert!(
-        too_few
-            .remarks
-            .iter()
-            .any(|remark| remark.contains("--brokers 5 is too few"))
+        problem("6")
+            .unwrap()
+            .contains("after the loss of one broker")
     );
-    let just_enough = estimate(&with(&["--brokers", "6"]));
-    assert!(
-        just_enough
-            .remarks
-            .iter()
-            .any(|remark| remark.contains("after the loss of one broker"))
-    );
+    assert!(problem("9").unwrap().contains("exceeds 70 %"));
+    assert_eq!(problem("10"), None);
 }
 
 #[test]
@@ -152,28 +165,17 @@ fn a_broker_whose_disk_is_full_with_new_writes_is_never_refilled() {
     assert_eq!((refill.broker_bytes, refill.seconds), (302.4e12, 604_800.0));
     assert_eq!(refill.seconds_beside_new_writes, None);
     assert!(!refill.longer_than_retention);
-    let slow = estimate(&with(&["--nic", "400MB/s", "--brokers", "8"])).refill;
+    let slow = estimate(&with(&[
+        "--nic",
+        "400MB/s",
+        "--brokers",
+        "8",
+        "--racks",
+        "1",
+    ]))
+    .refill;
     assert_eq!((slow.bytes_per_s, slow.seconds), (400_000_000, 567_000.0));
     assert_eq!(slow.seconds_beside_new_writes, Some(9_072_000.0));
-}
-
-#[test]
-fn few_partitions_on_many_brokers_are_remarked_as_uneven() {
-    let remarks = estimate(&["--ingest", "1GB/s", "--disk-space", "100TB"]).remarks;
-    assert!(
-        remarks
-            .iter()
-            .any(|remark| remark.contains("do not spread evenly"))
-    );
-    let many = [
-        "--ingest",
-        "1GB/s",
-        "--disk-space",
-        "100TB",
-        "--partitions",
-        "900",
-    ];
-    assert!(estimate(&many).remarks.is_empty());
 }
 
 #[test]

@@ -1,17 +1,23 @@
 //! The numbers that sizing must give, and the input that it must refuse.
 
+mod answer;
 mod bad_input;
 mod batch_size;
 mod cache;
+mod capacity;
 mod cross_rack;
 mod load;
 mod pages;
+mod placement;
 mod reports;
+mod saturation;
 mod unit_costs;
+mod versus;
 mod walkthrough;
 
 use clap::Parser;
 
+use super::constraint::{ConstraintReport, Resource};
 use super::estimate::Estimate;
 use super::walkthrough::Walkthrough;
 use super::{SizeArgs, SizeError, Sizing, size};
@@ -32,13 +38,33 @@ fn sized(arguments: &[&str]) -> Result<Sizing, SizeError> {
 fn estimate(arguments: &[&str]) -> Estimate {
     match sized(arguments).expect("it can be sized") {
         Sizing::Estimate(estimate) => *estimate,
-        Sizing::Walkthrough(_) => panic!("not an estimate"),
+        _ => panic!("not an estimate"),
     }
+}
+
+/// The estimate for a command line.
+fn estimate_of(line: &str) -> Estimate {
+    estimate(&words(line))
+}
+
+fn words(line: &str) -> Vec<&str> {
+    line.split_whitespace().collect()
+}
+
+fn constraint(estimate: &Estimate, resource: Resource) -> &ConstraintReport {
+    let mut constraints = estimate.constraints.iter();
+    let found = constraints.find(|constraint| constraint.resource == resource);
+    found.expect("the resource has a limit")
+}
+
+fn warns(estimate: &Estimate, words: &str) -> bool {
+    let warnings = &estimate.answer.warnings;
+    warnings.iter().any(|warning| warning.contains(words))
 }
 
 fn walkthrough(arguments: &[&str]) -> Walkthrough {
     match sized(&[&["--reference"], arguments].concat()).expect("it can be sized") {
         Sizing::Walkthrough(walkthrough) => *walkthrough,
-        Sizing::Estimate(_) => panic!("not the walkthrough"),
+        _ => panic!("not the walkthrough"),
     }
 }

@@ -2,7 +2,7 @@
 
 use super::sized;
 
-const LOAD: [&str; 4] = ["--ingest", "1GB/s", "--disk-space", "20TB"];
+const LOAD: [&str; 4] = ["--ingest", "1GB/s", "--disk-space", "350TB"];
 
 #[test]
 fn a_page_is_one_file_for_phones_and_for_the_night() {
@@ -32,6 +32,6 @@ fn the_page_says_how_many_brokers() {
         sized(&LOAD)
             .unwrap()
             .html()
-            .contains("131 brokers for 1 GB/s")
+            .contains("10 brokers for 1 GB/s")
     );
 }

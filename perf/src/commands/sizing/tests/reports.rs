@@ -34,7 +34,7 @@ pub fn report() -> Value {
     })
 }
 
-fn write(directory: &Path, name: &str, report: &Value) -> PathBuf {
+pub fn write(directory: &Path, name: &str, report: &Value) -> PathBuf {
     let path = directory.join(name);
     fs::create_dir_all(path.parent().unwrap()).unwrap();
     fs::write(&path, report.to_string()).unwrap();
@@ -155,8 +155,6 @@ fn a_report_of_another_schema_is_refused() {
 
 #[test]
 fn a_run_that_is_not_valid_is_refused_with_its_reason() {
-    let late = json!({"valid": false, "reason": "it was 5 ms late"});
-    assert!(refused_with("/steps/1/generator", late).contains("it was 5 ms late"));
     assert!(refused_with("/complete", json!(false)).contains("interrupted"));
     assert!(refused_with("/audit/outcome", json!("failed")).contains("audit"));
     assert!(refused_with("/audit/outcome", json!("incomplete")).contains("audit"));
@@ -206,7 +204,12 @@ fn a_page_cache_baseline_is_not_taken_for_a_disk() {
     let path = write(directory.path(), "report.json", &cached);
     let estimate = estimate(&load(path.to_str().unwrap(), &[]));
     assert_eq!(estimate.broker.disk_bytes_per_s.source, Source::Default);
-    assert!(estimate.remarks[0].contains("no O_DIRECT disk baseline"));
+    assert!(
+        estimate
+            .remarks
+            .concat()
+            .contains("no O_DIRECT disk baseline")
+    );
 }
 
 #[test]

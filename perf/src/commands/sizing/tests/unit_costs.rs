@@ -55,7 +55,8 @@ fn tls_costs_every_transfer_of_a_byte_and_has_no_assumed_cost() {
     report["tls"] = json!({"cpu_s_per_gb": 0.25});
     let path = write(directory.path(), "report.json", &report);
     let path = path.to_str().unwrap();
-    let added = cpu_cores(&with(&["--from", path, "--tls"])) - cpu_cores(&with(&["--from", path]));
+    let plain = with(&["--from", path, "--partitions", "30"]);
+    let added = cpu_cores(&[&plain[..], &["--tls"]].concat()) - cpu_cores(&plain);
     // Once from the producer, twice for each of two followers, and once to the consumer.
     assert!((added - 6.0 * 0.25).abs() < 1e-9, "{added}");
     let refused = sized(&with(&["--tls"])).unwrap_err().to_string();

@@ -120,16 +120,16 @@ fn another_headroom_gives_another_number_of_brokers() {
 }
 
 #[test]
-fn refilling_350_tb_takes_8_1_days_which_is_longer_than_the_7_kept() {
+fn rebuilding_a_broker_takes_exactly_the_retention_of_7_days() {
     let refill = line("refilling a lost broker");
-    assert_eq!(refill.shown, "8.1 days");
-    assert_eq!((refill.value, refill.exact), (700_000.0, Some(604_800.0)));
-    assert_eq!(refill.formula, "350 TB / 500 MB/s");
+    assert_eq!(refill.shown, "7 days");
+    assert_eq!((refill.value, refill.exact), (604_800.0, Some(604_800.0)));
+    assert_eq!(refill.formula, "302.4 TB / 500 MB/s");
     assert!(
         refill
             .remark
             .unwrap()
-            .starts_with("longer than the retention of 7 days")
+            .starts_with("equal to the retention of 7 days")
     );
 }
 

@@ -6,10 +6,10 @@ use super::super::broker_capacity::{CPU_UNITS_PER_CORE, UnitCosts};
 use super::super::constraint::{BrokerCounts, Constraint, Resource};
 use super::super::demand::Demand;
 use super::super::estimate::Refill;
-use super::super::notation::{bytes, bytes_per_s, count, number, seconds};
+use super::super::notation::{bytes, bytes_per_s, count, number};
 use super::super::source::Sourced;
 use super::line::Line;
-use super::{COPIES, DAY_S, RETENTION_DAYS, demand, limit};
+use super::{COPIES, DAY_S, RETENTION_DAYS, ROUNDED_DAY_S, demand, limit};
 use crate::input::quantity::Percent;
 
 pub fn lines(
@@ -26,21 +26,19 @@ pub fn lines(
             demand.kept_bytes() as f64 / n as f64,
             writes.broker_has as u64,
             writes.per_broker(n),
-            exact.retention_s.value,
+            demand.retention_s.value,
         )
     };
-    let (refill, refill_exact) = (of_days(rounded), of_days(exact));
+    // The rebuild time and the retention must count days of the same length.
+    let (refill, refill_rounded) = (of_days(exact), of_days(rounded));
     let left = n - 1;
     let after_loss = writes.per_broker(left);
     let enough = if after_loss > has { "above" } else { "within" };
     let out = rounded.peak_bytes_per_s() * (COPIES - 1 + rounded.reader_groups.value);
-    let against_kept = |refill: &Refill| {
-        let kept_s = exact.retention_s.value as f64;
-        match refill.seconds.total_cmp(&kept_s) {
-            Ordering::Less => format!("shorter than the retention of {RETENTION_DAYS} days"),
-            Ordering::Equal => format!("equal to the retention of {RETENTION_DAYS} days"),
-            Ordering::Greater => format!("longer than the retention of {RETENTION_DAYS} days"),
-        }
+    let than_retention = match refill.seconds.total_cmp(&(exact.retention_s.value as f64)) {
+        Ordering::Less => "shorter than",
+        Ordering::Equal => "equal to",
+        Ordering::Greater => "longer than",
     };
     let writes = bytes_per_s(writes.cluster_needs as f64);
     vec![
@@ -75,13 +73,11 @@ pub fn lines(
             refill.seconds,
             "s",
         )
-        .exactly(refill_exact.seconds)
+        .exactly(refill.seconds)
         .remark(format!(
-            "{}; with a day of 86,400 s, {} take {}, {}",
-            against_kept(&refill),
-            bytes(refill_exact.broker_bytes),
-            seconds(refill_exact.seconds),
-            against_kept(&refill_exact)
+            "{than_retention} the retention of {RETENTION_DAYS} days; the rounded {} take as many days of {} s",
+            bytes(refill_rounded.broker_bytes),
+            count(ROUNDED_DAY_S)
         )),
         Line::new(
             "network out, each broker",

@@ -18,6 +18,8 @@ use super::flags::{DISK_BYTES_PER_S, NIC_BYTES_PER_S, REQUEST_BYTES};
 use super::measured::Measured;
 use super::notation::bytes_per_s;
 use super::source::{Source, Sourced};
+use super::spread::BROKERS_MAX;
+use super::warnings::extrapolated_rate;
 use crate::input::quantity::Percent;
 
 pub const SCHEMA: &str = "corelog-perf-walkthrough";
@@ -49,12 +51,15 @@ pub struct Walkthrough {
 
 #[derive(Clone, Debug, Serialize)]
 pub struct Part {
+    /// What one broker stores: the disk's rate, or what a saturated broker reached.
     pub disk_bytes_per_s: Sourced<u64>,
     pub brokers: BrokerCounts,
     pub in_the_text: Vec<Line>,
     pub left_out: Vec<Line>,
     /// Only of measured costs: the text does not count CPU.
     pub cpu: Vec<Line>,
+    pub warnings: Vec<String>,
+    /// The warnings, followed by minor caveats.
     pub remarks: Vec<String>,
 }
 
@@ -66,10 +71,14 @@ impl Walkthrough {
             schema_version: SCHEMA_VERSION,
             headroom_percent: headroom,
             measured: measured.map(|(measured, costs)| {
-                let disk = measured.disk_bytes_per_s.as_ref().unwrap_or(&assumed);
-                let mut part = Part::of(disk.clone(), headroom);
+                let rate = measured
+                    .stored_bytes_per_s_max
+                    .as_ref()
+                    .or(measured.disk_bytes_per_s.as_ref());
+                let mut part = Part::of(rate.unwrap_or(&assumed).clone(), headroom);
                 part.cpu = left_out::cpu(costs, part.brokers.at_full, measured.cores.as_ref());
-                part.remarks.clone_from(&measured.remarks);
+                part.warnings = part.warnings_from(measured);
+                part.remarks = [&part.warnings[..], &measured.remarks].concat();
                 part
             }),
             text: Part::of(assumed, headroom),
@@ -100,15 +109,34 @@ pub fn demand(day_s: u64) -> Demand {
 }
 
 impl Part {
+    fn warnings_from(&self, measured: &Measured) -> Vec<String> {
+        let mut warnings = Vec::new();
+        if self.brokers.at_headroom_one_lost > BROKERS_MAX && !measured.is_other_product {
+            warnings.push(format!(
+                "A cluster has at most {BROKERS_MAX} brokers. Use faster brokers, or split the load over several clusters."
+            ));
+        }
+        if self.disk_bytes_per_s.source == Source::Text {
+            warnings.push(
+                "The reports have no write rate, so the count uses the assumed one.".to_owned(),
+            );
+        }
+        warnings.extend(measured.warnings.iter().cloned());
+        let stored = MESSAGES_PER_S * MESSAGE_BYTES * COPIES / self.brokers.at_full;
+        warnings.extend(extrapolated_rate(measured, stored as f64));
+        warnings
+    }
+
     fn of(disk_bytes_per_s: Sourced<u64>, headroom: Percent) -> Self {
         let rounded = demand(ROUNDED_DAY_S);
         let exact = demand(DAY_S);
         let writes = writes(&rounded, disk_bytes_per_s.value);
-        let brokers = BrokerCounts::of(&[writes], COPIES, headroom);
+        let brokers = BrokerCounts::even(&[writes], COPIES, headroom);
         Self {
             in_the_text: in_the_text::lines(&rounded, &exact, &writes, &brokers),
             left_out: left_out::lines(&rounded, &exact, &writes, &brokers, headroom),
             cpu: Vec::new(),
+            warnings: Vec::new(),
             remarks: Vec::new(),
             disk_bytes_per_s,
             brokers,
@@ -119,9 +147,9 @@ impl Part {
 /// What a broker writes comes in over its network first: the slower of the two limits it.
 pub fn writes(demand: &Demand, disk_bytes_per_s: u64) -> Constraint {
     if disk_bytes_per_s <= NIC_BYTES_PER_S {
-        Constraint::disk_bandwidth(demand, disk_bytes_per_s)
+        Constraint::of_all_replicas(Resource::DiskBandwidth, demand, disk_bytes_per_s)
     } else {
-        Constraint::network_in(demand, NIC_BYTES_PER_S)
+        Constraint::of_all_replicas(Resource::NetworkIn, demand, NIC_BYTES_PER_S)
     }
 }
 

@@ -1,0 +1,137 @@
+//! What a given cluster can carry: the highest ingest and the longest retention.
+
+use std::rc::Rc;
+
+use serde::Serialize;
+
+use super::broker_capacity::BrokerCapacity;
+use super::constraint::{Constraint, Resource};
+use super::demand::{Demand, INGEST_BYTES_PER_S_MAX, TIME_S_MAX};
+use super::plan::{Planner, Target, highest};
+use super::source::Source;
+use super::spread::Spread;
+
+/// More partitions spread more reliably, so they may cost this much of the highest ingest.
+const INGEST_TOLERANCE: f64 = 0.001;
+
+#[derive(Clone, Debug, Serialize)]
+pub struct Capacity {
+    pub brokers: u64,
+    /// The retention that the highest ingest allows for. None: disk space does not limit it.
+    pub retention_s: Option<u64>,
+    /// Within the utilization limit, also after the loss of a broker or a rack.
+    pub planned: Carried,
+    /// At saturation, with all brokers up.
+    pub at_full: Carried,
+}
+
+/// Rates are averages before compression, like `--ingest`.
+#[derive(Clone, Debug, Serialize)]
+pub struct Carried {
+    pub ingest_bytes_per_s_max: u64,
+    pub limited_by: Resource,
+    /// The same if disk space were unlimited.
+    pub throughput_bytes_per_s_max: u64,
+    /// At `--ingest`, or without that flag at the highest ingest. None without a disk size.
+    pub retention_s_max: Option<u64>,
+}
+
+impl Capacity {
+    pub fn of(demand: &Demand, broker: &BrokerCapacity, spread: &Spread, target: Target) -> Self {
+        let cluster = Cluster::new(demand, broker, spread);
+        Self {
+            brokers: spread.shape.brokers,
+            retention_s: cluster.counts_space().then_some(demand.retention_s.value),
+            planned: cluster.carried(target),
+            at_full: cluster.carried(Target::FULL),
+        }
+    }
+}
+
+/// The placement on `brokers` that carries the highest ingest.
+pub fn best_layout(planner: &Planner<'_>, brokers: u64, target: Target) -> Rc<Spread> {
+    let ingest_of = |spread: Rc<Spread>| {
+        let ingest = highest_ingest(planner.demand, planner.broker, &spread, target);
+        (spread, ingest as f64)
+    };
+    let mut layouts: Vec<_> = planner.layouts(brokers).map(ingest_of).collect();
+    let best = layouts.iter().map(|layout| layout.1).fold(0.0, f64::max);
+    let asked = planner.demand.ingest_bytes_per_s.value as f64;
+    let enough = (best * (1.0 - INGEST_TOLERANCE)).max(asked.min(best));
+    layouts.retain(|layout| layout.1 >= enough);
+    layouts.pop().expect("the best layout is left").0
+}
+
+pub fn highest_ingest(
+    demand: &Demand,
+    broker: &BrokerCapacity,
+    spread: &Spread,
+    target: Target,
+) -> u64 {
+    let cluster = Cluster::new(demand, broker, spread);
+    cluster.highest_ingest(target, cluster.counts_space())
+}
+
+struct Cluster<'a> {
+    demand: Demand,
+    broker: &'a BrokerCapacity,
+    spread: &'a Spread,
+}
+
+impl<'a> Cluster<'a> {
+    fn new(demand: &Demand, broker: &'a BrokerCapacity, spread: &'a Spread) -> Self {
+        Self {
+            demand: demand.with_partitions(spread.shape.partitions),
+            broker,
+            spread,
+        }
+    }
+
+    /// If neither the ingest nor the retention is set, the retention is a result instead of a limit.
+    fn counts_space(&self) -> bool {
+        let is_retention_fixed =
+            self.demand.has_ingest() || self.demand.retention_s.source == Source::Flag;
+        self.broker.disk_bytes.is_some() && is_retention_fixed
+    }
+
+    fn constraints(&self, ingest_bytes_per_s: u64, counts_space: bool) -> Vec<Constraint> {
+        let mut demand = self.demand.clone();
+        demand.ingest_bytes_per_s.value = ingest_bytes_per_s;
+        let mut constraints = Constraint::all(&demand, self.broker);
+        constraints.retain(|limit| counts_space || limit.resource != Resource::DiskSpace);
+        constraints
+    }
+
+    fn highest_ingest(&self, target: Target, counts_space: bool) -> u64 {
+        highest(INGEST_BYTES_PER_S_MAX, |ingest| {
+            target.is_met(&self.constraints(ingest, counts_space), self.spread)
+        })
+    }
+
+    fn longest_retention(&self, target: Target, ingest_bytes_per_s: u64) -> Option<u64> {
+        let disk_bytes = self.broker.disk_bytes.as_ref()?.value;
+        Some(highest(TIME_S_MAX, |retention_s| {
+            let mut demand = self.demand.clone();
+            demand.ingest_bytes_per_s.value = ingest_bytes_per_s;
+            demand.retention_s.value = retention_s;
+            target.is_met(&[Constraint::disk_space(&demand, disk_bytes)], self.spread)
+        }))
+    }
+
+    fn carried(&self, target: Target) -> Carried {
+        let counts_space = self.counts_space();
+        let ingest = self.highest_ingest(target, counts_space);
+        let beyond = self.constraints(ingest + 1, counts_space);
+        let retained = if self.demand.has_ingest() {
+            self.demand.ingest_bytes_per_s.value
+        } else {
+            ingest
+        };
+        Carried {
+            ingest_bytes_per_s_max: ingest,
+            limited_by: target.tightest(&beyond, self.spread).0.resource,
+            throughput_bytes_per_s_max: self.highest_ingest(target, false),
+            retention_s_max: self.longest_retention(target, retained),
+        }
+    }
+}

@@ -1,0 +1,204 @@
+//! The search for a cluster whose fullest broker stays within its limits.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use super::broker_capacity::BrokerCapacity;
+use super::constraint::{Constraint, Resource};
+use super::demand::Demand;
+use super::source::Source;
+use super::spread::{BROKERS_MAX, Failure, Shape, Spread};
+use crate::input::quantity::Percent;
+
+/// The default of `log.dirs.high.watermark`, above which a broker rejects produce requests.
+const DISK_USAGE_MAX: f64 = 0.95;
+
+/// Rounding errors must not reject a cluster that is exactly at its limit.
+const EXCESS_MAX: f64 = 1.0 + 1e-12;
+
+/// Without `--partitions`, the search also tries so many partitions per broker.
+const PARTITIONS_PER_BROKER: [u64; 5] = [1, 2, 4, 8, 16];
+
+/// Where the search for the size of an impossible cluster gives up.
+const RACK_SIZE_MAX: u64 = 1 << 48;
+
+/// What a cluster must meet.
+#[derive(Clone, Copy, Debug)]
+pub struct Target {
+    pub utilisation_max: Percent,
+    pub failure: Failure,
+}
+
+impl Target {
+    /// No headroom and no failure.
+    pub const FULL: Self = Self {
+        utilisation_max: Percent::ALL,
+        failure: Failure::None,
+    };
+
+    /// What `size` recommends.
+    pub fn planned(utilisation_max: Percent) -> Self {
+        Self {
+            utilisation_max,
+            failure: Failure::Rack,
+        }
+    }
+
+    /// The fullest broker's use of a resource, where 1 is the most that this target allows.
+    pub fn excess(&self, constraint: &Constraint, spread: &Spread) -> f64 {
+        let allowed = f64::from(self.utilisation_max.hundredths) / 10_000.0;
+        let allowed = match constraint.resource {
+            Resource::DiskSpace => allowed.min(DISK_USAGE_MAX),
+            _ => allowed,
+        };
+        constraint.utilisation(spread, self.failure) / allowed
+    }
+
+    /// The constraint that is closest to its limit or furthest above it, and its [`Self::excess`].
+    pub fn tightest(&self, constraints: &[Constraint], spread: &Spread) -> (Constraint, f64) {
+        constraints
+            .iter()
+            .map(|constraint| (*constraint, self.excess(constraint, spread)))
+            .max_by(|a, b| a.1.total_cmp(&b.1))
+            .expect("a broker has resources")
+    }
+
+    pub fn is_met(&self, constraints: &[Constraint], spread: &Spread) -> bool {
+        self.tightest(constraints, spread).1 <= EXCESS_MAX
+    }
+}
+
+/// Places one load on clusters of one kind of broker.
+pub struct Planner<'a> {
+    pub demand: &'a Demand,
+    pub broker: &'a BrokerCapacity,
+    /// At most one entry for each broker count and each partition count that is tried with it.
+    spreads: RefCell<BTreeMap<Shape, Rc<Spread>>>,
+}
+
+impl<'a> Planner<'a> {
+    pub fn new(demand: &'a Demand, broker: &'a BrokerCapacity) -> Self {
+        Self {
+            demand,
+            broker,
+            spreads: RefCell::default(),
+        }
+    }
+
+    pub fn shape(&self, brokers: u64, partitions: u64) -> Shape {
+        Shape {
+            brokers,
+            racks: self.demand.racks.value.min(brokers),
+            partitions,
+            replication_factor: self.demand.copies.value,
+        }
+    }
+
+    pub fn constraints(&self, partitions: u64) -> Vec<Constraint> {
+        Constraint::all(&self.demand.with_partitions(partitions), self.broker)
+    }
+
+    /// The placements on `brokers`, from few partitions to many. There is only one if `--partitions` is set.
+    pub fn layouts(&self, brokers: u64) -> impl Iterator<Item = Rc<Spread>> {
+        let least = self.demand.partitions.value;
+        let mut counts = vec![least];
+        if self.demand.partitions.source != Source::Flag {
+            counts.push(least.next_multiple_of(brokers));
+            counts.extend(PARTITIONS_PER_BROKER.map(|count| count * brokers));
+            counts.retain(|count| {
+                *count == least
+                    || *count > least && !self.shape(brokers, *count).has_too_many_partitions()
+            });
+            counts.sort_unstable();
+            counts.dedup();
+        }
+        counts.into_iter().map(move |partitions| {
+            let shape = self.shape(brokers, partitions);
+            let mut spreads = self.spreads.borrow_mut();
+            let placed = || Rc::new(Spread::placed(shape));
+            Rc::clone(spreads.entry(shape).or_insert_with(placed))
+        })
+    }
+
+    /// The fewest brokers that meet `target`. None if no cluster that can exist does.
+    pub fn brokers(&self, target: Target) -> Option<u64> {
+        let partitions = self.demand.partitions.value;
+        let constraints = self.constraints(partitions);
+        let is_enough = |spread: Rc<Spread>| {
+            spread.shape.is_possible()
+                && target.is_met(&self.constraints(spread.shape.partitions), &spread)
+        };
+        (self.demand.copies.value..=BROKERS_MAX)
+            .filter(|n| target.is_met(&constraints, &Spread::even(self.shape(*n, partitions))))
+            .find(|n| self.layouts(*n).any(is_enough))
+    }
+
+    /// The same, or else the brokers that an even spread would need.
+    pub fn brokers_or_even(&self, target: Target) -> u64 {
+        self.brokers(target)
+            .unwrap_or_else(|| self.even_brokers(target))
+    }
+
+    /// The step in which a cluster grows if its racks must be equally large.
+    pub fn step(&self) -> u64 {
+        match self.demand.racks.value {
+            racks if racks <= self.demand.copies.value => racks,
+            _ => 1,
+        }
+    }
+
+    /// The largest cluster that can exist and whose racks are equally large.
+    pub fn brokers_max(&self) -> u64 {
+        (BROKERS_MAX / self.step() * self.step()).max(self.demand.copies.value)
+    }
+
+    pub fn even_brokers(&self, target: Target) -> u64 {
+        let (step, partitions) = (self.step(), self.demand.partitions.value);
+        let constraints = self.constraints(partitions);
+        let too_few = highest(RACK_SIZE_MAX, |steps| {
+            let brokers = steps * step;
+            brokers < self.demand.copies.value
+                || !target.is_met(&constraints, &Spread::even(self.shape(brokers, partitions)))
+        });
+        (too_few + 1) * step
+    }
+
+    /// The placement to recommend on `brokers`. Other topics can shift a broker's share by one replica, so the result has the fewest
+    /// partitions that leave room for that. Failing that, it has the most partitions that meet `target`, or else the lowest excess.
+    pub fn layout(&self, brokers: u64, target: Target) -> Rc<Spread> {
+        let mut best: Option<(Rc<Spread>, f64)> = None;
+        for spread in self.layouts(brokers) {
+            let partitions = spread.shape.partitions;
+            let (_, excess) = target.tightest(&self.constraints(partitions), &spread);
+            let held = spread.held_max() * partitions as f64;
+            let with_one_more = excess * (held + 1.0).min(partitions as f64) / held;
+            // A cluster that cannot exist has the even spread, so it needs only a partition for each broker.
+            let is_even = !spread.shape.is_possible() && partitions >= brokers;
+            if with_one_more <= EXCESS_MAX || is_even {
+                return spread;
+            }
+            if best
+                .as_ref()
+                .is_none_or(|best| excess <= best.1.max(EXCESS_MAX))
+            {
+                best = Some((spread, excess));
+            }
+        }
+        best.expect("there is a layout").0
+    }
+}
+
+/// The highest number from 1 to `most` that `holds`, or 0. Once `holds` is false, it must be false for all higher numbers.
+pub fn highest(most: u64, holds: impl Fn(u64) -> bool) -> u64 {
+    let (mut low, mut high) = (0, most);
+    while low < high {
+        let middle = high - (high - low) / 2;
+        if holds(middle) {
+            low = middle;
+        } else {
+            high = middle - 1;
+        }
+    }
+    low
+}

@@ -1,0 +1,128 @@
+//! Why no cluster can carry a load, and which changes would make one possible.
+
+use super::capacity::Capacity;
+use super::constraint::{Constraint, Resource};
+use super::notation::{bytes, count};
+use super::plan::{Planner, Target};
+use super::source::Source;
+use super::spread::{BROKERS_MAX, Failure, INTERNAL_PARTITIONS, PARTITIONS_MAX, Shape, Spread};
+use crate::output::plural::counted;
+
+/// A higher utilization limit is not worth suggesting.
+const SUGGESTED_PERCENT_MAX: f64 = 90.0;
+
+pub struct Obstacle {
+    pub problem: String,
+    /// Each is enough alone.
+    pub remedies: Vec<String>,
+}
+
+impl Obstacle {
+    pub fn too_many_partitions(partitions: u64) -> Self {
+        let most = PARTITIONS_MAX - INTERNAL_PARTITIONS;
+        Self {
+            problem: format!(
+                "{} partitions are too many. A cluster has at most {}, including {INTERNAL_PARTITIONS} of its internal topics.",
+                count(partitions),
+                count(PARTITIONS_MAX)
+            ),
+            remedies: vec![format!(
+                "use at most {} partitions in each cluster",
+                count(most)
+            )],
+        }
+    }
+
+    /// `--partitions` is set, and no broker count is enough for so few. `better` is a cluster that meets `target`.
+    pub fn too_few_partitions(planner: &Planner<'_>, target: Target, better: Shape) -> Self {
+        let partitions = planner.demand.partitions.value;
+        let constraints = planner.constraints(partitions);
+        let spread = planner.layout(planner.brokers_max(), target);
+        let resource = target.tightest(&constraints, &spread).0.resource;
+        Self {
+            problem: format!(
+                "with {} of {} each, the fullest broker exceeds its limit for {} in every cluster of up to {BROKERS_MAX} brokers.",
+                counted(count(partitions), "partition"),
+                bytes(planner.demand.partition_bytes()),
+                resource.name()
+            ),
+            remedies: vec![format!(
+                "--partitions {}, which needs {}",
+                better.partitions,
+                counted(better.brokers, "broker")
+            )],
+        }
+    }
+
+    pub fn too_many_brokers(planner: &Planner<'_>, target: Target, needed: u64) -> Self {
+        let problem = format!(
+            "it needs {} brokers, and a cluster has at most {BROKERS_MAX}.",
+            count(needed)
+        );
+        let remedies = if planner.demand.copies.value > BROKERS_MAX {
+            vec!["use a lower --replication-factor".to_owned()]
+        } else {
+            remedies(
+                planner,
+                &planner.layout(planner.brokers_max(), target),
+                target,
+            )
+        };
+        Self { problem, remedies }
+    }
+}
+
+/// Changes with which the cluster of `spread` meets `target`.
+fn remedies(planner: &Planner<'_>, spread: &Spread, target: Target) -> Vec<String> {
+    let demand = planner.demand;
+    let mut exceeded = planner.constraints(spread.shape.partitions);
+    exceeded.retain(|constraint| !target.is_met(&[*constraint], spread));
+    // Both directions of the network have one flag, which the busier one decides.
+    exceeded.sort_by(|a, b| {
+        let by_flag = a.resource.flag().cmp(b.resource.flag());
+        by_flag.then(
+            target
+                .excess(b, spread)
+                .total_cmp(&target.excess(a, spread)),
+        )
+    });
+    exceeded.dedup_by_key(|constraint| constraint.resource.flag());
+    let larger = |constraint: &Constraint| {
+        let needed = constraint.broker_has as f64 * target.excess(constraint, spread);
+        constraint.resource.flag_with(needed)
+    };
+    let mut remedies = vec![exceeded.iter().map(larger).collect::<Vec<_>>().join(" ")];
+    let carried = Capacity::of(demand, planner.broker, spread, target).planned;
+    let is_only_space = matches!(exceeded[..], [only] if only.resource == Resource::DiskSpace);
+    if let Some(retention_s) = carried.retention_s_max.filter(|_| is_only_space) {
+        remedies.extend(retention_flag(retention_s));
+    }
+    let used = |constraint: &Constraint| constraint.utilisation(spread, Failure::Rack);
+    let percent = (exceeded.iter().map(used).fold(0.0, f64::max) * 100.0).ceil();
+    if percent <= SUGGESTED_PERCENT_MAX {
+        remedies.push(format!("--max-utilization {percent}%"));
+    }
+    if carried.ingest_bytes_per_s_max > 0 {
+        let clusters = (demand.ingest_bytes_per_s.value).div_ceil(carried.ingest_bytes_per_s_max);
+        remedies.push(format!("split the load over {} clusters", count(clusters)));
+    }
+    remedies
+}
+
+fn retention_flag(retention_s: u64) -> Option<String> {
+    let units = [(86_400, "d"), (3_600, "h"), (60, "m"), (1, "s")];
+    let is_fine_enough = |(unit_s, _): &(u64, &str)| retention_s >= 10 * unit_s;
+    let (unit_s, unit) = units.into_iter().find(is_fine_enough)?;
+    Some(format!("--retention {}{unit}", retention_s / unit_s))
+}
+
+/// The smallest cluster that meets `target` if the plan may add partitions to those of `--partitions`. None without that flag.
+pub fn with_more_partitions(planner: &Planner<'_>, target: Target) -> Option<Shape> {
+    if planner.demand.partitions.source != Source::Flag {
+        return None;
+    }
+    let mut demand = planner.demand.clone();
+    demand.partitions.source = Source::Derived;
+    let planner = Planner::new(&demand, planner.broker);
+    Some(planner.layout(planner.brokers(target)?, target).shape)
+}

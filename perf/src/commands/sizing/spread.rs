@@ -1,0 +1,212 @@
+//! Which part of the partitions each broker leads and follows, with all brokers up and after a failure.
+//!
+//! The partitions are taken as one topic that is created on a new cluster, and each carries the same load.
+
+use std::collections::BTreeSet;
+
+use corelog_base::model::limits::{MEMBERS_MAX, PARTITIONS_PER_CLUSTER_MAX};
+use corelog_metadata::placement::BrokerLoads;
+
+/// The most nodes in a Corelog cluster.
+pub const BROKERS_MAX: u64 = MEMBERS_MAX as u64;
+/// The most partitions in a Corelog cluster, including the internal topics.
+pub const PARTITIONS_MAX: u64 = PARTITIONS_PER_CLUSTER_MAX as u64;
+/// The default partitions of `__consumer_offsets` and `__transaction_state`.
+pub const INTERNAL_PARTITIONS: u64 = 100;
+
+/// The worst failure that a plan allows for. Each includes the ones before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Failure {
+    None,
+    Broker,
+    Rack,
+}
+
+/// The counts that decide the placement.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Shape {
+    pub brokers: u64,
+    /// At most `brokers`.
+    pub racks: u64,
+    pub partitions: u64,
+    pub replication_factor: u64,
+}
+
+impl Shape {
+    pub fn has_too_many_partitions(&self) -> bool {
+        self.partitions > PARTITIONS_MAX - INTERNAL_PARTITIONS
+    }
+
+    /// Whether a Corelog cluster of this shape can exist.
+    pub fn is_possible(&self) -> bool {
+        self.brokers <= BROKERS_MAX && !self.has_too_many_partitions()
+    }
+
+    /// Whether other racks take over the partitions of a lost rack.
+    pub fn survives_rack_loss(&self) -> bool {
+        self.racks > 1 && self.replication_factor > 1
+    }
+}
+
+/// What one broker leads and follows, as fractions of all partitions.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Share {
+    pub led: f64,
+    pub followed: f64,
+}
+
+impl Share {
+    fn even(replication_factor: u64, brokers: u64) -> Self {
+        Self {
+            led: 1.0 / brokers as f64,
+            followed: (replication_factor - 1) as f64 / brokers as f64,
+        }
+    }
+}
+
+#[derive(Clone, Debug)]
+pub struct Spread {
+    pub shape: Shape,
+    /// Every share that some broker has, with the failure after which it has it.
+    shares: Vec<(Failure, Share)>,
+}
+
+impl Spread {
+    /// Runs the controller's placement. A cluster that cannot exist gets the even spread.
+    pub fn placed(shape: Shape) -> Self {
+        if !shape.is_possible() {
+            return Self::even(shape);
+        }
+        // The placement depends on how node ids map to racks, so the worse of the two usual numberings counts.
+        let in_turn: Vec<usize> = (0..shape.brokers)
+            .map(|broker| (broker % shape.racks) as usize)
+            .collect();
+        let mut in_blocks = in_turn.clone();
+        in_blocks.sort_unstable();
+        let mut counts = BTreeSet::new();
+        for racks in BTreeSet::from([in_turn, in_blocks]) {
+            Placed::new(shape, &racks).add_counts(&racks, &mut counts);
+        }
+        let fraction = |count: usize| count as f64 / shape.partitions as f64;
+        let shares = counts.into_iter().map(|(failure, led, held)| {
+            let (led, followed) = (fraction(led), fraction(held - led));
+            (failure, Share { led, followed })
+        });
+        Self::new(shape, shares.collect())
+    }
+
+    /// As if partitions could be divided: no placement is better.
+    pub fn even(shape: Shape) -> Self {
+        let all_up = Share::even(shape.replication_factor, shape.brokers);
+        let leading = |survivors: u64| {
+            let led = 1.0 / survivors as f64;
+            let followed = (all_up.led + all_up.followed - led).max(0.0);
+            Share { led, followed }
+        };
+        let mut shares = vec![(Failure::None, all_up)];
+        if shape.replication_factor > 1 {
+            shares.push((Failure::Broker, leading(shape.brokers - 1)));
+        }
+        if shape.survives_rack_loss() {
+            let largest_rack = shape.brokers.div_ceil(shape.racks);
+            shares.push((Failure::Rack, leading(shape.brokers - largest_rack)));
+        }
+        Self::new(shape, shares)
+    }
+
+    /// Adds that the remaining brokers must have room for a lost broker's replicas, if there are enough brokers to move them.
+    fn new(shape: Shape, mut shares: Vec<(Failure, Share)>) -> Self {
+        if shape.brokers > shape.replication_factor {
+            let moved = Share::even(shape.replication_factor, shape.brokers - 1);
+            shares.push((Failure::Broker, moved));
+        }
+        Self { shape, shares }
+    }
+
+    /// The shares that brokers have with all brokers up, and after each failure up to `worst`.
+    pub fn shares(&self, worst: Failure) -> impl Iterator<Item = Share> {
+        let possible = self.shares.iter().filter(move |share| share.0 <= worst);
+        possible.map(|(_, share)| *share)
+    }
+
+    /// The fraction of all partitions of which the fullest broker holds a replica.
+    pub fn held_max(&self) -> f64 {
+        let held = |share: Share| share.led + share.followed;
+        self.shares(Failure::None).map(held).fold(0.0, f64::max)
+    }
+}
+
+/// One placed topic. Brokers and partitions are indexes.
+struct Placed {
+    shape: Shape,
+    replicas: Vec<Vec<usize>>,
+    /// For each broker, the partitions that it leads.
+    led: Vec<Vec<usize>>,
+    held_counts: Vec<usize>,
+}
+
+impl Placed {
+    fn new(shape: Shape, racks: &[usize]) -> Self {
+        let (partitions, factor) = (shape.partitions as usize, shape.replication_factor as usize);
+        let replicas: Vec<Vec<usize>> = BrokerLoads::of_new_cluster(racks)
+            .spread(&[], partitions, factor)
+            .expect("no broker is fenced")
+            .iter()
+            .map(|nodes| nodes.iter().map(|node| node.0 as usize).collect())
+            .collect();
+        let (mut led, mut held_counts) = (vec![Vec::new(); racks.len()], vec![0; racks.len()]);
+        for (partition, brokers) in replicas.iter().enumerate() {
+            led[brokers[0]].push(partition);
+            brokers.iter().for_each(|broker| held_counts[*broker] += 1);
+        }
+        Self {
+            shape,
+            replicas,
+            led,
+            held_counts,
+        }
+    }
+
+    /// Adds how many partitions each surviving broker leads and holds after each possible failure.
+    fn add_counts(&self, racks: &[usize], counts: &mut BTreeSet<(Failure, usize, usize)>) {
+        let brokers = 0..racks.len();
+        // Where the controller has a choice of successors, the order of the partitions and of the failures can add one leader.
+        let depends_on_order = (3..self.shape.brokers).contains(&self.shape.replication_factor);
+        let mut add = |failure, lost: &[usize]| {
+            let led = self.led_after(lost);
+            for broker in brokers.clone().filter(|broker| !lost.contains(broker)) {
+                let (count, held) = (led[broker].len(), self.held_counts[broker]);
+                let margin = usize::from(depends_on_order && count > self.led[broker].len());
+                counts.insert((failure, (count + margin).min(held), held));
+            }
+        };
+        add(Failure::None, &[]);
+        for broker in brokers.clone() {
+            add(Failure::Broker, &[broker]);
+        }
+        if self.shape.survives_rack_loss() {
+            for rack in 0..self.shape.racks as usize {
+                let lost = brokers.clone().filter(|broker| racks[*broker] == rack);
+                add(Failure::Rack, &lost.collect::<Vec<_>>());
+            }
+        }
+    }
+
+    /// Fences the `lost` brokers one after another. As in the controller, the replica that leads the fewest partitions takes over.
+    fn led_after(&self, lost: &[usize]) -> Vec<Vec<usize>> {
+        let mut led = self.led.clone();
+        let mut is_up = vec![true; led.len()];
+        for &broker in lost {
+            is_up[broker] = false;
+            let mut leaderless = std::mem::take(&mut led[broker]);
+            leaderless.sort_unstable();
+            for partition in leaderless {
+                let running = self.replicas[partition].iter().filter(|at| is_up[**at]);
+                if let Some(&successor) = running.min_by_key(|at| led[**at].len()) {
+                    led[successor].push(partition);
+                }
+            }
+        }
+        led
+    }
+}

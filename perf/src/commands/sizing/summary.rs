@@ -1,0 +1,253 @@
+//! The short answer that comes before the derivation, in the text and on the page.
+
+use super::capacity::{Capacity, Carried};
+use super::constraint::Resource;
+use super::estimate::Estimate;
+use super::notation::{bytes_per_s, count, seconds, share};
+use super::source::Source;
+use super::walkthrough::{Part, Walkthrough};
+use super::{Sides, Sizing};
+use crate::output::columns::Columns;
+use crate::output::plural::counted;
+
+/// Warnings that would exceed this are only counted. The derivation ends with all of them.
+const LINES_MAX: usize = 15;
+
+pub struct Summary {
+    pub headline: String,
+    pub details: Vec<String>,
+    pub warnings: Vec<String>,
+}
+
+impl Summary {
+    pub fn text(&self, columns: Columns) -> String {
+        let mut text = columns.fit(&self.headline);
+        for detail in &self.details {
+            text += &columns.fit(&format!("  {detail}"));
+        }
+        for (index, warning) in self.warnings.iter().enumerate() {
+            let lines = columns.fit(&format!("Warning: {warning}"));
+            let left = self.warnings.len() - index;
+            if text.lines().count() + lines.lines().count() + usize::from(left > 1) > LINES_MAX {
+                return format!(
+                    "{text}See the remarks at the end for {}.\n",
+                    counted(left, "more warning")
+                );
+            }
+            text += &lines;
+        }
+        text
+    }
+
+    pub fn of_estimate(estimate: &Estimate) -> Self {
+        let answer = &estimate.answer;
+        let mut details = Vec::new();
+        if !answer.remedies.is_empty() {
+            details.push(format!(
+                "Change one of these: {}.",
+                answer.remedies.join("; ")
+            ));
+        }
+        if let Some(capacity) = &estimate.capacity {
+            details.extend(capacity_lines(estimate, capacity));
+        }
+        if !estimate.demand.has_ingest() {
+            details.push(format!("Load: {}.", replicas_and_readers(estimate)));
+        } else if estimate.capacity.is_none() || answer.remedies.is_empty() {
+            details.push(limiting_resource(estimate));
+            details.push(format!("Load: {}.", load(estimate)));
+        }
+        details.push(reserve(estimate));
+        Self {
+            headline: headline(estimate),
+            details,
+            warnings: answer.warnings.clone(),
+        }
+    }
+
+    pub fn of_walkthrough(walkthrough: &Walkthrough) -> Self {
+        let line = |name: &str, part: &Part| {
+            format!(
+                "{name} {} per broker: {} at 100 %, and {} at {} with one broker lost.",
+                bytes_per_s(part.disk_bytes_per_s.value as f64),
+                counted(count(part.brokers.at_full), "broker"),
+                count(part.brokers.at_headroom_one_lost),
+                walkthrough.headroom_percent
+            )
+        };
+        let mut details = vec![line("At the assumed", &walkthrough.text)];
+        let measured = walkthrough.measured.as_ref();
+        let with_rate = measured.filter(|part| part.disk_bytes_per_s.source != Source::Text);
+        details.extend(with_rate.map(|part| line("At the measured", part)));
+        let brokers = measured.unwrap_or(&walkthrough.text).brokers.at_full;
+        Self {
+            headline: format!(
+                "{} can write 1 GB/s with replication factor 3.",
+                counted(count(brokers), "broker")
+            ),
+            details,
+            warnings: measured.map_or_else(Vec::new, |part| part.warnings.clone()),
+        }
+    }
+
+    pub fn of_sides(sides: &Sides) -> Self {
+        let mut details = Vec::new();
+        let mut warnings = Vec::new();
+        for side in &sides.sides {
+            let summary = side.sizing.summary();
+            let mut line = format!("{}: {}", side.name, summary.headline);
+            if let Sizing::Estimate(estimate) = &side.sizing {
+                line = format!("{line} {}", deciding(estimate));
+            }
+            details.push(line);
+            let named = |warning| format!("{}: {warning}", side.name);
+            warnings.extend(summary.warnings.iter().map(named));
+        }
+        if !sides.other_cases.is_empty() {
+            details.push(format!(
+                "--case also accepts {}.",
+                sides.other_cases.join(", ")
+            ));
+        }
+        Self {
+            headline: format!("Both sides of the case '{}'", sides.case),
+            details,
+            warnings,
+        }
+    }
+}
+
+fn headline(estimate: &Estimate) -> String {
+    let (answer, chosen) = (&estimate.answer, &estimate.chosen_brokers);
+    let racks = match estimate.cross_rack.racks {
+        1 => String::new(),
+        racks => format!(" in {} racks", count(racks)),
+    };
+    let cluster = format!(
+        "{}{racks}, with {}",
+        counted(count(chosen.value), "broker"),
+        counted(count(estimate.demand.partitions.value), "partition")
+    );
+    match (&answer.problem, &estimate.capacity) {
+        (Some(problem), _) => problem.clone(),
+        (None, None) => format!("You need {cluster}."),
+        (None, Some(_)) if estimate.demand.has_ingest() => {
+            format!("{cluster}, can carry the load.")
+        }
+        (None, Some(capacity)) => format!(
+            "{cluster}, can carry {}.",
+            bytes_per_s(capacity.planned.ingest_bytes_per_s_max as f64)
+        ),
+    }
+}
+
+/// One side's deciding resource, beside its headline.
+fn deciding(estimate: &Estimate) -> String {
+    match &estimate.capacity {
+        Some(capacity) => format!("Saturation: {}.", ingest(&capacity.at_full)),
+        None => format!(
+            "Limiting resource: {}. Without any reserve: {}.",
+            estimate.binding.name(),
+            count(estimate.brokers.at_full)
+        ),
+    }
+}
+
+fn ingest(carried: &Carried) -> String {
+    format!(
+        "{}, limited by {}",
+        bytes_per_s(carried.ingest_bytes_per_s_max as f64),
+        carried.limited_by.name()
+    )
+}
+
+fn capacity_lines(estimate: &Estimate, capacity: &Capacity) -> Vec<String> {
+    let planned = &capacity.planned;
+    let retained = capacity
+        .retention_s
+        .map_or_else(String::new, |retention_s| {
+            format!(" for {}", seconds(retention_s as f64))
+        });
+    let rate = bytes_per_s(estimate.demand.ingest_bytes_per_s.value as f64);
+    vec![
+        format!("Highest ingest{retained}: {}.", ingest(planned)),
+        format!(
+            "Highest ingest without any reserve: {}.",
+            ingest(&capacity.at_full)
+        ),
+        match planned.retention_s_max {
+            Some(retention_s) => format!(
+                "Longest retention at {rate}: {}.",
+                seconds(retention_s as f64)
+            ),
+            None => "Longest retention: unknown without --disk-space.".to_owned(),
+        },
+    ]
+}
+
+fn limiting_resource(estimate: &Estimate) -> String {
+    let binding = estimate.binding;
+    let mut constraints = estimate.constraints.iter();
+    let Some(constraint) = constraints.find(|constraint| constraint.resource == binding) else {
+        return format!(
+            "Limiting resource: {}. Each replica needs its own broker.",
+            Resource::Copies.name()
+        );
+    };
+    let assumed = match estimate.broker.source_of(binding) {
+        Some(Source::Default) => format!(" (assumed; set {})", binding.flag()),
+        _ => String::new(),
+    };
+    let after_failure = constraint
+        .utilisation_rack_lost
+        .or(constraint.utilisation_one_lost)
+        .map_or_else(String::new, |used| {
+            format!(", and {} after a failure", share(used))
+        });
+    format!(
+        "Limiting resource: {}. The fullest broker uses {} of {}{assumed}{after_failure}.",
+        binding.name(),
+        share(constraint.utilisation),
+        constraint.shown.broker_has
+    )
+}
+
+fn load(estimate: &Estimate) -> String {
+    let demand = &estimate.demand;
+    format!(
+        "{} for {}, {}",
+        bytes_per_s(demand.ingest_bytes_per_s.value as f64),
+        seconds(demand.retention_s.value as f64),
+        replicas_and_readers(estimate)
+    )
+}
+
+fn replicas_and_readers(estimate: &Estimate) -> String {
+    let demand = &estimate.demand;
+    format!(
+        "replication factor {}, {}",
+        demand.copies.value,
+        counted(count(demand.reader_groups.value), "consumer group")
+    )
+}
+
+fn reserve(estimate: &Estimate) -> String {
+    let used = f64::from(estimate.headroom_percent.hundredths) / 10_000.0;
+    let failure = match (estimate.survives_rack_loss(), estimate.chosen_brokers.value) {
+        (true, _) => ", also after the loss of a broker or a rack",
+        (false, 1) => "",
+        (false, _) => ", also after the loss of a broker",
+    };
+    let without = match estimate.capacity {
+        Some(_) => String::new(),
+        None => format!(
+            " Without any reserve: {}.",
+            counted(count(estimate.brokers.at_full), "broker")
+        ),
+    };
+    format!(
+        "Reserve: at most {} of each resource is used and {} stays free{failure}.{without}",
+        share(used),
+        share(1.0 - used)
+    )
+}

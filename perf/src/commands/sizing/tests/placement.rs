@@ -1,0 +1,190 @@
+//! The recommended cluster, built by the controller's own planner and failed over by the metadata image, stays within every limit.
+
+use corelog_base::config::BrokerConfig;
+use corelog_base::model::NodeId;
+use corelog_controller::{ControllerCommand, LonePlanner, NewTopic, NewTopicLayout};
+use corelog_metadata::{MetadataImage, NodeRecord, Registration};
+use proptest::prelude::*;
+
+use super::estimate_of;
+
+const CORES: u16 = 8;
+const MEMORY_MB: f64 = 4_000.0;
+const REPLICAS_MAX: f64 = 100.0;
+
+#[derive(Clone, Debug)]
+struct Input {
+    ingest_mb_per_s: f64,
+    retention_s: f64,
+    replication_factor: i16,
+    racks: i32,
+    partitions: Option<i32>,
+    readers: f64,
+    cold_readers: f64,
+    disk_mb: f64,
+    disk_mb_per_s: f64,
+    nic_mb_per_s: f64,
+    lead_cpu_s_per_gb: f64,
+    percent: f64,
+    has_racks_in_blocks: bool,
+}
+
+prop_compose! {
+    fn inputs()(
+        (ingest, hours, readers, cold) in (10..400u32, 1..48u32, 0..8u32, 0..3u32),
+        (replication_factor, racks) in (1..=4i16, 1..=5i32),
+        partitions in prop::option::of(8..150i32),
+        (disk_tb, disk_rate, nic, lead) in (4..40u32, 200..1_000u32, 300..2_000u32, 1..60u32),
+        percent in 50..=90u32,
+        has_racks_in_blocks in any::<bool>(),
+    ) -> Input {
+        Input {
+            ingest_mb_per_s: f64::from(ingest),
+            retention_s: f64::from(hours) * 3_600.0,
+            replication_factor,
+            racks,
+            partitions,
+            readers: f64::from(readers),
+            cold_readers: f64::from(cold).min(f64::from(readers)),
+            disk_mb: f64::from(disk_tb) * 1e6,
+            disk_mb_per_s: f64::from(disk_rate),
+            nic_mb_per_s: f64::from(nic),
+            lead_cpu_s_per_gb: f64::from(lead),
+            percent: f64::from(percent),
+            has_racks_in_blocks,
+        }
+    }
+}
+
+impl Input {
+    fn flags(&self) -> String {
+        let partitions = self.partitions.map(|count| format!("--partitions {count}"));
+        [
+            format!(
+                "--ingest {}MB/s --retention {}s",
+                self.ingest_mb_per_s, self.retention_s
+            ),
+            format!(
+                "--replication-factor {} --racks {}",
+                self.replication_factor, self.racks
+            ),
+            format!(
+                "--readers {} --cold-readers {}",
+                self.readers, self.cold_readers
+            ),
+            format!(
+                "--disk-space {}MB --disk-rate {}MB/s",
+                self.disk_mb, self.disk_mb_per_s
+            ),
+            format!(
+                "--nic {}MB/s --c-lead {}s/GB",
+                self.nic_mb_per_s, self.lead_cpu_s_per_gb
+            ),
+            format!(
+                "--cores {CORES} --memory {MEMORY_MB}MB --partitions-per-broker {REPLICAS_MAX}"
+            ),
+            format!("--max-utilization {}%", self.percent),
+            partitions.unwrap_or_default(),
+        ]
+        .join(" ")
+    }
+
+    /// The rack of each node id.
+    fn racks(&self, brokers: i32) -> Vec<i32> {
+        let mut racks: Vec<i32> = (0..brokers).map(|node| node % self.racks).collect();
+        if self.has_racks_in_blocks {
+            racks.sort_unstable();
+        }
+        racks
+    }
+
+    fn create_topic(&self, racks: &[i32], partition_count: i32) -> MetadataImage {
+        let mut config = BrokerConfig::default();
+        config.node_id = NodeId(0);
+        let mut controller = LonePlanner::new(config);
+        for (node, rack) in (0..).zip(racks) {
+            controller.register(Registration {
+                shard_count: CORES - 1,
+                ..Registration::example(NodeId(node), Some(format!("rack-{rack}")))
+            });
+        }
+        let layout = NewTopicLayout::Counts {
+            partition_count,
+            replication_factor: self.replication_factor,
+        };
+        controller.execute(ControllerCommand::CreateTopics {
+            topics: vec![NewTopic {
+                name: "load".to_owned(),
+                layout,
+                settings: Vec::new(),
+            }],
+            validate_only: false,
+            reply: Box::new(|_| {}),
+        });
+        MetadataImage::clone(controller.image())
+    }
+
+    /// What `node` uses of each resource, where 1 is all.
+    fn utilisation(&self, image: &MetadataImage, node: NodeId) -> [f64; 7] {
+        let topic = image.topic("load").expect("the topic was created");
+        let (mut led, mut held) = (0.0, 0.0);
+        for partition in &topic.partitions {
+            led += f64::from(u8::from(partition.leader == Some(node)));
+            held += f64::from(u8::from(partition.replicas.contains(&node)));
+        }
+        let rate = self.ingest_mb_per_s / f64::from(topic.partition_count());
+        let sent_copies = f64::from(self.replication_factor - 1) + self.readers;
+        let cpu_s_per_gb = led * (self.lead_cpu_s_per_gb + sent_copies * 0.5) + (held - led) * 1.2;
+        [
+            rate * (held + led * self.cold_readers) / self.disk_mb_per_s,
+            held * (rate * self.retention_s + 1_000.0) / self.disk_mb,
+            rate * held / self.nic_mb_per_s,
+            rate * led * sent_copies / self.nic_mb_per_s,
+            rate / 1_000.0 * cpu_s_per_gb / f64::from(CORES),
+            held / REPLICAS_MAX,
+            held * (1.0 + rate * 10.0) / MEMORY_MB,
+        ]
+    }
+}
+
+fn without(image: &MetadataImage, lost: &[i32]) -> MetadataImage {
+    let fence = |node: &i32| {
+        let broker = image.nodes().broker(NodeId(*node)).unwrap();
+        let (node, epoch, is_fenced) = (broker.node, broker.epoch, true);
+        NodeRecord::FencingChanged {
+            node,
+            epoch,
+            is_fenced,
+        }
+        .into()
+    };
+    image
+        .apply(&lost.iter().map(fence).collect::<Vec<_>>())
+        .unwrap()
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(64))]
+
+    #[test]
+    fn the_recommended_cluster_stays_within_every_limit_after_the_loss_of_any_broker_or_rack(input in inputs()) {
+        let answer = estimate_of(&input.flags()).answer;
+        prop_assume!(answer.brokers.is_some());
+        let brokers = answer.brokers.unwrap() as i32;
+        prop_assert!(brokers <= 64);
+        let racks = input.racks(brokers);
+        let image = input.create_topic(&racks, answer.partitions.unwrap() as i32);
+        let rack = |rack: i32| (0..brokers).filter(|node| racks[*node as usize] == rack).collect::<Vec<_>>();
+        let mut failures: Vec<Vec<i32>> = vec![Vec::new()];
+        failures.extend((0..brokers).map(|node| vec![node]));
+        failures.extend((0..input.racks).map(rack));
+        for lost in failures {
+            let after = without(&image, &lost);
+            for node in (0..brokers).filter(|node| !lost.contains(node)) {
+                let used = input.utilisation(&after, NodeId(node));
+                let is_within = used.iter().all(|used| used * 100.0 <= input.percent + 1e-6);
+                prop_assert!(is_within, "{}: broker {node} of {brokers} without {lost:?}: {used:?}", input.flags());
+            }
+        }
+    }
+}

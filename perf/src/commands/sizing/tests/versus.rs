@@ -1,0 +1,111 @@
+//! Reports of `versus` and of `run --runs`.
+
+use std::path::Path;
+
+use serde_json::{Value, json};
+
+use super::reports::write;
+use super::saturation::saturated;
+use super::{sized, words};
+use crate::output::columns::Columns;
+
+/// The cases `small` and `large`. In the second, every side is ten times as fast.
+fn write_series(directory: &Path, sides: &[(&str, f64)]) {
+    let case = |(case, factor): (&str, f64)| {
+        let contender = |(name, mb_per_s): &(&str, f64)| {
+            let mut run = saturated();
+            run["steps"][0]["acked_mb_per_s"] = json!(mb_per_s * factor);
+            run["provenance"]["broker"]["settings"] = match *name {
+                "corelog" => json!({"admin.listener": ""}),
+                _ => json!({"num.io.threads": "8"}),
+            };
+            write(directory, &format!("{case}/{name}-1/report.json"), &run);
+            json!({"name": name, "reports": [format!("{case}/{name}-1")]})
+        };
+        json!({"name": case, "contenders": sides.iter().map(contender).collect::<Vec<_>>()})
+    };
+    let cases = [("small", 1.0), ("large", 10.0)].map(case);
+    let series = json!({"schema": "corelog-perf-series", "schema_version": 1, "cases": cases});
+    write(directory, "report.json", &series);
+}
+
+fn json_from(path: &Path, flags: &str) -> Result<Value, String> {
+    let arguments = [&["--from", path.to_str().unwrap()], &words(flags)[..]].concat();
+    let sizing = sized(&arguments).map_err(|error| error.to_string())?;
+    let short = sizing.short_text(Columns::OF_A_FILE);
+    assert!(short.lines().count() <= 15, "{short}");
+    Ok(serde_json::to_value(&sizing).unwrap())
+}
+
+fn of_sides(sizing: &Value, pointer: &str) -> Value {
+    let sides = sizing["sides"].as_array().unwrap().iter();
+    sides
+        .map(|side| side.pointer(pointer).unwrap().clone())
+        .collect()
+}
+
+#[test]
+fn both_sides_of_the_chosen_case_are_sized() {
+    let directory = tempfile::tempdir().unwrap();
+    write_series(directory.path(), &[("kafka", 30.0), ("corelog", 60.0)]);
+    let saturation = "/sizing/capacity/at_full/ingest_bytes_per_s_max";
+    let first = json_from(directory.path(), "--brokers 3").unwrap();
+    assert_eq!(of_sides(&first, "/name"), json!(["kafka", "corelog"]));
+    assert_eq!(
+        of_sides(&first, saturation),
+        json!([30_000_000, 60_000_000])
+    );
+    let file = directory.path().join("report.json");
+    let large = json_from(&file, "--brokers 3 --case large").unwrap();
+    assert_eq!(
+        of_sides(&large, saturation),
+        json!([300_000_000, 600_000_000])
+    );
+    let error = json_from(&file, "--brokers 3 --case other").unwrap_err();
+    assert!(error.contains("small, large"), "{error}");
+}
+
+#[test]
+fn only_corelog_is_limited_to_64_brokers() {
+    let directory = tempfile::tempdir().unwrap();
+    write_series(directory.path(), &[("kafka", 30.0), ("corelog", 30.0)]);
+    let sizing = json_from(directory.path(), "--ingest 1GB/s --disk-space 350TB").unwrap();
+    assert_eq!(
+        of_sides(&sizing, "/sizing/answer/brokers"),
+        json!([144, null])
+    );
+}
+
+#[test]
+fn a_series_on_one_cluster_gives_one_estimate() {
+    let directory = tempfile::tempdir().unwrap();
+    write_series(directory.path(), &[("corelog", 60.0)]);
+    let sizing = json_from(directory.path(), "--brokers 3").unwrap();
+    assert_eq!(
+        sizing["broker"]["stored_bytes_per_s_max"]["value"],
+        60_000_000
+    );
+}
+
+#[test]
+fn a_stored_series_is_read_from_its_archive() {
+    let directory = tempfile::tempdir().unwrap();
+    write_series(directory.path(), &[("kafka", 30.0), ("corelog", 60.0)]);
+    let unpacked = json_from(directory.path(), "--brokers 3").unwrap();
+    let packed = std::process::Command::new("tar")
+        .args([
+            "-cJf",
+            "runs.tar.xz",
+            "--remove-files",
+            "small",
+            "large",
+            "report.json",
+        ])
+        .current_dir(directory.path())
+        .status();
+    assert!(packed.unwrap().success());
+    assert_eq!(
+        json_from(directory.path(), "--brokers 3").unwrap(),
+        unpacked
+    );
+}

@@ -1,0 +1,141 @@
+//! What a reader must know before acting on an estimate.
+
+use super::broker_capacity::CPU_UNITS_PER_CORE;
+use super::constraint::{Constraint, Resource};
+use super::estimate::Estimate;
+use super::measured::Measured;
+use super::notation::{bytes, bytes_per_s, count, number, seconds, share};
+use super::source::{Source, Sourced};
+use super::spread::Spread;
+use crate::output::plural::counted;
+
+/// A cost that is used further than this from where it was measured gets a warning.
+const EXTRAPOLATION_MAX: f64 = 10.0;
+
+/// How far the fullest broker may be above the mean without a remark.
+const UNEVEN: f64 = 0.1;
+
+/// About the measured inputs, the most important first.
+pub fn of_inputs(
+    estimate: &Estimate,
+    constraints: &[Constraint],
+    measured: &Measured,
+) -> Vec<String> {
+    let mut warnings = Vec::new();
+    let (demand, broker) = (&estimate.demand, &estimate.broker);
+    if matches!(broker.cost.lead_ns_per_gb.source, Source::Report(_)) {
+        // Inflated costs add brokers, which would hide the extrapolation. So the count that the other resources need is used.
+        let brokers = constraints
+            .iter()
+            .filter(|constraint| constraint.resource != Resource::Cpu)
+            .map(|constraint| constraint.brokers(estimate.headroom_percent))
+            .fold(demand.copies.value, u64::max)
+            .min(estimate.chosen_brokers.value);
+        let stored = demand.peak_bytes_per_s() as f64 * demand.copies.value as f64;
+        warnings.extend(extrapolated_rate(measured, stored / brokers as f64));
+        warnings.extend(extrapolated_size(measured, demand.sized_request_bytes()));
+    }
+    let is_raised = |planned: &Sourced<u64>, measured: &Option<Sourced<u64>>| {
+        let is_above = |measured: &Sourced<u64>| planned.value > measured.value;
+        planned.source == Source::Flag && measured.as_ref().is_some_and(is_above)
+    };
+    let is_larger_machine = is_raised(&broker.cores, &measured.cores)
+        || is_raised(&broker.disk_bytes_per_s, &measured.disk_bytes_per_s);
+    if let Some(reached) = &broker.stored_bytes_per_s_max
+        && reached.source != Source::Flag
+        && is_larger_machine
+    {
+        warnings.push(format!(
+            "The plan stays within the {} that the broker reached, whatever --disk-rate and --cores say. --broker-rate overrides that.",
+            bytes_per_s(reached.value as f64)
+        ));
+    }
+    warnings.extend(measured.warnings.iter().cloned());
+    warnings
+}
+
+/// `planned_bytes_per_s` is what one broker stores.
+pub fn extrapolated_rate(measured: &Measured, planned_bytes_per_s: f64) -> Option<String> {
+    let measured_at = measured.cost_bytes_per_s? as f64;
+    let factor = planned_bytes_per_s / measured_at;
+    (factor > EXTRAPOLATION_MAX).then(|| {
+        format!(
+            "CPU costs are extrapolated {}-fold, from {} to {} per broker, and are probably too high. Measure near that rate.",
+            number(factor.round()),
+            bytes_per_s(measured_at),
+            bytes_per_s(planned_bytes_per_s)
+        )
+    })
+}
+
+fn extrapolated_size(measured: &Measured, request_bytes: u64) -> Option<String> {
+    let measured_at = measured.cost_request_bytes? as f64;
+    let factor = measured_at / request_bytes as f64;
+    (factor > EXTRAPOLATION_MAX).then(|| {
+        format!(
+            "CPU costs are extrapolated {}-fold, from requests of {} to requests of {}. Measure with that size.",
+            number(factor.round()),
+            bytes(measured_at),
+            bytes(request_bytes as f64)
+        )
+    })
+}
+
+/// About the cluster itself.
+pub fn of_cluster(estimate: &Estimate, spread: &Spread) -> Vec<String> {
+    let (demand, shape) = (&estimate.demand, spread.shape);
+    let mut warnings = Vec::new();
+    if shape.replication_factor == 1 {
+        warnings
+            .push("With replication factor 1, the loss of a broker loses its records.".to_owned());
+    } else if shape.racks == 2 {
+        warnings.push(
+            "With 2 racks, the loss of one can stop the controller, and writes with acks=all. Use 3 racks."
+                .to_owned(),
+        );
+    }
+    let partitions = counted(count(shape.partitions), "partition");
+    let needed = demand.consumer_group_partitions();
+    if demand.reader_groups.value > 0 && needed > shape.partitions {
+        warnings.push(format!(
+            "At {} each, the consumers of a group need {} partitions to keep up, but the plan has {partitions}.",
+            bytes_per_s(demand.consumer_bytes_per_s.value as f64),
+            count(needed)
+        ));
+    }
+    let leader_cores = estimate.broker.cost.leader_cpu(demand) as f64 / CPU_UNITS_PER_CORE as f64;
+    if leader_cores > shape.partitions as f64 {
+        warnings.push(format!(
+            "One core serves a partition, but the leaders of {partitions} need {} cores. Use more partitions.",
+            number(leader_cores)
+        ));
+    }
+    let lag_seconds = estimate.cache.lag_seconds_max_at_peak;
+    if lag_seconds < demand.cached_s.value.min(demand.retention_s.value) as f64 {
+        warnings.push(format!(
+            "The default cache holds at most {} of the peak load, less than the {} of --cached. Add memory, or raise log.tail.cache.bytes.",
+            seconds(lag_seconds),
+            seconds(demand.cached_s.value as f64)
+        ));
+    }
+    warnings
+}
+
+/// None if the fullest broker is close to the mean.
+pub fn uneven(spread: &Spread) -> Option<String> {
+    let shape = spread.shape;
+    let mean = shape.replication_factor as f64 / shape.brokers as f64;
+    let above_mean = spread.held_max() / mean - 1.0;
+    let advice =
+        if shape.racks <= shape.replication_factor && !shape.brokers.is_multiple_of(shape.racks) {
+            "Make the racks equally large, or set --racks 1 if there are none"
+        } else {
+            "More partitions spread better"
+        };
+    (above_mean > UNEVEN).then(|| {
+        format!(
+            "Replicas do not spread evenly: the fullest broker is {} above the mean. {advice}.",
+            share(above_mean)
+        )
+    })
+}

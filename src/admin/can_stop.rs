@@ -7,7 +7,8 @@ use super::connection_flags::connection_flags;
 use super::viewer::Viewer;
 use corelog_base::config::BrokerConfig;
 use corelog_controller::ClusterView;
-use corelog_metadata::health::{self, NodeFault, ProblemKind};
+use corelog_metadata::health::NodeFault;
+use corelog_metadata::health::detailed::{self, ProblemKind};
 
 /// Returns the status and the JSON body. `view` is `None` until the node has joined its cluster.
 pub(super) fn respond(
@@ -27,8 +28,8 @@ pub(super) fn respond(
         Ok(cluster) => viewer.hide_names(cluster.unwrap_or_default()),
         Err(error) => return failure(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()),
     };
-    let mut report = health::can_stop_with_faults(&cluster, faults, config.node_id, &allowed);
-    health::allow_for_own_fault(config.node_id, faults, &mut report.problems);
+    let mut report = detailed::can_stop_with_faults(&cluster, faults, config.node_id, &allowed);
+    detailed::allow_for_own_fault(config.node_id, faults, &mut report.problems);
     // A caller that has skipped the login does not learn the brokers' addresses.
     let shown = view.filter(|_| viewer.principal.is_some());
     connection_flags(shown, config).add_to(&mut report.problems);

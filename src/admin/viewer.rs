@@ -6,7 +6,7 @@ use std::sync::Arc;
 use corelog_base::config::AuthorizerConfig;
 use corelog_base::model::Principal;
 use corelog_metadata::authorizer::{Authorizer, Operation, Resource};
-use corelog_metadata::health::ClusterState;
+use corelog_metadata::health::detailed::ClusterState;
 use corelog_metadata::{Acls, MetadataImage};
 
 /// No topic can have this name.

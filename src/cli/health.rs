@@ -12,9 +12,8 @@ use super::escape::printable;
 use super::exit::{CliError, Outcome};
 use super::{print, tell, to_json};
 use crate::client::cluster::Cluster;
-use crate::health::{
-    self, ClusterState, HealthReport, NodeFault, Problem, ProblemKind, StopReport, Verdict,
-};
+use crate::health::detailed::{self, ClusterState, HealthReport, Problem, ProblemKind, StopReport};
+use crate::health::{NodeFault, Verdict};
 use crate::model::{NodeId, counted};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -76,7 +75,7 @@ pub(super) fn run(arguments: &HealthArguments) -> Result<Outcome, CliError> {
     } else {
         let mut cluster = arguments.cluster.connect()?;
         check(
-            &cluster.cluster_state()?,
+            &cluster.detailed_cluster_state()?,
             &cluster.node_faults()?,
             arguments,
         )?
@@ -100,7 +99,7 @@ fn check(
 ) -> Result<Report, CliError> {
     let flags = arguments.cluster.flags();
     let Some(node) = arguments.can_stop.map(NodeId) else {
-        let mut report = health::assess_with_faults(cluster, faults);
+        let mut report = detailed::assess_with_faults(cluster, faults);
         flags.add_to(&mut report.problems);
         return Ok(Report::Health(report));
     };
@@ -110,7 +109,7 @@ fn check(
             "node {node} is neither a broker nor a voter of this cluster"
         )));
     }
-    let mut report = health::can_stop_with_faults(cluster, faults, node, &arguments.allow);
+    let mut report = detailed::can_stop_with_faults(cluster, faults, node, &arguments.allow);
     flags.add_to(&mut report.problems);
     Ok(Report::Stop(report))
 }
@@ -126,7 +125,11 @@ fn wait(arguments: &HealthArguments) -> Result<Report, CliError> {
             .take()
             .map_or_else(|| target.connect(), Ok)
             .and_then(|mut cluster| {
-                Ok((cluster.cluster_state()?, cluster.node_faults()?, cluster))
+                Ok((
+                    cluster.detailed_cluster_state()?,
+                    cluster.node_faults()?,
+                    cluster,
+                ))
             });
         let result = match state {
             Ok((state, faults, cluster)) => {

@@ -15,7 +15,8 @@ use super::reassignments::Reassignment;
 use corelog_base::config::TopicConfig;
 use corelog_base::model::NodeId;
 use corelog_base::protocol::own_tags::AWAITED_REPLICAS;
-use corelog_metadata::health::{ClusterState, PartitionState, TopicState};
+use corelog_metadata::health;
+use corelog_metadata::health::detailed::{ClusterState, PartitionState, TopicState};
 
 /// A voter is down if the controller heard from it this much earlier than from the most recent node. Comparing two timestamps of one
 /// response keeps the client's clock out of it.
@@ -29,7 +30,13 @@ const MIN_ISR: &str = "min.insync.replicas";
 
 impl Cluster {
     /// The cluster as the broker that answers sees it.
-    pub fn cluster_state(&mut self) -> Result<ClusterState, ClientError> {
+    pub fn cluster_state(&mut self) -> Result<health::ClusterState, ClientError> {
+        self.detailed_cluster_state().map(Into::into)
+    }
+
+    /// Like `cluster_state`, and with the replicas that unverified leaders wait for.
+    #[doc(hidden)]
+    pub fn detailed_cluster_state(&mut self) -> Result<ClusterState, ClientError> {
         let (described, voters) = self.describe_with_voters()?;
         let controller = described.controller.map(NodeId);
         let brokers = described.nodes.iter().filter(|node| node.client.is_some());

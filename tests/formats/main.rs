@@ -12,3 +12,4 @@ mod record_timestamps;
 mod record_validation;
 mod recovery;
 mod released_paths;
+mod released_types;

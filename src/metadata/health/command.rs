@@ -116,7 +116,7 @@ pub(super) fn set_min_isr(topic: &str, min_isr: usize) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::health::{ClusterState, assess};
+    use crate::health::detailed::{ClusterState, assess};
 
     fn commands(topic: &str) -> Vec<String> {
         let mut cluster = ClusterState::example(&[3], &[(&[3, 1], &[], 1), (&[1, 3], &[1], 2)]);

@@ -82,7 +82,7 @@ fn disk_problem(kind: ProblemKind, summary: String, nodes: &[NodeId]) -> Problem
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::health::{ClusterState, assess};
+    use crate::health::detailed::{ClusterState, assess};
 
     fn judged(disk: DiskState) -> (Verdict, Vec<ProblemKind>) {
         let mut report = assess(&ClusterState::example(&[], &[]));

@@ -148,7 +148,7 @@ impl HealthReport {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::health::{ClusterState, assess_with_faults, can_stop_with_faults};
+    use crate::health::detailed::{ClusterState, assess_with_faults, can_stop_with_faults};
 
     fn of_node_2(fault: BrokerFault) -> NodeFault {
         NodeFault {

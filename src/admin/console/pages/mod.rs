@@ -37,7 +37,8 @@ use corelog_base::model::NodeId;
 use corelog_controller::ClusterView;
 use corelog_metadata::Topic;
 use corelog_metadata::authorizer::{Operation, Resource};
-use corelog_metadata::health::{ClusterState, ConnectionFlags, TopicState};
+use corelog_metadata::health::ConnectionFlags;
+use corelog_metadata::health::detailed::{ClusterState, TopicState};
 
 pub(super) trait Page: Serialize {
     fn title(&self) -> String;

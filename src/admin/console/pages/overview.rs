@@ -12,8 +12,9 @@ use crate::console::html::units::length;
 use crate::console::lock;
 use crate::console::query::Query;
 use crate::console::survey::{Coverage, Nodes, Surveyed};
-use corelog_metadata::health::{
-    self, AffectedPartition, ClusterState, HealthReport, Problem, ProblemKind, Verdict,
+use corelog_metadata::health::Verdict;
+use corelog_metadata::health::detailed::{
+    self, AffectedPartition, ClusterState, HealthReport, Problem, ProblemKind,
 };
 
 /// A problem names this many topics, and this many partitions of each. A link leads to the rest.
@@ -41,10 +42,10 @@ pub fn build(context: &Context, survey: Option<&Surveyed<Nodes>>) -> Result<Over
         None => (ClusterState::default(), Vec::new()),
     };
     let faults = context.console.node.cluster.disk_health().faults();
-    let mut health = health::assess_with_faults(&cluster, &faults);
+    let mut health = detailed::assess_with_faults(&cluster, &faults);
     health.add_disks(&nodes.iter().filter_map(NodeRow::disk_state).collect());
     let node = context.console.node.config.node_id;
-    health::allow_for_own_fault(node, &faults, &mut health.problems);
+    detailed::allow_for_own_fault(node, &faults, &mut health.problems);
     context.connection_flags().add_to(&mut health.problems);
     let history = lock(&context.console.history).points(None);
     Ok(Overview {

@@ -14,7 +14,7 @@ use crate::console::query::{Paged, Query};
 use crate::console::survey::{Coverage, Logs, Surveyed};
 use corelog_base::model::NodeId;
 use corelog_client::metadata::TopicPartition;
-use corelog_metadata::health::{PartitionState, ProblemKind, TopicState};
+use corelog_metadata::health::detailed::{PartitionState, ProblemKind, TopicState};
 
 #[derive(Serialize)]
 pub struct Partitions {

@@ -12,7 +12,7 @@ use crate::console::html::units::{known, length, size};
 use crate::console::query::{Paged, Query};
 use crate::console::survey::{Coverage, Logs, Surveyed};
 use corelog_base::model::internal_topic::is_internal;
-use corelog_metadata::health::TopicState;
+use corelog_metadata::health::detailed::TopicState;
 
 #[derive(Serialize)]
 pub struct Topics {

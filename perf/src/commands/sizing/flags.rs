@@ -7,6 +7,7 @@ use clap::{Args, value_parser};
 
 use super::broker_capacity::{BrokerCapacity, UnitCosts};
 use super::demand::{Demand, INGEST_BYTES_PER_S_MAX, TIME_S_MAX, partitions_for};
+use super::machines::{MachinesError, TrafficPrice, traffic_price};
 use super::measured::{Measured, MeasuredError};
 use super::source::{Source, Sourced};
 use crate::input::quantity::{self, Bytes, Percent, QuantityError, Rate};
@@ -40,6 +41,20 @@ pub struct SizeArgs {
     /// The same as --max-utilization: the share that may be used, not the share that stays free
     #[arg(long, conflicts_with = "max_utilization", value_name = "PERCENT", value_parser = quantity::percent, allow_hyphen_values = true, help_heading = "Broker")]
     pub headroom: Option<Percent>,
+    /// Rank the machine types in this CSV or YAML file by monthly cost. Columns: name, price_per_month or price_per_hour, and optionally
+    /// cores, memory, disk_space, disk_rate, disk_iops, nic, storage_price_per_gb_month and cross_rack_price_per_gb. Units go in the
+    /// cells or in the headers, as in "memory (GiB)". Flags fill the file's gaps
+    #[arg(
+        long,
+        value_name = "FILE",
+        requires = "ingest",
+        conflicts_with = "walkthrough",
+        help_heading = "Cost"
+    )]
+    pub machines: Option<PathBuf>,
+    /// Price of traffic between racks, such as 0.02/GB; add up the charges for both directions
+    #[arg(long, value_name = "PRICE", requires = "machines", value_parser = traffic_price, allow_hyphen_values = true, help_heading = "Cost")]
+    pub cross_rack_price: Option<TrafficPrice>,
     /// Print JSON instead of text
     #[arg(long)]
     pub json: bool,
@@ -261,6 +276,8 @@ pub enum SizeError {
     CopiesAboveBrokers { copies: u64, brokers: u64 },
     #[error(transparent)]
     Measured(#[from] MeasuredError),
+    #[error(transparent)]
+    Machines(#[from] MachinesError),
 }
 
 /// Assumed until said or measured: broker hardware of the middle, and costs of the order that brokers without

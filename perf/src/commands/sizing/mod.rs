@@ -12,6 +12,7 @@ mod demand;
 mod disk_operations;
 mod estimate;
 mod flags;
+mod machines;
 mod measured;
 mod notation;
 mod page;
@@ -38,6 +39,7 @@ pub use self::flags::{SizeArgs, SizeError};
 
 use self::estimate::Estimate;
 use self::flags::{BrokerArgs, UTILISATION_MAX, check_copies};
+use self::machines::{MachineList, Ranking};
 use self::measured::Measured;
 use self::report_files::Found;
 use self::summary::Summary;
@@ -53,6 +55,7 @@ pub enum Sizing {
     Estimate(Box<Estimate>),
     Walkthrough(Box<Walkthrough>),
     Sides(Sides),
+    Machines(Box<Ranking>),
 }
 
 /// The same question, answered for each side of a `versus` report.
@@ -77,11 +80,20 @@ impl Sizing {
         self.summary().text(columns)
     }
 
+    /// Of the reference estimate: the broker counts and the first warnings, one on each line.
+    pub fn reference_lines(&self) -> Option<String> {
+        match self {
+            Self::Walkthrough(walkthrough) => Some(summary::reference_lines(walkthrough)),
+            _ => None,
+        }
+    }
+
     /// The short text, and then the derivation.
     pub fn text(&self, columns: Columns) -> String {
         let derivation = match self {
             Self::Estimate(estimate) => print::estimate(estimate, columns),
             Self::Walkthrough(walkthrough) => print::walkthrough(walkthrough, columns),
+            Self::Machines(ranking) => ranking.text(columns),
             Self::Sides(sides) => {
                 let of_side =
                     |side: &Side| format!("== {} ==\n{}", side.name, side.sizing.text(columns));
@@ -102,15 +114,30 @@ impl Sizing {
             Self::Estimate(estimate) => Summary::of_estimate(estimate),
             Self::Walkthrough(walkthrough) => Summary::of_walkthrough(walkthrough),
             Self::Sides(sides) => Summary::of_sides(sides),
+            Self::Machines(ranking) => ranking.summary(),
         }
     }
 }
 
 /// Sizes what the flags describe.
 pub fn size(arguments: &SizeArgs) -> Result<Sizing, SizeError> {
+    let mut list = arguments
+        .machines
+        .as_deref()
+        .map(MachineList::read)
+        .transpose()?;
+    if let (Some(list), Some(price)) = (&mut list, arguments.cross_rack_price) {
+        list.fill_in(price)?;
+    }
     for_each_side(&arguments.from, arguments.case.as_deref(), |reports| {
         if arguments.walkthrough {
             return reference(reports, arguments.utilisation_max());
+        }
+        if let Some(list) = &list {
+            let ranking = Ranking::of(list, arguments, |machine| {
+                estimate(arguments, machine, reports)
+            })?;
+            return Ok(Sizing::Machines(Box::new(ranking)));
         }
         let estimate = estimate(arguments, &arguments.broker, reports)?;
         Ok(Sizing::Estimate(Box::new(estimate)))

@@ -28,6 +28,7 @@ pub fn of(sizing: &Sizing) -> String {
             }
         }
         Sizing::Walkthrough(_) => "The reference estimate".to_owned(),
+        Sizing::Machines(ranking) => ranking.heading(),
         Sizing::Sides(sides) => {
             let names: Vec<&str> = sides.sides.iter().map(|side| side.name.as_str()).collect();
             format!("Sizing for {}", names.join(" and "))
@@ -41,6 +42,7 @@ fn body(sizing: &Sizing) -> Markup {
     let derivation = match sizing {
         Sizing::Estimate(sized) => estimate(sized),
         Sizing::Walkthrough(reference) => walkthrough(reference),
+        Sizing::Machines(ranking) => ranking.html(),
         Sizing::Sides(sides) => html! {
             @for side in &sides.sides { h1 { (side.name) } (body(&side.sizing)) }
         },

@@ -117,6 +117,26 @@ impl Summary {
     }
 }
 
+/// For a screen that has other results too. The derivation has all warnings.
+pub fn reference_lines(walkthrough: &Walkthrough) -> String {
+    const WARNINGS_MAX: usize = 2;
+    let part = walkthrough.measured.as_ref().unwrap_or(&walkthrough.text);
+    let mut lines = vec![
+        format!(
+            "{} for 1 GB/s with replication factor 3, at {} each",
+            count(part.brokers.at_full),
+            bytes_per_s(part.disk_bytes_per_s.value as f64)
+        ),
+        format!(
+            "{} to stay within {} utilization after the loss of a broker",
+            count(part.brokers.at_headroom_one_lost),
+            walkthrough.headroom_percent
+        ),
+    ];
+    lines.extend(part.warnings.iter().take(WARNINGS_MAX).cloned());
+    lines.join("\n")
+}
+
 fn headline(estimate: &Estimate) -> String {
     let (answer, chosen) = (&estimate.answer, &estimate.chosen_brokers);
     let racks = match estimate.cross_rack.racks {

@@ -7,6 +7,7 @@ mod cache;
 mod capacity;
 mod cross_rack;
 mod load;
+mod machines;
 mod pages;
 mod placement;
 mod reports;

@@ -1,0 +1,188 @@
+//! The columns of a machine list, and the headers that name them. A header may end in a unit, as in `Memory (GiB)` or `nic_gbps`.
+
+use super::price::{PriceUnit, words};
+use crate::input::quantity::{self, QuantityError};
+use crate::input::spelling::nearest;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Field {
+    Name,
+    Cores,
+    Memory,
+    DiskSpace,
+    DiskRate,
+    DiskIops,
+    Nic,
+    Price,
+    StoragePrice,
+    CrossRackPrice,
+}
+
+/// Letter case and punctuation do not matter. The first header of each field is the documented one.
+const HEADERS: [(Field, &str); 7] = [
+    (
+        Field::Name,
+        "name machine machine_type machine_name instance instance_type instance_name api_name server type model",
+    ),
+    (
+        Field::Cores,
+        "cores vcpus vcpu cpus cpu cpu_cores core_count",
+    ),
+    (Field::Memory, "memory ram mem instance_memory"),
+    (
+        Field::DiskSpace,
+        "disk_space disk disk_size disk_capacity storage storage_size instance_storage",
+    ),
+    (
+        Field::DiskRate,
+        "disk_rate disk disk_throughput disk_bandwidth disk_speed disk_write storage_throughput",
+    ),
+    (Field::DiskIops, "disk_iops iops"),
+    (
+        Field::Nic,
+        "nic network net network_bandwidth network_speed network_performance",
+    ),
+];
+
+impl Field {
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Price => "price_per_month",
+            Self::StoragePrice => "storage_price_per_gb_month",
+            Self::CrossRackPrice => "cross_rack_price_per_gb",
+            _ => {
+                let mut names = known_names().filter(|(field, _)| *field == self);
+                names.next().expect("HEADERS lists the other fields").1
+            }
+        }
+    }
+
+    /// Bytes, bytes per second or a count.
+    pub fn amount(self, number: f64, unit: &str) -> Result<u64, QuantityError> {
+        let text = format!("{number} {unit}");
+        match self {
+            Self::Memory | Self::DiskSpace => {
+                quantity::bytes_with_unit(text.trim()).map(|size| size.0)
+            }
+            Self::DiskRate | Self::Nic => self.rate(text.trim()),
+            _ => count(number, unit),
+        }
+    }
+
+    /// Spreadsheets lose letter case, so the column settles some ambiguous units: disks are rated in bytes and networks in bits.
+    fn rate(self, text: &str) -> Result<u64, QuantityError> {
+        let lower = text.to_ascii_lowercase();
+        match self {
+            Self::DiskRate if text == lower && text.ends_with("bps") => {
+                Err(QuantityError::Ambiguous {
+                    text: text.to_owned(),
+                    advice: "write MB/s for bytes or Mbit/s for bits",
+                })
+            }
+            Self::DiskRate if text == lower => quantity::bytes_per_s(&text.to_ascii_uppercase()),
+            Self::Nic if text.ends_with("BPS") => quantity::bytes_per_s(&lower),
+            Self::Nic if text != lower => quantity::bytes_per_s(&text.replace("b/s", "bit/s")),
+            _ => quantity::bytes_per_s(text),
+        }
+    }
+}
+
+fn count(number: f64, unit: &str) -> Result<u64, QuantityError> {
+    let count = match unit.to_ascii_lowercase().trim_end_matches('s') {
+        "" | "core" | "cpu" | "vcpu" | "iop" | "count" => number,
+        "k" | "k iop" => (number * 1e3).round(),
+        _ => f64::NAN,
+    };
+    if count.fract() == 0.0 && (1.0..=1e9).contains(&count) {
+        return Ok(count as u64);
+    }
+    Err(QuantityError::OutOfRange {
+        text: format!("{number} {unit}").trim().to_owned(),
+        allowed: "a positive whole number",
+    })
+}
+
+fn known_names() -> impl Iterator<Item = (Field, &'static str)> {
+    HEADERS
+        .into_iter()
+        .flat_map(|(field, names)| names.split(' ').map(move |name| (field, name)))
+}
+
+#[derive(Clone, Debug)]
+pub struct Header {
+    pub field: Field,
+    /// Of cells that have no unit of their own.
+    pub unit: String,
+    /// Position in `HEADERS`. Of a `Name` and a `Type` column, the lower rank names the machine.
+    pub rank: usize,
+}
+
+impl Header {
+    /// None if the header names no known column.
+    pub fn parse(text: &str) -> Option<Self> {
+        if let Some(field) = price_field(text) {
+            let unit = text.to_owned();
+            return Some(Self {
+                field,
+                unit,
+                rank: 0,
+            });
+        }
+        known_names().enumerate().find_map(|(rank, (field, name))| {
+            let unit = unit_after(text, name)?;
+            let is_unit = |unit: &str| {
+                field != Field::Name
+                    && matches!(
+                        field.amount(1.0, unit),
+                        Ok(_) | Err(QuantityError::Ambiguous { .. })
+                    )
+            };
+            (unit.is_empty() || is_unit(&unit)).then_some(Self { field, unit, rank })
+        })
+    }
+
+    /// The known header that an unknown one probably means.
+    pub fn suggestion(text: &str) -> Option<&'static str> {
+        let name = text.split(['(', '[']).next()?.trim();
+        let prices = [Field::Price, Field::StoragePrice, Field::CrossRackPrice].map(Field::name);
+        nearest(name, known_names().map(|(_, name)| name).chain(prices))
+    }
+}
+
+fn price_field(header: &str) -> Option<Field> {
+    let words = words(header);
+    let has = |names: &[&str]| words.iter().any(|word| names.contains(&word.as_str()));
+    let (unit, others) = PriceUnit::parse(header);
+    let is_only_a_unit = others.is_empty() && unit.periods_per_month.is_some();
+    let has_priced_unit =
+        unit.currency.is_some() && (unit.periods_per_month.is_some() || unit.bytes.is_some());
+    if !(has(&["price", "cost"]) || is_only_a_unit || has_priced_unit) {
+        None
+    } else if has(&["cross", "traffic", "transfer", "egress", "network"]) {
+        Some(Field::CrossRackPrice)
+    } else if has(&["storage", "disk", "volume"]) {
+        Some(Field::StoragePrice)
+    } else {
+        Some(Field::Price)
+    }
+}
+
+/// If `header` starts with `name`, returns the rest as a unit: `MB/s` for `(MB/s)`, and `mb/s` for `_mb_s`.
+fn unit_after(header: &str, name: &str) -> Option<String> {
+    let mut letters = header.char_indices().filter(|(_, c)| c.is_alphanumeric());
+    for wanted in name.chars().filter(|c| *c != '_') {
+        letters
+            .next()
+            .filter(|(_, c)| c.eq_ignore_ascii_case(&wanted))?;
+    }
+    let rest = letters.next().map_or("", |(at, _)| &header[at..]);
+    let parts: Vec<&str> = rest
+        .split(|c: char| !c.is_alphanumeric())
+        .filter(|part| {
+            !["", "in", "per"]
+                .iter()
+                .any(|filler| part.eq_ignore_ascii_case(filler))
+        })
+        .collect();
+    Some(parts.join("/"))
+}

@@ -1,0 +1,279 @@
+//! The machine types in a file, with their resources and prices.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use super::field::{Field, Header};
+use super::number::{self, DecimalMark};
+use super::price::{PriceUnit, TrafficPrice};
+use super::sheet::{Cell, Place, Problem, Sheet};
+use super::{csv_sheet, yaml_sheet};
+use crate::input::spelling::did_you_mean;
+use crate::input::text_file;
+
+/// Each machine takes a sizing of its own. A longer list is refused.
+const MACHINES_MAX: usize = 2_000;
+
+/// A larger price is a typing error, and could overflow a sum.
+const PRICE_MAX: f64 = 1e12;
+
+/// The message names the file and, if possible, the line and the column.
+#[derive(Debug, thiserror::Error)]
+#[error("--machines {0}")]
+pub struct MachinesError(String);
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Machine {
+    pub name: String,
+    /// Bytes, bytes per second or counts, for the resources that the file gives.
+    pub resources: BTreeMap<Field, u64>,
+    pub price_per_month: f64,
+    /// In addition to the machine's price.
+    pub storage_price_per_month: f64,
+    pub storage_price_per_gb_month: f64,
+    pub cross_rack_price_per_gb: Option<f64>,
+}
+
+#[derive(Debug, Default)]
+pub struct MachineList {
+    pub title: Option<String>,
+    pub currency: Option<&'static str>,
+    /// At least one.
+    pub machines: Vec<Machine>,
+    /// What was ignored.
+    pub warnings: Vec<String>,
+}
+
+impl MachineList {
+    pub fn read(path: &Path) -> Result<Self, MachinesError> {
+        let file = path.display().to_string();
+        match text_file::read(path) {
+            Ok(text) => Self::parse(&file, &text),
+            Err(error) => Err(MachinesError(format!("{file}: {error}"))),
+        }
+    }
+
+    pub fn parse(file: &str, text: &str) -> Result<Self, MachinesError> {
+        let text = text.replace("\r\n", "\n").replace('\r', "\n");
+        sheet(file, &text).and_then(Self::of).map_err(|problem| {
+            let position = problem.place.and_then(|place| match place {
+                Place::At(line, column) => Some((line, column)),
+                Place::Yaml(path) => yaml_sheet::locate(&text, &path),
+            });
+            let position = position.map_or_else(String::new, |(line, column)| {
+                format!(", line {line}, column {column}")
+            });
+            MachinesError(format!("{file}{position}: {}", problem.message))
+        })
+    }
+
+    /// Sets the price of cross-rack traffic for the machines that have none.
+    pub fn fill_in(&mut self, price: TrafficPrice) -> Result<(), MachinesError> {
+        self.use_currency(price.currency)
+            .map_err(|message| MachinesError(format!("with --cross-rack-price: {message}")))?;
+        for machine in &mut self.machines {
+            machine.cross_rack_price_per_gb.get_or_insert(price.per_gb);
+        }
+        Ok(())
+    }
+
+    fn of(sheet: Sheet) -> Result<Self, Problem> {
+        if sheet.rows.len() > MACHINES_MAX {
+            return Err(Problem::of_file(format!(
+                "the list has more than {MACHINES_MAX} machines"
+            )));
+        }
+        let mut list = Self {
+            title: sheet.title,
+            ..Self::default()
+        };
+        let mut headers = BTreeMap::new();
+        for cell in sheet.rows.iter().flatten() {
+            headers
+                .entry(cell.header.as_str())
+                .or_insert_with(|| Header::parse(&cell.header));
+        }
+        let numbers = sheet.rows.iter().flatten().filter(|cell| {
+            let header = headers[cell.header.as_str()].as_ref();
+            header.is_some_and(|header| header.field != Field::Name)
+        });
+        let mark = DecimalMark::of(
+            numbers.map(|cell| cell.text.as_str()),
+            sheet.prefers_decimal_point,
+        );
+        for row in sheet
+            .rows
+            .iter()
+            .filter(|row| !row.iter().all(Cell::is_blank))
+        {
+            let mut filled = row.iter().filter(|cell| !cell.is_blank());
+            if let (Some(note), None) = (filled.next(), filled.next()) {
+                list.warnings.push(format!(
+                    "Ignored the row '{}', which has only one value.",
+                    note.text
+                ));
+                continue;
+            }
+            let machine = list.machine(row, &headers, mark)?;
+            list.machines.push(machine);
+        }
+        if list.machines.is_empty() {
+            return Err(Problem::of_file(
+                "the list has no machine with a name and a price",
+            ));
+        }
+        let unknown: Vec<String> = headers
+            .iter()
+            .filter(|(_, header)| header.is_none())
+            .map(|(text, _)| format!("'{text}'{}", did_you_mean(Header::suggestion(text))))
+            .collect();
+        if !unknown.is_empty() {
+            list.warnings
+                .push(format!("Ignored unknown columns: {}", unknown.join("; ")));
+        }
+        Ok(list)
+    }
+
+    fn machine(
+        &mut self,
+        row: &[Cell],
+        headers: &BTreeMap<&str, Option<Header>>,
+        mark: DecimalMark,
+    ) -> Result<Machine, Problem> {
+        let mut known: Vec<(&Header, &Cell)> = row
+            .iter()
+            .filter_map(|cell| Some((headers[cell.header.as_str()].as_ref()?, cell)))
+            .collect();
+        known.sort_by_key(|(header, _)| header.rank);
+        for field in [Field::Name, Field::Price] {
+            let cells = || known.iter().filter(|(header, _)| header.field == field);
+            if cells().all(|(_, cell)| cell.is_blank()) {
+                return Err(match cells().next() {
+                    Some((_, cell)) => cell.problem("the value is missing"),
+                    None => Problem::at(
+                        row[0].place.clone(),
+                        format!("this machine has no {}", field.name()),
+                    ),
+                });
+            }
+        }
+        let (mut machine, mut seen) = (Machine::default(), BTreeMap::new());
+        for (header, cell) in known.into_iter().filter(|(_, cell)| !cell.is_blank()) {
+            let read = match (header.field, seen.insert(header.field, &cell.header)) {
+                (Field::Name, Some(_)) => Ok(()),
+                (_, Some(other)) => Err(format!(
+                    "'{other}' has the same meaning; remove one of the two"
+                )),
+                (Field::Name, None) => {
+                    machine.name.clone_from(&cell.text);
+                    Ok(())
+                }
+                (Field::Price | Field::StoragePrice | Field::CrossRackPrice, None) => {
+                    self.read_price(&mut machine, header, &cell.text, mark)
+                }
+                (field, None) => resource(header, &cell.text, mark).map(|amount| {
+                    machine.resources.insert(field, amount);
+                }),
+            };
+            read.map_err(|message| cell.problem(message))?;
+        }
+        Ok(machine)
+    }
+
+    fn read_price(
+        &mut self,
+        machine: &mut Machine,
+        header: &Header,
+        text: &str,
+        mark: DecimalMark,
+    ) -> Result<(), String> {
+        let not_a_price = || format!("'{text}' is not a price; use a value such as 1200 or $0.08");
+        let number = number::split(text).ok_or_else(not_a_price)?;
+        let (own, others) = PriceUnit::parse(&format!("{} {}", number.before, number.after));
+        let value = mark.read(number.digits)?;
+        // Accountants write a negative amount in parentheses.
+        if !others.is_empty() || number.before.contains(['-', '−', '(']) || value > PRICE_MAX {
+            return Err(not_a_price());
+        }
+        let unit = own.or(&PriceUnit::parse(&header.unit).0);
+        self.use_currency(unit.currency)?;
+        let per_gb = unit.bytes.map(|bytes| value * 1e9 / bytes as f64);
+        match (header.field, per_gb, unit.periods_per_month) {
+            (Field::Price, None, Some(periods)) => machine.price_per_month = value * periods,
+            (Field::StoragePrice, None, Some(periods)) => {
+                machine.storage_price_per_month = value * periods
+            }
+            (Field::StoragePrice, Some(per_gb), periods) => {
+                machine.storage_price_per_gb_month = per_gb * periods.unwrap_or(1.0);
+            }
+            (Field::CrossRackPrice, Some(per_gb), _) => {
+                machine.cross_rack_price_per_gb = Some(per_gb)
+            }
+            (Field::Price, ..) => {
+                return Err(format!(
+                    "'{text}' needs a period; name the column price_per_month or price_per_hour"
+                ));
+            }
+            (field, ..) => {
+                return Err(format!(
+                    "'{text}' needs a unit; name the column {}",
+                    field.name()
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Prices without a currency are taken to be in that of the others.
+    fn use_currency(&mut self, currency: Option<&'static str>) -> Result<(), String> {
+        match (self.currency, currency) {
+            (Some(first), Some(other)) if first != other => Err(format!(
+                "this price is in {other}, but other prices are in {first}; use one currency"
+            )),
+            _ => {
+                self.currency = self.currency.or(currency);
+                Ok(())
+            }
+        }
+    }
+}
+
+fn sheet(file: &str, text: &str) -> Result<Sheet, Problem> {
+    if text.contains('\0') {
+        return Err(Problem::of_file(
+            "not a text file; export a spreadsheet as CSV",
+        ));
+    }
+    let extension = Path::new(file)
+        .extension()
+        .unwrap_or_default()
+        .to_ascii_lowercase();
+    match extension.to_str() {
+        Some("yaml" | "yml" | "json") => yaml_sheet::parse(text),
+        Some("csv" | "tsv") => csv_sheet::parse(text),
+        _ => yaml_sheet::parse(text).or_else(|_| csv_sheet::parse(text)),
+    }
+}
+
+/// Reads `64`, `64 GiB`, or `2 x 3750 GB` for several devices.
+fn resource(header: &Header, text: &str, mark: DecimalMark) -> Result<u64, String> {
+    let split = |part| {
+        let number = number::split(part).filter(|number| number.before.is_empty());
+        number.ok_or_else(|| format!("'{text}' does not start with a positive number"))
+    };
+    let mut number = split(text)?;
+    let mut value = mark.read(number.digits)?;
+    if let Some(each) = number.after.strip_prefix(['x', 'X', '×']) {
+        number = split(each)?;
+        value *= mark.read(number.digits)?;
+    }
+    let unit = if number.after.is_empty() {
+        header.unit.as_str()
+    } else {
+        number.after
+    };
+    header
+        .field
+        .amount(value, unit)
+        .map_err(|error| error.to_string())
+}

@@ -1,0 +1,186 @@
+//! Every way to save a list gives the same machines, and every error names its place.
+
+use super::field::Field;
+use super::list::{Machine, MachineList};
+
+fn expected() -> Machine {
+    Machine {
+        name: "big".to_owned(),
+        resources: [
+            (Field::Cores, 16),
+            (Field::Memory, 64 << 30),
+            (Field::DiskSpace, 7_500_000_000_000),
+            (Field::DiskRate, 1_200_000_000),
+            (Field::Nic, 1_562_500_000),
+        ]
+        .into(),
+        price_per_month: 1_277.5,
+        ..Machine::default()
+    }
+}
+
+const PLAIN: &str = "name,cores,memory,disk_space,disk_rate,nic,price_per_month\nbig,16,64GiB,7.5TB,1200MB/s,12.5Gbps,1277.5\n";
+
+fn error(file: &str, text: &str) -> String {
+    MachineList::parse(file, text).unwrap_err().to_string()
+}
+
+#[test]
+fn every_export_of_a_spreadsheet_gives_the_same_machine() {
+    for text in [
+        PLAIN,
+        &PLAIN.replace(',', "\t"),
+        &PLAIN.replace('\n', "\r\n"),
+        &PLAIN.replace('\n', "\r"),
+        &PLAIN.replace('\n', ",,\n,,,,,,,,\n\n"),
+        &PLAIN.replace(',', " , "),
+        &PLAIN.to_uppercase().replace("BIG", "big"),
+        &PLAIN.to_lowercase(),
+        &format!("sep=;\n{}", PLAIN.replace(',', ";").replace('.', ",")),
+        &format!("Machine, price list,,\n\n{PLAIN}# a comment, with a comma\n"),
+        "Instance Type;vCPUs;RAM (GiB);Storage [GB];Disk throughput (MB/s);Network (Gb/s);Price (€/month)\n\
+         big;16;64;7.500;1 200;12,5;1.277,50 €",
+        "name,cpu,memory_gib,disk_tb,disk_mb_s,nic_gbps,usd_per_hour\nbig,16.0,64,7.5,\"1,200\",12.5,1.75",
+        "Name|Type|Cores|Memory|Disk|Disk rate|Network|Price\nbig|general|16 vCPUs|64 GiB|2 x 3750 GB|1.2E+03 MB/s|12.5 Gigabit|$1.75 hourly",
+    ] {
+        let list =
+            MachineList::parse("a.csv", text).unwrap_or_else(|error| panic!("{text}: {error}"));
+        assert_eq!(list.machines, [expected()], "{text}");
+        assert_eq!(list.warnings, [""; 0], "{text}");
+    }
+}
+
+#[test]
+fn a_file_in_utf16_or_windows_1252_loads() {
+    let text = PLAIN.replace("1277.5", "€1277.5");
+    let utf16: Vec<u8> = format!("\u{feff}{text}")
+        .encode_utf16()
+        .flat_map(u16::to_le_bytes)
+        .collect();
+    let windows = text
+        .chars()
+        .map(|c| u8::try_from(c).unwrap_or(0x80))
+        .collect();
+    for bytes in [utf16, windows, format!("\u{feff}{text}").into_bytes()] {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, bytes).unwrap();
+        let list = MachineList::read(file.path()).unwrap();
+        assert_eq!(
+            (list.machines, list.currency),
+            (vec![expected()], Some("€"))
+        );
+    }
+}
+
+#[test]
+fn yaml_may_be_a_list_or_a_mapping_by_name() {
+    let keys = "cores: 16, memory: 64GiB, diskSpace: 7.5TB, disk-rate: 1200MB/s, nic_gbps: 12.5, pricePerHour: 1.75";
+    for text in [
+        format!("- {{name: big, {keys}}}"),
+        format!("title: Offers\nmachines:\n- {{name: big, {keys}}}"),
+        format!("big: {{{keys}}}"),
+        format!("base: &base {{{keys}}}\nmachines:\n  big: {{<<: *base}}"),
+    ] {
+        let list = MachineList::parse("a.yaml", &text).unwrap();
+        assert_eq!(list.machines, [expected()], "{text}");
+    }
+}
+
+#[test]
+fn storage_and_traffic_prices_are_converted_to_gb() {
+    let text = "name,price/month,Storage ($/TB/month),Cross-AZ traffic ($/GB)\na,1,80,0.02";
+    let machine = &MachineList::parse("a.csv", text).unwrap().machines[0];
+    assert_eq!(machine.storage_price_per_gb_month, 0.08);
+    assert_eq!(machine.cross_rack_price_per_gb, Some(0.02));
+}
+
+#[test]
+fn whatever_is_ignored_is_reported() {
+    let text = "Offers of May\nname,memroy (GB),price_per_month\na,64,1\nwithout tax";
+    let list = MachineList::parse("a.csv", text).unwrap();
+    assert_eq!(list.title.as_deref(), Some("Offers of May"));
+    assert!(list.warnings[0].contains("'without tax'"));
+    assert!(list.warnings[1].contains("'memroy (GB)', did you mean 'memory'?"));
+}
+
+#[test]
+fn a_bad_cell_is_named_by_line_and_column() {
+    for (row, message) in [
+        (
+            "b;x;1GB;1",
+            "column 2: cores: 'x' does not start with a positive number",
+        ),
+        (
+            "b;-4;1GB;1",
+            "column 2: cores: '-4' does not start with a positive number",
+        ),
+        (
+            "b;2.5;1GB;1",
+            "column 2: cores: '2.5' is not a positive whole number",
+        ),
+        ("b;4;64;1", "column 3: memory: '64' has no unit"),
+        (
+            "b;4;0GB;1",
+            "column 3: memory: '0 GB' must be greater than zero",
+        ),
+        (";4;1GB;1", "column 1: name: the value is missing"),
+        ("b;4;1GB", "column 4: price_per_month: the value is missing"),
+        (
+            "b;4;1GB;-$5",
+            "column 4: price_per_month: '-$5' is not a price",
+        ),
+        (
+            "b;4;1GB;5k",
+            "column 4: price_per_month: '5k' is not a price",
+        ),
+        (
+            "b;4;1GB;1.2.3",
+            "column 4: price_per_month: '1.2.3' is not a number",
+        ),
+        (
+            "b;4;1GB;1.234",
+            "column 4: price_per_month: '1.234' is ambiguous: write 1234 for thousands, or 1.2340",
+        ),
+        (
+            "b;4;1GB;5 EUR",
+            "column 4: price_per_month: this price is in €, but other prices are in $",
+        ),
+        ("b;4;1GB;1;5", "column 5: this column has no header"),
+    ] {
+        let text = format!(
+            "Offers\r\nname;cores;memory;price_per_month\r\n\"a\r\nb\";4;1GB;$1\r\n\r\n{row}\r\n"
+        );
+        let error = error("a.csv", &text);
+        assert!(
+            error.starts_with(&format!("--machines a.csv, line 6, {message}")),
+            "{error}"
+        );
+    }
+}
+
+#[test]
+fn a_bad_yaml_value_is_named_by_line_and_column() {
+    let text = "machines:\n- {name: a, price: 1/h}\n- name: b\n  price: 1/h\n  memory: lots\n";
+    let message = error("a.yml", text);
+    assert!(message.contains("line 5, column 11: memory:"), "{message}");
+    assert!(error("a.yml", "- name: a\n cores: [").contains("line 2"));
+}
+
+#[test]
+fn a_file_that_is_no_priced_list_is_refused_with_the_reason() {
+    for (text, reason) in [
+        ("", "no header row"),
+        ("PK\u{3}\u{4}\0", "export a spreadsheet as CSV"),
+        ("name,price_per_month\n", "no machine"),
+        ("name,cores\na,4", "no price_per_month"),
+        ("name,price\na,4", "needs a period"),
+        (
+            "name,price_per_month,price_per_hour\na,730,1",
+            "same meaning",
+        ),
+        ("name,price_per_month,disk_mbps\na,1,500", "MB/s for bytes"),
+    ] {
+        let error = error("a.csv", text);
+        assert!(error.contains(reason), "{text}: {error}");
+    }
+}

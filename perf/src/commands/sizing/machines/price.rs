@@ -1,0 +1,124 @@
+//! The unit of a price: its currency, its period and the amount of data that it buys.
+
+use super::number::{self, DecimalMark};
+use crate::input::quantity;
+
+/// A twelfth of a year, as cloud providers bill it.
+pub const HOURS_PER_MONTH: f64 = 730.0;
+
+const CURRENCY_SIGNS: [(&str, &[&str]); 5] = [
+    ("$", &["usd", "us", "dollar", "dollars"]),
+    ("€", &["eur", "euro", "euros"]),
+    ("£", &["gbp"]),
+    ("¥", &["jpy", "cny"]),
+    ("₹", &["inr"]),
+];
+const CURRENCY_CODES: [&str; 10] = [
+    "AUD", "BRL", "CAD", "CHF", "CZK", "DKK", "NOK", "PLN", "SEK", "SGD",
+];
+
+/// The lower-case words of a header or a unit. A currency sign is a word, and `pricePerGB` has three.
+pub fn words(text: &str) -> Vec<String> {
+    let chars: Vec<char> = text.chars().collect();
+    let mut spaced = String::new();
+    for (at, c) in chars.iter().enumerate() {
+        let starts_word = at > 0
+            && chars[at - 1].is_lowercase()
+            && c.is_uppercase()
+            && chars.get(at + 1).is_some_and(|next| next.is_alphabetic());
+        if CURRENCY_SIGNS.iter().any(|(sign, _)| sign.starts_with(*c)) {
+            spaced.extend([' ', *c, ' ']);
+        } else if !c.is_alphanumeric() {
+            spaced.push(' ');
+        } else {
+            spaced.extend(
+                starts_word
+                    .then_some(' ')
+                    .into_iter()
+                    .chain(c.to_lowercase()),
+            );
+        }
+    }
+    spaced.split_whitespace().map(str::to_owned).collect()
+}
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct PriceUnit {
+    pub currency: Option<&'static str>,
+    pub periods_per_month: Option<f64>,
+    pub bytes: Option<u64>,
+}
+
+impl PriceUnit {
+    /// Returns the unit, and the words that are no part of it.
+    pub fn parse(text: &str) -> (Self, Vec<String>) {
+        let (mut unit, mut others) = (Self::default(), Vec::new());
+        for word in words(text) {
+            if let Some(currency) = currency(&word) {
+                unit.currency = Some(currency);
+            } else if let Some(count) = periods_per_month(&word) {
+                unit.periods_per_month = Some(count);
+            } else if ["gb", "tb", "gib", "tib"].contains(&word.as_str()) {
+                unit.bytes = quantity::bytes_with_unit(&format!("1{word}"))
+                    .ok()
+                    .map(|size| size.0);
+            } else if !["per", "a", "an"].contains(&word.as_str()) {
+                others.push(word);
+            }
+        }
+        (unit, others)
+    }
+
+    /// Takes what this unit omits from `header`.
+    pub fn or(self, header: &Self) -> Self {
+        Self {
+            currency: self.currency.or(header.currency),
+            periods_per_month: self.periods_per_month.or(header.periods_per_month),
+            bytes: self.bytes.or(header.bytes),
+        }
+    }
+}
+
+fn currency(word: &str) -> Option<&'static str> {
+    let sign = CURRENCY_SIGNS
+        .into_iter()
+        .find(|(sign, names)| *sign == word || names.contains(&word));
+    let code = CURRENCY_CODES
+        .into_iter()
+        .find(|code| code.eq_ignore_ascii_case(word));
+    sign.map(|(sign, _)| sign).or(code)
+}
+
+fn periods_per_month(word: &str) -> Option<f64> {
+    match word {
+        "h" | "hr" | "hour" | "hourly" => Some(HOURS_PER_MONTH),
+        "d" | "day" | "daily" => Some(HOURS_PER_MONTH / 24.0),
+        "mo" | "mon" | "month" | "monthly" => Some(1.0),
+        "y" | "yr" | "year" | "yearly" | "annual" => Some(1.0 / 12.0),
+        _ => None,
+    }
+}
+
+/// A price of traffic.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct TrafficPrice {
+    pub per_gb: f64,
+    pub currency: Option<&'static str>,
+}
+
+/// Parses a flag such as `0.02/GB`.
+pub fn traffic_price(text: &str) -> Result<TrafficPrice, String> {
+    let parsed = || {
+        let number = number::split(text).filter(|number| !number.before.contains('-'))?;
+        let (unit, others) = PriceUnit::parse(&format!("{} {}", number.before, number.after));
+        let value = DecimalMark::of(std::iter::empty(), true)
+            .read(number.digits)
+            .ok()?;
+        others.is_empty().then_some(TrafficPrice {
+            per_gb: value * 1e9 / unit.bytes? as f64,
+            currency: unit.currency,
+        })
+    };
+    parsed()
+        .ok_or_else(|| format!("'{text}' is not a price of traffic; use a value such as 0.02/GB"))
+}

@@ -1,0 +1,215 @@
+//! The cluster that each machine type needs, and its monthly cost.
+
+use serde::Serialize;
+
+use super::super::constraint::Resource;
+use super::super::estimate::Estimate;
+use super::super::flags::{BrokerArgs, SizeArgs, SizeError};
+use super::super::notation::{bytes, count};
+use super::super::source::Source;
+use super::field::Field;
+use super::list::{Machine, MachineList};
+use super::price::HOURS_PER_MONTH;
+use crate::input::quantity::{Bytes, Percent};
+use crate::output::plural::counted;
+
+const SECONDS_PER_MONTH: f64 = HOURS_PER_MONTH * 3600.0;
+
+#[derive(Clone, Debug, Serialize)]
+pub struct Ranking {
+    pub schema: &'static str,
+    pub schema_version: u32,
+    pub title: Option<String>,
+    pub currency: Option<&'static str>,
+    pub hours_per_month: f64,
+    pub max_utilization_percent: Percent,
+    /// The cheapest first.
+    pub ranked: Vec<Ranked>,
+    /// In the order of the file.
+    pub unsuitable: Vec<Unsuitable>,
+    /// About the list and the cheapest cluster.
+    pub warnings: Vec<String>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub struct Ranked {
+    pub name: String,
+    pub brokers: u64,
+    pub limited_by: Resource,
+    pub cost_per_month: Cost,
+    /// Consumers read from leaders.
+    pub cross_rack_bytes_per_month: f64,
+    pub estimate: Estimate,
+}
+
+/// Of the whole cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+pub struct Cost {
+    pub machines: f64,
+    pub storage: f64,
+    /// None: there is traffic between racks, but no price for it.
+    pub cross_rack: Option<f64>,
+    pub total: f64,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub struct Unsuitable {
+    pub name: String,
+    pub reason: String,
+    pub remedies: Vec<String>,
+}
+
+impl Ranking {
+    /// `estimate` sizes the load of `arguments` on one kind of broker.
+    pub fn of(
+        list: &MachineList,
+        arguments: &SizeArgs,
+        estimate: impl Fn(&BrokerArgs) -> Result<Estimate, SizeError>,
+    ) -> Result<Self, SizeError> {
+        let mut ranking = Self {
+            schema: "corelog-perf-sizing-machines",
+            schema_version: 1,
+            title: list.title.clone(),
+            currency: list.currency,
+            hours_per_month: HOURS_PER_MONTH,
+            max_utilization_percent: arguments.utilisation_max(),
+            ranked: Vec::new(),
+            unsuitable: Vec::new(),
+            warnings: list.warnings.clone(),
+        };
+        let mut incomplete = Vec::new();
+        for machine in &list.machines {
+            let name = machine.name.clone();
+            let estimate = match estimate(&broker_flags(machine, &arguments.broker)) {
+                Err(SizeError::Missing {
+                    flag: "disk-space", ..
+                }) => {
+                    let reason =
+                        "Its disk size is unknown: fill in disk_space, or set --disk-space."
+                            .to_owned();
+                    let remedies = Vec::new();
+                    ranking.unsuitable.push(Unsuitable {
+                        name,
+                        reason,
+                        remedies,
+                    });
+                    continue;
+                }
+                estimate => estimate?,
+            };
+            incomplete.extend(assumed(&estimate).map(|field| (field, name.clone())));
+            match estimate.answer.brokers {
+                Some(brokers) => ranking.ranked.push(Ranked::of(machine, brokers, estimate)),
+                None => ranking.unsuitable.push(Unsuitable {
+                    name,
+                    reason: reason(&estimate),
+                    remedies: estimate.answer.remedies,
+                }),
+            }
+        }
+        ranking.ranked.sort_by(|one, other| {
+            let by_cost = one
+                .cost_per_month
+                .total
+                .total_cmp(&other.cost_per_month.total);
+            by_cost.then(one.brokers.cmp(&other.brokers))
+        });
+        ranking.add_warnings(incomplete);
+        Ok(ranking)
+    }
+
+    fn add_warnings(&mut self, mut incomplete: Vec<(Field, String)>) {
+        incomplete.sort();
+        for group in incomplete.chunk_by(|one, other| one.0 == other.0) {
+            let machines = match group {
+                [(_, name)] => name.clone(),
+                _ => counted(count(group.len() as u64), "machine"),
+            };
+            self.warnings.push(format!(
+                "The list has no {} for {machines}, so the default or the --from report's value applies.",
+                group[0].0.name()
+            ));
+        }
+        let mut ranked = self.ranked.iter();
+        if let Some(unpriced) = ranked.find(|ranked| ranked.cost_per_month.cross_rack.is_none()) {
+            self.warnings.push(format!(
+                "{} of cross-rack traffic per month has no price. Set --cross-rack-price, such as 0.02/GB or 0/GB.",
+                bytes(unpriced.cross_rack_bytes_per_month)
+            ));
+        }
+        if let Some(cheapest) = self.ranked.first() {
+            self.warnings
+                .extend_from_slice(&cheapest.estimate.answer.warnings);
+        }
+    }
+}
+
+impl Ranked {
+    fn of(machine: &Machine, brokers: u64, estimate: Estimate) -> Self {
+        let traffic = &estimate.cross_rack;
+        let cross_rack_bytes =
+            traffic.total_bytes_per_s(traffic.consume_from_leaders_bytes_per_s) * SECONDS_PER_MONTH;
+        let disk_gb = estimate
+            .broker
+            .disk_bytes
+            .as_ref()
+            .map_or(0.0, |size| size.value as f64 / 1e9);
+        let machines = brokers as f64 * machine.price_per_month;
+        let storage = brokers as f64
+            * (machine.storage_price_per_month + disk_gb * machine.storage_price_per_gb_month);
+        let price_per_gb = machine
+            .cross_rack_price_per_gb
+            .or((cross_rack_bytes == 0.0).then_some(0.0));
+        let cross_rack = price_per_gb.map(|price| price * cross_rack_bytes / 1e9);
+        Self {
+            name: machine.name.clone(),
+            brokers,
+            limited_by: estimate.answer.limited_by,
+            cost_per_month: Cost {
+                machines,
+                storage,
+                cross_rack,
+                total: machines + storage + cross_rack.unwrap_or(0.0),
+            },
+            cross_rack_bytes_per_month: cross_rack_bytes,
+            estimate,
+        }
+    }
+}
+
+/// The list's values replace the flags, which fill its gaps.
+fn broker_flags(machine: &Machine, flags: &BrokerArgs) -> BrokerArgs {
+    let listed = |field| machine.resources.get(&field).copied();
+    BrokerArgs {
+        cores: listed(Field::Cores).or(flags.cores),
+        memory: listed(Field::Memory).map(Bytes).or(flags.memory),
+        disk_space: listed(Field::DiskSpace).map(Bytes).or(flags.disk_space),
+        disk_rate: listed(Field::DiskRate).or(flags.disk_rate),
+        disk_iops: listed(Field::DiskIops).or(flags.disk_iops),
+        nic: listed(Field::Nic).or(flags.nic),
+        ..flags.clone()
+    }
+}
+
+/// The resources that neither the list nor a flag gives. The list's values reach the estimate as flags.
+fn assumed(estimate: &Estimate) -> impl Iterator<Item = Field> {
+    let resources = [
+        (Field::Cores, Resource::Cpu),
+        (Field::Memory, Resource::Memory),
+        (Field::DiskSpace, Resource::DiskSpace),
+        (Field::DiskRate, Resource::DiskBandwidth),
+        (Field::Nic, Resource::NetworkIn),
+    ];
+    resources
+        .into_iter()
+        .filter(|(_, resource)| estimate.broker.source_of(*resource) != Some(&Source::Flag))
+        .map(|(field, _)| field)
+}
+
+fn reason(estimate: &Estimate) -> String {
+    let problem = estimate.answer.problem.as_deref().unwrap_or_default();
+    format!(
+        "{problem} Limiting resource: {}.",
+        estimate.answer.limited_by.name()
+    )
+}

@@ -1,0 +1,68 @@
+//! A machine list as rows of text cells, whatever the format of its file.
+
+/// Where a cell is in its file.
+#[derive(Clone, Debug)]
+pub enum Place {
+    /// The line and the column, both from 1.
+    At(usize, usize),
+    /// The keys and indexes that lead to a YAML value. Finding its line takes another parse, so only errors do it.
+    Yaml(Vec<Step>),
+}
+
+#[derive(Clone, Debug)]
+pub enum Step {
+    Key(String),
+    Index(usize),
+}
+
+#[derive(Clone, Debug)]
+pub struct Cell {
+    /// The column's header, or the YAML key.
+    pub header: String,
+    pub text: String,
+    pub place: Place,
+}
+
+impl Cell {
+    pub fn is_blank(&self) -> bool {
+        ["", "-", "–", "—", "n/a", "na", "null", "none"]
+            .iter()
+            .any(|blank| self.text.eq_ignore_ascii_case(blank))
+    }
+
+    pub fn problem(&self, message: impl std::fmt::Display) -> Problem {
+        Problem::at(self.place.clone(), format!("{}: {message}", self.header))
+    }
+}
+
+pub struct Sheet {
+    /// The text above the header.
+    pub title: Option<String>,
+    /// No row is empty.
+    pub rows: Vec<Vec<Cell>>,
+    /// Whether the format suggests that `1.234` has a decimal point.
+    pub prefers_decimal_point: bool,
+}
+
+/// What is wrong with a file.
+#[derive(Debug)]
+pub struct Problem {
+    pub place: Option<Place>,
+    pub message: String,
+}
+
+impl Problem {
+    pub fn at(place: Place, message: impl Into<String>) -> Self {
+        Self {
+            place: Some(place),
+            message: message.into(),
+        }
+    }
+
+    pub fn of_file(message: impl Into<String>) -> Self {
+        Self {
+            place: None,
+            message: message.into(),
+        }
+    }
+}

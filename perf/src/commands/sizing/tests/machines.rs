@@ -1,0 +1,122 @@
+//! The ranking of machine types by monthly cost.
+
+use super::super::Sizing;
+use super::super::machines::Ranking;
+use super::{estimate, parse, sized};
+use crate::output::columns::Columns;
+
+const LOAD: [&str; 4] = ["--ingest", "100MB/s", "--retention", "3d"];
+
+fn sized_list(text: &str, flags: &[&str]) -> Sizing {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, text).unwrap();
+    sized(
+        &[
+            &LOAD[..],
+            &["--machines", file.path().to_str().unwrap()],
+            flags,
+        ]
+        .concat(),
+    )
+    .unwrap()
+}
+
+fn ranking(text: &str, flags: &[&str]) -> Ranking {
+    match sized_list(text, flags) {
+        Sizing::Machines(ranking) => *ranking,
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn the_cost_is_machines_plus_storage_plus_cross_rack_traffic() {
+    let list = "name,disk_space,price_per_hour,storage_price_per_gb_month\nvolume,20TB,1,0.1\nlocal,20TB,2,";
+    let ranked = ranking(list, &["--cross-rack-price", "0.02/GB"]).ranked;
+    let brokers = estimate(&[&LOAD[..], &["--disk-space", "20TB"]].concat())
+        .answer
+        .brokers
+        .unwrap();
+    assert_eq!(
+        (ranked[0].name.as_str(), ranked[0].brokers),
+        ("local", brokers)
+    );
+    // Two thirds of the produced and of the consumed bytes cross racks, and two replicas.
+    let traffic = 0.1 * (2.0 / 3.0 + 2.0 / 3.0 + 2.0) * 730.0 * 3600.0 * 0.02;
+    for (ranked, per_broker) in ranked.iter().zip([1_460.0, 730.0 + 2_000.0]) {
+        let expected = brokers as f64 * per_broker + traffic;
+        assert!(
+            (ranked.cost_per_month.total - expected).abs() < 0.01,
+            "{:?}",
+            ranked.cost_per_month
+        );
+    }
+}
+
+#[test]
+fn the_list_overrides_the_flags_and_gaps_are_reported() {
+    let ranking = ranking(
+        "name,cores,price_per_month\na,8,1\nb,,2",
+        &["--cores", "4", "--disk-space", "20TB"],
+    );
+    let cores = ranking
+        .ranked
+        .iter()
+        .map(|ranked| ranked.estimate.broker.cores.value);
+    assert_eq!(cores.collect::<Vec<_>>(), [8, 4]);
+    let warnings = ranking.warnings.join("\n");
+    assert!(
+        warnings.contains("no memory for 2 machines") && !warnings.contains("no cores"),
+        "{warnings}"
+    );
+    assert!(warnings.contains("--cross-rack-price"), "{warnings}");
+}
+
+#[test]
+fn a_machine_that_cannot_carry_the_load_is_listed_with_the_reason() {
+    let list = "name,disk_space,price_per_month\n<tiny>,500GB,1\ndiskless,,1\nbig,20TB,900";
+    let sizing = sized_list(list, &[]);
+    let (text, page) = (sizing.text(Columns::WIDE), sizing.html());
+    assert!(text.starts_with("big is the cheapest machine"), "{text}");
+    for shown in [&text, &page] {
+        assert!(
+            shown.contains("at most 64. Limiting resource: disk space"),
+            "{shown}"
+        );
+        assert!(
+            shown.contains("diskless: Its disk size is unknown"),
+            "{shown}"
+        );
+    }
+    assert!(page.contains("&lt;tiny&gt;"));
+    let json = serde_json::to_value(&sizing).unwrap();
+    assert_eq!(
+        (&json["ranked"][0]["name"], &json["unsuitable"][0]["name"]),
+        (&"big".into(), &"<tiny>".into())
+    );
+}
+
+#[test]
+fn the_example_is_complete_and_says_that_its_prices_are_examples() {
+    let sizing = sized_list(include_str!("../../../../machines.example.csv"), &[]);
+    let text = sizing.text(Columns::OF_A_FILE);
+    assert!(
+        text.contains("Example prices") && !text.contains("Warning"),
+        "{text}"
+    );
+}
+
+#[test]
+fn a_traffic_price_needs_its_unit_and_a_list() {
+    for flags in [
+        "--ingest 1MB/s --machines a.csv --cross-rack-price 0.02",
+        "--ingest 1MB/s --machines a.csv --cross-rack-price=-1/GB",
+        "--ingest 1MB/s --cross-rack-price 0.02/GB",
+        "--machines a.csv --reference",
+        "--machines a.csv --brokers 3",
+    ] {
+        assert!(
+            parse(&flags.split(' ').collect::<Vec<_>>()).is_err(),
+            "{flags}"
+        );
+    }
+}

@@ -135,9 +135,13 @@ fn print_run(finished: &Finished) -> ExitCode {
     if let Some(directory) = &finished.directory {
         println!("Report: {}", directory.join("report.html").display());
     }
-    match finished.report.audit.outcome {
+    exit_code(&finished.report)
+}
+
+fn exit_code(report: &report::Report) -> ExitCode {
+    match report.audit.outcome {
         AuditOutcome::Failed => ExitCode::from(EXIT_NOT_GOOD),
-        _ if finished.report.failure.is_some() => ExitCode::from(EXIT_FAILED),
+        _ if report.failure.is_some() => ExitCode::from(EXIT_FAILED),
         _ => ExitCode::SUCCESS,
     }
 }
@@ -179,18 +183,20 @@ fn local(mut arguments: LocalArgs, argv: Vec<String>) -> ExitCode {
     exit
 }
 
+/// Prints a summary with the estimate. Without an estimate it prints the whole report, which says what went wrong.
 fn print_run_and_sizing(finished: &Finished) -> Result<ExitCode, LocalError> {
-    let exit = print_run(finished);
-    match &finished.directory {
-        Some(directory) if exit == ExitCode::SUCCESS && finished.report.complete => {
-            let (sizing, page) = local::write_sizing(directory)?;
-            print!("\n{}", sizing.text(Columns::of_stdout()));
-            println!("\nReport: {}", directory.join("report.html").display());
-            println!("Estimate: {}", page.display());
-        }
-        _ => eprintln!("corelog-perf: no estimate, because the run failed or was interrupted"),
-    }
-    Ok(exit)
+    let report = &finished.report;
+    let is_good = report.complete && exit_code(report) == ExitCode::SUCCESS;
+    let Some(directory) = finished.directory.as_ref().filter(|_| is_good) else {
+        let exit = print_run(finished);
+        eprintln!("corelog-perf: no estimate, because the run failed or was interrupted");
+        return Ok(exit);
+    };
+    let summary = local::size_and_summarize(report, directory).inspect_err(|_| {
+        print_run(finished);
+    })?;
+    print!("\n{summary}");
+    Ok(ExitCode::SUCCESS)
 }
 
 fn versus(arguments: VersusArgs) -> ExitCode {

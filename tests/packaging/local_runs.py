@@ -39,6 +39,8 @@ def one_command_runs_three_brokers_reports_sizes_and_cleans_up(installed: Instal
     report = json.loads((home / "report/report.json").read_text())
     assert report["audit"]["outcome"] == "passed" and len(report["provenance"]["broker"]["processes"]) == 3
     assert report["workload"]["replicationFactor"] == 3
+    screen = "\n".join(said.splitlines()[-24:])
+    assert all(part in screen for part in ("Throughput", "nothing lost", "Brokers", "Report: report/report.html")), said
     assert "Estimate: report/sizing.html" in said and (home / "report/sizing.html").is_file()
     sized = run(installed.prefix / "bin/corelog-perf", "size", "--reference", "--from", "report/report.json", **user)
     assert "".join((home / "report/sizing.txt").read_text().split()) == "".join(sized.split())

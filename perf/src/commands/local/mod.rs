@@ -10,9 +10,10 @@ mod cluster;
 mod error;
 mod flags;
 mod memory;
+mod summary;
 mod supervisor;
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 pub use self::error::LocalError;
 pub use self::flags::{LocalArgs, SUBCOMMAND};
@@ -20,11 +21,11 @@ pub use self::supervisor::supervise;
 
 use self::cluster::TemporaryCluster;
 use crate::commands::run::{self, Finished};
-use crate::commands::sizing::{self, Sizing};
+use crate::commands::sizing;
 use crate::input::interrupt::Interrupt;
 use crate::output::columns::Columns;
 use crate::output::plural::counted;
-use crate::results::report::write_text;
+use crate::results::report::{Report, write_text};
 
 /// A run whose brokers are gone again.
 pub struct LocalRun {
@@ -57,16 +58,23 @@ pub fn run(mut arguments: LocalArgs, interrupt: &Interrupt) -> Result<LocalRun, 
     })
 }
 
-/// Sizes the reference estimate from the report in `directory`, and writes it there. Returns the estimate and the path of its page.
+/// Sizes the reference estimate from the report in `directory`, and writes it there. Returns the summary of both.
 ///
 /// There is no JSON file, because `size --from` and `compare` take the JSON files of a directory for reports.
-pub fn write_sizing(directory: &Path) -> Result<(Sizing, PathBuf), LocalError> {
+pub fn size_and_summarize(report: &Report, directory: &Path) -> Result<String, LocalError> {
     let sizing = sizing::reference_from(&directory.join("report.json"))?;
-    let page = directory.join("sizing.html");
-    write_text(&sizing.html(), &page)?;
+    write_text(&sizing.html(), &directory.join("sizing.html"))?;
     write_text(
         &sizing.text(Columns::OF_A_FILE),
         &directory.join("sizing.txt"),
     )?;
-    Ok((sizing, page))
+    let brokers = sizing
+        .reference_lines()
+        .expect("one run gives one reference estimate");
+    Ok(summary::text(
+        report,
+        &brokers,
+        directory,
+        Columns::of_stdout(),
+    ))
 }

@@ -91,12 +91,11 @@ pub async fn run(seat: ShardSeat) {
         config: seat.config,
         cache_budget: seat.cache_budget,
         memory: seat.memory,
-        budgets: seat.budgets,
         open_files_max: seat.open_files_max,
     };
     let is_direct = is_direct(&setup.log_dir, seat.shard).await;
     setup.metrics.set_gauge(Gauge::DirectIo, is_direct.into());
-    let shard = Shard::start(setup, seat.partitions);
+    let shard = Shard::start_sharing(setup, seat.budgets, seat.partitions);
     for mut inbox in mesh.inboxes {
         let shard = shard.clone();
         executor::spawn_local(async move {

@@ -47,7 +47,6 @@ pub struct ShardSetup {
     pub config: Arc<BrokerConfig>,
     pub cache_budget: CacheBudget,
     pub memory: MemoryShare,
-    pub budgets: SharedBudgets,
     /// Segment files that this shard may have open.
     pub open_files_max: usize,
     /// `None`: the shard writes without a journal.
@@ -88,7 +87,7 @@ pub struct ShardContext {
 }
 
 impl ShardContext {
-    pub(super) fn new(setup: ShardSetup) -> Rc<Self> {
+    pub(super) fn new(setup: ShardSetup, budgets: SharedBudgets) -> Rc<Self> {
         let ShardSetup {
             clock,
             metrics,
@@ -102,7 +101,7 @@ impl ShardContext {
         let cache_bytes = setup.cache_budget.size_bytes() / usize::from(shard_count);
         let cache_loans = CacheLoans::new(cache_bytes, memory);
         Rc::new(Self {
-            budgets: setup.budgets,
+            budgets,
             continuing: ContinuingProducers::new(setup.image.next_producer_id()),
             cache_loans,
             pinned: PinnedBuffers::new(cache_loans.pinned_bytes),

@@ -20,6 +20,7 @@ use crate::replication::follower::fetchers::ReplicaFetchers;
 use crate::replication::follower::truncations::Truncations;
 use crate::replication::isr::review::IsrReview;
 use crate::replication::leader::connections::FollowerConnections;
+use crate::shared_budgets::SharedBudgets;
 use crate::transaction_calls::calls::TransactionCalls;
 use crate::transactions::host::TransactionHost;
 use crate::upkeep::cleaner::Cleaner;
@@ -77,9 +78,9 @@ pub struct Parts {
 }
 
 impl Parts {
-    pub fn new(mut setup: ShardSetup) -> Rc<Self> {
+    pub fn new(mut setup: ShardSetup, budgets: SharedBudgets) -> Rc<Self> {
         let ring = setup.ring.take();
-        let context = ShardContext::new(setup);
+        let context = ShardContext::new(setup, budgets);
         let table = Rc::new(PartitionTable::default());
         let replies = Replies::new(&context);
         let transaction_calls = TransactionCalls::new(&context);

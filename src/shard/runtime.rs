@@ -49,9 +49,19 @@ pub struct Shard {
 }
 
 impl Shard {
-    /// Hosts the partitions, and starts the tasks that run as long as the shard does.
+    /// Starts a shard that shares its memory budgets with no other.
     pub fn start(setup: ShardSetup, found: PartitionsAtStart) -> Rc<Self> {
-        let parts = Parts::new(setup);
+        Self::start_sharing(setup, SharedBudgets::default(), found)
+    }
+
+    /// Hosts the partitions, and starts the tasks that run as long as the shard does.
+    #[doc(hidden)]
+    pub fn start_sharing(
+        setup: ShardSetup,
+        budgets: SharedBudgets,
+        found: PartitionsAtStart,
+    ) -> Rc<Self> {
+        let parts = Parts::new(setup, budgets);
         for partition in found.recovered {
             parts.hosting.host(partition, Occasion::Start);
         }

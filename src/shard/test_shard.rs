@@ -100,7 +100,7 @@ impl TestShard {
         }
         log_dir.stored_journal().hold_only(&[].into()).unwrap();
         let ring = rings::prepare(data, 1, Self::RING_BYTES).unwrap().remove(0);
-        let parts = Parts::new(ShardSetup {
+        let setup = ShardSetup {
             ring: OpenRing::open(ring).await,
             router: Router::new(ShardId(0), 1, mesh::seats(1).remove(0).join().await.outbox),
             controller: ControllerClient::new(|_| Ok(())),
@@ -126,9 +126,9 @@ impl TestShard {
                 inflate_window_bytes: plenty,
                 cleaner_key_bytes: plenty,
             },
-            budgets: SharedBudgets::default(),
             open_files_max: 32,
-        });
+        };
+        let parts = Parts::new(setup, SharedBudgets::default());
         for id in recovered {
             parts
                 .table

@@ -145,7 +145,7 @@ pub struct BrokerArgs {
     /// Sequential write rate of a broker's disks [default: 500MB/s]
     #[arg(long, value_name = "RATE", value_parser = quantity::bytes_per_s, allow_hyphen_values = true)]
     pub disk_rate: Option<u64>,
-    /// Read rate of a broker's disks, if reads have a limit of their own [default: reads share --disk-rate]
+    /// Read rate of a broker's disks, if reads have a limit of their own [default: from a --from run with replay consumers, or reads share --disk-rate]
     #[arg(long, value_name = "RATE", value_parser = quantity::bytes_per_s, allow_hyphen_values = true)]
     pub disk_read_rate: Option<u64>,
     /// Operations per second of a broker's disks, such as 3000 [default: unlimited]
@@ -434,9 +434,14 @@ impl BrokerArgs {
                 1_000_000,
             )
         };
+        // --disk-rate describes another disk than the measured one.
+        let measured_reads = measured
+            .disk_read_bytes_per_s
+            .clone()
+            .filter(|_| self.disk_rate.is_none());
         Ok(BrokerCapacity {
             disk_bytes_per_s: chosen(self.disk_rate, &measured.disk_bytes_per_s, DISK_BYTES_PER_S),
-            disk_read_bytes_per_s: known(self.disk_read_rate, &None),
+            disk_read_bytes_per_s: known(self.disk_read_rate, &measured_reads),
             disk_iops: known(self.disk_iops, &None),
             disk_bytes,
             stored_bytes_per_s_max: known(self.broker_rate, &measured.stored_bytes_per_s_max),

@@ -81,6 +81,8 @@ pub enum MeasuredError {
 #[derive(Clone, Debug, Default)]
 pub struct Measured {
     pub disk_bytes_per_s: Option<Sourced<u64>>,
+    /// Only if a run shows that reads do not share `disk_bytes_per_s`.
+    pub disk_read_bytes_per_s: Option<Sourced<u64>>,
     /// What a saturated broker stored.
     pub stored_bytes_per_s_max: Option<Sourced<u64>>,
     /// What one broker stored, and the size of the requests, while `lead_ns_per_gb` was measured.
@@ -166,6 +168,8 @@ impl Measured {
     fn add_throughput(&mut self, runs: &[(PathBuf, RunReport)]) {
         let what = "the disk baseline, or a saturated broker's writes if they were higher";
         self.disk_bytes_per_s = median(runs, what, 1e6, RunReport::disk_mb_per_s);
+        let what = "replay from disk beside writes at the disk's full rate";
+        self.disk_read_bytes_per_s = median(runs, what, 1e6, RunReport::disk_read_mb_per_s);
         let what = "what a saturated broker stored";
         self.stored_bytes_per_s_max = median(runs, what, 1e6, RunReport::reached_mb_per_s);
         let highest = runs

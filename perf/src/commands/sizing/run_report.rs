@@ -11,6 +11,14 @@ use super::provenance::Provenance;
 /// Corelog writes a partition's journaled batches to its segment when this much has accumulated.
 const WRITE_BACK_BYTES_MAX: f64 = 512.0 * 1024.0;
 
+/// A journal write is padded to this size.
+const PAGE_BYTES: f64 = 4096.0;
+
+/// Reads have a limit of their own if the writes kept this share of the disk's write rate beside reads of at least
+/// `READ_SHARE_MIN` of it. One limit for both would not allow the sum.
+const WRITE_SHARE_MIN: f64 = 0.9;
+const READ_SHARE_MIN: f64 = 0.25;
+
 /// A thread of the load generator that is this busy limits the load. A run's own summary uses the same share.
 const THREAD_USED_UP: f64 = 0.9;
 
@@ -109,6 +117,7 @@ struct Read {
 #[derive(Deserialize)]
 struct Cpu {
     broker_cpu_s_per_gb: Option<f64>,
+    broker: Option<Process>,
     client: Option<Process>,
 }
 
@@ -121,6 +130,7 @@ struct Worker {
 struct Process {
     #[serde(default)]
     threads: Vec<Thread>,
+    disk_read_bytes: Option<f64>,
 }
 
 #[derive(Deserialize)]
@@ -201,6 +211,17 @@ impl RunReport {
             .reduce(f64::max)
     }
 
+    /// What one broker delivered from its disk to replay consumers while it wrote at the disk's full rate. None if the run does not
+    /// show that reads have a limit of their own.
+    pub fn disk_read_mb_per_s(&self) -> Option<f64> {
+        let (step, disk) = (self.busiest_step()?, self.disk_mb_per_s()?);
+        let written = self.stored_mb_per_s()? * self.written_per_byte()?;
+        let from_disk = step.cpu.broker.as_ref()?.disk_read_bytes? / 1e6 / step.seconds?;
+        // Read-ahead that no consumer receives must not count, nor what the cache served.
+        let read = from_disk.min(step.replay_mb_per_s?) / self.provenance.broker_count() as f64;
+        (written >= WRITE_SHARE_MIN * disk && read >= READ_SHARE_MIN * disk).then_some(read)
+    }
+
     /// The disk's sustained write rate, or in a report without one its best burst; the mean of before and after. None without
     /// O_DIRECT, because the baseline then measured the page cache, and for a remote broker, whose disk it did not measure.
     fn baseline_mb_per_s(&self) -> Option<f64> {
@@ -250,7 +271,17 @@ impl RunReport {
         let step = self.busiest_step()?;
         let payload_bytes = step.acked_mb_per_s * 1e6 * step.seconds?;
         let pending = (self.partitions()? as f64 * WRITE_BACK_BYTES_MAX / payload_bytes).min(1.0);
-        Some(self.written_per_byte()? + pending)
+        let written = self.written_per_byte()?;
+        let most = self.written_per_byte_max().unwrap_or(f64::INFINITY);
+        Some((written + pending).min(most).max(written))
+    }
+
+    /// No byte is written more than twice. Each request may also pad a journal page on every shard.
+    fn written_per_byte_max(&self) -> Option<f64> {
+        let step = self.busiest_step()?;
+        let with_framing = step.wire_mb_per_s? / step.sent_mb_per_s?;
+        let shards = self.provenance.broker_machine()?.cores as f64;
+        Some(2.0 * with_framing + shards * PAGE_BYTES / self.request_bytes()?)
     }
 
     /// CPU-s/GB of reading what is still in memory.

@@ -178,3 +178,47 @@ fn the_machine_is_the_smallest_that_the_brokers_describe() {
     pinned["provenance"]["broker"]["process"]["cores"] = json!("0-2,6");
     assert_eq!(from(&pinned, "--brokers 3").broker.cores.value, 4);
 }
+
+#[test]
+fn reads_have_their_own_limit_only_if_a_run_read_beside_full_writes() {
+    let read_rate = |acked_mb_per_s: f64, disk_read_bytes: f64, flags: &str| {
+        let mut report = saturated();
+        let step = &mut report["steps"][0];
+        step["acked_mb_per_s"] = json!(acked_mb_per_s);
+        step["write_amplification"] = json!(1.0);
+        step["replay_mb_per_s"] = json!(60.0);
+        step["cpu"]["broker"] = json!({"disk_read_bytes": disk_read_bytes});
+        let broker = from(&report, &format!("--brokers 3 {flags}")).broker;
+        broker.disk_read_bytes_per_s.map(|rate| rate.value)
+    };
+    assert_eq!(read_rate(120.0, 1e9, ""), Some(60_000_000));
+    assert_eq!(
+        read_rate(65.0, 6e8, ""),
+        None,
+        "reads and writes shared the disk"
+    );
+    assert_eq!(
+        read_rate(120.0, 1e7, ""),
+        None,
+        "the cache served the replay"
+    );
+    assert_eq!(read_rate(120.0, 1e9, "--disk-rate 1GB/s"), None);
+}
+
+#[test]
+fn pending_write_back_never_makes_a_byte_count_more_than_twice() {
+    let mut report = saturated();
+    report["workload"]["topics"] = json!(1);
+    report["workload"]["partitionsPerTopic"] = json!(10_000);
+    report["workload"]["producerConfig"]["batch.size"] = json!("4096");
+    let mut factor = |write_amplification: f64| {
+        let step = &mut report["steps"][0];
+        step["write_amplification"] = json!(write_amplification);
+        step["sent_mb_per_s"] = json!(66.0);
+        step["wire_mb_per_s"] = json!(66.0);
+        let broker = from(&report, "--brokers 3 --batch-bytes 4KiB").broker;
+        broker.written_bytes_per_mb.value
+    };
+    assert!((2_000_000..2_100_000).contains(&factor(1.5)));
+    assert_eq!(factor(2.5), 2_500_000);
+}

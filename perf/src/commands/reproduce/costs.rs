@@ -23,6 +23,9 @@ const RUN_SHARE: f64 = 0.04;
 const RUN_S_MIN: f64 = 1.0;
 const RUN_S_MAX: f64 = 10.0;
 
+/// At a lower rate, a short run holds too few of the largest batches.
+const PRODUCER_BYTES_PER_S_MIN: u64 = 5_000_000;
+
 /// At the plan's batch size.
 #[derive(Clone, Debug, Serialize)]
 pub struct UnitCosts {
@@ -118,7 +121,11 @@ impl UnitCosts {
                 flags.security.words(),
             ]
             .concat(),
-            preferred_bytes_per_s: Some(flags.rate),
+            preferred_bytes_per_s: Some(
+                flags
+                    .rate
+                    .max(PRODUCER_BYTES_PER_S_MIN * flags.workers.len().max(1) as u64),
+            ),
             is_quiet: true,
             security: flags.security.clone(),
             ..parsed.flags

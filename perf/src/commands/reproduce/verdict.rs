@@ -1,6 +1,6 @@
 //! Compares what was measured with what was offered and predicted.
 
-use super::plan::Plan;
+use super::plan::{BATCH_BYTES, Plan, TopicPlan};
 use super::report::{BrokerLoad, ReproduceReport, TopicLoad, Window};
 use crate::results::report::{AuditOutcome, number};
 
@@ -99,10 +99,12 @@ pub fn judge(report: &mut ReproduceReport) {
             format!("PARTIAL: {reason}. The results below are incomplete and prove nothing."),
         );
     }
-    for (topic, load) in &report.loads {
-        report
-            .failures
-            .extend(load_failures(topic, load, report.partial.is_some()));
+    for topic in &report.plan.topics {
+        if let Some(load) = report.loads.get(topic.label) {
+            report
+                .failures
+                .extend(load_failures(topic, load, report.partial.is_some()));
+        }
     }
     if let Some(reason) = report.costs.as_ref().and_then(|costs| costs.doubt.as_ref()) {
         report.doubts.push(format!(
@@ -152,7 +154,10 @@ pub fn judge(report: &mut ReproduceReport) {
 }
 
 /// The rates of a load that was cut short say nothing about the cluster, but a lost record does.
-fn load_failures(topic: &str, load: &TopicLoad, is_partial: bool) -> Vec<String> {
+fn load_failures(plan: &TopicPlan, load: &TopicLoad, is_partial: bool) -> Vec<String> {
+    let topic = plan.label;
+    // Each producer's last batch is still filling when the load ends.
+    let filling_mb_per_s = (u64::from(plan.producers) * BATCH_BYTES) as f64 / 1e6 / load.seconds;
     let mut failures = Vec::new();
     match load.audit.outcome {
         AuditOutcome::Passed => {}
@@ -167,7 +172,9 @@ fn load_failures(topic: &str, load: &TopicLoad, is_partial: bool) -> Vec<String>
         load.acked_mb_per_s.min(load.consumed_mb_per_s),
         load.failed_records(),
     );
-    if failed_count > 0 || (!is_partial && reached < KEPT_UP_SHARE_MIN * load.offered_mb_per_s) {
+    if failed_count > 0
+        || (!is_partial && reached + filling_mb_per_s < KEPT_UP_SHARE_MIN * load.offered_mb_per_s)
+    {
         failures.push(format!(
             "The cluster DID NOT KEEP UP with {topic}: {} of {} MB/s, {failed_count} records failed.",
             number(reached),

@@ -204,9 +204,13 @@ fn stretch(shape: &Shape, report: &Report) -> Result<Stretch, UnitCostsError> {
         .steps
         .first()
         .ok_or_else(|| not_valid("no load was measured".to_owned()))?;
+    // A window holds whole batches, so it may miss one of each producer.
+    let batch_mb = shape.batch_bytes as f64 / 1e6;
+    let unseen_mb_per_s = f64::from(report.workload.producers_per_topic) * batch_mb / step.seconds;
     if let Some(offered) = step.offered_mb_per_s
         && shape.measures == Measures::Cpu
-        && step.acked_mb_per_s < RATE_MET * offered
+        && (step.acked_mb_per_s == 0.0
+            || step.acked_mb_per_s + unseen_mb_per_s < RATE_MET * offered)
     {
         return Err(UnitCostsError::RateMissed {
             name: shape.name.clone(),

@@ -1,0 +1,536 @@
+"""The steps of the playbooks that run on a host, as root: host.py STEP REQUEST, where REQUEST is JSON in base64.
+
+Ansible's script module copies this one file, so it needs only the standard library of Python 3.8.
+Before a step creates anything, it adds that to the host's record. The clean-up reads only the record, so it also undoes half a step.
+"""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+import dataclasses
+import errno
+import fcntl
+import glob
+import grp
+import ipaddress
+import json
+import os
+import pwd
+import resource
+import shutil
+import signal
+import socket
+import subprocess
+import sys
+import tarfile
+import tempfile
+import time
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+STATE = Path("/var/lib/corelog-ansible")
+RECORD, PACKAGE = STATE / "record.json", STATE / "package"
+HAS_SYSTEMD = Path("/run/systemd/system").is_dir()
+
+# These follow packaging/corelog.service.
+USER = "corelog"
+CONFIG = Path("/etc/corelog/server.properties")
+HOME = Path("/var/lib/corelog")
+STOP_WAIT_S = 180
+LIMITS = {resource.RLIMIT_NOFILE: 1048576, resource.RLIMIT_MEMLOCK: resource.RLIM_INFINITY}
+HIDDEN_OR_READ_ONLY = ("/home", "/root", "/run/user", "/tmp", "/var/tmp", "/usr", "/boot", "/efi", "/etc")
+
+INSTALLED_FILES = (
+    "bin/corelog",
+    "bin/corelog-perf",
+    "lib/systemd/system/corelog.service*",
+    "share/corelog",
+    "share/doc/corelog",
+    "share/man/man1/corelog*",
+    "share/*/*/corelog*",
+    "share/zsh/*/_corelog*",
+)
+# The limit of `corelog-perf reproduce`, which is below the default log.dirs.high.watermark.
+DISK_USED_MAX = 0.9
+INSTALLATION_BYTES = 300e6
+KILL_WAIT_S = WORKER_WAIT_S = 60
+POLL_S = 0.2
+FAILURE_LOG_LINES, SAVED_LOG_LINES = 20, 5000
+
+
+class Failure(Exception):
+    pass
+
+
+@dataclasses.dataclass(frozen=True)
+class Request:
+    action: str  # deploy, upgrade or reproduce
+    run: str  # The id of a reproduction; empty for a lasting cluster.
+    alone: bool
+    endpoints: dict[str, str]  # A broker has kafka, peer and admin. A load machine has worker.
+    node_id: str
+    data_dir: str
+    log_dir: str
+    disk_bytes_min: int
+    package_format: str
+    package_hash: str
+    config_hash: str
+    health_timeout: str
+    allow_stop: str
+    command_config: str
+
+    @property
+    def is_broker(self) -> bool:
+        return "kafka" in self.endpoints
+
+    @property
+    def identity(self) -> dict[str, str]:
+        """What cannot change once a broker is deployed."""
+        addresses = {f"{name} address": endpoint for name, endpoint in self.endpoints.items()}
+        return {"node id": self.node_id, "data directory": self.log_dir, "package format": self.package_format, **addresses}
+
+    def program(self, name: str) -> str:
+        return f"{'/usr' if self.package_format == 'deb' else '/usr/local'}/bin/{name}"
+
+
+@dataclasses.dataclass
+class Record:
+    run: str
+    identity: dict[str, str]
+    had_user: bool
+    had_group: bool
+    created: list[str] = dataclasses.field(default_factory=list)
+    owners: dict[str, list[int]] = dataclasses.field(default_factory=dict)  # The earlier uid, gid and mode of a directory.
+    processes: dict[str, tuple[int, str]] = dataclasses.field(default_factory=dict)  # The pid and its `birth`.
+    # What the broker was last started with, and whether the cluster has been healthy since.
+    package_hash: str = ""
+    config_hash: str = ""
+    was_healthy: bool = False
+
+    @classmethod
+    def load(cls) -> Record | None:
+        return cls(**json.loads(RECORD.read_text())) if RECORD.exists() else None
+
+    @classmethod
+    def of(cls, request: Request) -> Record:
+        record = cls.load()
+        if not record or record.run != request.run:
+            raise Failure("this run has not deployed Corelog on this host")
+        return record
+
+    def save(self) -> None:
+        with RECORD.with_suffix(".new").open("w") as file:
+            json.dump(dataclasses.asdict(self), file)
+            file.flush()
+            os.fsync(file.fileno())
+        os.replace(file.name, RECORD)
+
+    def will_create(self, *paths: Path) -> None:
+        absent = {str(part) for path in paths for part in (path, *path.parents) if not os.path.lexists(part)}
+        self.created = sorted(absent.union(self.created))
+        self.save()
+
+
+def run(*command: str | Path, check: bool = True) -> str:
+    done = subprocess.run(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace")
+    if check and done.returncode != 0:
+        raise Failure(f"'{' '.join(map(str, command))}' exited with {done.returncode}: {done.stdout.strip()}")
+    return done.stdout
+
+
+def wait_until(condition: Callable[[], bool], limit_s: float) -> bool:
+    deadline_s = time.monotonic() + limit_s
+    while not condition():
+        if time.monotonic() > deadline_s:
+            return False
+        time.sleep(POLL_S)
+    return True
+
+
+def has_entry(lookup: Callable[[str], object]) -> bool:
+    with contextlib.suppress(KeyError):
+        return bool(lookup(USER))
+    return False
+
+
+def host_and_port(endpoint: str) -> tuple[str, int]:
+    host, _, port = endpoint.rpartition(":")
+    return host.strip("[]"), int(port)
+
+
+def birth(pid: int) -> str | None:
+    """Distinguishes a process from any later one with its pid. None once all of its threads have exited."""
+    try:
+        fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+    except (FileNotFoundError, ProcessLookupError):
+        return None
+    state, threads, start_ticks = fields[0], fields[17], fields[19]
+    return None if (state, threads) == ("Z", "1") else f"{Path('/proc/sys/kernel/random/boot_id').read_text().strip()}/{start_ticks}"
+
+
+class Process:
+    """A worker, or the broker of a host without systemd. Nothing restarts it after a crash or a reboot."""
+
+    def __init__(self, record: Record, name: str) -> None:
+        self.record, self.name, self.output = record, name, STATE / f"{name}.log"
+
+    def is_running(self) -> bool:
+        pid, born = self.record.processes.get(self.name, (0, ""))
+        return birth(pid) == born
+
+    def start(self, command: list[str]) -> None:
+        user = pwd.getpwnam(USER)
+
+        def in_child() -> None:
+            # The child records itself, so no moment exists at which it runs unrecorded.
+            self.record.processes[self.name] = (os.getpid(), birth(os.getpid()) or "")
+            self.record.save()
+            for kind, wanted in LIMITS.items():
+                hard = resource.getrlimit(kind)[1]
+                resource.setrlimit(kind, (hard, hard))
+                # A container may not raise its hard limits.
+                with contextlib.suppress(ValueError, OSError):
+                    resource.setrlimit(kind, (wanted, wanted))
+            os.umask(0o027)
+            os.initgroups(USER, user.pw_gid)
+            os.setgid(user.pw_gid)
+            os.setuid(user.pw_uid)
+
+        with self.output.open("a") as log:
+            pid = subprocess.Popen(
+                command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd="/", env={}, start_new_session=True, preexec_fn=in_child
+            ).pid
+        self.record.processes[self.name] = (pid, birth(pid) or "")
+
+    def _end(self, number: int, limit_s: float) -> bool:
+        if self.is_running():
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(self.record.processes[self.name][0], number)
+        return wait_until(lambda: not self.is_running(), limit_s)
+
+    def stop(self) -> None:
+        if not self._end(signal.SIGTERM, STOP_WAIT_S):
+            self.kill()
+
+    def kill(self) -> None:
+        if not self._end(signal.SIGKILL, KILL_WAIT_S):
+            raise Failure(f"the {self.name} did not exit within {KILL_WAIT_S} s of SIGKILL")
+
+    def log(self, lines: int) -> str:
+        return run("tail", f"--lines={lines}", self.output) if self.output.exists() else ""
+
+
+class Unit:
+    """The broker under the package's systemd unit, which has the command."""
+
+    def __init__(self, record: Record) -> None:
+        self.is_lasting = not record.run
+
+    def is_running(self) -> bool:
+        return run("systemctl", "is-active", "corelog", check=False).split()[-1:] == ["active"]
+
+    def start(self, _command: list[str]) -> None:
+        if self.is_lasting:
+            run("systemctl", "enable", "corelog")
+        run("systemctl", "reset-failed", "corelog", check=False)
+        run("systemctl", "start", "corelog")
+
+    def stop(self) -> None:
+        run("systemctl", "stop", "corelog")
+
+    def kill(self) -> None:
+        # These fail if the unit is not running or not installed. The stop cancels the restart that RestartSec has scheduled.
+        for arguments in (["kill", "--signal=SIGKILL"], ["stop"], ["reset-failed"]):
+            run("systemctl", *arguments, "corelog", check=False)
+        if self.is_running():
+            raise Failure("systemd did not stop the broker")
+
+    def log(self, lines: int) -> str:
+        return run("journalctl", "--unit=corelog", "--output=cat", f"--lines={lines}", check=False)
+
+
+def broker_of(record: Record) -> Process | Unit:
+    return Unit(record) if HAS_SYSTEMD else Process(record, "broker")
+
+
+def reload_units() -> None:
+    if HAS_SYSTEMD:
+        run("systemctl", "daemon-reload")
+
+
+def entries(folder: Path) -> list[str]:
+    return sorted(set(os.listdir(folder)) - {"lost+found"}) if folder.is_dir() else []
+
+
+def space_problems(path: Path, needed_bytes: float, used_max: float, advice: str) -> Iterator[str]:
+    disk = shutil.disk_usage(next(part for part in (path, *path.parents) if part.exists()))
+    room_bytes = max(0, used_max * (disk.used + disk.free) - disk.used)
+    if room_bytes < needed_bytes:
+        amounts = f"it has room for {room_bytes / 1e9:.1f} GB, but {needed_bytes / 1e9:.1f} GB are needed"
+        yield f"the disk of {path} is too small: {amounts}{advice}"
+
+
+def endpoint_problems(request: Request) -> Iterator[str]:
+    advice = "set corelog_address to an IP address of this host that the other hosts reach"
+    for host, port in map(host_and_port, request.endpoints.values()):
+        try:
+            family, _, _, _, address = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)[0]
+            # Debian resolves a host's own name to 127.0.1.1.
+            if ipaddress.ip_address(address[0]).is_loopback and not request.alone:
+                yield f"{host} is a loopback address here; {advice}"
+                return
+            socket.create_server(address, family=family).close()
+        except OSError as error:
+            if error.errno != errno.EADDRINUSE:
+                yield f"cannot listen on {host}: {error.strerror}; {advice}"
+                return
+            yield f"port {port} is in use"
+
+
+def new_host_problems(request: Request) -> Iterator[str]:
+    data = Path(request.data_dir)
+    patterns = [f"{prefix}/{name}" for prefix in ("/usr", "/usr/local") for name in INSTALLED_FILES]
+    patterns += [str(CONFIG.parent), "/etc/systemd/system/corelog.service*", "/var/lib/dpkg/info/corelog.list"]
+    found = [path for pattern in patterns for path in glob.glob(pattern)]
+    if request.is_broker and entries(HOME) and HOME not in (data, *data.parents):
+        found.append(str(HOME))
+    if found:
+        yield f"Corelog is already installed, and not by these playbooks: {found[0]} exists"
+    if request.package_format == "deb" and not shutil.which("dpkg"):
+        yield "dpkg is missing; use the tarball"
+    yield from space_problems(Path("/usr"), INSTALLATION_BYTES, 1, "")
+    if not request.is_broker:
+        return
+    if any(os.path.lexists(part) and not part.is_dir() for part in (data, *data.parents)):
+        yield f"the data directory {data} is not a directory"
+    elif entries(data):
+        yield f"the data directory {data} is not empty: it contains {entries(data)[0]}"
+    if HAS_SYSTEMD and any(str(part) in HIDDEN_OR_READ_ONLY for part in (data.resolve(), *data.resolve().parents)):
+        yield f"the systemd unit cannot write to {data}; set corelog_data_dir to a directory such as /srv/corelog"
+    advice = "; lower --rate or --minutes, or set corelog_data_dir" if request.run else "; see corelog_disk_bytes_min"
+    yield from space_problems(data, request.disk_bytes_min, DISK_USED_MAX, advice)
+
+
+def deployed_host_problems(request: Request, record: Record, is_running: bool) -> Iterator[str]:
+    if record.run:
+        yield "another reproduction uses this host; if it has ended, run scripts/machines clean"
+    elif request.run:
+        yield "Corelog is already installed: this host belongs to a deployed cluster"
+    else:
+        for name, value in request.identity.items():
+            if record.identity[name] != value:
+                yield f"the {name} cannot change from {record.identity[name]} to {value}"
+        if request.action == "deploy" and record.package_hash not in ("", request.package_hash):
+            yield "another package is installed; deploy with that package, or upgrade"
+        # After a failed restart, the next upgrade continues with that broker.
+        if request.action == "upgrade" and not is_running and record.was_healthy:
+            yield "the broker is not running; start it before the upgrade"
+
+
+def inspect(request: Request) -> None:
+    record = Record.load()
+    is_running = record is not None and broker_of(record).is_running()
+    if record:
+        problems = list(deployed_host_problems(request, record, is_running))
+    elif request.action == "upgrade":
+        problems = ["these playbooks have not deployed a broker on this host"]
+    else:
+        problems = list(new_host_problems(request))
+    if not is_running:
+        problems += endpoint_problems(request)
+    is_current = record is not None and (record.package_hash, record.config_hash) == (request.package_hash, request.config_hash)
+    print(json.dumps({"problems": problems, "running": is_running, "current": is_current}))
+
+
+@contextlib.contextmanager
+def locked() -> Iterator[None]:
+    """Makes a clean-up wait for a step that is still running, and makes two runs claim a host one after the other."""
+    descriptor = os.open(STATE.parent, os.O_RDONLY)
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_EX)
+        yield
+    finally:
+        os.close(descriptor)
+
+
+@locked()
+def claim(request: Request) -> None:
+    if RECORD.exists():
+        record = Record.of(request)
+    else:
+        if problems := list(new_host_problems(request)):
+            raise Failure(f"the host has changed since the check: {problems[0]}")
+        STATE.mkdir(mode=0o700, exist_ok=True)
+        record = Record(request.run, request.identity, has_entry(pwd.getpwnam), has_entry(grp.getgrnam))
+    record.was_healthy = False
+    record.save()
+
+
+@locked()
+def install(request: Request) -> None:
+    record = Record.of(request)
+    record.will_create(CONFIG)
+    if request.package_format == "deb":
+        run("dpkg", "--force-confold", "--install", PACKAGE)
+    else:
+        with tarfile.open(PACKAGE) as archive:
+            record.will_create(*(Path("/usr/local", *Path(name).parts[1:]) for name in archive.getnames()))
+        run("tar", "-xf", PACKAGE, "-C", "/usr/local", "--strip-components=1", "--no-overwrite-dir", "--keep-directory-symlink")
+        if not has_entry(grp.getgrnam):
+            run("groupadd", "--system", USER)
+        if not has_entry(pwd.getpwnam):
+            run("useradd", "--system", "--gid", USER, "--home-dir", HOME, "--no-create-home", "--shell", "/usr/sbin/nologin", USER)
+        reload_units()
+    PACKAGE.unlink()
+    if not request.is_broker:
+        return
+    CONFIG.parent.mkdir(exist_ok=True)
+    # systemd would create HOME, or change its owner, without a record.
+    for folder in (HOME, Path(request.data_dir), Path(request.log_dir)):
+        if folder.exists() and str(folder) not in record.created:
+            status = folder.stat()
+            record.owners.setdefault(str(folder), [status.st_uid, status.st_gid, status.st_mode & 0o7777])
+        record.will_create(folder)
+        folder.mkdir(mode=0o750, parents=True, exist_ok=True)
+        shutil.chown(folder, USER, USER)
+
+
+def start_broker(request: Request, record: Record) -> None:
+    broker_of(record).start([request.program("corelog"), "broker", "--config", str(CONFIG)])
+
+
+def start_worker(request: Request, record: Record) -> None:
+    worker, endpoint = Process(record, "worker"), request.endpoints["worker"]
+
+    def is_listening() -> bool:
+        with contextlib.suppress(OSError), socket.create_connection(host_and_port(endpoint), POLL_S):
+            return True
+        return False
+
+    worker.start([request.program("corelog-perf"), "worker", "--listen", endpoint])
+    if not (wait_until(lambda: not worker.is_running() or is_listening(), WORKER_WAIT_S) and worker.is_running()):
+        raise Failure(f"the worker does not listen on {endpoint}:\n{worker.log(FAILURE_LOG_LINES)}")
+
+
+@locked()
+def start(request: Request) -> None:
+    record = Record.of(request)
+    if request.is_broker:
+        broker_of(record).stop()
+        start_broker(request, record)
+        record.package_hash, record.config_hash = request.package_hash, request.config_hash
+        record.save()
+    if "worker" in request.endpoints:
+        start_worker(request, record)
+
+
+def await_check(request: Request, *arguments: str) -> None:
+    """Asks this broker, so that a pass also shows that it serves clients. Fails at once if the broker exits."""
+    broker = broker_of(Record.of(request))
+    command = [request.program("corelog"), "cluster", "health", "--bootstrap", request.endpoints["kafka"], *arguments]
+    command += ["--wait", "--timeout", request.health_timeout]
+    if request.command_config:
+        command += ["--command-config", request.command_config]
+    with tempfile.TemporaryFile("w+") as output:
+        with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output) as check:
+            while check.poll() is None:
+                if not broker.is_running():
+                    check.kill()
+                    raise Failure(f"the broker has exited:\n{broker.log(FAILURE_LOG_LINES)}")
+                time.sleep(POLL_S)
+        if check.returncode != 0:
+            output.seek(0)
+            raise Failure(f"'{' '.join(command)}' failed:\n{output.read()}\nThe broker's log ends with:\n{broker.log(FAILURE_LOG_LINES)}")
+
+
+def await_health(request: Request) -> None:
+    await_check(request)
+    with locked():
+        record = Record.of(request)
+        if not record.was_healthy:
+            record.was_healthy = True
+            record.save()
+
+
+def await_can_stop(request: Request) -> None:
+    await_check(request)
+    await_check(request, "--can-stop", request.node_id, *(["--allow", request.allow_stop] if request.allow_stop else []))
+
+
+@locked()
+def kill(request: Request) -> None:
+    if not request.run:
+        raise Failure("only a reproduction kills brokers")
+    broker_of(Record.of(request)).kill()
+
+
+@locked()
+def revive(request: Request) -> None:
+    record = Record.of(request)
+    if not broker_of(record).is_running():
+        start_broker(request, record)
+
+
+def remove_unless_filled(path: Path) -> None:
+    """A directory stays if it holds a file that the run did not create."""
+    if path.is_dir() and not path.is_symlink():
+        if not any(path.iterdir()) and not path.is_mount():
+            path.rmdir()
+    else:
+        path.unlink(missing_ok=True)
+
+
+@locked()
+def clean(request: Request) -> None:
+    """Without a run id in the request, removes any reproduction. Never removes a lasting cluster."""
+    record = Record.load()
+    if not record or not record.run or request.run not in ("", record.run):
+        print(json.dumps({"removed": False}))
+        return
+    services = [Process(record, "worker"), *([broker_of(record)] if record.identity["node id"] else [])]
+    for service in services:
+        service.kill()
+    log = "".join(service.log(SAVED_LOG_LINES) for service in services)
+    log_dir = record.identity["data directory"]
+    if log_dir in record.created and os.path.exists(log_dir):
+        shutil.rmtree(log_dir)
+    if record.identity["package format"] == "deb":
+        run("dpkg", "--purge", "corelog")
+    for path in reversed(record.created):
+        remove_unless_filled(Path(path))
+    reload_units()
+    # A directory that stays must not belong to the deleted user, whose uid the next new user gets.
+    for path in filter(os.path.isdir, record.created):
+        os.chown(path, 0, 0)
+    for path, (uid, gid, mode) in record.owners.items():
+        with contextlib.suppress(FileNotFoundError):
+            os.chown(path, uid, gid)
+            os.chmod(path, mode)
+    if not record.had_user and has_entry(pwd.getpwnam):
+        run("userdel", USER)
+    if not record.had_group and has_entry(grp.getgrnam):
+        run("groupdel", USER)
+    shutil.rmtree(STATE)
+    print(json.dumps({"removed": True, "log": log}))
+
+
+STEPS: dict[str, Callable[[Request], None]] = {
+    "inspect": inspect,
+    "claim": claim,
+    "install": install,
+    "start": start,
+    "await-health": await_health,
+    "await-can-stop": await_can_stop,
+    "kill": kill,
+    "revive": revive,
+    "clean": clean,
+}
+
+if __name__ == "__main__":
+    os.umask(0o022)
+    os.environ["PATH"] += ":/usr/local/sbin:/usr/sbin:/sbin"
+    try:
+        STEPS[sys.argv[1]](Request(**json.loads(base64.b64decode(sys.argv[2]))))
+    except (Failure, OSError) as failure:
+        sys.exit(str(failure))

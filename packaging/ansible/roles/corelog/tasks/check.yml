@@ -1,0 +1,60 @@
+# These tasks leave nothing on the hosts. With any_errors_fatal, a failure on one host ends the run for all.
+- name: Check the variables
+  ansible.builtin.fail:
+    msg: "{{ problems }}"
+  when: problems | length > 0
+  vars:
+    rules:
+      - broken: "{{ not (corelog_package is abs and corelog_package is file) }}"
+        text: set corelog_package to the absolute path of a .deb or a tarball from scripts/package
+      - broken: "{{ corelog_data_dir is not abs }}"
+        text: corelog_data_dir must be an absolute path
+      - broken: "{{ corelog_configs is not mapping or corelog_configs.values() | select('none') | list | length > 0 }}"
+        text: corelog_configs must map config names to values
+      - broken: "{{ ['node.id', 'broker.id', 'broker.rack', 'log.dir', 'log.dirs'] | select('in', corelog_configs) | list | length > 0 }}"
+        text: set node_id, rack and corelog_data_dir in the inventory, not their configs in corelog_configs
+      - broken: "{{ corelog_voters is string or corelog_voters | reject('in', groups.brokers) | list | length > 0 }}"
+        text: corelog_voters must be a list of hosts of the group 'brokers'
+    problems: "{{ rules | selectattr('broken') | map(attribute='text') | list }}"
+
+# Ansible deletes its local temporary directory when it exits.
+- name: Unpack the package on this machine
+  ansible.builtin.set_fact:
+    corelog_package_hash: "{{ lookup('pipe', [role_path ~ '/files/unpack', corelog_package, folder] | map('quote') | join(' ')) }}"
+    corelog_program: "{{ folder }}/corelog"
+  vars:
+    folder: "{{ lookup('config', 'DEFAULT_LOCAL_TMP') }}"
+  run_once: true
+
+- name: Look for other installations, used ports, old data and too little disk space
+  ansible.builtin.script: {cmd: "host.py inspect {{ corelog_argument }}", executable: "{{ corelog_python }}"}
+  register: corelog_inspection
+  changed_when: false
+  check_mode: false
+
+- name: Note the state of the host
+  ansible.builtin.set_fact:
+    corelog_state: "{{ corelog_inspection.stdout_lines[-1] | from_json }}"
+
+- name: Stop if a host is unsuitable
+  ansible.builtin.fail:
+    msg: "{{ corelog_state.problems }}"
+  when: corelog_state.problems | length > 0
+
+# The script module runs a temporary copy of the program, which also shows that the package fits the host's CPU and glibc.
+- name: Run preflight
+  ansible.builtin.script:
+    cmd: "{{ corelog_program | quote }} preflight --data {{ (corelog_data_dir if corelog_is_broker else '/var/tmp') | quote }}"
+  register: corelog_preflight
+  changed_when: false
+  check_mode: false
+  # A load machine stores nothing, so only a program that cannot run at all fails there.
+  failed_when: corelog_preflight.rc not in ([0] if corelog_is_broker else [0, 3])
+  when: not corelog_state.current
+
+- name: Show the warnings of preflight
+  ansible.builtin.debug:
+    msg: "{{ warnings }}"
+  vars:
+    warnings: "{{ corelog_preflight.stdout_lines | default([]) | select('match', 'WARN| +fix:') | list }}"
+  when: corelog_is_broker and warnings | length > 0

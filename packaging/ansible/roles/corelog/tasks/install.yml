@@ -1,0 +1,17 @@
+- name: Record the state of the host before the change
+  ansible.builtin.script: {cmd: "host.py claim {{ corelog_argument }}", executable: "{{ corelog_python }}"}
+
+- name: Copy the package
+  ansible.builtin.copy: {src: "{{ corelog_package }}", dest: /var/lib/corelog-ansible/package, mode: "0600"}
+
+- name: Install the package
+  ansible.builtin.script: {cmd: "host.py install {{ corelog_argument }}", executable: "{{ corelog_python }}"}
+
+- name: Write server.properties
+  ansible.builtin.template: {src: server.properties.j2, dest: /etc/corelog/server.properties, owner: root, group: corelog, mode: "0640"}
+  # The configs may hold passwords.
+  diff: false
+  when: corelog_is_broker
+
+- name: Start or restart Corelog
+  ansible.builtin.script: {cmd: "host.py start {{ corelog_argument }}", executable: "{{ corelog_python }}"}

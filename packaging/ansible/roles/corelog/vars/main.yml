@@ -1,0 +1,81 @@
+corelog_is_broker: "{{ inventory_hostname in groups.brokers }}"
+corelog_is_worker: "{{ corelog_action == 'reproduce' and inventory_hostname in groups.load | default([]) }}"
+corelog_python: "{{ ansible_python_interpreter | default('python3') }}"
+
+# From the inventory alone, so that a run with --limit writes the same configs.
+corelog_nodes: >-
+  {%- set nodes = {} -%}
+  {%- for name in groups.brokers | default([]) -%}
+    {%- set host = hostvars[name] -%}
+    {%- set address = host.corelog_address | default(host.ansible_host) | default(name) -%}
+    {%- set _ = nodes.update({name: {
+          'id': host.node_id | default(loop.index) | string,
+          'rack': host.rack | default('') | string,
+          'peer': ('[%s]:%s' if ':' in address else '%s:%s') | format(address, host.corelog_peer_port | default(9093))}}) -%}
+  {%- endfor -%}
+  {{ nodes }}
+corelog_node: "{{ corelog_nodes[inventory_hostname] | default({'id': ''}) }}"
+
+# The first broker of each rack comes first, so that the loss of one rack leaves a majority.
+corelog_voter_names: >-
+  {%- set first = corelog_nodes | dict2items | unique(case_sensitive=true, attribute='value.rack') | map(attribute='key') | list -%}
+  {{ corelog_voters or (first + groups.brokers | reject('in', first) | list)[:3 if groups.brokers | length >= 3 else 1] }}
+
+corelog_own_address: "{{ corelog_address | default(ansible_host) | default(inventory_hostname) }}"
+corelog_url_host: "{{ ('[%s]' if ':' in corelog_own_address else '%s') | format(corelog_own_address) }}"
+corelog_broker_endpoints:
+  kafka: "{{ corelog_url_host }}:{{ corelog_port }}"
+  peer: "{{ corelog_url_host }}:{{ corelog_peer_port }}"
+  admin: "{{ corelog_url_host }}:{{ corelog_admin_port }}"
+corelog_endpoints: >-
+  {{ (corelog_broker_endpoints if corelog_is_broker else {})
+     | combine({'worker': corelog_url_host ~ ':' ~ corelog_worker_port} if corelog_is_worker else {}) }}
+
+# A reproduction keeps its logs in a directory of its own, which the clean-up can delete as a whole.
+corelog_log_dir: "{{ corelog_data_dir ~ ('/reproduce-' ~ corelog_run if corelog_run else '') }}"
+
+corelog_base_configs:
+  node.id: "{{ corelog_node.id }}"
+  log.dirs: "{{ corelog_log_dir }}"
+  listeners: "PLAINTEXT://{{ corelog_broker_endpoints.kafka }}"
+  peer.listener: "{{ corelog_broker_endpoints.peer }}"
+  admin.listener: "{{ corelog_broker_endpoints.admin }}"
+  controller.quorum.voters: >-
+    {% for node in corelog_voter_names | map('extract', corelog_nodes) %}{{ node.id }}@{{ node.peer }}{{ '' if loop.last else ',' }}{% endfor %}
+
+# Leader moves and scrubbing are not part of the predicted load.
+corelog_reproduce_configs:
+  auto.leader.rebalance.enable: false
+  replica.scrub.bytes.per.second: 0
+
+corelog_all_configs: >-
+  {{ corelog_base_configs
+     | combine({'broker.rack': corelog_node.rack} if corelog_node.rack else {})
+     | combine(corelog_reproduce_configs if corelog_action == 'reproduce' else {})
+     | combine(corelog_configs) }}
+
+# With as many racks as replicas, each rack holds one whole replica of the load, however few brokers it has.
+corelog_load_share: >-
+  {%- set racks = corelog_nodes.values() | map(attribute='rack') | list -%}
+  {%- set rack_count = racks | unique(case_sensitive=true) | length -%}
+  {{ [3 / racks | length, 1 / racks.count(corelog_node.rack) if rack_count <= 3 else 0] | max }}
+
+# The fields of Request in files/host.py.
+corelog_request:
+  action: "{{ corelog_action }}"
+  run: "{{ corelog_run }}"
+  alone: "{{ groups.brokers | length == 1 }}"
+  endpoints: "{{ corelog_endpoints }}"
+  node_id: "{{ corelog_node.id }}"
+  data_dir: "{{ corelog_data_dir }}"
+  log_dir: "{{ corelog_log_dir }}"
+  disk_bytes_min: >-
+    {{ (corelog_load_bytes * corelog_load_share | float + corelog_spare_bytes if corelog_load_bytes and corelog_is_broker
+        else corelog_disk_bytes_min) | int }}
+  package_format: "{{ 'deb' if corelog_package.endswith('.deb') else 'tarball' }}"
+  package_hash: "{{ corelog_package_hash | default('') }}"
+  config_hash: "{{ corelog_all_configs | to_json(sort_keys=true) | hash('sha256') if corelog_is_broker else '' }}"
+  health_timeout: "{{ corelog_health_timeout | string }}"
+  allow_stop: "{{ corelog_allow_stop if corelog_allow_stop is string else corelog_allow_stop | join(',') }}"
+  command_config: "{{ corelog_command_config }}"
+corelog_argument: "{{ corelog_request | to_json | b64encode }}"

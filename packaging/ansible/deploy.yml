@@ -11,6 +11,7 @@
   become: true
   any_errors_fatal: true
   tasks:
+    - ansible.builtin.import_role: {name: corelog, tasks_from: nodes}
     - ansible.builtin.import_role: {name: corelog, tasks_from: check}
     - ansible.builtin.import_role: {name: corelog, tasks_from: install}
       when: not corelog_state.running

@@ -14,6 +14,9 @@
   any_errors_fatal: true
   vars: {corelog_action: reproduce}
   tasks:
+    - ansible.builtin.import_role: {name: corelog, tasks_from: nodes}
+      tags: [never, check, install, kill, restart]
+
     - tags: [never, check]
       block:
         - ansible.builtin.import_role: {name: corelog, tasks_from: check}
@@ -39,5 +42,7 @@
   become: true
   vars: {corelog_action: reproduce}
   tasks:
-    - ansible.builtin.import_role: {name: corelog, tasks_from: clean}
-      tags: [never, clean]
+    - tags: [never, clean]
+      block:
+        - ansible.builtin.import_role: {name: corelog, tasks_from: nodes}
+        - ansible.builtin.import_role: {name: corelog, tasks_from: clean}

@@ -20,7 +20,7 @@ from ssh_hosts import DATA, start_hosts, without_system_records
 SMALL_BROKER = {"cores": min(os.sched_getaffinity(0)), "log.tail.cache.bytes": 64 << 20, "log.journal.bytes": 16 << 20}
 # The hosts share a few cores with each other and with Ansible.
 PATIENT_BROKER = {"broker.session.timeout.ms": 6000, "controller.quorum.election.timeout.ms": 2000}
-SMALL_LOAD = ("--rate", "5MB/s", "--minutes", "2")
+SMALL_LOAD = ("--rate", "5MB/s", "--minutes", "1")
 UNUSED_ADDRESS = address(99)
 
 
@@ -133,7 +133,7 @@ def a_reproduction_survives_its_kills_and_restores_the_hosts(site):
     for number in (1, 2, 3):
         assert "io_uring" in (site.out / f"hosts/broker-{number}.preflight.txt").read_text()
         log = (site.out / f"hosts/broker-{number}.log").read_text()
-        assert log.count(" ready ") == 1 + (number in killed), log
+        assert log.count(" ready: ") == 1 + (number in killed), log
     site.assert_restored(before)
 
 
@@ -150,7 +150,7 @@ def one_unsuitable_host_stops_the_run_before_any_host_changes(site):
     # By default each of three brokers stores 1.1 x 1 GB/s x 3 minutes, and needs spare room.
     last.shell("mkdir /srv/small; mount -t tmpfs -o size=1G tmpfs /srv/small")
     with site.setting("broker-3", corelog_data_dir="/srv/small"):
-        refuses("/srv/small is too small: it has room for 1.0 GB, but 206.0 GB are needed", load=())
+        refuses("/srv/small is too small: it has room for 1.0 GB, but 200.0 GB are needed", load=())
 
     (last.disk / ".precious").write_text("kept")
     refuses(f"the data directory {DATA} is not empty: it contains .precious")

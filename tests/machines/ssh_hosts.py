@@ -49,7 +49,7 @@ HostKey /srv/packages/host_key
 AuthorizedKeysFile /srv/packages/user_key.pub
 StrictModes no
 PasswordAuthentication no
-LogLevel ERROR
+LogLevel FATAL
 Subsystem sftp internal-sftp
 """
 
@@ -74,7 +74,7 @@ class Host:
     def has_sshd(self):
         assert self.process.poll() is None, f"host {self.number} did not boot"
         with contextlib.suppress(OSError), socket.create_connection((self.address, 22), 1) as connection:
-            return connection.recv(3) == b"SSH"
+            return connection.recv(256).startswith(b"SSH")
         return False
 
     def shell(self, script, codes=(0,)):

@@ -14,6 +14,7 @@ corelog_command_config: ""
 
 # The playbooks and scripts/machines set these.
 corelog_action: deploy
+corelog_scratch: "{{ '~/.cache/corelog' | expanduser }}"
 corelog_run: ""
 corelog_load_bytes: 0
 corelog_spare_bytes: 0

@@ -17,13 +17,9 @@
         text: corelog_voters must be a list of hosts of the group 'brokers'
     problems: "{{ rules | selectattr('broken') | map(attribute='text') | list }}"
 
-# Ansible deletes its local temporary directory when it exits.
 - name: Unpack the package on this machine
   ansible.builtin.set_fact:
-    corelog_package_hash: "{{ lookup('pipe', [role_path ~ '/files/unpack', corelog_package, folder] | map('quote') | join(' ')) }}"
-    corelog_program: "{{ folder }}/corelog"
-  vars:
-    folder: "{{ lookup('config', 'DEFAULT_LOCAL_TMP') }}"
+    corelog_package_hash: "{{ lookup('pipe', [role_path ~ '/files/unpack', corelog_package, corelog_scratch] | map('quote') | join(' ')) }}"
   run_once: true
 
 - name: Look for other installations, used ports, old data and too little disk space
@@ -31,10 +27,6 @@
   register: corelog_inspection
   changed_when: false
   check_mode: false
-
-- name: Note the state of the host
-  ansible.builtin.set_fact:
-    corelog_state: "{{ corelog_inspection.stdout_lines[-1] | from_json }}"
 
 - name: Stop if a host is unsuitable
   ansible.builtin.fail:
@@ -44,7 +36,9 @@
 # The script module runs a temporary copy of the program, which also shows that the package fits the host's CPU and glibc.
 - name: Run preflight
   ansible.builtin.script:
-    cmd: "{{ corelog_program | quote }} preflight --data {{ (corelog_data_dir if corelog_is_broker else '/var/tmp') | quote }}"
+    cmd: >-
+      {{ (corelog_scratch ~ '/' ~ corelog_package_hash ~ '/corelog') | quote }} preflight
+      --data {{ (corelog_data_dir if corelog_is_broker else '/var/tmp') | quote }}
   register: corelog_preflight
   changed_when: false
   check_mode: false

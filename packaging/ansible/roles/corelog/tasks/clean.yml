@@ -11,4 +11,4 @@
   delegate_to: localhost
   vars: {ansible_become: false}
   changed_when: false
-  when: corelog_scratch is defined and corelog_cleaning is changed
+  when: corelog_run != '' and corelog_cleaning is changed

@@ -78,4 +78,5 @@ corelog_request:
   health_timeout: "{{ corelog_health_timeout | string }}"
   allow_stop: "{{ corelog_allow_stop if corelog_allow_stop is string else corelog_allow_stop | join(',') }}"
   command_config: "{{ corelog_command_config }}"
+corelog_state: "{{ corelog_inspection.stdout_lines[-1] | from_json }}"
 corelog_argument: "{{ corelog_request | to_json | b64encode }}"

@@ -195,6 +195,10 @@ def an_interrupted_reproduction_removes_only_what_it_created(site):
 def a_reproduction_whose_broker_cannot_start_restores_the_hosts(site):
     before = site.changes()
     site.configs["num.partitions"] = "many"
+    # The installation waits for dpkg's lock, as during a host's automatic updates.
+    lock = "import fcntl, os, time; fcntl.lockf(os.open('/var/lib/dpkg/lock-frontend', os.O_RDWR), fcntl.LOCK_EX)"
+    until_copied = "while not os.path.exists('/var/lib/corelog-ansible/package'): time.sleep(0.2)"
+    site.load.start_foreign(f'python3 -c "{lock}\n{until_copied}\ntime.sleep(10)"')
     output = site.run("reproduce", site.deb, *SMALL_LOAD, code=1)
     assert "the broker has exited" in output and "num.partitions" in (site.out / "hosts/broker-1.log").read_text()
     site.assert_restored(before)
@@ -202,6 +206,7 @@ def a_reproduction_whose_broker_cannot_start_restores_the_hosts(site):
 
 def clean_removes_what_a_killed_reproduction_left(site):
     before = site.changes()
+    site.variables["corelog_data_dir"] = f"{DATA}/new/data/"
     process = site.start("reproduce", site.tarball, *SMALL_LOAD)
     site.await_while_running(process, lambda: site.load.pids("corelog-perf"))
     steps = psutil.Process(process.pid).children()

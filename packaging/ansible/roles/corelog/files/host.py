@@ -55,6 +55,7 @@ INSTALLED_FILES = (
 DISK_USED_MAX = 0.9
 INSTALLATION_BYTES = 300e6
 KILL_WAIT_S = WORKER_WAIT_S = 60
+DPKG_LOCK_WAIT_S = 300
 POLL_S = 0.2
 FAILURE_LOG_LINES, SAVED_LOG_LINES = 20, 5000
 
@@ -88,7 +89,7 @@ class Request:
     def identity(self) -> dict[str, str]:
         """What cannot change once a broker is deployed."""
         addresses = {f"{name} address": endpoint for name, endpoint in self.endpoints.items()}
-        return {"node id": self.node_id, "data directory": self.log_dir, "package format": self.package_format, **addresses}
+        return {"node id": self.node_id, "data directory": str(Path(self.log_dir)), "package format": self.package_format, **addresses}
 
     def program(self, name: str) -> str:
         return f"{'/usr' if self.package_format == 'deb' else '/usr/local'}/bin/{name}"
@@ -146,6 +147,19 @@ def wait_until(condition: Callable[[], bool], limit_s: float) -> bool:
             return False
         time.sleep(POLL_S)
     return True
+
+
+def dpkg(*arguments: str | Path) -> None:
+    """A new machine often runs its automatic updates, which hold dpkg's lock."""
+    deadline_s = time.monotonic() + DPKG_LOCK_WAIT_S
+    while True:
+        try:
+            run("env", "LC_ALL=C", "dpkg", *arguments)
+            return
+        except Failure as failure:
+            if "locked by another process" not in str(failure) or time.monotonic() > deadline_s:
+                raise
+        time.sleep(1)
 
 
 def has_entry(lookup: Callable[[str], object]) -> bool:
@@ -372,7 +386,7 @@ def install(request: Request) -> None:
     record = Record.of(request)
     record.will_create(CONFIG)
     if request.package_format == "deb":
-        run("dpkg", "--force-confold", "--install", PACKAGE)
+        dpkg("--force-confold", "--install", PACKAGE)
     else:
         with tarfile.open(PACKAGE) as archive:
             record.will_create(*(Path("/usr/local", *Path(name).parts[1:]) for name in archive.getnames()))
@@ -496,7 +510,7 @@ def clean(request: Request) -> None:
     if log_dir in record.created and os.path.exists(log_dir):
         shutil.rmtree(log_dir)
     if record.identity["package format"] == "deb":
-        run("dpkg", "--purge", "corelog")
+        dpkg("--purge", "corelog")
     for path in reversed(record.created):
         remove_unless_filled(Path(path))
     reload_units()

@@ -10,16 +10,18 @@ corelog_nodes: >-
     {%- set address = host.corelog_address | default(host.ansible_host) | default(name) -%}
     {%- set _ = nodes.update({name: {
           'id': host.node_id | default(loop.index) | string,
+          'number': host.node_id | default(loop.index) | int,
           'rack': host.rack | default('') | string,
           'peer': ('[%s]:%s' if ':' in address else '%s:%s') | format(address, host.corelog_peer_port | default(9093))}}) -%}
   {%- endfor -%}
   {{ nodes }}
 corelog_node: "{{ corelog_nodes[inventory_hostname] | default({'id': ''}) }}"
 
-# The first broker of each rack comes first, so that the loss of one rack leaves a majority.
+# The lowest id of each rack comes first, so that the loss of one rack leaves a majority.
 corelog_voter_names: >-
-  {%- set first = corelog_nodes | dict2items | unique(case_sensitive=true, attribute='value.rack') | map(attribute='key') | list -%}
-  {{ corelog_voters or (first + groups.brokers | reject('in', first) | list)[:3 if groups.brokers | length >= 3 else 1] }}
+  {%- set by_id = corelog_nodes | dict2items | sort(attribute='value.number') -%}
+  {%- set first = by_id | unique(case_sensitive=true, attribute='value.rack') | list -%}
+  {{ corelog_voters or ((first + by_id) | map(attribute='key') | unique(case_sensitive=true) | list)[:3 if by_id | length >= 3 else 1] }}
 
 corelog_own_address: "{{ corelog_address | default(ansible_host) | default(inventory_hostname) }}"
 corelog_url_host: "{{ ('[%s]' if ':' in corelog_own_address else '%s') | format(corelog_own_address) }}"

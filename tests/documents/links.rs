@@ -49,7 +49,10 @@ fn markdown_links(page: &str) -> Vec<&str> {
 
 /// The pages that a text names by their path from the root, with their anchors.
 fn named_pages(text: &str) -> Vec<&str> {
-    text.split(|character: char| !is_in_anchor(character) && !"/.#".contains(character))
+    let is_separator = |character: char| !is_in_anchor(character) && !"/.#".contains(character);
+    text.lines()
+        .filter(|line| line.contains(".md"))
+        .flat_map(|line| line.split(is_separator))
         .map(|word| word.trim_end_matches(['.', '#']))
         .filter(|word| FOLDERS.iter().any(|folder| word.starts_with(folder)))
         .filter(|word| word.ends_with(".md") || word.contains(".md#"))

@@ -155,6 +155,7 @@ def fill_kafka(shell, application):
     corelog("quota set --client-defaults --consumer-byte-rate 9000000")
     for topic, configs in CONFIGS.items():
         corelog(f"topic create {topic} --partitions 2 " + " ".join(f"--set {name}={value}" for name, value in configs.items()))
+    until("Kafka's broker knows the topics", lambda: shell.attempt("corelog consume orders events -e --command-config old.properties").returncode == 0)
     shell.run("seq 9 | sed 's/.*/&:event/' | corelog produce events --key-separator : --command-config old.properties")
     application.produce("aborted", 5, commit=False)
     application.produce("first", RECORD_COUNT)
@@ -212,7 +213,8 @@ def test_the_migration_guide_moves_a_cluster_to_corelog_and_back(binary, folder,
     (folder / "kafka").mkdir()
     plaintext, login, controller = reserve(3)
     listeners = f"listeners=PLAINTEXT://127.0.0.1:{plaintext},SASL_PLAINTEXT://127.0.0.1:{login},CONTROLLER://127.0.0.1:{controller}"
-    kafka = ApacheKafka(CACHE / "kafka/libs", folder / "kafka", [listeners, *SECURITY], ports=[(plaintext, controller)])
+    protocols = "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT"
+    kafka = ApacheKafka(CACHE / "kafka/libs", folder / "kafka", [listeners, protocols, *SECURITY], ports=[(plaintext, controller)])
     shell, on_kafka = Shell(folder / "user", binary), Application(f"127.0.0.1:{login}")
     shell.write_properties("old", f"127.0.0.1:{login}")
     shell.write_properties("viewer", f"127.0.0.1:{login}", "viewer")

@@ -8,8 +8,8 @@ use super::findings::{Area, Findings, Verdict};
 use crate::cli::exit::CliError;
 use crate::client::configs::{ConfigEntry, ConfigSource};
 use crate::config::{
-    AlterScope, BrokerConfig, HostName, LoadError, Loaded, Sources, decode_text, no_effect_setting,
-    parse_properties,
+    AlterScope, BROKER_SETTINGS, BrokerConfig, HostName, LoadError, Loaded, Sources, decode_text,
+    no_effect_setting, parse_properties,
 };
 use crate::io::net;
 use crate::model::SecurityProtocol;
@@ -65,9 +65,21 @@ pub(super) fn check_described(
             // Kafka gives log.retention.ms the source of log.retention.hours, but no value.
             None if !entry.is_sensitive => continue,
             None if is_value_decisive(name) => {
-                let problem = format!("Kafka hides the value of {name}");
-                let remedy = "check the broker's file with --config";
-                findings.add(Verdict::Unread, Area::Brokers, subject, &problem, remedy);
+                // Corelog accepts Kafka's values for a config that it implements, such as super.users.
+                let is_implemented = BROKER_SETTINGS.iter().any(|setting| setting.name == name);
+                let verdict = if is_implemented {
+                    Verdict::Differs
+                } else {
+                    Verdict::Unread
+                };
+                let remedy = "take them from the broker's file, and check that file with --config";
+                findings.add(
+                    verdict,
+                    Area::Brokers,
+                    name,
+                    "Kafka hides the values of these configs",
+                    remedy,
+                );
                 continue;
             }
             None => HIDDEN,

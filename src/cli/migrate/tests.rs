@@ -70,6 +70,7 @@ fn one_refused_broker_config_does_not_hide_the_other_findings() {
             "delegation.token.secret.key",
             "log.retention.hourz",
             "quota.producer.default",
+            "super.users",
         ],
     );
     configs.extend(entries(
@@ -90,6 +91,7 @@ fn one_refused_broker_config_does_not_hide_the_other_findings() {
             ("refused", "GSSAPI"),
             ("refused", "delegation tokens"),
             ("unread", "quota.producer.default"),
+            ("differs", "super.users"),
             ("differs", "num.io.threads"),
             ("differs", "log.retention.ms=5000"),
             ("differs", "broker.session.timeout.ms: 9000 here"),

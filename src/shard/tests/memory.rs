@@ -254,9 +254,10 @@ fn at_the_limit_of_transactional_producers_new_ones_wait_and_known_ones_stay_fen
                     coordinator_epoch: CoordinatorEpoch(5),
                     outcome: Abort,
                 };
-                state.on_marker(&marker, Offset::ZERO, at);
+                // A marker at the end of the empty log would void the verifications below.
+                state.on_marker(&marker, Offset(-1), at);
             }
-            state.on_committed(Offset(1));
+            state.on_committed(Offset::ZERO);
         };
         let now = context.clock().now();
         for partition in others.iter().chain([&fixture.partition]) {

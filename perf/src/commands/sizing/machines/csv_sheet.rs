@@ -54,11 +54,16 @@ pub fn parse(text: &str) -> Result<Sheet, Problem> {
         ));
     };
     let (header, body) = (&records[index], &records[index + 1..]);
-    let body: Vec<&Record> = body
+    let mut body: Vec<&Record> = body
         .iter()
         .filter(|record| !record.is_comment() && record.cells != header.cells)
         .collect();
     check_widths(header, &body)?;
+    let with_units = body.first().and_then(|first| with_units(header, first));
+    if with_units.is_some() {
+        body.remove(0);
+    }
+    let header = with_units.as_ref().unwrap_or(header);
     Ok(Sheet {
         title: title(&records[..index]),
         rows: body.iter().map(|record| cells(header, record)).collect(),
@@ -101,6 +106,22 @@ fn records(text: &str, separator: u8) -> Result<Vec<Record>, Problem> {
 fn clean(cell: &str) -> String {
     let words: Vec<&str> = cell.trim().trim_matches('"').split_whitespace().collect();
     words.join(" ")
+}
+
+/// If `next` is a row of units, returns the header with those units.
+fn with_units(header: &Record, next: &Record) -> Option<Record> {
+    let joined = |(index, name): (usize, &String)| {
+        let unit = next.cells.get(index).filter(|unit| !unit.is_empty());
+        unit.map(|unit| format!("{name} ({unit})"))
+            .filter(|joined| Header::parse(joined).is_some())
+            .unwrap_or_else(|| name.clone())
+    };
+    let cells: Vec<String> = header.cells.iter().enumerate().map(joined).collect();
+    let has_number = next.cells.concat().contains(|c: char| c.is_ascii_digit());
+    (!has_number && cells != header.cells).then_some(Record {
+        line: header.line,
+        cells,
+    })
 }
 
 /// An unquoted decimal comma adds a cell, which moves the following cells under the wrong headers.

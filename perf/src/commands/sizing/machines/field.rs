@@ -61,8 +61,9 @@ impl Field {
     pub fn amount(self, number: f64, unit: &str) -> Result<u64, QuantityError> {
         let text = format!("{number} {unit}");
         match self {
+            // Sizes are never in bits, so `Gb` is `GB` in title case.
             Self::Memory | Self::DiskSpace => {
-                quantity::bytes_with_unit(text.trim()).map(|size| size.0)
+                quantity::bytes_with_unit(&text.trim().replace('b', "B")).map(|size| size.0)
             }
             Self::DiskRate | Self::Nic => self.rate(text.trim()),
             _ => count(number, unit),
@@ -79,9 +80,13 @@ impl Field {
                     advice: "write MB/s for bytes or Mbit/s for bits",
                 })
             }
-            Self::DiskRate if text == lower => quantity::bytes_per_s(&text.to_ascii_uppercase()),
+            Self::DiskRate if text == lower || text.ends_with("/S") => {
+                quantity::bytes_per_s(&text.to_ascii_uppercase())
+            }
             Self::Nic if text.ends_with("BPS") => quantity::bytes_per_s(&lower),
-            Self::Nic if text != lower => quantity::bytes_per_s(&text.replace("b/s", "bit/s")),
+            Self::Nic if text != lower => {
+                quantity::bytes_per_s(&text.replace("/S", "/s").replace("b/s", "bit/s"))
+            }
             _ => quantity::bytes_per_s(text),
         }
     }

@@ -17,6 +17,9 @@ const MACHINES_MAX: usize = 2_000;
 /// A larger price is a typing error, and could overflow a sum.
 const PRICE_MAX: f64 = 1e12;
 
+/// A row that starts with one of these sums up the other rows.
+const SUMMARY_LABELS: [&str; 5] = ["total", "totals", "grand total", "sum", "average"];
+
 /// The message names the file and, if possible, the line and the column.
 #[derive(Debug, thiserror::Error)]
 #[error("--machines {0}")]
@@ -112,6 +115,13 @@ impl MachineList {
                     "Ignored the row '{}', which has only one value.",
                     note.text
                 ));
+                continue;
+            }
+            if let Some(label) = row.iter().find(|cell| !cell.is_blank())
+                && SUMMARY_LABELS.contains(&label.text.to_lowercase().trim_end_matches(':'))
+            {
+                list.warnings
+                    .push(format!("Ignored the row '{}'.", label.text));
                 continue;
             }
             let machine = list.machine(row, &headers, mark)?;

@@ -40,6 +40,8 @@ fn every_export_of_a_spreadsheet_gives_the_same_machine() {
         &format!("Machine, price list,,\n\n{PLAIN}# a comment, with a comma\n"),
         "Instance Type;vCPUs;RAM (GiB);Storage [GB];Disk throughput (MB/s);Network (Gb/s);Price (€/month)\n\
          big;16;64;7.500;1 200;12,5;1.277,50 €",
+        "Name,Cores,Memory (Gib),Disk (Tb),Disk Rate (Mb/S),Nic (Gb/S),Price Per Month\nbig,16,64,7.5,1200,12.5,1277.5",
+        "name,cores,memory,disk_space,disk_rate,nic,price\n,,GiB,TB,MB/s,Gbit/s,USD/month\nbig,16,64,7.5,1200,12.5,1277.5",
         "name,cpu,memory_gib,disk_tb,disk_mb_s,nic_gbps,usd_per_hour\nbig,16.0,64,7.5,\"1,200\",12.5,1.75",
         "Name|Type|Cores|Memory|Disk|Disk rate|Network|Price\nbig|general|16 vCPUs|64 GiB|2 x 3750 GB|1.2E+03 MB/s|12.5 Gigabit|$1.75 hourly",
     ] {
@@ -96,11 +98,12 @@ fn storage_and_traffic_prices_are_converted_to_gb() {
 
 #[test]
 fn whatever_is_ignored_is_reported() {
-    let text = "Offers of May\nname,memroy (GB),price_per_month\na,64,1\nwithout tax";
+    let text = "Offers of May\nname,memroy (GB),price_per_month\na,64,1\nwithout tax\nTotal,64,1";
     let list = MachineList::parse("a.csv", text).unwrap();
     assert_eq!(list.title.as_deref(), Some("Offers of May"));
     assert!(list.warnings[0].contains("'without tax'"));
-    assert!(list.warnings[1].contains("'memroy (GB)', did you mean 'memory'?"));
+    assert!(list.warnings[1].contains("'Total'") && list.machines.len() == 1);
+    assert!(list.warnings[2].contains("'memroy (GB)', did you mean 'memory'?"));
 }
 
 #[test]

@@ -27,7 +27,7 @@ pub fn reference_lines() -> Result<Vec<Value>, String> {
 pub fn at_full_scale(costs: &UnitCosts, disk_bytes_per_s: f64) -> Result<Value, String> {
     let load = format!(
         "--ingest=1Mmsg/s --message-size=1KB --disk-space=350TB --cores=16 --memory=64GB --request-size={BATCH_BYTES}B \
-         --disk-rate={disk_bytes_per_s:.0}B/s"
+         --disk-rate={disk_bytes_per_s:.0}B/s --racks=1"
     );
     let mut words: Vec<_> = load.split(' ').map(str::to_owned).collect();
     if costs.doubt.is_none() {

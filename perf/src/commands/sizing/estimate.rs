@@ -115,7 +115,7 @@ pub struct Cache {
 impl Cache {
     pub fn of(demand: &Demand, memory_bytes: u64, spread: &Spread) -> Self {
         let broker_bytes = memory_bytes / 2;
-        let appended = |ingest: u64| (ingest as f64 * spread.held_max()).round().max(1.0);
+        let appended = |ingest: u64| ingest as f64 * spread.held_max();
         // A consumer cannot read records that retention has deleted.
         let lag_seconds = |ingest: u64| {
             (broker_bytes as f64 / appended(ingest)).min(demand.retention_s.value as f64)
@@ -221,7 +221,7 @@ impl Estimate {
             }
             (Some(_), _) if target.is_met(&constraints, &spread) => (None, Vec::new()),
             (Some(_), None) => {
-                let problem = too_few(&constraints, &spread, target, needed.brokers);
+                let problem = too_few(&demand, &constraints, &spread, target, needed.brokers);
                 (Some(problem), Vec::new())
             }
             (_, Some(Obstacle { problem, remedies })) => (
@@ -416,7 +416,13 @@ fn impossible(spread: &Spread) -> String {
 }
 
 /// What `--brokers` lacks.
-fn too_few(constraints: &[Constraint], spread: &Spread, target: Target, needed: u64) -> String {
+fn too_few(
+    demand: &Demand,
+    constraints: &[Constraint],
+    spread: &Spread,
+    target: Target,
+    needed: u64,
+) -> String {
     let survives = |failure| {
         let utilisation_max = Percent::ALL;
         Target {
@@ -440,8 +446,14 @@ fn too_few(constraints: &[Constraint], spread: &Spread, target: Target, needed: 
     } else {
         "spreads unevenly"
     };
+    let is_space = target.tightest(constraints, spread).0.resource == Resource::DiskSpace;
+    let assumed = if is_space && demand.retention_s.source == Source::Default {
+        " for the default retention"
+    } else {
+        ""
+    };
     format!(
-        "--brokers {brokers} {verdict}: the cluster {lack}. You need {}.",
+        "--brokers {brokers} {verdict}{assumed}: the cluster {lack}. You need {}.",
         notation::count(needed)
     )
 }

@@ -218,6 +218,11 @@ fn limiting_resource(estimate: &Estimate) -> String {
         Some(Source::Default) => format!(" (assumed; set {})", binding.flag()),
         _ => String::new(),
     };
+    let broker = if estimate.answer.remedies.is_empty() {
+        "broker".to_owned()
+    } else {
+        format!("of {} brokers", count(estimate.chosen_brokers.value))
+    };
     let after_failure = constraint
         .utilisation_rack_lost
         .or(constraint.utilisation_one_lost)
@@ -225,7 +230,7 @@ fn limiting_resource(estimate: &Estimate) -> String {
             format!(", and {} after a failure", share(used))
         });
     format!(
-        "Limiting resource: {}. The fullest broker uses {} of {}{assumed}{after_failure}.",
+        "Limiting resource: {}. The fullest {broker} uses {} of {}{assumed}{after_failure}.",
         binding.name(),
         share(constraint.utilisation),
         constraint.shown.broker_has

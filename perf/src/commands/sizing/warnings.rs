@@ -111,7 +111,7 @@ pub fn of_cluster(estimate: &Estimate, spread: &Spread) -> Vec<String> {
         ));
     }
     let lag_seconds = estimate.cache.lag_seconds_max_at_peak;
-    if lag_seconds < demand.cached_s.value.min(demand.retention_s.value) as f64 {
+    if lag_seconds.round() < demand.cached_s.value.min(demand.retention_s.value) as f64 {
         warnings.push(format!(
             "The default cache holds at most {} of the peak load, less than the {} of --cached. Add memory, or raise log.tail.cache.bytes.",
             seconds(lag_seconds),

@@ -4,8 +4,6 @@ use super::super::constraint::Resource;
 use super::{constraint, estimate_of, parse, sized, warns, words};
 use crate::output::columns::Columns;
 
-const TOO_LARGE: &str = "--ingest 1GB/s --retention 7d --disk-space 20TB";
-
 #[test]
 fn a_rack_with_one_broker_would_hold_a_replica_of_everything() {
     let load = "--ingest 100MB/s --retention 3d --disk-space 28TB --partitions 60 --racks 3";
@@ -19,7 +17,7 @@ fn a_rack_with_one_broker_would_hold_a_replica_of_everything() {
 
 #[test]
 fn a_load_for_more_than_64_brokers_has_no_plan_and_each_remedy_gives_one() {
-    let answer = estimate_of(TOO_LARGE).answer;
+    let answer = estimate_of("--ingest 1GB/s --retention 7d --disk-space 20TB").answer;
     assert_eq!((answer.brokers, answer.brokers_needed), (None, 132));
     assert!(answer.problem.unwrap().contains("at most 64"));
     let [disk, retention, split] = &answer.remedies[..] else {
@@ -132,9 +130,12 @@ fn the_answer_is_in_the_first_15_lines_of_the_text_and_leads_the_page_and_the_js
     let doubts = "--ingest 1GB/s --disk-space 350TB --racks 2 --headroom 40% --memory 8GB --batch-bytes 1KB --brokers 5";
     for (line, first) in [
         ("--ingest 1GB/s --disk-space 350TB", "You need 10 brokers"),
-        (TOO_LARGE, "No cluster can carry this load"),
         (
-            "--ingest 1GB/s --disk-space 20TB --brokers 7 --racks 2",
+            "--ingest 1GB/s --disk-space 20TB --partitions 63",
+            "No cluster can carry this load",
+        ),
+        (
+            "--ingest 1GB/s --disk-space 20TB --partitions 63 --brokers 7 --racks 2",
             "No cluster",
         ),
         (doubts, "--brokers 5 is too few"),
@@ -151,6 +152,6 @@ fn the_answer_is_in_the_first_15_lines_of_the_text_and_leads_the_page_and_the_js
         let page = sizing.html();
         assert!(page.find(first).unwrap() < page.find("<h2>").unwrap());
     }
-    let json = serde_json::to_string(&estimate_of(TOO_LARGE)).unwrap();
+    let json = serde_json::to_string(&estimate_of("--brokers 3")).unwrap();
     assert!(json.find("\"answer\"").unwrap() < json.find("\"demand\"").unwrap());
 }

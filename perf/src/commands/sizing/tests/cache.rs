@@ -21,7 +21,10 @@ fn load<'a>(more: &[&'a str]) -> Vec<&'a str> {
 
 fn lag_seconds(more: &[&str]) -> (f64, f64) {
     let cache = estimate(&load(more)).cache;
-    (cache.lag_seconds_max, cache.lag_seconds_max_at_peak)
+    (
+        cache.lag_seconds_max.round(),
+        cache.lag_seconds_max_at_peak.round(),
+    )
 }
 
 #[test]

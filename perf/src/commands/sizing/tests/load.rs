@@ -79,7 +79,14 @@ fn each_constraint_is_its_formula() {
 
 #[test]
 fn disk_space_binds_when_disks_are_small() {
-    let estimate = estimate(&["--ingest", "1GB/s", "--disk-space", "20TB"]);
+    let estimate = estimate(&[
+        "--ingest",
+        "1GB/s",
+        "--disk-space",
+        "20TB",
+        "--partitions",
+        "63",
+    ]);
     assert_eq!(estimate.binding, Resource::DiskSpace);
     assert_eq!(
         constraint(&estimate, Resource::DiskSpace).brokers_at_full,
@@ -109,7 +116,7 @@ fn many_partitions_bind_and_take_memory() {
     let partitions = estimate(&with(&["--partitions", "100000"]));
     assert_eq!(partitions.binding, Resource::Partitions);
     assert_eq!(partitions.brokers.at_full, 75);
-    let memory = estimate(&with(&["--memory", "1GB"]));
+    let memory = estimate(&with(&["--memory", "4GB"]));
     assert_eq!(memory.binding, Resource::Memory);
 }
 

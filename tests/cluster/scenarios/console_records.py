@@ -41,10 +41,12 @@ class Secured:
         self.properties = dict(line.split("=", 1) for line in (cluster.folder / "librdkafka.properties").read_text().splitlines())
 
     def corelog(self, line):
-        return run(self.cluster.binary, *line.split(), f"--timeout={WAIT_S}s", "--command-config", self.cluster.folder / "client.properties")
+        login = ["--command-config", self.cluster.folder / "client.properties"]
+        return run(self.cluster.binary, *line.split(), f"--timeout={WAIT_S}s", *login)
 
     def producer(self, **settings):
-        return Producer(self.properties | {"enable.idempotence": True} | {name.replace("_", "."): value for name, value in settings.items()})
+        dotted = {name.replace("_", "."): value for name, value in settings.items()}
+        return Producer(self.properties | {"enable.idempotence": True} | dotted)
 
     def get(self, path, user="admin", node=1):
         password = self.properties["sasl.password"] if user == "admin" else PASSWORD
@@ -145,7 +147,8 @@ def the_viewer_needs_read_on_the_topic(secured, folder):
     def is_refused(topic):
         """The super user reads the topic first, so that a cache would have its records."""
         assert secured.page(topic)["records"]
-        return [secured.get(f"{prefix}/topics/{topic}/records", user)[0] for prefix in ("", "/api") for user in ("ann", None)] == [403, 401] * 2
+        paths = [f"{prefix}/topics/{topic}/records" for prefix in ("", "/api")]
+        return [secured.get(path, user)[0] for path in paths for user in ("ann", None)] == [403, 401] * 2
 
     secured.corelog("acl add --principal User:ann --cluster --operation Describe")
     secured.corelog("acl add --principal User:ann --topic orders --operation Describe")

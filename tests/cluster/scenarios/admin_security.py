@@ -31,6 +31,7 @@ def the_console_shows_only_what_the_acls_allow(binary, folder):
     context = ssl.create_default_context(cafile=authority.certificate)
     settings = [*tls_settings(authority), AUTHORIZER, "super.users=User:root;User:ANONYMOUS", "admin.security.protocol=SASL_SSL"]
     settings += ["listener.name.admin.sasl.enabled.mechanisms=PLAIN", f"listener.name.admin.plain.sasl.jaas.config={USERS}"]
+    settings += ["admin.records.visible=true"]
     with LocalCluster(binary, folder / "cluster", 1, settings) as cluster:
 
         def corelog(*words):
@@ -68,6 +69,9 @@ def the_console_shows_only_what_the_acls_allow(binary, folder):
         assert ann("/api/topics/private") == ann("/api/topics/missing") and ann("/api/topics/private")[0] == 403
         assert [ann(path)[0] for path in ("/api/topics/shown/hot", "/api/group?id=g")] == [403, 403]
         assert json.loads(get(cluster, "/api/topics/private", context, "root:root:secret")[1])["configs"]
+        assert [ann(f"{prefix}/topics/shown/records")[0] for prefix in ("", "/api")] == [403, 403]
+        allow("read", "--topic", "shown")
+        until("Read gives access to the records", lambda: ann("/api/topics/shown/records")[0] == 200)
         assert "ann-secret" not in cluster.path(1, "broker.log").read_text()
 
 

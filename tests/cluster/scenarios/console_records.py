@@ -10,6 +10,7 @@ import ssl
 import time
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
 from confluent_kafka import Producer
 from harness.browser import Browser
 from harness.command_line import CommandLine
@@ -17,6 +18,8 @@ from harness.local_cluster import WAIT_S, LocalCluster, run, until
 from harness.secured import AUTHORIZER
 
 from .console import Console
+
+pytestmark = [pytest.mark.long]
 
 SETTINGS = [
     f"cores={min(os.sched_getaffinity(0))}",

@@ -95,6 +95,7 @@ struct Step {
     produce_requests_per_s: Option<f64>,
     #[serde(default)]
     unsent_records: u64,
+    generator: Option<Generator>,
     #[serde(default)]
     workers: Vec<Worker>,
     seconds: Option<f64>,
@@ -105,6 +106,12 @@ struct Step {
     /// Of all replicas together, including journal writes.
     write_amplification: Option<f64>,
     cpu: Cpu,
+}
+
+#[derive(Deserialize)]
+struct Generator {
+    /// False if its own lag was a large part of the latency. Only a step with a fixed rate can be invalid.
+    valid: bool,
 }
 
 #[derive(Deserialize)]
@@ -157,9 +164,15 @@ impl Step {
             self.seconds
                 .is_some_and(|seconds| busy_s >= THREAD_USED_UP * seconds)
         };
-        if generators
-            .flat_map(|process| &process.threads)
-            .any(is_used_up)
+        // On a busy machine, the generator can fall behind without using much CPU.
+        let lagged = self
+            .generator
+            .as_ref()
+            .is_some_and(|generator| !generator.valid);
+        if lagged
+            || generators
+                .flat_map(|process| &process.threads)
+                .any(is_used_up)
         {
             RunLimit::Generator
         } else {

@@ -125,6 +125,18 @@ fn the_cpu_of_a_replicated_run_is_planned_in_full() {
 }
 
 #[test]
+fn a_rate_that_a_lagging_generator_missed_is_not_the_limit_of_the_broker() {
+    let mut behind = offered(10.0, 8.0);
+    assert_eq!(reached(&behind), Some(8_000_000));
+    behind["steps"][0]["generator"] = json!({"valid": false});
+    assert_eq!(reached(&behind), None);
+    assert!(warns(
+        &from(&behind, "--brokers 3"),
+        "generator was the limit"
+    ));
+}
+
+#[test]
 fn invalid_latencies_do_not_prevent_sizing() {
     let mut late = offered(10.0, 10.0);
     late["steps"][0]["generator"] = json!({"valid": false, "reason": "it was 5 ms late"});

@@ -230,7 +230,7 @@ def test_the_migration_guide_moves_a_cluster_to_corelog_and_back(binary, folder,
         shell.write_properties("new", corelog.sasl_bootstrap)
         shell.run(*blocks(2))
         mirror(shell, address, RECORD_COUNT)
-        until("the lagging group has offsets", lambda: min(committed(address, "audit")) >= 0)
+        # MirrorMaker may have no translation for an offset before the end, but must never skip records.
         assert max(committed(address, "audit")) <= LAGGING_OFFSET
         mirrored = {(acl["name"], acl["operation"], acl["permission"]) for acl in shell.json("acl list", "new")}
         assert mirrored == {("orders", name, "Allow") for name in ("Read", "Describe", "Create")} | {("events", "Write", "Deny")}

@@ -8,7 +8,6 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 
-use super::node_metrics::escape_label;
 use corelog_controller::{ClusterView, ClusterWatch, HealingState};
 use corelog_metadata::{BrokerFault, Member, Seat};
 
@@ -116,7 +115,7 @@ impl ClusterFigures {
         let hangs = faults
             .iter()
             .any(|entry| (entry.node, entry.fault) == (view.node, BrokerFault::DiskHangs));
-        let directory = escape_label(&health.directory());
+        let directory = health.directory();
         ConstGauge::new(u64::from(hangs)).encode(family.encode_family(&[("directory", directory)])?)
     }
 }

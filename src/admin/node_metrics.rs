@@ -40,7 +40,7 @@ impl Collector for NodeMetrics {
             encoder.encode_descriptor("corelog_node_info", help, None, MetricType::Gauge)?;
         let labels = [
             ("node", self.node_id.to_string()),
-            ("rack", escape_label(&self.rack)),
+            ("rack", self.rack.clone()),
         ];
         ConstGauge::new(1_u64).encode(family.encode_family(&labels)?)?;
         let gauges = [
@@ -62,14 +62,6 @@ impl Collector for NodeMetrics {
         }
         Ok(())
     }
-}
-
-/// The encoder does not escape label values.
-pub(super) fn escape_label(value: &str) -> String {
-    value
-        .replace('\\', "\\\\")
-        .replace('"', "\\\"")
-        .replace('\n', "\\n")
 }
 
 #[cfg(test)]

@@ -20,7 +20,7 @@ const BATCH_PAYLOAD_BYTES: u64 =
 
 /// Each run takes this share of the load's duration, within the limits below.
 const RUN_SHARE: f64 = 0.04;
-const RUN_S_MIN: f64 = 1.0;
+const RUN_S_MIN: f64 = 2.0;
 const RUN_S_MAX: f64 = 10.0;
 
 /// At a lower rate, a short run holds too few of the largest batches.

@@ -301,21 +301,28 @@ impl<'a> Steps<'a> {
             measured,
             in_sync_after_s: began.elapsed().as_secs_f64(),
         });
-        self.poll("electing the preferred leaders", || {
-            for topic in &survey.plan.topics {
-                survey
-                    .cluster
-                    .elect_preferred_leaders(&topic.name, topic.partitions)
-                    .ok()?;
+        self.restore_leaders()
+    }
+
+    fn restore_leaders(&self) -> Result<(), StepError> {
+        let Survey { cluster, plan, .. } = self.survey;
+        eprintln!("electing the preferred leaders");
+        let is_restored =
+            |state: &PartitionState| state.leader == state.replicas[0] && is_in_sync(state);
+        let mut last_error = None;
+        let restored = self.poll("electing the preferred leaders", || {
+            let mut is_done = true;
+            for (topic, states) in plan.topics.iter().zip(self.states()?) {
+                if !states.iter().all(is_restored) {
+                    last_error = cluster
+                        .elect_preferred_leaders(&topic.name, topic.partitions)
+                        .err();
+                    is_done = false;
+                }
             }
-            let is_restored =
-                |state: &PartitionState| state.leader == state.replicas[0] && is_in_sync(state);
-            self.states()?
-                .iter()
-                .flatten()
-                .all(is_restored)
-                .then_some(())
-        })
+            is_done.then_some(())
+        });
+        restored.map_err(|error| last_error.map_or(error, StepError::Client))
     }
 
     fn audit(&mut self) -> Result<(), StepError> {

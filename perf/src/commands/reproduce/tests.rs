@@ -217,7 +217,8 @@ fn the_report_has_every_line_of_the_estimate_the_sizing_and_the_clocks() {
         "ingest 1 GB/s 1 GB/s 1 GB/s",
         "brokers at 500 MB/s each 6 6.24 6.24",
         "disk space per broker 350 TB 350 TB 350 TB",
-        "reference disk 500 MB/s 7 ",
+        "reference disk 500 MB/s",
+        " 7 disk bandwidth",
         "off by up to 0.25 ms",
         "Killed: broker 3, broker 6.",
     ] {

@@ -4,7 +4,7 @@
 //! Owns: which versions are spoken, and the few APIs that a load needs; connections are those of the product's own
 //! client, which knows nothing of this broker or that. Must never know: what the load is. Runs on:
 //! the thread that calls it. Every API is spoken in a version before "flexible" ones, which all brokers since
-//! Kafka 2.1 serve. Only transactions of version 2 need later ones.
+//! Kafka 2.1 serve. Only transactions of version 2 and leader elections need later ones.
 
 pub mod batches;
 pub mod cluster;

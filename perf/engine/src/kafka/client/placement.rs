@@ -60,7 +60,7 @@ impl Cluster {
             .with_topic_partitions(Some(vec![asked]))
             .with_timeout_ms(ADMIN_TIMEOUT_MS);
         let mut controller = self.open_controller()?;
-        let response = controller.call(&request, 0, 1)?;
+        let response = controller.call(&request, 2, 2)?;
         controller.refuse_error(ApiKey::ElectLeaders, response.error_code, None)
     }
 }

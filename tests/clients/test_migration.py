@@ -219,7 +219,7 @@ def test_the_migration_guide_moves_a_cluster_to_corelog_and_back(binary, folder,
     shell.write_properties("old", f"127.0.0.1:{login}")
     shell.write_properties("viewer", f"127.0.0.1:{login}", "viewer")
     (shell.folder / "server.properties").write_text(kafka.config_path.read_text())
-    kafka.start()
+    kafka.spawn()
     try:
         fill_kafka(shell, on_kafka)
         check_kafka(shell, on_kafka, kafka)

@@ -140,25 +140,17 @@ fn needs_escape(character: char) -> bool {
 
 /// Each row has its position, its bytes in hexadecimal, and those of them that are printable ASCII.
 fn hex_dump(bytes: &[u8]) -> String {
-    const DIGITS: &[u8; 16] = b"0123456789abcdef";
     let width = 3 * bytes.len().min(HEX_ROW_BYTES);
-    let mut dump = String::with_capacity(5 * bytes.len());
-    for (index, row) in bytes.chunks(HEX_ROW_BYTES).enumerate() {
-        // A page can have a million bytes, so they do not go through the formatter one by one.
-        let (mut hex, mut ascii) = ([b' '; 3 * HEX_ROW_BYTES], [b'.'; HEX_ROW_BYTES]);
-        for (column, &byte) in row.iter().enumerate() {
-            hex[3 * column] = DIGITS[usize::from(byte >> 4)];
-            hex[3 * column + 1] = DIGITS[usize::from(byte & 15)];
-            if matches!(byte, b' '..=b'~') {
-                ascii[column] = byte;
-            }
+    let rows = bytes.chunks(HEX_ROW_BYTES).enumerate().map(|(index, row)| {
+        let (mut hex, mut ascii) = (String::new(), String::new());
+        for byte in row {
+            let _infallible = write!(hex, "{byte:02x} ");
+            let is_printable = matches!(byte, b' '..=b'~');
+            ascii.push(if is_printable { char::from(*byte) } else { '.' });
         }
-        let hex = String::from_utf8_lossy(&hex[..width]);
-        let ascii = String::from_utf8_lossy(&ascii[..row.len()]);
-        let _infallible = writeln!(dump, "{:05x}  {hex} |{ascii}|", index * HEX_ROW_BYTES);
-    }
-    dump.pop();
-    dump
+        format!("{:05x}  {hex:width$} |{ascii}|", index * HEX_ROW_BYTES)
+    });
+    rows.collect::<Vec<_>>().join("\n")
 }
 
 #[cfg(test)]

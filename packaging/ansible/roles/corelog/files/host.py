@@ -51,7 +51,8 @@ INSTALLED_FILES = (
     "share/*/*/corelog*",
     "share/zsh/*/_corelog*",
 )
-# The limit of `corelog-perf reproduce`, which is below the default log.dirs.high.watermark.
+UNIT_DIRECTORIES = ("/etc/systemd/system", "/run/systemd/system", "/run/systemd/transient", "/lib/systemd/system")
+# Leaves a margin below the default log.dirs.high.watermark.
 DISK_USED_MAX = 0.9
 INSTALLATION_BYTES = 300e6
 KILL_WAIT_S = WORKER_WAIT_S = 60
@@ -173,6 +174,12 @@ def host_and_port(endpoint: str) -> tuple[str, int]:
     return host.strip("[]"), int(port)
 
 
+def resolve(host: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address:
+    """Prefers IPv4, because a host's own name often has a link-local IPv6 address as well."""
+    found = [ipaddress.ip_address(str(entry[4][0]).partition("%")[0]) for entry in socket.getaddrinfo(host, None)]
+    return min(found, key=lambda address: address.version)
+
+
 def birth(pid: int) -> str | None:
     """Distinguishes a process from any later one with its pid. None once all of its threads have exited."""
     try:
@@ -289,12 +296,12 @@ def endpoint_problems(request: Request) -> Iterator[str]:
     advice = "set corelog_address to an IP address of this host that the other hosts reach"
     for host, port in map(host_and_port, request.endpoints.values()):
         try:
-            family, _, _, _, address = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)[0]
+            address = resolve(host)
             # Debian resolves a host's own name to 127.0.1.1.
-            if ipaddress.ip_address(address[0]).is_loopback and not request.alone:
+            if address.is_loopback and not request.alone:
                 yield f"{host} is a loopback address here; {advice}"
                 return
-            socket.create_server(address, family=family).close()
+            socket.create_server((str(address), port), family=socket.AF_INET6 if address.version == 6 else socket.AF_INET).close()
         except OSError as error:
             if error.errno != errno.EADDRINUSE:
                 yield f"cannot listen on {host}: {error.strerror}; {advice}"
@@ -305,7 +312,9 @@ def endpoint_problems(request: Request) -> Iterator[str]:
 def new_host_problems(request: Request) -> Iterator[str]:
     data = Path(request.data_dir)
     patterns = [f"{prefix}/{name}" for prefix in ("/usr", "/usr/local") for name in INSTALLED_FILES]
-    patterns += [str(CONFIG.parent), "/etc/systemd/system/corelog.service*", "/var/lib/dpkg/info/corelog.list"]
+    patterns += [str(CONFIG.parent), "/var/lib/dpkg/info/corelog.list"]
+    # Later steps stop and kill the unit by its name, wherever it is defined.
+    patterns += [f"{folder}/corelog.service*" for folder in UNIT_DIRECTORIES]
     found = [path for pattern in patterns for path in glob.glob(pattern)]
     if request.is_broker and entries(HOME) and HOME not in (data, *data.parents):
         found.append(str(HOME))
@@ -416,13 +425,17 @@ def start_broker(request: Request, record: Record) -> None:
 
 def start_worker(request: Request, record: Record) -> None:
     worker, endpoint = Process(record, "worker"), request.endpoints["worker"]
+    # The worker's --listen accepts no host name.
+    host, port = host_and_port(endpoint)
+    address = resolve(host)
+    listen = f"[{address}]:{port}" if address.version == 6 else f"{address}:{port}"
 
     def is_listening() -> bool:
-        with contextlib.suppress(OSError), socket.create_connection(host_and_port(endpoint), POLL_S):
+        with contextlib.suppress(OSError), socket.create_connection((str(address), port), POLL_S):
             return True
         return False
 
-    worker.start([request.program("corelog-perf"), "worker", "--listen", endpoint])
+    worker.start([request.program("corelog-perf"), "worker", "--listen", listen])
     if not (wait_until(lambda: not worker.is_running() or is_listening(), WORKER_WAIT_S) and worker.is_running()):
         raise Failure(f"the worker does not listen on {endpoint}:\n{worker.log(FAILURE_LOG_LINES)}")
 

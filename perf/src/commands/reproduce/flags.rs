@@ -8,6 +8,7 @@ use corelog_client::security::SecurityArguments;
 
 use crate::input::{bootstrap, quantity};
 use crate::probe::broker_metrics::MetricsUrl;
+use crate::results::report::provenance::{HIDDEN, without_secret};
 
 const RATE_BYTES_PER_S_MIN: u64 = 1_000_000;
 const DURATION_MIN: Duration = Duration::from_secs(20);
@@ -59,6 +60,24 @@ pub struct ReproduceArgs {
     pub out: Option<PathBuf>,
     #[command(flatten)]
     pub security: SecurityArguments,
+}
+
+impl ReproduceArgs {
+    /// The shell commands are hidden whole, because they can hold a secret in any form.
+    pub fn argv_without_secrets(&self) -> Vec<String> {
+        let is_command_flag = |word: &str| matches!(word, "--kill-command" | "--restart-command");
+        let mut words = Vec::new();
+        let mut is_command = false;
+        for word in &self.argv {
+            words.push(match word.split_once('=') {
+                _ if is_command => HIDDEN.to_owned(),
+                Some((flag, _)) if is_command_flag(flag) => format!("{flag}={HIDDEN}"),
+                _ => without_secret(word),
+            });
+            is_command = is_command_flag(word.as_str());
+        }
+        words
+    }
 }
 
 fn rate(text: &str) -> Result<u64, String> {

@@ -20,7 +20,6 @@ use super::survey::Survey;
 use crate::input::interrupt::Interrupt;
 use crate::kafka::client::connection::security;
 use crate::kafka::client::placement::PartitionState;
-use crate::results::report::provenance::without_secret;
 use crate::results::report::write_json;
 
 /// Shares of the planned duration: the measured windows, and the time before each in which clients find their leaders and send what
@@ -60,8 +59,7 @@ impl<'a> Steps<'a> {
         directory: &'a Path,
         interrupt: &'a Interrupt,
     ) -> Self {
-        let argv = flags.argv.iter().map(|word| without_secret(word)).collect();
-        let mut report = ReproduceReport::new(argv, survey.plan.clone());
+        let mut report = ReproduceReport::new(flags.argv_without_secrets(), survey.plan.clone());
         report.brokers = survey
             .brokers
             .values()

@@ -169,18 +169,33 @@ fn shares_disk(brokers: &BTreeMap<i32, Broker>) -> bool {
 }
 
 pub fn space_problems(plan: &Plan, machines: &[BrokerMachine], shares_disk: bool) -> Vec<String> {
-    let disk_count = if shares_disk { 1 } else { plan.brokers };
-    let needed_bytes =
-        plan.disk_bytes_per_s() * plan.seconds / disk_count as f64 + SPARE_DISK_BYTES;
+    let replica_count = usize::from(REPLICATION_FACTOR);
+    let racks: BTreeSet<_> = machines
+        .iter()
+        .map(|machine| machine.rack.as_ref())
+        .collect();
+    // Such a rack holds a whole replica of the load, however few brokers it has.
+    let has_replica_per_rack = racks.len() <= replica_count && !racks.contains(&None);
+    let needed_bytes = |machine: &BrokerMachine| {
+        let in_rack = machines.iter().filter(|other| other.rack == machine.rack);
+        let disk_count = if shares_disk {
+            1
+        } else if has_replica_per_rack {
+            plan.brokers.min(replica_count * in_rack.count())
+        } else {
+            plan.brokers
+        };
+        plan.disk_bytes_per_s() * plan.seconds / disk_count as f64 + SPARE_DISK_BYTES
+    };
     let short = machines
         .iter()
-        .filter(|machine| (machine.disk_available_bytes as f64) < needed_bytes);
+        .filter(|&machine| (machine.disk_available_bytes as f64) < needed_bytes(machine));
     let problem = |machine: &BrokerMachine| {
         format!(
             "broker {} has {:.1} GB of disk space available, but {:.1} GB are needed; lower --rate or --duration",
             machine.node_id,
             machine.disk_available_bytes as f64 / 1e9,
-            needed_bytes / 1e9
+            needed_bytes(machine) / 1e9
         )
     };
     short.map(problem).collect()

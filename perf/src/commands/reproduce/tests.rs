@@ -269,6 +269,28 @@ fn brokers_that_share_a_disk_need_room_for_all_replicas() {
 }
 
 #[test]
+fn a_broker_alone_in_one_of_three_racks_needs_room_for_a_whole_replica() {
+    let mut machines = machines(&["a", "a", "a", "b", "b", "c"], &[]);
+    for machine in &mut machines {
+        machine.disk_available_bytes = 150_000_000_000;
+    }
+    let problems = space_problems(&full_plan(), &machines, false);
+    assert_eq!(problems.len(), 1, "{problems:?}");
+    assert!(problems[0].starts_with("broker 6 "), "{problems:?}");
+}
+
+#[test]
+fn the_report_does_not_show_the_shell_commands() {
+    let mut flags = parse(&[]).unwrap();
+    let line = "--kill-command secret --rate 5MB/s --restart-command=pass=secret";
+    flags.argv = line.split(' ').map(str::to_owned).collect();
+    assert_eq!(
+        flags.argv_without_secrets().join(" "),
+        "--kill-command [hidden] --rate 5MB/s --restart-command=[hidden]"
+    );
+}
+
+#[test]
 fn brokers_whose_kill_command_failed_are_restarted_once() {
     let directory = tempfile::tempdir().unwrap();
     let log = directory.path().join("commands.log");

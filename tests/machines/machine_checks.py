@@ -20,7 +20,7 @@ from ssh_hosts import DATA, start_hosts, without_system_records
 SMALL_BROKER = {"cores": min(os.sched_getaffinity(0)), "log.tail.cache.bytes": 64 << 20, "log.journal.bytes": 16 << 20}
 # The hosts share a few cores with each other and with Ansible.
 PATIENT_BROKER = {"broker.session.timeout.ms": 6000, "controller.quorum.election.timeout.ms": 2000}
-SMALL_LOAD = ("--rate", "5MB/s", "--minutes", "1")
+SMALL_LOAD = ("--rate", "2MB/s", "--minutes", "2")
 UNUSED_ADDRESS = address(99)
 
 

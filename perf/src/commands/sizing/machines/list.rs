@@ -200,12 +200,18 @@ impl MachineList {
         let not_a_price = || format!("'{text}' is not a price; use a value such as 1200 or $0.08");
         let number = number::split(text).ok_or_else(not_a_price)?;
         let (own, others) = PriceUnit::parse(&format!("{} {}", number.before, number.after));
+        let unit = own.or(&PriceUnit::parse(&header.unit).0);
+        // English spreadsheets format a monthly price as `$1,200`. An hourly price can have three decimals.
+        let has_thousands = header.field == Field::Price
+            && unit.periods_per_month.is_some_and(|count| count <= 1.0)
+            && matches!(number.before, "$" | "£")
+            && !number.digits.contains('.');
+        let mark = if has_thousands { mark.or_point() } else { mark };
         let value = mark.read(number.digits)?;
         // Accountants write a negative amount in parentheses.
         if !others.is_empty() || number.before.contains(['-', '−', '(']) || value > PRICE_MAX {
             return Err(not_a_price());
         }
-        let unit = own.or(&PriceUnit::parse(&header.unit).0);
         self.use_currency(unit.currency)?;
         let per_gb = unit.bytes.map(|bytes| value * 1e9 / bytes as f64);
         match (header.field, per_gb, unit.periods_per_month) {

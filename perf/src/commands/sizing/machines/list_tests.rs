@@ -53,6 +53,14 @@ fn every_export_of_a_spreadsheet_gives_the_same_machine() {
 }
 
 #[test]
+fn a_monthly_price_in_dollars_may_have_a_thousands_separator() {
+    let text = "name,price_per_month\nbig,\"$1,200\"\n";
+    let list = MachineList::parse("a.csv", text).unwrap();
+    assert_eq!(list.machines[0].price_per_month.round() as u64, 1_200);
+    assert!(error("a.csv", &text.replace("month", "hour")).contains("is ambiguous"));
+}
+
+#[test]
 fn a_file_in_utf16_or_windows_1252_loads() {
     let text = PLAIN.replace("1277.5", "€1277.5");
     let utf16: Vec<u8> = format!("\u{feff}{text}")

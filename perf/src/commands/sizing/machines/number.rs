@@ -73,6 +73,14 @@ impl DecimalMark {
         }
     }
 
+    /// The point, unless the other numbers show the comma.
+    pub fn or_point(self) -> Self {
+        Self {
+            shown_by_other_numbers: self.shown_by_other_numbers.or(Some('.')),
+            ..self
+        }
+    }
+
     pub fn read(self, digits: &str) -> Result<f64, String> {
         match MARKS.map(|mark| read_with(digits, mark)) {
             [None, None] => Err(format!("'{digits}' is not a number")),

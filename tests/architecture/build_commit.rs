@@ -1,6 +1,5 @@
 //! The commit that the build scripts put into the programs.
 
-#[allow(dead_code)]
 #[path = "../../packaging/source_commit.rs"]
 mod source_commit;
 
@@ -9,6 +8,9 @@ use std::path::Path;
 use std::process::Command;
 
 use source_commit::{checked_out, head_files, is_commit, version_with};
+
+// Only the build scripts call it.
+const _: fn(&Path, &[&str]) = source_commit::emit;
 
 fn git(folder: &Path, arguments: &str) -> String {
     let output = Command::new("git")

@@ -12,14 +12,12 @@ from pathlib import Path
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 from harness.apache_kafka import ApacheKafka
-from harness.config_probe import TOPIC, ConfigProbe
 from harness.ports import reserve
 from harness.schema_wire import SchemaWire
 from harness.suite import CACHE, CHECKOUT
 
 PAGE = (CHECKOUT / "docs/migration.md").read_text()
 WAIT_S = 300
-TOPIC_SOURCE = 1
 PLAIN = "org.apache.kafka.common.security.plain.PlainLoginModule required"
 SECURITY = [
     "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
@@ -124,14 +122,16 @@ def committed(bootstrap, group):
         return [partition.offset for partition in consumer.committed([TopicPartition("orders", 0), TopicPartition("orders", 1)], WAIT_S)]
 
 
-def own_configs(bootstrap, topic):
-    with SchemaWire(bootstrap) as wire:
-        return {name: entry.value for name, entry in ConfigProbe(wire).describe((TOPIC, topic)).items() if entry.source == TOPIC_SOURCE}
+def own_configs(shell, topic):
+    entries = shell.json(f"config describe --topic {topic}", "new")
+    return {entry["name"]: entry["value"] for entry in entries if entry["source"] == "DYNAMIC_TOPIC_CONFIG"}
 
 
 def set_request_quota(bootstrap, percentage):
+    operation = {"Key": "request_percentage", "Value": percentage or 0.0, "Remove": percentage is None}
+    entry = {"Entity": [{"EntityType": "user", "EntityName": "bob"}], "Ops": [operation]}
     with SchemaWire(bootstrap) as wire:
-        assert ConfigProbe(wire).alter_quotas({"user": "bob"}, {"request_percentage": percentage}) == 0
+        assert wire.ask("AlterClientQuotas", {"Entries": [entry]})["Entries"][0]["ErrorCode"] == 0
 
 
 def subjects(report, verdict):
@@ -196,16 +196,15 @@ def mirror(shell, target, record_count):
         print(*(line for line in (shell.folder / "mm2.log").read_text().splitlines() if re.search(r" (WARN|ERROR) ", line)), sep="\n")
     assert len(shell.records("orders", "new")) == 2 * record_count
     assert shell.records("orders", "new") == shell.records("orders", "old")
-    assert own_configs(target, "orders").items() >= {"retention.ms": "-1", "preallocate": "true"}.items()
+    assert own_configs(shell, "orders").items() >= {"retention.ms": "-1", "preallocate": "true"}.items()
 
 
-def move_clients(shell, target):
+def move_clients(shell):
     """Step 5."""
     shell.run(*blocks(5))
     until("the ACLs are copied", lambda: all(acl in shell.json("acl list", "new") for acl in shell.json("acl list", "old")))
     until("the quotas are copied", lambda: shell.json("quota list", "new") == shell.json("quota list", "old"))
-    for topic, configs in CONFIGS.items():
-        assert own_configs(target, topic).items() >= configs.items()
+    until("the configs are copied", lambda: all(own_configs(shell, topic).items() >= configs.items() for topic, configs in CONFIGS.items()))
 
 
 @pytest.mark.long
@@ -235,7 +234,7 @@ def test_the_migration_guide_moves_a_cluster_to_corelog_and_back(binary, folder,
         mirrored = {(acl["name"], acl["operation"], acl["permission"]) for acl in shell.json("acl list", "new")}
         assert mirrored == {("orders", name, "Allow") for name in ("Read", "Describe", "Create")} | {("events", "Write", "Deny")}
         assert shell.json("quota list", "new") == []
-        move_clients(shell, address)
+        move_clients(shell)
         assert shell.json("acl list", "new") == shell.json("acl list", "old")
         assert shell.run("corelog topic list --command-config old.properties | cut -d ' ' -f 1") == topics_of_kafka
 
@@ -245,7 +244,7 @@ def test_the_migration_guide_moves_a_cluster_to_corelog_and_back(binary, folder,
         delete, swap = blocks(6)
         shell.run(delete + delete.replace("orders", "events") + swap)
         mirror(shell, kafka.bootstrap, RECORD_COUNT + 1)
-        move_clients(shell, kafka.bootstrap)
+        move_clients(shell)
         on_kafka.produce("third", 1)
         assert on_kafka.consume("billing", 2) == ["third-0"] * 2
     finally:

@@ -129,11 +129,12 @@ def a_reproduction_survives_its_kills_and_restores_the_hosts(site):
     assert set(report["stretches"]["whole"]["measured"]) == {"1", "2", "3"}
     assert [load["audit"]["outcome"] for load in report["loads"].values()] == ["passed"] * 3
     assert [worker["address"] for worker in report["workers"]] == [f"{site.load.address}:9096"]
-    killed = {node for stretch in report["stretches"].values() for node in stretch["down"]}
+    (restarted,), (in_lost_rack,) = (report["stretches"][name]["down"] for name in ("one killed", "rack lost"))
     for number in (1, 2, 3):
         assert "io_uring" in (site.out / f"hosts/broker-{number}.preflight.txt").read_text()
         log = (site.out / f"hosts/broker-{number}.log").read_text()
-        assert log.count(" ready: ") == 1 + (number in killed), log
+        # The clean-up does not wait until the restarted rack is ready.
+        assert log.count(" ready: ") in {restarted: [2], in_lost_rack: [1, 2]}.get(number, [1]), log
     site.assert_restored(before)
 
 

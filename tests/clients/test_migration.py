@@ -67,7 +67,9 @@ class Shell:
     def attempt(self, commands):
         environment = os.environ | {"PATH": f"{self.folder}/bin:{os.environ['PATH']}"}
         command = ["bash", "-e", "-o", "pipefail", "-c", commands]
-        return subprocess.run(command, cwd=self.folder, env=environment, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=WAIT_S)
+        return subprocess.run(
+            command, cwd=self.folder, env=environment, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=WAIT_S
+        )
 
     def run(self, commands, code=0):
         done = self.attempt(commands)
@@ -86,14 +88,21 @@ class Shell:
         """In the order of each partition, without what mirroring changes."""
         done = self.attempt(f"corelog consume {topic} --until-end --isolation read_committed --json --command-config {side}.properties")
         records = [json.loads(line) for line in done.stdout.splitlines()]
-        return sorted(([record[name] for name in ("partition", "timestamp_ms", "key", "value", "headers")] for record in records), key=lambda r: r[0])
+        return sorted(
+            ([record[name] for name in ("partition", "timestamp_ms", "key", "value", "headers")] for record in records), key=lambda r: r[0]
+        )
 
 
 class Application:
     """The clients of the user alice, who needs her password and her ACLs."""
 
     def __init__(self, bootstrap):
-        login = {"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "SCRAM-SHA-256", "sasl.username": "alice", "sasl.password": "wonderland"}
+        login = {
+            "security.protocol": "SASL_PLAINTEXT",
+            "sasl.mechanism": "SCRAM-SHA-256",
+            "sasl.username": "alice",
+            "sasl.password": "wonderland",
+        }
         self.configs = {"bootstrap.servers": bootstrap, **login}
 
     def produce(self, label, count, commit=True):
@@ -102,7 +111,9 @@ class Application:
         producer.begin_transaction()
         for number in range(count):
             for partition in (0, 1):
-                producer.produce("orders", f"{label}-{number}", f"key-{number}", partition, timestamp=1_000_000 + number, headers={"from": label})
+                producer.produce(
+                    "orders", f"{label}-{number}", f"key-{number}", partition, timestamp=1_000_000 + number, headers={"from": label}
+                )
         assert producer.flush(WAIT_S) == 0
         (producer.commit_transaction if commit else producer.abort_transaction)(WAIT_S)
 
@@ -135,7 +146,9 @@ def set_request_quota(bootstrap, percentage):
 
 
 def subjects(report, verdict):
-    return {(finding["area"], subject) for finding in report["findings"] if finding["verdict"] == verdict for subject in finding["subjects"]}
+    return {
+        (finding["area"], subject) for finding in report["findings"] if finding["verdict"] == verdict for subject in finding["subjects"]
+    }
 
 
 def fill_kafka(shell, application):
@@ -155,7 +168,10 @@ def fill_kafka(shell, application):
     corelog("quota set --client-defaults --consumer-byte-rate 9000000")
     for topic, configs in CONFIGS.items():
         corelog(f"topic create {topic} --partitions 2 " + " ".join(f"--set {name}={value}" for name, value in configs.items()))
-    until("Kafka's broker knows the topics", lambda: shell.attempt("corelog consume orders events -e --command-config old.properties").returncode == 0)
+    until(
+        "Kafka's broker knows the topics",
+        lambda: shell.attempt("corelog consume orders events -e --command-config old.properties").returncode == 0,
+    )
     shell.run("seq 9 | sed 's/.*/&:event/' | corelog produce events --key-separator : --command-config old.properties")
     application.produce("aborted", 5, commit=False)
     application.produce("first", RECORD_COUNT)

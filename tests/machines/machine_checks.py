@@ -4,6 +4,7 @@ import contextlib
 import json
 import os
 import pathlib
+import shutil
 import signal
 import subprocess
 import sys
@@ -211,10 +212,12 @@ def clean_removes_what_a_killed_reproduction_left(site):
     process = site.start("reproduce", site.tarball, *SMALL_LOAD)
     site.await_while_running(process, lambda: site.load.pids("corelog-perf"))
     steps = psutil.Process(process.pid).children()
+    command = steps[0].cmdline()
     process.kill()
     process.wait()
     # This process is the namespace's first, so it inherits the playbook.
     psutil.wait_procs(steps)
+    shutil.rmtree(json.loads(command[command.index("--extra-vars") + 1])["corelog_scratch"])
     site.refuses("deploy", site.tarball, "another reproduction uses this host")
     site.run("clean", None)
     site.assert_restored(before)

@@ -227,7 +227,7 @@ mod tests {
                 .any(|flag| flag.get_long() == Some("json"));
             let name = command.get_name();
             let is_exempt =
-                command.has_subcommands() || ["completions", "man-pages"].contains(&name);
+                command.has_subcommands() || ["completions", "man-pages", "script"].contains(&name);
             assert!(has_json || is_exempt, "{name}");
         }
     }

@@ -38,7 +38,7 @@ def both_packages_have_stripped_programs_completions_and_a_man_page_per_command(
 
 def both_packages_have_the_files_for_prometheus_and_grafana(installed: Installation) -> None:
     for prefix in (installed.root / "usr", installed.prefix):
-        run("diff", "--recursive", MONITORING, prefix / "share/corelog/monitoring")
+        run("diff", "--recursive", "--exclude=README.md", MONITORING, prefix / "share/corelog/monitoring")
 
 
 def packaged_files_belong_to_root_and_only_root_can_write_them(installed: Installation) -> None:

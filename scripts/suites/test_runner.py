@@ -20,6 +20,8 @@ QUICK = "-Q"
 WHOLE = set("0018 0019 0026 0045 0050 0061 0089 0098 0102 0103 0122 0127 0129 0132 0137 0150".split())
 # Of 0127, only the part that allows a read of 10 KB half a second. The other part allows 30 ms, which Kafka too exceeds on two busy cores.
 PARTS = {"0127": "backoff_ms = 500"}
+# After each of its up to ten seeks, 0059's consumer pauses for the default of 1 s, and the test has a limit of 10 s.
+CLIENT_CONFIGS = {"0059": "fetch.queue.backoff.ms=100\n"}
 
 # The programs out of Kafka's bin/ that tests start, with their classes in Kafka's jars.
 KAFKA_TOOLS = {"kafka-topics.sh": "org.apache.kafka.tools.TopicCommand", "kafka-acls.sh": "org.apache.kafka.tools.AclCommand"}
@@ -112,6 +114,10 @@ class TestRunner:
             os.symlink(self.fixtures, f"{folder}/fixtures")
         if number == "0098":
             self.provide_java_producer(pathlib.Path(folder))
+        if number in CLIENT_CONFIGS:
+            config = pathlib.Path(folder, "test.conf")
+            config.write_text(self.config.read_text() + CLIENT_CONFIGS[number])
+            environment["RDKAFKA_TEST_CONF"] = str(config)
         if number in PARTS:
             environment["SUBTESTS"] = PARTS[number]
         started = time.monotonic()

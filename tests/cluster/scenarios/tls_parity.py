@@ -77,7 +77,7 @@ SHAPES = {
     "ca-cannot-sign": shape(ca=["keyUsage=digitalSignature,cRLSign"], kafka="", logs="keyCertSign"),
     "root-cannot-sign": shape(root=[CA, "keyUsage=digitalSignature"], kafka="", logs="keyCertSign"),
     "root-no-ca": shape(root=["basicConstraints=CA:FALSE"], kafka="", logs="not a CA"),
-    "root-version-1": shape(root=[], corelog="", logs="not a CA"),
+    "root-version-1": shape(root=[], corelog="", logs="version 1"),
     "root-path-length": shape(root=[f"{CA},pathlen:0"]),
     "trusted-ca": shape(trusted="ca"),
     "expired": shape(options=["-days", "-1"], kafka="", logs="has expired"),

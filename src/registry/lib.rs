@@ -1,0 +1,1 @@
+//! The schema registry: its state in a topic, and its REST API.

@@ -1,0 +1,1 @@
+//! Avro, Protobuf and JSON schemas: parsing, compatibility, and records as JSON.

@@ -1,0 +1,1 @@
+//! The object store of tiered storage, and the format of its objects.

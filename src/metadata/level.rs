@@ -16,17 +16,20 @@ pub enum ClusterLevel {
     Security = 3,
     /// Adds what protects a partition from one faulty disk: verified elections, disk health and the compaction progress of all replicas.
     DiskFaults = 4,
+    /// Adds tiered storage, the consumer group protocol of KIP-848 with group configs, and tagged fields in replication messages.
+    Tiering = 5,
 }
 
 impl ClusterLevel {
     /// The name in ApiVersions and UpdateFeatures. Kafka has no feature of this name, so clients draw no conclusions from the number.
     pub const FEATURE_NAME: &str = "corelog.level";
 
-    pub const ALL: [Self; 4] = [
+    pub const ALL: [Self; 5] = [
         Self::Replication,
         Self::Reassignment,
         Self::Security,
         Self::DiskFaults,
+        Self::Tiering,
     ];
     pub const OLDEST: Self = Self::ALL[0];
     pub const NEWEST: Self = Self::ALL[Self::ALL.len() - 1];
@@ -52,6 +55,7 @@ impl ClusterLevel {
             Self::Reassignment => 4,
             Self::Security => 5,
             Self::DiskFaults => 6,
+            Self::Tiering => 7,
         }
     }
 }

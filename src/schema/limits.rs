@@ -1,0 +1,40 @@
+//! The limits on schemas and records. Input above a limit fails with [`SchemaError::OverLimit`].
+
+use crate::error::SchemaError;
+
+#[derive(Debug, Clone, Copy)]
+pub struct Limit {
+    pub max: usize,
+    /// Completes "the limit of `max` ...".
+    unit: &'static str,
+}
+
+impl Limit {
+    const fn new(max: usize, unit: &'static str) -> Self {
+        Self { max, unit }
+    }
+
+    pub fn check(self, amount: usize) -> Result<(), SchemaError> {
+        if amount > self.max {
+            return Err(self.exceeded());
+        }
+        Ok(())
+    }
+
+    pub(crate) fn exceeded(self) -> SchemaError {
+        SchemaError::OverLimit(format!("over the limit of {} {}", self.max, self.unit))
+    }
+}
+
+/// Both as sent and as stored. The stored text must fit into one record of `_schemas`.
+pub const SCHEMA_BYTES: Limit = Limit::new(1_000_000, "bytes in a schema");
+pub const TOTAL_BYTES: Limit = Limit::new(4_000_000, "bytes in a schema and its references");
+/// Objects and arrays in JSON text, or braces and brackets in Protobuf text.
+pub const NESTING_DEPTH: Limit = Limit::new(100, "levels of nesting");
+pub const REFERENCE_DEPTH: Limit = Limit::new(32, "levels of references");
+pub const REFERENCE_COUNT: Limit = Limit::new(500, "direct and indirect references");
+/// Pairs of types that one compatibility check may compare.
+pub const COMPARISON_STEPS: Limit = Limit::new(500_000, "steps in a compatibility check");
+/// Types that one compatibility check may be inside at a time, counting named types and `$ref`.
+pub const COMPARISON_DEPTH: Limit = Limit::new(1_000, "nested types in a compatibility check");
+pub const RECORD_JSON_BYTES: Limit = Limit::new(64_000_000, "bytes of JSON for a record");

@@ -1,0 +1,165 @@
+//! A schema as plain text, with the texts of everything that it refers to.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::error::SchemaError;
+use crate::limits::{self, Limit};
+
+/// The language of a schema. Serializes as the REST API's `schemaType`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "UPPERCASE")]
+pub enum Format {
+    #[default]
+    Avro,
+    Json,
+    Protobuf,
+}
+
+impl Format {
+    pub const ALL: [Self; 3] = [Self::Avro, Self::Json, Self::Protobuf];
+
+    /// The REST API's `schemaType`.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Avro => "AVRO",
+            Self::Json => "JSON",
+            Self::Protobuf => "PROTOBUF",
+        }
+    }
+
+    /// The format with this `schemaType`, in any case.
+    pub fn from_name(name: &str) -> Option<Self> {
+        let mut formats = Self::ALL.into_iter();
+        formats.find(|format| format.name().eq_ignore_ascii_case(name))
+    }
+}
+
+impl fmt::Display for Format {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(self.name())
+    }
+}
+
+/// A registered schema that another schema uses, as in the REST API and in `_schemas`.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Reference {
+    /// What the referring schema calls it: an Avro type name, a Protobuf import path or a `$ref` URL.
+    pub name: String,
+    pub subject: String,
+    pub version: i32,
+}
+
+/// A schema whose references have not been followed yet.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Source {
+    pub text: String,
+    pub references: Vec<Reference>,
+}
+
+/// The text behind a [`Reference`].
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Import {
+    pub name: String,
+    pub text: String,
+}
+
+/// Everything that is needed to parse a schema. Nothing in it has been validated.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Schema {
+    pub format: Format,
+    pub text: String,
+    /// Direct and indirect references, each after those that it uses.
+    pub imports: Vec<Import>,
+}
+
+impl Schema {
+    /// A schema without references.
+    pub fn new(format: Format, text: impl Into<String>) -> Self {
+        Self {
+            format,
+            text: text.into(),
+            imports: Vec::new(),
+        }
+    }
+
+    /// Follows the references of `source` with `look_up`, within the [limits](crate::limits). It parses nothing, so it is safe in the broker.
+    /// The first reference with a given name wins, which also ends cycles.
+    pub fn resolve<E: From<SchemaError>>(
+        format: Format,
+        source: Source,
+        mut look_up: impl FnMut(&Reference) -> Result<Source, E>,
+    ) -> Result<Self, E> {
+        let mut schema = Self::new(format, source.text);
+        schema.check_size()?;
+        schema.import(&source.references, 1, &mut Vec::new(), &mut look_up)?;
+        Ok(schema)
+    }
+
+    fn import<E: From<SchemaError>>(
+        &mut self,
+        references: &[Reference],
+        depth: usize,
+        seen_names: &mut Vec<String>,
+        look_up: &mut impl FnMut(&Reference) -> Result<Source, E>,
+    ) -> Result<(), E> {
+        limits::REFERENCE_COUNT.check(references.len())?;
+        for reference in references {
+            if seen_names.contains(&reference.name) {
+                continue;
+            }
+            seen_names.push(reference.name.clone());
+            limits::REFERENCE_COUNT.check(seen_names.len())?;
+            limits::REFERENCE_DEPTH.check(depth)?;
+            let source = look_up(reference)?;
+            self.import(&source.references, depth + 1, seen_names, look_up)?;
+            self.imports.push(Import {
+                name: reference.name.clone(),
+                text: source.text,
+            });
+            self.check_size()?;
+        }
+        Ok(())
+    }
+
+    /// The bytes of the text and of all imports.
+    pub fn size_bytes(&self) -> usize {
+        let imports = self.imports.iter();
+        let import_bytes: usize = imports
+            .map(|import| import.name.len() + import.text.len())
+            .sum();
+        self.text.len() + import_bytes
+    }
+
+    pub(crate) fn check_size(&self) -> Result<(), SchemaError> {
+        let sizes: [(Limit, usize); 3] = [
+            (limits::SCHEMA_BYTES, self.text.len()),
+            (limits::REFERENCE_COUNT, self.imports.len()),
+            (limits::TOTAL_BYTES, self.size_bytes()),
+        ];
+        sizes
+            .into_iter()
+            .try_for_each(|(limit, size)| limit.check(size))
+    }
+}
+
+/// Which schema must be able to read the other's data.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Direction {
+    /// The new schema reads the old schema's data.
+    Backward,
+    /// The old schema reads the new schema's data.
+    Forward,
+    Full,
+}
+
+/// The REST API's `compatibilityPolicy`. Only JSON Schema is affected.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "UPPERCASE")]
+pub enum Policy {
+    #[default]
+    Strict,
+    /// Also permits adding a property to an open object and removing one from a closed object.
+    Lenient,
+}

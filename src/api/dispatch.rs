@@ -247,7 +247,8 @@ pub(super) struct Body {
 impl Body {
     pub fn decode<T: Decodable>(mut self) -> Result<T, DecodeError> {
         let RequestId { key, version, .. } = self.id;
-        T::decode(&mut self.bytes, version).map_err(|error| DecodeError {
+        let layout = corelog_base::protocol::versions::codec_version(key, version);
+        T::decode(&mut self.bytes, layout).map_err(|error| DecodeError {
             key,
             version,
             reason: format!("{error:#}"),

@@ -4,7 +4,7 @@ use bytes::{Bytes, BytesMut};
 use corelog::protocol::field::{Field, Kind};
 use corelog::protocol::request_shapes::{RequestShape, shape_of};
 use corelog::protocol::varint;
-use corelog::protocol::versions::SERVED;
+use corelog::protocol::versions::{SERVED, codec_version};
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::{Decodable, Encodable};
 use rand::rngs::StdRng;
@@ -125,6 +125,7 @@ impl Body {
 
 /// Lets the codec decode a body. Gives what it encodes from that, and how many bytes it did not read.
 pub fn recode(key: ApiKey, version: i16, body: &[u8]) -> Result<(Bytes, usize), String> {
+    let version = codec_version(key, version);
     match key {
         ApiKey::Produce => through::<ProduceRequest>(version, body),
         ApiKey::Fetch => through::<FetchRequest>(version, body),

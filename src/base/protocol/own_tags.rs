@@ -15,3 +15,8 @@ pub const NODE_FAULTS: i32 = 10_002;
 /// free bytes that the file system reserves, as a big-endian 64-bit integer. Kafka's total includes them, and `df`'s percentage does not.
 #[doc(hidden)]
 pub const RESERVED_BYTES: i32 = 10_010;
+
+/// An empty field of a DescribeLogDirs request. In the response, each replica of a topic with remote storage then has a field with this tag.
+/// Its value is two big-endian 64-bit integers: the bytes in the remote store, and the bytes of sealed segments that are not there yet.
+#[doc(hidden)]
+pub const REMOTE_BYTES: i32 = 10_011;

@@ -32,7 +32,7 @@ pub const SERVED: &[ServedApi] = &[
         max: 13,
     },
     api(ApiKey::Fetch, 4, 18),
-    api(ApiKey::ListOffsets, 1, 10),
+    api(ApiKey::ListOffsets, 1, 11),
     api(ApiKey::Metadata, 0, 13),
     api(ApiKey::OffsetCommit, 2, 9),
     api(ApiKey::OffsetFetch, 1, 9),
@@ -97,6 +97,17 @@ pub fn served(key: i16) -> Option<&'static ServedApi> {
     SERVED.iter().find(|api| api.key as i16 == key)
 }
 
+/// The version in which the codec reads and writes a message of `version`. A version that the codec lacks can be served if it has the
+/// layout of an earlier one.
+#[doc(hidden)]
+#[inline]
+pub fn codec_version(key: ApiKey, version: i16) -> i16 {
+    match (key, version) {
+        (ApiKey::ListOffsets, 11) => 10,
+        _ => version,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -110,7 +121,7 @@ mod tests {
         for api in SERVED {
             let reach = api.key.valid_versions();
             assert!(
-                reach.min <= api.min && api.max <= reach.max,
+                reach.min <= api.min && codec_version(api.key, api.max) <= reach.max,
                 "{api:?}, the codec has {reach}"
             );
             assert!(
@@ -196,11 +207,7 @@ mod tests {
         ] {
             assert!(serves(key, version), "{key:?} {version}");
         }
-        assert_eq!(
-            served(ApiKey::ListOffsets as i16).map(|api| api.max),
-            Some(10),
-            "read as broker version 4.0"
-        );
+        assert!(serves(ListOffsets, 10), "read as broker version 4.0");
     }
 
     #[test]

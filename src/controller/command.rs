@@ -251,6 +251,8 @@ pub enum ConfigResource {
     Broker(NodeId),
     /// The cluster-wide defaults, which apply to every broker that does not override them.
     AllBrokers,
+    #[doc(hidden)]
+    Group(String),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

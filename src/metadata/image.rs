@@ -7,6 +7,7 @@ use super::acls::Acls;
 use super::client_quotas::ClientQuotas;
 use super::cluster_id::ClusterId;
 use super::delta::MetadataDelta;
+use super::group_configs::GroupConfigs;
 use super::level::ClusterLevel;
 use super::nodes::{Nodes, UnfittingNode};
 use super::partition::{Loss, Partition};
@@ -48,6 +49,7 @@ pub struct MetadataImage {
     topics: TopicTable,
     replica_counts: Arc<ReplicaCounts>,
     broker_settings: Arc<BTreeMap<Option<NodeId>, Overrides>>,
+    group_configs: Arc<GroupConfigs>,
     next_producer_id: ProducerId,
     security: SecurityTables,
 }
@@ -89,6 +91,7 @@ impl MetadataImage {
             topics: TopicTable::default(),
             replica_counts: Arc::default(),
             broker_settings: Arc::default(),
+            group_configs: Arc::default(),
             next_producer_id: ProducerId(0),
             security: SecurityTables::default(),
         }
@@ -185,6 +188,11 @@ impl MetadataImage {
         )
     }
 
+    #[doc(hidden)]
+    pub fn group_configs(&self) -> &GroupConfigs {
+        &self.group_configs
+    }
+
     /// The first producer id that has never been allocated.
     pub fn next_producer_id(&self) -> ProducerId {
         self.next_producer_id
@@ -250,6 +258,7 @@ impl MetadataImage {
         }));
         let partitions = self.topics().flat_map(|it| it.partitions_from(0));
         records.extend(partitions.flat_map(|(id, it)| MetadataRecord::extending(id, it)));
+        records.extend(self.group_configs.to_records());
         records.push(MetadataRecord::ProducerIdsAllocated {
             next_producer_id: self.next_producer_id.0,
         });
@@ -363,6 +372,10 @@ impl MetadataImage {
                 }
                 Ok(())
             }
+            MetadataRecord::GroupSettingsReplaced(record) => {
+                Arc::make_mut(&mut self.group_configs).apply(record);
+                Ok(())
+            }
             MetadataRecord::ProducerIdsAllocated { next_producer_id } => {
                 if *next_producer_id < self.next_producer_id.0 {
                     return Err(ApplyError::ProducerIdsGoBack {
@@ -451,7 +464,7 @@ fn topic_id_from(bits: u128) -> TopicId {
     TopicId(uuid::Uuid::from_u128(bits))
 }
 
-fn pairs(settings: &Overrides) -> Vec<(String, String)> {
+pub(super) fn pairs(settings: &Overrides) -> Vec<(String, String)> {
     settings
         .iter()
         .map(|(name, value)| (name.into(), value.into()))

@@ -14,6 +14,7 @@ mod client_quotas;
 mod cluster_id;
 mod delta;
 mod fault;
+mod group_configs;
 pub mod health;
 mod image;
 mod level;
@@ -43,6 +44,8 @@ pub use client_quotas::{ClientQuotas, QuotaEntity, QuotaName, QuotaValue};
 pub use cluster_id::ClusterId;
 pub use delta::{MetadataDelta, PartitionChange, TopicChange};
 pub use fault::BrokerFault;
+#[doc(hidden)]
+pub use group_configs::{GroupConfigs, GroupSettingsRecord};
 pub use image::{ApplyError, ImageVersion, MetadataImage};
 pub use level::{ClusterLevel, LevelSupport};
 pub use log_bounds::LogBounds;

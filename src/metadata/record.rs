@@ -3,6 +3,7 @@
 use rkyv::rancor;
 use rkyv::util::AlignedVec;
 
+use super::group_configs::GroupSettingsRecord;
 use super::level::ClusterLevel;
 use super::log_bounds::LogBounds;
 use super::nodes::NodeRecord;
@@ -86,6 +87,9 @@ pub enum MetadataRecord {
         index: i32,
         bounds: Box<LogBounds>,
     },
+    /// Since layout version 7.
+    #[doc(hidden)]
+    GroupSettingsReplaced(Box<GroupSettingsRecord>),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
@@ -136,6 +140,7 @@ impl MetadataRecord {
             Self::AssignmentSet { .. } => 4,
             Self::Security(_) => 5,
             Self::VerificationSet { .. } | Self::BoundsSet { .. } => 6,
+            Self::GroupSettingsReplaced(_) => 7,
         }
     }
 

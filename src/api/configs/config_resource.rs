@@ -19,6 +19,8 @@ pub enum ConfigResourceError {
     Type(i8),
     #[error("{0:?} is not a broker id")]
     BrokerId(String),
+    #[error("the group id is empty")]
+    EmptyGroupId,
 }
 
 /// Topics and groups have their own ACLs. All other configs belong to the cluster.
@@ -48,6 +50,8 @@ pub fn config_resource(
             Ok(id) => Ok(ConfigResource::Broker(NodeId(id))),
             Err(_) => Err(ConfigResourceError::BrokerId(name.into())),
         },
+        GROUP if name.is_empty() => Err(ConfigResourceError::EmptyGroupId),
+        GROUP => Ok(ConfigResource::Group(name.into())),
         other => Err(ConfigResourceError::Type(other)),
     }
 }

@@ -107,6 +107,9 @@ fn describe(
             config.node_id
         ))),
         ConfigResource::AllBrokers => Ok(config.describe_all_brokers()),
+        ConfigResource::Group(group) => {
+            Ok(config.describe_group(image.group_configs().get(&group)))
+        }
     }
 }
 

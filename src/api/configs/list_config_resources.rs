@@ -59,6 +59,10 @@ fn resources(image: &MetadataImage, resource_type: i8) -> Vec<ConfigResource> {
             .brokers()
             .map(|it| resource(text(it.node)))
             .collect(),
+        GROUP => {
+            let groups = image.group_configs().groups();
+            groups.map(|group| resource(text(group))).collect()
+        }
         _ => Vec::new(),
     }
 }

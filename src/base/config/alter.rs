@@ -7,6 +7,7 @@ use super::broker_table::{BROKER_SETTINGS, broker_setting};
 use super::check::parse_list;
 use super::connection_limits::check_per_ip_change;
 use super::error::ConfigError;
+use super::group_settings::{GROUP_SETTINGS, group_setting};
 use super::kafka_settings::kafka_setting;
 use super::listener_override::{listener_override, stored_name};
 use super::overrides::Overrides;
@@ -55,6 +56,8 @@ pub struct Alteration {
 pub enum AlterScope {
     Topic,
     Broker,
+    #[doc(hidden)]
+    Group,
 }
 
 /// What the overrides become, or the first thing that is wrong; nothing is half done.
@@ -99,13 +102,27 @@ pub fn alter(
             AlterOperation::Set | AlterOperation::Delete => value.to_owned(),
         };
         setting.check_value(&value)?;
-        result.set(name, &value);
+        if scope == AlterScope::Group {
+            // Padding would otherwise let each value take 32 KiB of metadata.
+            result.set(name, &setting.canonical(&value));
+        } else {
+            result.set(name, &value);
+        }
         if let Some((listener, _)) = listener_override(name) {
             check_listener_overrides(listener, &result)
                 .map_err(|reason| ConfigError::invalid(name, &value, reason))?;
         }
     }
-    check_per_ip_change(current, &result, broker.layers())?;
+    match scope {
+        AlterScope::Topic => {}
+        AlterScope::Broker => {
+            check_per_ip_change(current, &result, broker.layers())?;
+            broker
+                .consumer_groups
+                .check_broker_change(current, &result)?;
+        }
+        AlterScope::Group => broker.consumer_groups.check_group(&result)?,
+    }
     Ok(result)
 }
 
@@ -154,6 +171,7 @@ impl AlterScope {
     fn setting(self, name: &str) -> Result<&'static Setting, ConfigError> {
         let (setting, table) = match self {
             Self::Topic => (topic_setting(name), TOPIC_SETTINGS),
+            Self::Group => (group_setting(name), GROUP_SETTINGS),
             Self::Broker => (
                 broker_setting(name).or_else(|| Some(listener_override(name)?.1)),
                 BROKER_SETTINGS,
@@ -176,7 +194,7 @@ fn edited_list(
         return Err(ConfigError::NotAList(setting.name.into()));
     }
     let inherited = || match scope {
-        AlterScope::Topic => broker.layers().topic_effective(setting),
+        AlterScope::Topic | AlterScope::Group => broker.layers().topic_effective(setting),
         AlterScope::Broker => broker.layers().effective(setting),
     };
     let base = current

@@ -12,6 +12,7 @@ use super::connection_limits::{ListenerLimits, broker_rate_max, parse_overrides}
 use super::cores::Cores;
 use super::disk_rates::DiskRates;
 use super::error::ConfigError;
+use super::group_settings::ConsumerGroupConfig;
 use super::healing::{HealingConfig, check_not_cordoned};
 use super::layers::Layers;
 use super::listener::{HostName, HostPort, Listener, ListenerConfigs, inter_broker_listener};
@@ -64,6 +65,8 @@ pub struct BrokerConfig {
     pub connections_per_ip_max: u32,
     /// Hosts, as names or addresses, that have a limit of their own.
     pub connections_per_ip_overrides: Vec<(String, u32)>,
+    #[doc(hidden)]
+    pub consumer_groups: ConsumerGroupConfig,
     pub cores: Cores,
     pub cores_pinned: bool,
     pub replication: ReplicationConfig,
@@ -261,6 +264,7 @@ impl BrokerConfig {
             connections_per_ip_max: values.number("max.connections.per.ip")?,
             connections_per_ip_overrides: values
                 .parsed("max.connections.per.ip.overrides", parse_overrides)?,
+            consumer_groups: ConsumerGroupConfig::read(&values)?,
             cores: values.parsed("cores", Cores::parse)?,
             cores_pinned: values.parsed("cores.pinned", parse_boolean)?,
             replication: ReplicationConfig {

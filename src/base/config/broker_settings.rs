@@ -121,29 +121,25 @@ pub(super) const GENERAL_SETTINGS: &[Setting] = &[
     Setting::long("follower.replication.throttled.rate", "9223372036854775807").at_least(0).bytes().online().doc(
         "Bytes per second that this broker receives for its replicas in follower.replication.throttled.replicas that are out of sync.",
     ),
-    Setting::list("group.coordinator.rebalance.protocols", "classic")
-        .fixed("Corelog implements only the classic group protocol")
-        .doc("The enabled consumer group protocols. Kafka's default also includes consumer and \
-             streams."),
     Setting::int("group.initial.rebalance.delay.ms", "3000")
         .at_least(0)
         .ms()
         .online()
-        .doc("Time that the first rebalance of an empty group waits for more members to join."),
+        .doc("Time that the first rebalance of an empty classic group waits for more members to join."),
     Setting::int("group.max.session.timeout.ms", "1800000")
         .at_least(1)
         .ms()
         .online()
-        .doc("Maximum session timeout that a group member may request."),
+        .doc("Maximum session timeout that a member of a classic group may request."),
     Setting::int("group.max.size", "2147483647")
         .at_least(1)
         .online()
-        .doc("Maximum number of members in a group."),
+        .doc("Maximum number of members in a classic group."),
     Setting::int("group.min.session.timeout.ms", "6000")
         .at_least(1)
         .ms()
         .online()
-        .doc("Minimum session timeout that a group member may request."),
+        .doc("Minimum session timeout that a member of a classic group may request."),
     Setting::boolean("hot.keys.visible", "false").online().doc(
         "Whether the console and corelog topic hot show the most frequent keys of a topic. If one of the topic's leaders has false, they \
          show only the shares. Kafka has no such config.",

@@ -3,6 +3,7 @@
 use super::acl_settings::ACL_SETTINGS;
 use super::admin_settings::ADMIN_SETTINGS;
 use super::broker_settings::GENERAL_SETTINGS;
+use super::group_settings::CONSUMER_GROUP_SETTINGS;
 use super::no_effect_settings::no_effect_setting;
 use super::quota_settings::QUOTA_SETTINGS;
 use super::sasl_settings::SASL_SETTINGS;
@@ -14,6 +15,7 @@ const PARTS: &[&[Setting]] = &[
     GENERAL_SETTINGS,
     ACL_SETTINGS,
     ADMIN_SETTINGS,
+    CONSUMER_GROUP_SETTINGS,
     QUOTA_SETTINGS,
     SASL_SETTINGS,
     TLS_SETTINGS,

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use super::broker::BrokerConfig;
 use super::broker_table::BROKER_SETTINGS;
+use super::group_settings::GROUP_SETTINGS;
 use super::layers::{Candidate, Source};
 use super::listener_override::listener_override;
 use super::no_effect_settings::NO_EFFECT_SETTINGS;
@@ -64,7 +65,7 @@ impl BrokerConfig {
         let describe = |setting: &'static Setting| {
             let own = overrides
                 .get(setting.name)
-                .map(|value| Candidate::of_topic(setting, value));
+                .map(|value| Candidate::of_resource(setting, value, Source::Topic));
             let candidates: Vec<Candidate> = own
                 .into_iter()
                 .chain(self.layers().topic_candidates(setting))
@@ -89,6 +90,29 @@ impl BrokerConfig {
             }
         };
         TOPIC_SETTINGS.iter().map(describe).collect()
+    }
+
+    /// Every config of a group that has set these configs.
+    #[doc(hidden)]
+    pub fn describe_group(&self, overrides: Option<&Overrides>) -> Vec<DescribedSetting> {
+        let describe = |setting: &'static Setting| {
+            let own = overrides
+                .and_then(|overrides| overrides.get(setting.name))
+                .map(|value| Candidate::of_resource(setting, value, Source::Group));
+            let inherited = self.layers().topic_candidates(setting);
+            let candidates: Vec<Candidate> = own.into_iter().chain(inherited).collect();
+            let value = candidates.first().map(|candidate| candidate.value.as_str());
+            DescribedSetting {
+                name: setting.name.into(),
+                setting,
+                value: value
+                    .or(setting.default)
+                    .map(|value| setting.canonical(value)),
+                source: source_of(&candidates),
+                candidates,
+            }
+        };
+        GROUP_SETTINGS.iter().map(describe).collect()
     }
 
     /// Every config of this broker, with the value in force in a cluster of so many registered brokers.

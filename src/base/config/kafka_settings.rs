@@ -73,7 +73,7 @@ const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
         "delete.records.purgatory.purge.interval.requests fetch.purgatory.purge.interval.requests group.coordinator.background.threads
          group.coordinator.threads num.replica.alter.log.dirs.threads offsets.load.buffer.size offsets.topic.compression.codec
          producer.purgatory.purge.interval.requests queued.max.requests socket.listen.backlog.size socket.receive.buffer.bytes
-         socket.send.buffer.bytes",
+         socket.send.buffer.bytes group.consumer.assignor.offload.enable",
     ),
     // Tuning of Kafka's protocols between nodes. The peer protocol has timers and sizes of its own.
     (
@@ -161,14 +161,10 @@ const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
         NoEffect,
         "add.partitions.to.txn.retry.backoff.max.ms add.partitions.to.txn.retry.backoff.ms transaction.state.log.load.buffer.size",
     ),
-    // Consumer groups of KIP-848, share groups and streams groups:
+    // Share groups and streams groups:
     (
         NoEffect,
-        "group.consumer.assignor.offload.enable group.consumer.assignors group.consumer.heartbeat.interval.ms
-         group.consumer.max.assignment.interval.ms group.consumer.max.heartbeat.interval.ms group.consumer.max.session.timeout.ms
-         group.consumer.max.size group.consumer.migration.policy group.consumer.min.assignment.interval.ms
-         group.consumer.min.heartbeat.interval.ms group.consumer.min.session.timeout.ms group.consumer.regex.refresh.interval.ms
-         group.consumer.session.timeout.ms group.share.assignor.offload.enable group.share.assignors group.share.delivery.count.limit
+        "group.share.assignor.offload.enable group.share.assignors group.share.delivery.count.limit
          group.share.heartbeat.interval.ms group.share.max.assignment.interval.ms group.share.max.delivery.count.limit
          group.share.max.groups group.share.max.heartbeat.interval.ms group.share.max.partition.max.record.locks
          group.share.max.record.lock.duration.ms group.share.max.session.timeout.ms group.share.max.share.sessions group.share.max.size
@@ -198,9 +194,8 @@ const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
     ),
 ];
 
-/// Kafka's defaults for configs of which Corelog supports one other value. A file that spells one out is accepted, without effect.
-const KAFKA_DEFAULTS: [(&str, &str); 3] = [
-    ("group.coordinator.rebalance.protocols", "classic,consumer"),
+/// Kafka's defaults for configs whose default differs in Corelog. A file that spells one out is accepted, without effect.
+const KAFKA_DEFAULTS: [(&str, &str); 2] = [
     (
         "group.coordinator.rebalance.protocols",
         "classic,consumer,streams",

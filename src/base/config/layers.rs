@@ -19,6 +19,9 @@ pub enum Source {
     /// From the properties file or `--set`.
     Static,
     Default,
+    /// Set for this group.
+    #[doc(hidden)]
+    Group,
 }
 
 impl Source {
@@ -29,6 +32,7 @@ impl Source {
             Self::DynamicDefault => 3,
             Self::Static => 4,
             Self::Default => 5,
+            Self::Group => 8,
         }
     }
 }
@@ -44,11 +48,12 @@ pub struct Candidate {
 }
 
 impl Candidate {
-    pub(super) fn of_topic(setting: &'static Setting, value: &str) -> Self {
+    /// The value that a topic or a group has set for itself.
+    pub(super) fn of_resource(setting: &'static Setting, value: &str, source: Source) -> Self {
         Self {
             name: setting.name.into(),
             value: setting.canonical(value),
-            source: Source::Topic,
+            source,
             factor: 1,
         }
     }
@@ -106,7 +111,7 @@ impl Layers {
         own.chain(self.candidates(setting)).collect()
     }
 
-    /// The same for a topic setting that the topic itself leaves unset.
+    /// The same for a config that a topic or a group leaves unset.
     pub fn topic_candidates(&self, setting: &Setting) -> Vec<Candidate> {
         self.collect(&[setting.synonyms])
     }

@@ -20,6 +20,7 @@ mod describe;
 mod disk_rates;
 mod environment;
 mod error;
+mod group_settings;
 mod healing;
 mod java_pattern;
 mod kafka_settings;
@@ -57,6 +58,10 @@ pub use describe::DescribedSetting;
 pub use disk_rates::DiskRates;
 pub use environment::{ConfigVariable, config_variables};
 pub use error::ConfigError;
+#[doc(hidden)]
+pub use group_settings::{
+    Assignor, ConsumerGroupConfig, GROUP_SETTINGS, GroupTiming, MigrationPolicy,
+};
 pub use healing::{
     CORDONED_LOG_DIRS, HealingConfig, check_cordoned_dirs, check_not_cordoned, is_cordoned,
 };

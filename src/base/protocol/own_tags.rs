@@ -20,3 +20,7 @@ pub const RESERVED_BYTES: i32 = 10_010;
 /// Its value is two big-endian 64-bit integers: the bytes in the remote store, and the bytes of sealed segments that are not there yet.
 #[doc(hidden)]
 pub const REMOTE_BYTES: i32 = 10_011;
+
+/// An empty field of each member that holds up a rebalance, in a ConsumerGroupDescribe response and from version 5 of DescribeGroups.
+#[doc(hidden)]
+pub const HOLDS_UP_REBALANCE: i32 = 10_020;

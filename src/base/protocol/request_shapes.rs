@@ -6,6 +6,7 @@ use kafka_protocol::messages::ApiKey;
 
 use super::field::{BOOL, Field, INT8, INT16, INT32, INT64, Kind, UINT16, UUID, array, field, one};
 
+mod consumer_groups;
 mod quotas;
 mod reassignments;
 mod sasl;
@@ -579,6 +580,12 @@ pub const REQUEST_SHAPES: &[RequestShape] = &[
     request(ApiKey::UnregisterBroker, 0, UNREGISTER_BROKER),
     request(ApiKey::DescribeTransactions, 0, transactions::DESCRIBE),
     request(ApiKey::ListTransactions, 0, transactions::LIST),
+    request(
+        ApiKey::ConsumerGroupHeartbeat,
+        0,
+        consumer_groups::HEARTBEAT,
+    ),
+    request(ApiKey::ConsumerGroupDescribe, 0, consumer_groups::DESCRIBE),
     request(ApiKey::ListConfigResources, 0, LIST_CONFIG_RESOURCES),
     request(
         ApiKey::DescribeTopicPartitions,

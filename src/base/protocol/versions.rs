@@ -80,6 +80,8 @@ pub const SERVED: &[ServedApi] = &[
     api(ApiKey::UnregisterBroker, 0, 0),
     api(ApiKey::DescribeTransactions, 0, 0),
     api(ApiKey::ListTransactions, 0, 2),
+    api(ApiKey::ConsumerGroupHeartbeat, 0, 1),
+    api(ApiKey::ConsumerGroupDescribe, 0, 1),
     api(ApiKey::ListConfigResources, 0, 1),
     api(ApiKey::DescribeTopicPartitions, 0, 0),
     api(ApiKey::AddRaftVoter, 0, 0),
@@ -216,10 +218,15 @@ mod tests {
     }
 
     #[test]
-    fn groups_of_the_consumer_protocol_are_left_out_so_that_clients_take_the_classic_one() {
+    fn the_versions_that_the_consumer_protocol_needs_are_served() {
         use ApiKey::*;
-        for key in [ConsumerGroupHeartbeat, ConsumerGroupDescribe] {
-            assert_eq!(served(key as i16), None, "{key:?}");
+        for (key, version) in [
+            // librdkafka and franz-go send no other version.
+            (ConsumerGroupHeartbeat, 1),
+            (OffsetCommit, 9),
+            (OffsetFetch, 9),
+        ] {
+            assert!(serves(key, version), "{key:?} {version}");
         }
     }
 

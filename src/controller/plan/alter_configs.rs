@@ -1,8 +1,9 @@
-//! Plans changes to topic and broker configs.
+//! Plans changes to topic, broker and group configs.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use super::group_configs::GroupConfigPlanner;
 use super::upgrade_gate;
 use crate::command::{ConfigChange, ConfigResource, SettingsChange};
 use crate::error::AlterConfigError;
@@ -27,12 +28,13 @@ pub(super) fn plan(
         image,
         changed: BTreeMap::new(),
     };
+    let mut groups = GroupConfigPlanner::new(image);
     let plan_one = |change: &ConfigChange| {
         if named[&change.resource] > 1 {
             return Err(AlterConfigError::Twice);
         }
         check_stores_are_local(config, change)?;
-        let record = plan_change(image, config, change)?;
+        let record = plan_change(image, config, change, &mut groups)?;
         if let Some(MetadataRecord::BrokerSettingsReplaced { node_id, settings }) = &record {
             planned.replace(
                 node_id.map(NodeId),
@@ -132,8 +134,10 @@ fn plan_change(
     image: &MetadataImage,
     config: &BrokerConfig,
     change: &ConfigChange,
+    groups: &mut GroupConfigPlanner<'_>,
 ) -> Result<Option<MetadataRecord>, AlterConfigError> {
     match &change.resource {
+        ConfigResource::Group(group) => Ok(groups.plan(group, &change.settings, config)?),
         ConfigResource::Topic(name) => {
             let topic = image
                 .topic(name)

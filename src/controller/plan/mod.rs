@@ -12,6 +12,7 @@ mod create_partitions;
 mod create_topics;
 mod delete_topics;
 mod elect_leaders;
+mod group_configs;
 #[cfg(any(test, feature = "testing"))]
 mod lone_planner;
 mod offsets_copies;

@@ -37,6 +37,11 @@ const GATED: &[(&str, ClusterLevel, Option<&str>)] = &[
         ClusterLevel::Reassignment,
         Some(""),
     ),
+    (
+        "group.consumer.assignment.interval.ms",
+        ClusterLevel::DiskFaults,
+        None,
+    ),
     ("hot.keys.visible", ClusterLevel::Reassignment, None),
     (
         "leader.replication.throttled.rate",
@@ -118,14 +123,18 @@ pub(super) fn check(nodes: &Nodes, overrides: &Overrides) -> Result<(), ConfigEr
             return Err(ConfigError::Invalid {
                 name: name.into(),
                 value: value.into(),
-                reason: format!(
-                    "needs cluster level {needed}, but the cluster is at level {level}; upgrade all nodes first, \
-                     and remove any cluster.level.pin"
-                ),
+                reason: needs_level(needed, level),
             });
         }
     }
     Ok(())
+}
+
+pub(super) fn needs_level(needed: ClusterLevel, level: ClusterLevel) -> String {
+    format!(
+        "needs cluster level {needed}, but the cluster is at level {level}; upgrade all nodes first, \
+         and remove any cluster.level.pin"
+    )
 }
 
 /// Returns `None` if every level allows this valid value.

@@ -64,6 +64,7 @@ pub fn build(
             Source::DynamicDefault => "cluster",
             Source::Static => "static",
             Source::Default => "default",
+            Source::Group => "group",
         },
     });
     Ok(TopicPage {

@@ -1,0 +1,129 @@
+//! Plans changes to the configs of groups, within limits that keep a snapshot small enough to send.
+
+use crate::command::SettingsChange;
+use corelog_base::config::{AlterScope, BrokerConfig, ConfigError};
+use corelog_metadata::{ClusterLevel, GroupSettingsRecord, MetadataImage, MetadataRecord};
+
+/// Groups that have configs. At the limit, a further group gets INVALID_CONFIG.
+const CONFIGURED_GROUPS_MAX: usize = 10_000;
+
+/// The id of a group that has configs. A group with a longer id gets INVALID_CONFIG.
+const GROUP_ID_BYTES_MAX: usize = 512;
+
+/// Plans the changes of one request.
+pub(super) struct GroupConfigPlanner<'a> {
+    image: &'a MetadataImage,
+    /// The groups that have configs after the changes that are planned so far.
+    group_count: usize,
+}
+
+impl<'a> GroupConfigPlanner<'a> {
+    pub fn new(image: &'a MetadataImage) -> Self {
+        Self {
+            image,
+            group_count: image.group_configs().groups().len(),
+        }
+    }
+
+    /// Returns `None` if the change has no effect. A request changes each group at most once.
+    pub fn plan(
+        &mut self,
+        group: &str,
+        change: &SettingsChange,
+        config: &BrokerConfig,
+    ) -> Result<Option<MetadataRecord>, ConfigError> {
+        let stored = self.image.group_configs().get(group);
+        let before = stored.cloned().unwrap_or_default();
+        let after = change.applied_to(AlterScope::Group, &before, config)?;
+        if after == before {
+            return Ok(None);
+        }
+        match after.iter().next() {
+            None => self.group_count -= 1,
+            Some((name, value)) if stored.is_none() => {
+                self.admit(group).map_err(|reason| ConfigError::Invalid {
+                    name: name.into(),
+                    value: value.into(),
+                    reason,
+                })?;
+            }
+            Some(_) => {}
+        }
+        let settings = after
+            .iter()
+            .map(|(name, value)| (name.into(), value.into()));
+        Ok(Some(MetadataRecord::from(GroupSettingsRecord {
+            group: group.into(),
+            settings: settings.collect(),
+        })))
+    }
+
+    fn admit(&mut self, group: &str) -> Result<(), String> {
+        let (level, needed) = (self.image.level(), ClusterLevel::Tiering);
+        if !level.allows(needed) {
+            return Err(super::upgrade_gate::needs_level(needed, level));
+        }
+        if group.len() > GROUP_ID_BYTES_MAX {
+            return Err(format!(
+                "the id of a group with configs has at most {GROUP_ID_BYTES_MAX} bytes"
+            ));
+        }
+        if self.group_count >= CONFIGURED_GROUPS_MAX {
+            return Err(format!(
+                "at most {CONFIGURED_GROUPS_MAX} groups may have configs; delete those of unused groups"
+            ));
+        }
+        self.group_count += 1;
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use corelog_metadata::{ClusterId, NodeRecord};
+
+    fn image_at(level: u16) -> MetadataImage {
+        MetadataImage::new(ClusterId::from_bits(1))
+            .apply(&[NodeRecord::FeatureLevelFinalized(level).into()])
+            .unwrap()
+    }
+
+    fn set_timeout(value: &str) -> SettingsChange {
+        let name = "consumer.session.timeout.ms";
+        SettingsChange::ReplaceAll(vec![(name.into(), Some(value.into()))])
+    }
+
+    #[test]
+    fn group_configs_wait_for_cluster_level_5() {
+        let config = BrokerConfig::default();
+        let plan = |level| {
+            GroupConfigPlanner::new(&image_at(level)).plan("g", &set_timeout("50000"), &config)
+        };
+        assert!(plan(4).unwrap_err().to_string().contains("level 5"));
+        assert!(plan(5).unwrap().is_some());
+    }
+
+    #[test]
+    fn the_number_of_groups_and_the_size_of_their_entries_are_bounded() {
+        let (config, change) = (BrokerConfig::default(), set_timeout(" +050000 "));
+        let empty = image_at(5);
+        let mut planner = GroupConfigPlanner::new(&empty);
+        let long_id = "g".repeat(GROUP_ID_BYTES_MAX + 1);
+        assert!(planner.plan(&long_id, &change, &config).is_err());
+        let records: Vec<_> = (0..=CONFIGURED_GROUPS_MAX)
+            .filter_map(|index| planner.plan(&index.to_string(), &change, &config).ok()?)
+            .collect();
+        assert_eq!(records.len(), CONFIGURED_GROUPS_MAX);
+
+        let full = empty.apply(&records).unwrap();
+        let stored = full.group_configs().get("0").unwrap();
+        assert_eq!(stored.get("consumer.session.timeout.ms"), Some("50000"));
+        let mut planner = GroupConfigPlanner::new(&full);
+        assert!(planner.plan("new", &change, &config).is_err());
+        assert!(planner.plan("0", &set_timeout("55000"), &config).is_ok());
+        let clear = SettingsChange::ReplaceAll(Vec::new());
+        assert!(planner.plan("1", &clear, &config).is_ok());
+        assert!(planner.plan("new", &change, &config).is_ok());
+    }
+}

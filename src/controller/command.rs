@@ -12,7 +12,9 @@ use corelog_base::model::{
     BrokerEpoch, NodeId, PartitionIndex, ProducerId, ScramCredential, ScramMechanism, TopicId,
     TopicPartition,
 };
-use corelog_metadata::{Acl, AclFilter, DirectoryId, Petition, QuotaEntity, Registration, Topic};
+use corelog_metadata::{
+    Acl, AclFilter, DirectoryId, Petition, QuotaEntity, Registration, RemoteRequest, Topic,
+};
 
 /// A callback that delivers a result to the requester, on any core.
 pub type Reply<T> = Box<dyn FnOnce(T) + Send>;
@@ -53,6 +55,12 @@ pub enum ControllerCommand {
     /// carries no result: it only tells the replicas to check the metadata again.
     Petitions {
         petitions: Vec<Petition>,
+        reply: Reply<()>,
+    },
+    /// Commits of remote logs, and finished deletions. The reply carries no result: the sender reads that from the metadata.
+    #[doc(hidden)]
+    ChangeRemoteLogs {
+        requests: Vec<RemoteRequest>,
         reply: Reply<()>,
     },
     /// Allocates a producer id that has never been used.
@@ -114,6 +122,7 @@ impl ControllerCommand {
             Self::ElectLeaders { .. }
             | Self::Reassign { .. }
             | Self::Petitions { .. }
+            | Self::ChangeRemoteLogs { .. }
             | Self::AllocateProducerId { .. }
             | Self::Register { .. }
             | Self::RaiseLevel { .. }
@@ -140,7 +149,7 @@ impl ControllerCommand {
                 reassignments,
                 reply,
             } => reply(vec![Err(why.into()); reassignments.len()]),
-            Self::Petitions { reply, .. } => reply(()),
+            Self::Petitions { reply, .. } | Self::ChangeRemoteLogs { reply, .. } => reply(()),
             Self::AllocateProducerId { reply } => reply(Err(why.into())),
             Self::Register { reply, .. } => reply(Err(why)),
             Self::RaiseLevel { reply, .. } => reply(Err(why.into())),

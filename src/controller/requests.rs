@@ -20,7 +20,7 @@ use super::plan::{Basis, Planner};
 use super::quorum::Quorum;
 use corelog_io::clock::Monotonic;
 use corelog_io::random;
-use corelog_metadata::{ImageVersion, MetadataImage, Petition};
+use corelog_metadata::{ImageVersion, MetadataImage, Petition, RemoteRequest};
 use corelog_peer::Proposal;
 
 /// A command fails with REQUEST_TIMED_OUT after waiting this long, unless another command succeeded during that time.
@@ -30,6 +30,9 @@ const RESEND_AFTER: Duration = Duration::from_millis(250);
 
 /// At this limit, further commands wait in the queue from the shards.
 const QUEUED_MAX: usize = 1024;
+
+/// The requests about remote logs that share one change. Further requests start another command.
+const REMOTE_REQUESTS_MAX: usize = 256;
 
 #[derive(Default)]
 pub(super) struct Requests {
@@ -76,6 +79,8 @@ impl Requests {
             );
         } else if let ControllerCommand::Petitions { petitions, reply } = command {
             self.push_petitions(petitions, reply, now);
+        } else if let ControllerCommand::ChangeRemoteLogs { requests, reply } = command {
+            self.push_remote_requests(requests, reply, now);
         } else {
             self.queue.push_back((command, now));
         }
@@ -89,11 +94,7 @@ impl Requests {
             self.queue.get_mut(place)
         {
             petitions.append(&mut more);
-            let first = mem::replace(reply, Box::new(drop));
-            *reply = Box::new(|()| {
-                first(());
-                also(());
-            });
+            add_reply(reply, also);
         } else {
             self.queue.insert(
                 place,
@@ -106,6 +107,29 @@ impl Requests {
                 ),
             );
         }
+    }
+
+    /// The requests of all shards that arrive during one change are merged into the next one.
+    fn push_remote_requests(
+        &mut self,
+        mut more: Vec<RemoteRequest>,
+        also: Reply<()>,
+        now: Monotonic,
+    ) {
+        let started_count = usize::from(!matches!(self.step, Step::New));
+        for (command, _) in self.queue.iter_mut().skip(started_count) {
+            if let ControllerCommand::ChangeRemoteLogs { requests, reply } = command
+                && requests.len() < REMOTE_REQUESTS_MAX
+            {
+                requests.append(&mut more);
+                return add_reply(reply, also);
+            }
+        }
+        let command = ControllerCommand::ChangeRemoteLogs {
+            requests: more,
+            reply: also,
+        };
+        self.queue.push_back((command, now));
     }
 
     /// Advances the queued commands as far as possible. Returns the proposal to send to the leader, if any.
@@ -140,7 +164,13 @@ impl Requests {
                     self.conclude(basis, Ok(basis.image.clone()), now)
                 }
                 // Partition changes are derived from this image or an older one, so there is no need to catch up first.
-                Step::New if matches!(command, ControllerCommand::Petitions { .. }) => {
+                Step::New
+                    if matches!(
+                        command,
+                        ControllerCommand::Petitions { .. }
+                            | ControllerCommand::ChangeRemoteLogs { .. }
+                    ) =>
+                {
                     self.plan(basis, now)
                 }
                 Step::New => (self.step, self.send_at) = (Step::Asking { question: new_id() }, now),
@@ -248,6 +278,14 @@ impl Requests {
             outcome => self.planner.conclude(command, basis, &outcome),
         });
     }
+}
+
+fn add_reply(reply: &mut Reply<()>, also: Reply<()>) {
+    let first = mem::replace(reply, Box::new(drop));
+    *reply = Box::new(|()| {
+        first(());
+        also(());
+    });
 }
 
 /// Returns a random id. It is never 0, because this half of a UUID contains the variant bits.

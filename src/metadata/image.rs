@@ -12,6 +12,7 @@ use super::level::ClusterLevel;
 use super::nodes::{Nodes, UnfittingNode};
 use super::partition::{Loss, Partition};
 use super::record::{AssignmentRecord, CopiesRecord, MetadataRecord, PartitionRecord};
+use super::remote::{RemoteRecord, RemoteTable};
 use super::replica_counts::ReplicaCounts;
 use super::scram_credentials::ScramCredentials;
 use super::security::SecurityTables;
@@ -51,6 +52,7 @@ pub struct MetadataImage {
     broker_settings: Arc<BTreeMap<Option<NodeId>, Overrides>>,
     group_configs: Arc<GroupConfigs>,
     next_producer_id: ProducerId,
+    remote: RemoteTable,
     security: SecurityTables,
 }
 
@@ -93,6 +95,7 @@ impl MetadataImage {
             broker_settings: Arc::default(),
             group_configs: Arc::default(),
             next_producer_id: ProducerId(0),
+            remote: RemoteTable::default(),
             security: SecurityTables::default(),
         }
     }
@@ -198,6 +201,10 @@ impl MetadataImage {
         self.next_producer_id
     }
 
+    pub(super) fn remote(&self) -> &RemoteTable {
+        &self.remote
+    }
+
     /// Like the other two security tables, keeps its address from image to image until it changes.
     pub fn acls(&self) -> &Arc<Acls> {
         &self.security.acls
@@ -259,6 +266,7 @@ impl MetadataImage {
         let partitions = self.topics().flat_map(|it| it.partitions_from(0));
         records.extend(partitions.flat_map(|(id, it)| MetadataRecord::extending(id, it)));
         records.extend(self.group_configs.to_records());
+        records.extend(self.remote.to_records().into_iter().map(Into::into));
         records.push(MetadataRecord::ProducerIdsAllocated {
             next_producer_id: self.next_producer_id.0,
         });
@@ -283,7 +291,8 @@ impl MetadataImage {
             }
             MetadataRecord::TopicDeleted { topic_id } => {
                 let id = topic_id_from(*topic_id);
-                self.topics.remove(id).ok_or(ApplyError::NoSuchTopic(id))?;
+                let topic = self.topics.remove(id).ok_or(ApplyError::NoSuchTopic(id))?;
+                self.remote.remove_topic(&topic);
                 Ok(())
             }
             MetadataRecord::PartitionsAdded {
@@ -352,6 +361,20 @@ impl MetadataImage {
                 if let Some((broker, loss)) = Arc::make_mut(&mut self.nodes).apply(record)? {
                     self.follow_fencing(broker, loss);
                 }
+                Ok(())
+            }
+            MetadataRecord::Remote(record) => {
+                let topic = match **record {
+                    RemoteRecord::PointerSet { partition: id, .. } => {
+                        let missing = ApplyError::NoSuchPartition(id.topic, id.partition.0);
+                        self.partition(id).ok_or(missing)?;
+                        id.topic
+                    }
+                    RemoteRecord::Discarded { topic, .. }
+                    | RemoteRecord::DeletionFinished { topic, .. } => topic,
+                };
+                self.remote
+                    .apply(record, self.topics.by_id(topic).map(Arc::as_ref));
                 Ok(())
             }
             MetadataRecord::Security(record) => {

@@ -1,4 +1,4 @@
-//! The cluster's metadata: nodes, topics, partitions, dynamic configs, producer ids, ACLs, SCRAM credentials and client quotas.
+//! The cluster's metadata: nodes, topics, partitions, dynamic configs, producer ids, remote logs, ACLs, SCRAM credentials and client quotas.
 //! `authorizer`, `quota`, `balance` and `health` make decisions from that metadata, and the rest of the crate does not import them.
 //!
 //! Owns: the immutable image, the records that change it, their archived form, and the delta that tells a shard what to do.
@@ -30,6 +30,7 @@ pub mod quota;
 mod reassignment;
 mod record;
 mod registration;
+mod remote;
 mod replica_counts;
 mod scram_credentials;
 mod security;
@@ -60,6 +61,8 @@ pub use record::{
     RecordError, decode_records, encode_records, layout_version_of,
 };
 pub use registration::{Ending, Registration};
+#[doc(hidden)]
+pub use remote::{ManifestId, RemotePointer, RemoteRecord, RemoteRequest};
 pub use replica_counts::ReplicaCounts;
 pub use scram_credentials::ScramCredentials;
 pub use security::SecurityRecord;

@@ -9,6 +9,7 @@ use super::log_bounds::LogBounds;
 use super::nodes::NodeRecord;
 use super::partition::{Candidate, Partition};
 use super::reassignment::AssignmentHistory;
+use super::remote::RemoteRecord;
 use super::security::SecurityRecord;
 use super::verification::Verification;
 use corelog_base::model::{NodeId, Offset, TopicPartition};
@@ -89,6 +90,9 @@ pub enum MetadataRecord {
     },
     /// Since layout version 7.
     #[doc(hidden)]
+    Remote(Box<RemoteRecord>),
+    /// Since layout version 7.
+    #[doc(hidden)]
     GroupSettingsReplaced(Box<GroupSettingsRecord>),
 }
 
@@ -140,6 +144,7 @@ impl MetadataRecord {
             Self::AssignmentSet { .. } => 4,
             Self::Security(_) => 5,
             Self::VerificationSet { .. } | Self::BoundsSet { .. } => 6,
+            Self::Remote(_) => 7,
             Self::GroupSettingsReplaced(_) => 7,
         }
     }

@@ -8,6 +8,8 @@
 //! compaction    1 operation           log.cleaner.io.max.bytes.per.second; beside clients also log.cleaner.io.busy.bytes.per.second
 //! scrubbing     1 read                replica.scrub.bytes.per.second
 //! deletion      1 step per removal    log.delete.bytes.per.second
+//! upload        1 read per upload     remote.log.manager.copy.max.bytes.per.second
+//! download      no disk access        remote.log.manager.fetch.max.bytes.per.second
 //! ```
 //!
 //! The excess waits here and not in the device, where a journal write would queue after it. Appends earn extra compaction and deletion,
@@ -239,6 +241,8 @@ impl DiskScheduler {
                 seconds(size_bytes, rates.compaction_max)
             }
             Background::Scrubbing => seconds(size_bytes, rates.scrubbing),
+            Background::Upload => seconds(size_bytes, rates.upload),
+            Background::RemoteFetch => seconds(size_bytes, rates.remote_fetch),
             Background::Deletion => seconds(unearned(&self.earned_deletion_bytes), rates.deletion),
         };
         let cost = Duration::from_secs_f64(cost_seconds.min(COST_SECONDS_MAX));
@@ -274,6 +278,8 @@ mod tests {
         deletion: 50e6,
         leader_throttle: 25e6,
         follower_throttle: 10e6,
+        upload: 40e6,
+        remote_fetch: f64::MAX,
     };
 
     fn scheduler(rates: DiskRates) -> DiskScheduler {
@@ -298,6 +304,7 @@ mod tests {
         let disk = scheduler(RATES);
         assert_eq!(ms_for_100_mb(&disk, Background::CatchUp, || ()), 1_000);
         assert_eq!(ms_for_100_mb(&disk, Background::Scrubbing, || ()), 5_000);
+        assert_eq!(ms_for_100_mb(&disk, Background::Upload, || ()), 2_500);
         assert_eq!(ms_for_100_mb(&disk, Background::Deletion, || ()), 2_000);
     }
 

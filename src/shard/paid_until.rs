@@ -21,11 +21,13 @@ pub enum Background {
     OverdueCompaction,
     Scrubbing,
     Deletion,
+    Upload,
+    RemoteFetch,
 }
 
 /// For each kind of work, the time at which its rate has paid for everything done so far.
 #[derive(Debug, Default)]
-pub struct PaidUntil(Mutex<[Monotonic; 4]>);
+pub struct PaidUntil(Mutex<[Monotonic; 6]>);
 
 impl PaidUntil {
     /// Adds `cost`, and returns the time from `now` until it is paid.
@@ -36,6 +38,8 @@ impl PaidUntil {
             Background::Compaction | Background::OverdueCompaction => 1,
             Background::Scrubbing => 2,
             Background::Deletion => 3,
+            Background::Upload => 4,
+            Background::RemoteFetch => 5,
         }];
         *until = *until + now.since(*until).saturating_sub(UNUSED_MAX) + cost;
         until.since(now)

@@ -40,6 +40,7 @@ async fn sample(parts: &Parts) -> ShardSample {
     ShardSample {
         traffic: parts.context.traffic().sample(),
         replicas,
+        tiered: Vec::new(),
         groups,
     }
 }

@@ -55,7 +55,7 @@ fn hosting(partition: TopicPartition, high_watermark: Option<i64>) -> ShardSampl
             size_bytes: 100,
             leader,
         }],
-        groups: Vec::new(),
+        ..ShardSample::default()
     }
 }
 

@@ -20,6 +20,7 @@ use super::overrides::Overrides;
 use super::peer_listener::PeerConfigs;
 use super::peer_security::{PeerTlsConfig, peer_tls};
 use super::quota_settings::QuotaConfig;
+use super::remote_log_settings::RemoteLogConfig;
 use super::replication::{ReplicationConfig, parse_selector};
 use super::tls_settings;
 use super::topic::TopicConfig;
@@ -100,6 +101,8 @@ pub struct BrokerConfig {
     pub peer_tls: Option<PeerTlsConfig>,
     pub producer_id_expiration_ms: u64,
     pub rack: Option<String>,
+    #[doc(hidden)]
+    pub remote_log: RemoteLogConfig,
     pub request_max_bytes: usize,
     pub request_partition_count_max: usize,
     pub request_timeout_ms: u64,
@@ -294,6 +297,12 @@ impl BrokerConfig {
                     .parsed("leader.replication.throttled.rate", parse_double)?,
                 follower_throttle: values
                     .parsed("follower.replication.throttled.rate", parse_double)?,
+                upload: values
+                    .parsed("remote.log.manager.copy.max.bytes.per.second", parse_double)?,
+                remote_fetch: values.parsed(
+                    "remote.log.manager.fetch.max.bytes.per.second",
+                    parse_double,
+                )?,
             },
             fetch_max_bytes: values.number("fetch.max.bytes")?,
             fetch_sessions_max: values.number("max.incremental.fetch.session.cache.slots")?,
@@ -348,6 +357,7 @@ impl BrokerConfig {
             peer_tls,
             producer_id_expiration_ms: values.number("producer.id.expiration.ms")?,
             rack: values.text("broker.rack"),
+            remote_log: RemoteLogConfig::read(&values)?,
             request_max_bytes: values.number("socket.request.max.bytes")?,
             request_partition_count_max: values.number("max.request.partition.size.limit")?,
             request_timeout_ms: values.number("socket.request.timeout.ms")?,

@@ -144,12 +144,11 @@ const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
         "ssl.allow.dn.changes ssl.allow.san.changes ssl.keymanager.algorithm ssl.protocol ssl.provider
          ssl.secure.random.implementation ssl.trustmanager.algorithm",
     ),
-    // Remote storage:
+    // Kafka's plug-ins for tiered storage, their thread pools and their metadata topic. `remote.storage.url` replaces them.
     (
         NoEffect,
         "remote.log.manager.copy.quota.window.num remote.log.manager.copy.quota.window.size.seconds
-         remote.log.manager.fetch.quota.window.num remote.log.manager.fetch.quota.window.size.seconds remote.log.manager.task.interval.ms
-         remote.log.manager.task.retry.backoff.max.ms remote.log.manager.task.retry.backoff.ms remote.log.manager.task.retry.jitter
+         remote.log.manager.fetch.quota.window.num remote.log.manager.fetch.quota.window.size.seconds remote.log.manager.task.retry.jitter
          remote.log.manager.thread.pool.size remote.log.metadata.custom.metadata.max.bytes remote.log.metadata.manager.class.name
          remote.log.metadata.manager.class.path remote.log.metadata.manager.impl.prefix remote.log.metadata.manager.listener.name
          remote.log.reader.max.pending.tasks remote.log.index.file.cache.ttl.ms remote.log.metadata.topic.num.partitions

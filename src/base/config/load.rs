@@ -1,6 +1,7 @@
 //! Builds a `BrokerConfig` from the properties file, the environment and the command line, or reports all errors in them.
 
 mod image_stores;
+mod plug_ins;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -201,6 +202,8 @@ struct Given {
     metadata_log_dir: Option<Entry>,
     /// `controller.quorum.auto.join.enable`, unless it is false.
     auto_join: Option<Entry>,
+    /// A config that tells a tiered storage plug-in to encrypt the objects.
+    plug_in_encryption: Option<Entry>,
     /// They share one warning: an image may set dozens, and the rate limit of the log would hide most separate lines.
     ignored_variables: Vec<String>,
     without_effect: Vec<String>,
@@ -286,6 +289,10 @@ impl Given {
             self.auto_join = Some(entry).filter(|entry| !entry.value.eq_ignore_ascii_case("false"));
             return;
         }
+        if plug_ins::asks_for_encryption(&entry) {
+            self.plug_in_encryption = Some(entry);
+            return;
+        }
         if let Some(config) = image_stores::derived_config(&entry.name) {
             return self.image_stores.push((entry, config));
         }
@@ -357,6 +364,7 @@ impl Given {
             });
         if let Ok(config) = &made {
             self.check_auto_join(&config.cluster);
+            self.check_plug_in_encryption(config);
         }
         match made {
             Ok(config) if self.problems.is_empty() => {

@@ -35,6 +35,7 @@ mod peer_security;
 mod properties;
 mod providers;
 mod quota_settings;
+mod remote_log_settings;
 mod replication;
 mod sasl_settings;
 mod setting;
@@ -43,6 +44,7 @@ mod throttled_replicas;
 mod tls_settings;
 mod topic;
 mod topic_settings;
+mod topic_tiering;
 mod transaction_settings;
 mod values;
 
@@ -77,6 +79,8 @@ pub use overrides::Overrides;
 pub use peer_security::PeerTlsConfig;
 pub use properties::{decode as decode_text, parse_properties};
 pub use providers::ConfigProviders;
+#[doc(hidden)]
+pub use remote_log_settings::RemoteLogConfig;
 pub use replication::ReplicationConfig;
 pub use sasl_settings::{
     INITIAL_USERS_FILE, JAAS_FILE, MechanismSettings, OauthSettings, SaslSettings,
@@ -85,4 +89,6 @@ pub use setting::{Importance, Scope, Setting, Unit, Update, ValueType};
 pub use throttled_replicas::ThrottleSide;
 pub use topic::{CleanupPolicy, CompressionType, RecordValidation, TimestampType, TopicConfig};
 pub use topic_settings::TOPIC_SETTINGS;
+#[doc(hidden)]
+pub use topic_tiering::TopicTiering;
 pub use transaction_settings::TransactionConfig;

@@ -11,8 +11,6 @@ pub const KAFKA_METADATA_LEVEL: i16 = 25;
 /// Kafka's name for that level.
 const KAFKA_METADATA_VERSION: &str = "4.0-IV3";
 
-const LONG_MAX: &str = "9223372036854775807";
-
 pub(super) const NO_EFFECT_SETTINGS: &[Setting] = &[
     Setting::string("inter.broker.protocol.version", KAFKA_METADATA_VERSION)
         .doc("Repeats the feature metadata.version, for consoles that look for Kafka's version here. Setting it has no effect."),
@@ -33,18 +31,12 @@ pub(super) const NO_EFFECT_SETTINGS: &[Setting] = &[
     groups(Setting::int("group.share.assignment.interval.ms", "1000").at_least(0)),
     groups(Setting::int("group.streams.assignment.interval.ms", "1000").at_least(0)),
     groups(Setting::int("share.coordinator.cached.buffer.max.bytes", "1048588").at_least(524_288)),
-    remote(Setting::boolean("follower.fetch.last.tiered.offset.enable", "false")),
-    remote(Setting::long("log.local.retention.bytes", "-2").at_least(-2)),
-    remote(Setting::long("log.local.retention.ms", "-2").at_least(-2)),
-    remote(Setting::long("log.remote.copy.lag.bytes", "-1").at_least(-1)),
-    remote(Setting::long("log.remote.copy.lag.ms", "0").at_least(-1)),
-    remote(Setting::int("remote.fetch.max.wait.ms", "500").at_least(1)),
-    remote(Setting::long("remote.list.offsets.request.timeout.ms", "30000").at_least(1)),
+    Setting::boolean("follower.fetch.last.tiered.offset.enable", "false")
+        .online()
+        .doc("Has no effect, because a new replica always copies only what is not in the remote store."),
     remote(Setting::long("remote.log.index.file.cache.total.size.bytes", "1073741824").at_least(1)),
     remote(Setting::int("remote.log.manager.copier.thread.pool.size", "10").at_least(1)),
-    remote(Setting::long("remote.log.manager.copy.max.bytes.per.second", LONG_MAX).at_least(1)),
     remote(Setting::int("remote.log.manager.expiration.thread.pool.size", "10").at_least(1)),
-    remote(Setting::long("remote.log.manager.fetch.max.bytes.per.second", LONG_MAX).at_least(1)),
     remote(Setting::int("remote.log.manager.follower.thread.pool.size", "2").at_least(1)),
     remote(Setting::int("remote.log.reader.threads", "10").at_least(1)),
 ];
@@ -64,7 +56,7 @@ const fn groups(setting: Setting) -> Setting {
 const fn remote(setting: Setting) -> Setting {
     setting
         .online()
-        .doc("Has no effect, because remote storage is not supported.")
+        .doc("Has no effect, because tiered storage derives its concurrency and caches from the memory of the broker.")
 }
 
 pub fn no_effect_setting(name: &str) -> Option<&'static Setting> {

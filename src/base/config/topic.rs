@@ -4,6 +4,7 @@ use super::check::{parse_boolean, parse_double, parse_int, parse_list, parse_lon
 use super::error::ConfigError;
 use super::overrides::Overrides;
 use super::topic_settings::{TOPIC_SETTINGS, topic_setting};
+use super::topic_tiering::TopicTiering;
 
 /// What happens to old records of a topic. With neither, everything is kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,6 +71,8 @@ pub struct TopicConfig {
     pub segment_index_bytes: u64,
     pub segment_jitter_ms: u64,
     pub segment_ms: u64,
+    #[doc(hidden)]
+    pub tiering: TopicTiering,
     pub unclean_leader_election: bool,
     pub write_caching: bool,
 }
@@ -80,7 +83,17 @@ impl TopicConfig {
 
     /// The effective settings of a topic: the defaults that its broker gives it, with its overrides over them. Overrides were
     /// checked when they were stored; one that a newer version stored and this one cannot read is an error here.
-    pub fn with_overrides(mut self, overrides: &Overrides) -> Result<Self, ConfigError> {
+    pub fn with_overrides(self, overrides: &Overrides) -> Result<Self, ConfigError> {
+        let mut config = self.with_literal_overrides(overrides)?;
+        // The controller refuses this combination, but it does not know the default in each broker's file.
+        config.cleanup_policy.compact &= !config.tiering.is_enabled;
+        Ok(config)
+    }
+
+    pub(super) fn with_literal_overrides(
+        mut self,
+        overrides: &Overrides,
+    ) -> Result<Self, ConfigError> {
         for (name, value) in overrides.iter() {
             check_topic_value(name, value)?;
             self.set(name, value)
@@ -167,7 +180,7 @@ impl TopicConfig {
             "unclean.leader.election.enable" => self.unclean_leader_election = parse_boolean(raw)?,
             "write.caching" => self.write_caching = parse_boolean(raw)?,
             "segment.ms" => self.segment_ms = unsigned(raw)?,
-            _ => {}
+            _ => self.tiering.set(name, raw)?,
         }
         Ok(())
     }
@@ -205,6 +218,7 @@ impl Default for TopicConfig {
             segment_index_bytes: 0,
             segment_jitter_ms: 0,
             segment_ms: 0,
+            tiering: TopicTiering::default(),
             unclean_leader_election: false,
             write_caching: false,
         };
@@ -273,17 +287,10 @@ mod tests {
     }
 
     /// Values that Kafka accepts and that change no guarantee here.
-    const WITHOUT_EFFECT: [(&str, &str); 10] = [
+    const WITHOUT_EFFECT: [(&str, &str); 3] = [
         ("errors.deadletterqueue.group.enable", "true"),
-        ("local.retention.bytes", "1000"),
-        ("local.retention.ms", "3600000"),
         ("max.decompressed.message.bytes", "2147483639"),
         ("preallocate", "true"),
-        ("remote.copy.lag.bytes", "1000"),
-        ("remote.copy.lag.ms", "-1"),
-        ("remote.log.copy.disable", "true"),
-        ("remote.log.delete.on.disable", "true"),
-        ("remote.storage.enable", "FALSE"),
     ];
 
     #[test]
@@ -310,7 +317,11 @@ mod tests {
                 "corelog.record.validation" => "header",
                 "message.timestamp.type" => "LogAppendTime",
                 "min.cleanable.dirty.ratio" => "0.75",
-                "unclean.leader.election.enable" | "write.caching" => "true",
+                "remote.log.copy.disable"
+                | "remote.log.delete.on.disable"
+                | "remote.storage.enable"
+                | "unclean.leader.election.enable"
+                | "write.caching" => "true",
                 _ => "123456789",
             };
             let changed = overridden(&[(setting.name, other)]).unwrap();
@@ -365,20 +376,12 @@ mod tests {
 
     #[test]
     fn what_the_broker_does_not_do_is_refused_with_the_reason() {
-        for (name, value, reason) in [
-            ("remote.storage.enable", "true", "only"),
-            (
-                "max.decompressed.message.bytes",
-                "1000",
-                "must be from 67108864",
-            ),
-        ] {
-            let error = overridden(&[(name, value)]).unwrap_err().to_string();
-            assert!(
-                error.starts_with(&format!("{name}={value}: {reason}")),
-                "{error}"
-            );
-        }
+        let name = "max.decompressed.message.bytes";
+        let error = overridden(&[(name, "1000")]).unwrap_err().to_string();
+        assert!(
+            error.starts_with(&format!("{name}=1000: must be from 67108864")),
+            "{error}"
+        );
     }
 
     #[test]

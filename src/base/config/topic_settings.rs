@@ -18,8 +18,6 @@ pub(super) const ZSTD_LEVELS: Check = Check::Between(-131_072, 22);
 pub(super) const DECOMPRESSED_SIZES: Check =
     Check::Between(INFLATED_BATCH_BYTES_MAX as i64, 2_147_483_639);
 
-const NO_REMOTE_STORAGE: &str = "Has no effect, as in Kafka without remote.storage.enable.";
-
 /// The configs of a topic, in the order of their names: every one that Kafka 4.4 describes. A value that changes no guarantee is stored even
 /// if it has no effect, because MirrorMaker 2 drops all configs of a topic if one is refused. A value that a user would rely on is refused.
 pub const TOPIC_SETTINGS: &[Setting] = &[
@@ -124,12 +122,19 @@ pub const TOPIC_SETTINGS: &[Setting] = &[
         .at_least(-2)
         .bytes()
         .synonyms(&[Synonym::of("log.local.retention.bytes")])
-        .doc(NO_REMOTE_STORAGE),
+        .doc(
+            "With remote.storage.enable, the local size of a partition above which its oldest \
+             uploaded segments are removed from disk. -2 means retention.bytes, and -1 no limit.",
+        ),
     topic(Setting::long("local.retention.ms", "-2"))
         .at_least(-2)
         .ms()
         .synonyms(&[Synonym::of("log.local.retention.ms")])
-        .doc(NO_REMOTE_STORAGE),
+        .doc(
+            "With remote.storage.enable, an uploaded segment is removed from disk when its newest \
+             record is older than this. An active segment of that age is rolled first. -2 means \
+             retention.ms, and -1 no limit.",
+        ),
     topic(Setting::long(
         "max.compaction.lag.ms",
         "9223372036854775807",
@@ -204,17 +209,31 @@ pub const TOPIC_SETTINGS: &[Setting] = &[
         .at_least(-1)
         .bytes()
         .synonyms(&[Synonym::of("log.remote.copy.lag.bytes")])
-        .doc(NO_REMOTE_STORAGE),
+        .doc(
+            "A sealed segment is uploaded once this many newer bytes follow it, or at the age of \
+             remote.copy.lag.ms. -1 means the local retention size.",
+        ),
     topic(Setting::long("remote.copy.lag.ms", "0"))
         .at_least(-1)
         .ms()
         .synonyms(&[Synonym::of("log.remote.copy.lag.ms")])
-        .doc(NO_REMOTE_STORAGE),
-    topic(Setting::boolean("remote.log.copy.disable", "false")).doc(NO_REMOTE_STORAGE),
-    topic(Setting::boolean("remote.log.delete.on.disable", "false")).doc(NO_REMOTE_STORAGE),
+        .doc(
+            "A sealed segment is uploaded once its newest record is this old, or after \
+             remote.copy.lag.bytes. 0 means at once, and -1 the local retention time.",
+        ),
+    topic(Setting::boolean("remote.log.copy.disable", "false")).doc(
+        "Stops uploads. What is in the remote store stays readable until it expires, and \
+         local.retention.bytes and local.retention.ms no longer apply.",
+    ),
+    topic(Setting::boolean("remote.log.delete.on.disable", "false")).doc(
+        "Allows remote.storage.enable to be switched off, which deletes the topic's objects. The \
+         log then starts at the leader's first local segment.",
+    ),
     topic(Setting::boolean("remote.storage.enable", "false"))
-        .fixed("remote storage is not supported")
-        .doc("Whether sealed segments are moved to remote storage."),
+        .doc(
+            "Whether sealed segments are uploaded to the remote store. It needs \
+             remote.log.storage.system.enable, and cannot be combined with compaction.",
+        ),
     topic(Setting::long("retention.bytes", "-1"))
         .bytes()
         .synonyms(&[Synonym::of("log.retention.bytes")])

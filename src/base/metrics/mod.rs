@@ -23,5 +23,7 @@ pub use directory::{DirectoryFigures, DirectorySpace};
 pub use histogram::LatencyHistogram;
 pub use log_lines::{LOG_LINES_DROPPED, LOG_LINES_SUPPRESSED, LineCount};
 pub use registry::{BudgetPart, MetricsRegistry};
+#[doc(hidden)]
+pub use sample::TieredSample;
 pub use sample::{GroupSample, LeaderSample, ReplicaSample, SampleReply, ShardSample, Traffic};
 pub use shard::{ShardFigures, ShardMetrics};

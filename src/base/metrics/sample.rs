@@ -15,6 +15,9 @@ pub struct ShardSample {
     pub traffic: Vec<(TopicId, Traffic)>,
     /// The open replicas.
     pub replicas: Vec<ReplicaSample>,
+    /// The tiered partitions that the shard leads.
+    #[doc(hidden)]
+    pub tiered: Vec<TieredSample>,
     /// The groups that the shard coordinates.
     pub groups: Vec<GroupSample>,
 }
@@ -41,6 +44,14 @@ pub struct LeaderSample {
     pub high_watermark: Option<Offset>,
     pub is_under_replicated: bool,
     pub is_under_min_isr: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TieredSample {
+    pub topic: TopicId,
+    pub remote_bytes: u64,
+    pub remote_segment_count: u64,
+    pub upload_lag_bytes: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

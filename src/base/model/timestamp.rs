@@ -3,7 +3,19 @@
 use std::fmt;
 
 /// Milliseconds since 1970-01-01T00:00:00Z, as Kafka stamps records. -1 is "no timestamp".
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    rkyv::Archive,
+    rkyv::Serialize,
+    rkyv::Deserialize,
+)]
 pub struct TimestampMs(pub i64);
 
 impl TimestampMs {

@@ -9,10 +9,11 @@ use crate::command::{ConfigChange, ConfigResource, SettingsChange};
 use crate::error::AlterConfigError;
 use corelog_base::config::{
     AlterOperation, AlterScope, Alteration, BrokerConfig, CORDONED_LOG_DIRS, ConfigError,
-    Overrides, alter, check_cordoned_dirs, check_not_cordoned, listener_override,
+    Overrides, TopicTiering, alter, check_cordoned_dirs, check_not_cordoned, listener_override,
 };
-use corelog_base::model::NodeId;
-use corelog_metadata::{MetadataImage, MetadataRecord};
+use corelog_base::model::internal_topic::is_internal;
+use corelog_base::model::{NodeId, TopicId};
+use corelog_metadata::{MetadataImage, MetadataRecord, RemoteRecord};
 
 /// Returns the record or the error for each change. The record is `None` if the change has no effect.
 pub(super) fn plan(
@@ -47,6 +48,16 @@ pub(super) fn plan(
     changes.iter().map(plan_one).collect()
 }
 
+/// The record that discards a topic's remote logs, if `record` switches off tiered storage for the topic.
+pub(super) fn discarding(image: &MetadataImage, record: &MetadataRecord) -> Option<MetadataRecord> {
+    let MetadataRecord::TopicSettingsReplaced { topic_id, settings } = record else {
+        return None;
+    };
+    let topic = image.topic_by_id(TopicId(uuid::Uuid::from_u128(*topic_id)))?;
+    (topic.is_tiered() && !TopicTiering::is_enabled_in(&settings.iter().cloned().collect()))
+        .then(|| RemoteRecord::on_switching_off(image, topic).into())
+}
+
 /// The brokers' dynamic configs after the changes of a request that are planned so far. `None` stands for the cluster-wide configs.
 struct PlannedBrokerConfigs<'a> {
     image: &'a MetadataImage,
@@ -78,8 +89,53 @@ impl PlannedBrokerConfigs<'_> {
                 config.check_admits_some_client(cluster_after, own_after)?;
             }
         }
+        if config.remote_log.is_system_enabled {
+            let none = Overrides::default();
+            let (before, after) = match node {
+                None => (
+                    config.with_online(&cluster, &none),
+                    config.with_online(&after, &none),
+                ),
+                Some(_) => (
+                    config.with_online(&cluster, &self.of(node)),
+                    config.with_online(&cluster, &after),
+                ),
+            };
+            if let (Ok(before), Ok(after)) = (before, after) {
+                check_tiering_defaults(self.image, &before, &after)?;
+            }
+        }
         self.changed.insert(node, after);
         Ok(())
+    }
+}
+
+/// Refuses topic defaults that contradict each other or a tiered topic. A contradiction that already exists blocks no change.
+fn check_tiering_defaults(
+    image: &MetadataImage,
+    before: &BrokerConfig,
+    after: &BrokerConfig,
+) -> Result<(), ConfigError> {
+    if before.topic_defaults == after.topic_defaults {
+        return Ok(());
+    }
+    if before.topic_defaults.check_tiered_limits().is_ok() {
+        after.topic_defaults.check_tiered_limits()?;
+    }
+    let inheriting = image
+        .topics()
+        .find(|topic| topic.is_tiered() && topic.overrides.get("cleanup.policy").is_none());
+    let compacts = |config: &BrokerConfig| config.topic_defaults.cleanup_policy.compact;
+    match inheriting {
+        Some(topic) if compacts(after) && !compacts(before) => Err(ConfigError::Invalid {
+            name: "log.cleanup.policy".into(),
+            value: "compact".into(),
+            reason: format!(
+                "the tiered topic {} would inherit it; first set cleanup.policy=delete there",
+                topic.name
+            ),
+        }),
+        _ => Ok(()),
     }
 }
 
@@ -149,6 +205,10 @@ fn plan_change(
                 &topic.overrides,
                 &change.settings,
             )?;
+            if let Some(settings) = &changed {
+                let after = settings.iter().cloned().collect();
+                config.check_topic_tiering(&topic.overrides, &after, is_internal(name))?;
+            }
             let topic_id = topic.id.0.as_u128();
             Ok(
                 changed

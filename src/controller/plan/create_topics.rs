@@ -8,7 +8,7 @@ use crate::command::{NewTopic, NewTopicLayout};
 use crate::error::{CreateTopicError, LayoutError};
 use corelog_base::config::{BrokerConfig, ConfigError, Overrides, check_topic_overrides};
 use corelog_base::model::internal_topic::{
-    CLUSTER_METADATA_TOPIC, OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC,
+    CLUSTER_METADATA_TOPIC, OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC, is_internal,
 };
 use corelog_base::model::limits::PARTITIONS_PER_TOPIC_MAX;
 use corelog_base::model::{NodeId, PartitionIndex, TopicId, TopicName};
@@ -55,6 +55,11 @@ pub(super) fn plan(
         let partitions = layout(config, default_factor, &topic.layout, &placement)?;
         let overrides = overrides(&topic.settings)?;
         upgrade_gate::check(image.nodes(), &overrides)?;
+        config.check_topic_tiering(
+            &Overrides::default(),
+            &overrides,
+            is_internal(name.as_str()),
+        )?;
         placement.count(&partitions);
         dotted.add(&topic.name);
         Ok(MetadataRecord::TopicCreated {

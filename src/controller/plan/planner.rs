@@ -19,7 +19,8 @@ use corelog_base::config::BrokerConfig;
 use corelog_base::model::{BrokerEpoch, NodeId, ProducerId, TopicPartition};
 use corelog_io::planted::Planted;
 use corelog_metadata::{
-    Ending, MetadataImage, MetadataRecord, NodeRecord, Petition, Registration, Topic,
+    Ending, MetadataImage, MetadataRecord, NodeRecord, Petition, Registration, RemoteRecord,
+    RemoteRequest, Topic,
 };
 
 /// The number of producer ids that a broker reserves with one change, as in Kafka. A restart discards the rest of the block.
@@ -60,8 +61,11 @@ impl Planner {
             }
             ControllerCommand::DeleteTopics { topics, .. } => {
                 feasible(delete_topics::plan(image, config, topics))
-                    .map(|it| MetadataRecord::TopicDeleted {
-                        topic_id: it.id.0.as_u128(),
+                    .flat_map(|topic| {
+                        let discarded = RemoteRecord::before_deletion(image, &topic);
+                        let topic_id = topic.id.0.as_u128();
+                        let records = discarded.into_iter().map(MetadataRecord::from);
+                        records.chain([MetadataRecord::TopicDeleted { topic_id }])
                     })
                     .collect()
             }
@@ -70,6 +74,8 @@ impl Planner {
             }
             ControllerCommand::AlterConfigs { changes, .. } => {
                 feasible(alter_configs::plan(image, config, changes))
+                    .flatten()
+                    .flat_map(|record| [alter_configs::discarding(image, &record), Some(record)])
                     .flatten()
                     .collect()
             }
@@ -97,6 +103,17 @@ impl Planner {
                         .then(|| MetadataRecord::setting(it.partition, &after))
                 };
                 petitions.iter().filter_map(grant).flatten().collect()
+            }
+            ControllerCommand::ChangeRemoteLogs { requests, .. } => {
+                // Two commits of one partition would have the same sequence number.
+                let mut committed = BTreeSet::new();
+                let grant = |request: &RemoteRequest| match request.grant(image)? {
+                    RemoteRecord::PointerSet { partition, .. } if !committed.insert(partition) => {
+                        None
+                    }
+                    record => Some(record.into()),
+                };
+                requests.iter().filter_map(grant).collect()
             }
             ControllerCommand::AllocateProducerId { .. } => feasible([next_block(image)])
                 .map(|it| MetadataRecord::ProducerIdsAllocated {
@@ -140,7 +157,9 @@ impl Planner {
         let awaits_shards = outcome.is_ok()
             && !matches!(
                 command,
-                ControllerCommand::AllocateProducerId { .. } | ControllerCommand::Petitions { .. }
+                ControllerCommand::AllocateProducerId { .. }
+                    | ControllerCommand::Petitions { .. }
+                    | ControllerCommand::ChangeRemoteLogs { .. }
             );
         let reply = match command {
             ControllerCommand::CreateTopics { topics, reply, .. } => {
@@ -198,7 +217,8 @@ impl Planner {
                 let results = plans.into_iter().map(|plan| settle(plan, outcome));
                 with(results.collect(), reply)
             }
-            ControllerCommand::Petitions { reply, .. } => with((), reply),
+            ControllerCommand::Petitions { reply, .. }
+            | ControllerCommand::ChangeRemoteLogs { reply, .. } => with((), reply),
             ControllerCommand::AllocateProducerId { reply } => {
                 with(self.next_producer_id(image, outcome), reply)
             }

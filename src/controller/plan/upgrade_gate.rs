@@ -139,6 +139,9 @@ pub(super) fn needs_level(needed: ClusterLevel, level: ClusterLevel) -> String {
 
 /// Returns `None` if every level allows this valid value.
 fn needed_level(name: &str, value: &str) -> Option<ClusterLevel> {
+    if name == "remote.storage.enable" && value.eq_ignore_ascii_case("true") {
+        return Some(ClusterLevel::Tiering);
+    }
     let of_listener = listener_override(name).map(|(_, setting)| setting.name);
     let needs_level_4 = match name {
         "retention.bytes" | "log.retention.bytes" => {
@@ -147,6 +150,14 @@ fn needed_level(name: &str, value: &str) -> Option<ClusterLevel> {
         "cleanup.policy" | "log.cleanup.policy" => ["compact", "delete"]
             .iter()
             .any(|policy| value.matches(policy).count() > 1),
+        "log.local.retention.bytes"
+        | "log.local.retention.ms"
+        | "log.remote.copy.lag.bytes"
+        | "log.remote.copy.lag.ms"
+        | "remote.fetch.max.wait.ms"
+        | "remote.list.offsets.request.timeout.ms"
+        | "remote.log.manager.copy.max.bytes.per.second"
+        | "remote.log.manager.fetch.max.bytes.per.second" => true,
         _ => no_effect_setting(of_listener.unwrap_or(name)).is_some(),
     };
     if needs_level_4 {
@@ -192,12 +203,17 @@ mod tests {
             ("retention.bytes", "-2"),
             ("cleanup.policy", "delete,delete"),
             ("num.io.threads", "8"),
+            ("log.local.retention.ms", "-2"),
             ("listener.name.a.num.network.threads", "8"),
             ("max.connections.per.ip.overrides", ""),
         ] {
             assert!(!allows(3, name, value), "{name}");
             assert!(allows(4, name, value), "{name}");
         }
+        assert!(
+            !allows(4, "remote.storage.enable", "TRUE")
+                && allows(5, "remote.storage.enable", "true")
+        );
         assert!(allows(1, "preallocate", "false") && allows(1, "retention.bytes", "-1"));
         assert!(allows(1, "cleanup.policy", "compact,delete"));
     }

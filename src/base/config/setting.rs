@@ -212,14 +212,6 @@ impl Setting {
         self.check(Check::AtLeast(min))
     }
 
-    /// The default is the only value that is served; `reason` completes "because".
-    pub(super) const fn fixed(self, reason: &'static str) -> Self {
-        match self.default {
-            Some(value) => self.check(Check::Only { value, reason }),
-            None => self,
-        }
-    }
-
     pub(super) const fn unit(mut self, unit: Unit) -> Self {
         self.unit = unit;
         self

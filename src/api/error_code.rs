@@ -282,6 +282,12 @@ pub fn of_group(error: GroupError) -> ResponseError {
         GroupError::ProducerFenced => ResponseError::InvalidProducerEpoch,
         GroupError::WrongProducerId => ResponseError::InvalidProducerIdMapping,
         GroupError::NotInTransaction => ResponseError::InvalidTxnState,
+        GroupError::FencedMemberEpoch => ResponseError::FencedMemberEpoch,
+        GroupError::StaleMemberEpoch => ResponseError::StaleMemberEpoch,
+        GroupError::UnreleasedInstance => ResponseError::UnreleasedInstanceId,
+        GroupError::CommitVersionTooOld => ResponseError::UnsupportedVersion,
+        GroupError::InvalidRegex(_) => ResponseError::InvalidRegularExpression,
+        GroupError::UpgradeRefused(_) => ResponseError::GroupIdNotFound,
     }
 }
 

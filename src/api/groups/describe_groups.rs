@@ -103,6 +103,7 @@ fn describe(group: DescribedGroup, version: i16) -> WireGroup {
             client_host,
             metadata,
             assignment,
+            ..
         } = member;
         let described = DescribedGroupMember::default()
             .with_member_id(text(member))
@@ -166,6 +167,7 @@ mod tests {
                     client_host: "/127.0.0.1".into(),
                     metadata: Bytes::from_static(b"topics"),
                     assignment: Bytes::from_static(b"partitions"),
+                    is_blocking: false,
                 }],
             };
             let replies = vec![

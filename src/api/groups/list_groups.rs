@@ -99,6 +99,7 @@ mod tests {
             group: GroupId::new("g"),
             protocol_type: "consumer".into(),
             state: GroupState::Stable,
+            is_classic: true,
         }]))
     }
 

@@ -47,6 +47,7 @@ pub fn dispatch(context: &ApiContext, id: RequestId, request: OffsetCommitReques
         retention_ms: (request.retention_time_ms >= 0).then_some(request.retention_time_ms),
         offsets,
         transaction: None,
+        supports_member_epoch: id.version >= 9,
     };
     // Without a known partition there is nothing to commit and nobody to ask.
     let answer = is_any_asked.then(|| ask(context, &group, GroupRequest::Commit(commit)));

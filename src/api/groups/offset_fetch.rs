@@ -78,6 +78,7 @@ pub fn dispatch(context: &ApiContext, id: RequestId, request: OffsetFetchRequest
         let request = FetchOffsetsRequest {
             group: group.clone(),
             partitions: partitions(&image, asked.topics.as_deref()),
+            member: None,
         };
         Some((group, GroupRequest::FetchOffsets(request)))
     });

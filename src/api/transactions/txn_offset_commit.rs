@@ -100,6 +100,7 @@ fn commit_of(
         member: MemberId::new(&request.member_id),
         instance: instance(request.group_instance_id.as_ref()),
         retention_ms: None,
+        supports_member_epoch: true,
         offsets,
         transaction: Some(OffsetTransaction {
             id: TransactionalId::new(&request.transactional_id),

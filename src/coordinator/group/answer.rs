@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::consumer_messages::{ConsumerHeartbeat, DescribedConsumerGroup};
 use super::id::{Generation, GroupId, InstanceId, MemberId};
 use super::state::GroupState;
 use corelog_base::model::{LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName};
@@ -25,6 +26,10 @@ pub enum GroupAnswer {
     List(Vec<ListedGroup>),
     /// `GroupNotFound`: up to version 5 of DescribeGroups the group is shown as `Dead` instead, without an error.
     Describe(Result<DescribedGroup, GroupError>),
+    #[doc(hidden)]
+    ConsumerHeartbeat(Result<ConsumerHeartbeat, GroupError>),
+    #[doc(hidden)]
+    ConsumerDescribe(Result<DescribedConsumerGroup, GroupError>),
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -86,6 +91,8 @@ pub struct ListedGroup {
     /// Empty for a group that only holds offsets.
     pub protocol_type: Arc<str>,
     pub state: GroupState,
+    /// Kafka's group type is `classic` or `consumer`.
+    pub is_classic: bool,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -106,6 +113,8 @@ pub struct DescribedMember {
     pub client_host: Arc<str>,
     pub metadata: Bytes,
     pub assignment: Bytes,
+    /// The rebalance waits for this member to rejoin, or for this leader's assignment.
+    pub is_blocking: bool,
 }
 
 /// Why a coordinator refuses. The names are those of Kafka's errors where it has one.
@@ -177,4 +186,24 @@ pub enum GroupError {
     /// TRANSACTION_ABORTABLE, or INVALID_TXN_STATE for clients that do not know it.
     #[error("the group's offsets are not part of an open transaction of this producer")]
     NotInTransaction,
+    /// FENCED_MEMBER_EPOCH.
+    #[error(
+        "the member epoch is not the member's current epoch: the member must abandon its partitions and rejoin"
+    )]
+    FencedMemberEpoch,
+    /// STALE_MEMBER_EPOCH.
+    #[error("the member epoch is not the member's current epoch")]
+    StaleMemberEpoch,
+    /// UNRELEASED_INSTANCE_ID.
+    #[error("another member still uses this group instance id")]
+    UnreleasedInstance,
+    /// UNSUPPORTED_VERSION.
+    #[error("members of a consumer group must use OffsetCommit version 9 or later")]
+    CommitVersionTooOld,
+    /// INVALID_REGULAR_EXPRESSION. The text completes the sentence.
+    #[error("the subscription's regular expression {0}")]
+    InvalidRegex(&'static str),
+    /// GROUP_ID_NOT_FOUND. The text is the reason.
+    #[error("cannot upgrade the classic group to a consumer group: {0}")]
+    UpgradeRefused(&'static str),
 }

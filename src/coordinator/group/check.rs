@@ -33,6 +33,8 @@ pub fn check(request: &GroupRequest, rules: &GroupRules) -> Result<(), GroupErro
         | GroupRequest::DeleteOffsets(_)
         | GroupRequest::DeleteGroup(_)
         | GroupRequest::List(_)
+        | GroupRequest::ConsumerHeartbeat(_)
+        | GroupRequest::ConsumerDescribe(_)
         | GroupRequest::Describe(_) => Ok(()),
     }
 }

@@ -73,6 +73,8 @@ impl<T> ClassicGroup<T> {
             id: self.id().shared(),
             member_count: self.membership.member_count(),
             offsets: offsets.collect(),
+            is_classic: true,
+            blocking_members: Vec::new(),
         }
     }
 
@@ -157,7 +159,9 @@ impl<T> ClassicGroup<T> {
                 let described = self.membership.describe();
                 turn.answer(token, GroupAnswer::Describe(Ok(described)));
             }
-            GroupRequest::List(_) => unreachable!("a list is of all groups"),
+            GroupRequest::List(_)
+            | GroupRequest::ConsumerHeartbeat(_)
+            | GroupRequest::ConsumerDescribe(_) => unreachable!("a list is of all groups"),
         }
     }
 

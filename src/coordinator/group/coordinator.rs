@@ -234,6 +234,9 @@ impl<T> Coordinator<T> {
                 let described = described.ok_or(GroupError::GroupNotFound);
                 return Ok(Admitted::Answered(GroupAnswer::Describe(described)));
             }
+            GroupRequest::ConsumerHeartbeat(_) | GroupRequest::ConsumerDescribe(_) => {
+                return Err(GroupError::GroupNotFound);
+            }
             GroupRequest::Join(request) => (
                 &request.group,
                 match request.member.is_unknown() {
@@ -331,6 +334,7 @@ impl<T> Coordinator<T> {
             group: id.clone(),
             protocol_type: group.membership.protocol_type(),
             state: group.state(),
+            is_classic: true,
         });
         listed.collect()
     }

@@ -92,3 +92,24 @@ impl fmt::Display for Generation {
         self.0.fmt(f)
     }
 }
+
+/// The version of a consumer group (KIP-848) that the group, its target assignment or a member has reached.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct MemberEpoch(pub i32);
+
+impl MemberEpoch {
+    /// In a request: the member joins or rejoins.
+    pub const JOIN: Self = Self(0);
+    /// In a request: the member leaves.
+    pub const LEAVE: Self = Self(-1);
+    /// A static member has left and will return. Its partitions stay reserved until its session ends.
+    pub const STATIC_LEAVE: Self = Self(-2);
+    /// Of a new group. It is above `JOIN`, so a member can take it before the first assignment.
+    pub const FIRST: Self = Self(1);
+
+    /// Wraps to 1, because lower epochs have other meanings.
+    #[must_use]
+    pub fn next(self) -> Self {
+        Self(self.0.checked_add(1).unwrap_or(1))
+    }
+}

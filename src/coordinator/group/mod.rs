@@ -12,6 +12,7 @@
 mod answer;
 mod check;
 mod classic_group;
+mod consumer_messages;
 mod coordinator;
 mod group_offsets;
 mod id;
@@ -38,8 +39,15 @@ pub use answer::{
 };
 #[doc(hidden)]
 pub use check::GROUP_NAME_BYTES_MAX;
+#[doc(hidden)]
+pub use consumer_messages::{
+    Caller, ConsumerHeartbeat, ConsumerHeartbeatRequest, DescribedConsumer, DescribedConsumerGroup,
+    Partitions, TopicNames,
+};
 pub use coordinator::{Coordinator, Replayed};
 pub use group_offsets::TopicIds;
+#[doc(hidden)]
+pub use id::MemberEpoch;
 pub use id::{Generation, GroupId, InstanceId, MemberId};
 pub use record::{BadRecord, RecordPart};
 pub use request::{

@@ -3,7 +3,8 @@
 use bytes::Bytes;
 
 use super::answer::{GroupAnswer, GroupError, JoinRefused};
-use super::id::{Generation, GroupId, InstanceId, MemberId};
+use super::consumer_messages::ConsumerHeartbeatRequest;
+use super::id::{Generation, GroupId, InstanceId, MemberEpoch, MemberId};
 use super::state::GroupState;
 use corelog_base::model::{
     LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId, TopicId, TopicName,
@@ -23,6 +24,10 @@ pub enum GroupRequest {
     DeleteGroup(GroupId),
     List(ListRequest),
     Describe(GroupId),
+    #[doc(hidden)]
+    ConsumerHeartbeat(Box<ConsumerHeartbeatRequest>),
+    #[doc(hidden)]
+    ConsumerDescribe(GroupId),
 }
 
 impl GroupRequest {
@@ -45,6 +50,8 @@ impl GroupRequest {
             Self::DeleteGroup(_) => GroupAnswer::DeleteGroup(Err(error)),
             Self::List(_) => GroupAnswer::List(Vec::new()),
             Self::Describe(_) => GroupAnswer::Describe(Err(error)),
+            Self::ConsumerHeartbeat(_) => GroupAnswer::ConsumerHeartbeat(Err(error)),
+            Self::ConsumerDescribe(_) => GroupAnswer::ConsumerDescribe(Err(error)),
         }
     }
 }
@@ -131,6 +138,8 @@ pub struct CommitRequest {
     pub offsets: Vec<OffsetToCommit>,
     /// Set by TxnOffsetCommit: the offsets stay pending until the transaction's marker.
     pub transaction: Option<OffsetTransaction>,
+    /// `generation` may be a member epoch: true for OffsetCommit from version 9 on, and for TxnOffsetCommit.
+    pub supports_member_epoch: bool,
 }
 
 /// The transaction to which a commit belongs. The host verifies it before it passes the commit to the coordinator.
@@ -160,6 +169,8 @@ pub struct OffsetToCommit {
 pub struct FetchOffsetsRequest {
     pub group: GroupId,
     pub partitions: FetchPartitions,
+    /// Set if the request has a member id, or an epoch that is not negative. Classic groups ignore it.
+    pub member: Option<(MemberId, MemberEpoch)>,
 }
 
 #[derive(Clone, Debug)]

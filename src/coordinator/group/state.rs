@@ -13,7 +13,7 @@
 ///                                 └────────────────────────────────── Stable
 /// ```
 ///
-/// `Dead`: the group is not known.
+/// `Dead`: the group is not known. A group of the consumer protocol is `Empty`, `Assigning`, `Reconciling` or `Stable`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum GroupState {
     Empty,
@@ -21,15 +21,21 @@ pub enum GroupState {
     CompletingRebalance,
     Stable,
     Dead,
+    /// The target assignment is older than the group epoch.
+    Assigning,
+    /// A member has not reached its target assignment.
+    Reconciling,
 }
 
 impl GroupState {
-    const ALL: [Self; 5] = [
+    const ALL: [Self; 7] = [
         Self::Empty,
         Self::PreparingRebalance,
         Self::CompletingRebalance,
         Self::Stable,
         Self::Dead,
+        Self::Assigning,
+        Self::Reconciling,
     ];
 
     /// As Kafka's tools print it.
@@ -40,6 +46,8 @@ impl GroupState {
             Self::CompletingRebalance => "CompletingRebalance",
             Self::Stable => "Stable",
             Self::Dead => "Dead",
+            Self::Assigning => "Assigning",
+            Self::Reconciling => "Reconciling",
         }
     }
 

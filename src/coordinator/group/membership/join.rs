@@ -49,7 +49,10 @@ impl<T> Membership<T> {
     fn has_room_for(&self, turn: &Turn<'_, T>, member: &MemberId) -> bool {
         let max = turn.rules.max_size;
         match self.state {
-            GroupState::Empty | GroupState::Dead => true,
+            GroupState::Empty
+            | GroupState::Dead
+            | GroupState::Assigning
+            | GroupState::Reconciling => true,
             GroupState::PreparingRebalance => {
                 let known = self.members.get(member);
                 known.is_some_and(|known| known.joining.is_some())
@@ -153,7 +156,10 @@ impl<T> Membership<T> {
             GroupState::CompletingRebalance | GroupState::Stable => {
                 self.rejoin(turn, request, token);
             }
-            GroupState::Empty | GroupState::Dead => {
+            GroupState::Empty
+            | GroupState::Dead
+            | GroupState::Assigning
+            | GroupState::Reconciling => {
                 turn.refuse_join(token, GroupError::UnknownMember, id.clone());
             }
         }

@@ -192,6 +192,14 @@ impl<T> Membership<T> {
         self.protocol.clone().unwrap_or_else(|| "".into())
     }
 
+    /// Whether the rebalance waits for this member.
+    fn is_blocking(&self, member: &Member<T>) -> bool {
+        if self.state == GroupState::CompletingRebalance {
+            return self.members.is_leader(&member.id) && !self.is_storing;
+        }
+        self.state == GroupState::PreparingRebalance && member.joining.is_none()
+    }
+
     pub fn describe(&self) -> DescribedGroup {
         let shown = self
             .protocol
@@ -210,6 +218,7 @@ impl<T> Membership<T> {
                 .as_ref()
                 .map(|_| member.assignment.clone())
                 .unwrap_or_default(),
+            is_blocking: self.is_blocking(member),
         });
         DescribedGroup {
             group: self.group.clone(),

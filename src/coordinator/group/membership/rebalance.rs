@@ -25,7 +25,7 @@ impl<T> Membership<T> {
             GroupState::Empty | GroupState::CompletingRebalance | GroupState::Stable => {
                 self.prepare_rebalance(turn);
             }
-            GroupState::Dead => {}
+            GroupState::Dead | GroupState::Assigning | GroupState::Reconciling => {}
         }
     }
 
@@ -74,7 +74,10 @@ impl<T> Membership<T> {
         match self.state {
             GroupState::PreparingRebalance => self.on_join_time_out(turn),
             GroupState::CompletingRebalance | GroupState::Stable => self.on_sync_time_out(turn),
-            GroupState::Empty | GroupState::Dead => {}
+            GroupState::Empty
+            | GroupState::Dead
+            | GroupState::Assigning
+            | GroupState::Reconciling => {}
         }
     }
 

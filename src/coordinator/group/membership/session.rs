@@ -121,7 +121,10 @@ impl<T> Membership<T> {
         match self.state {
             GroupState::Stable | GroupState::CompletingRebalance => self.rebalance(turn),
             GroupState::PreparingRebalance => self.complete_if_all_joined(turn),
-            GroupState::Empty | GroupState::Dead => {}
+            GroupState::Empty
+            | GroupState::Dead
+            | GroupState::Assigning
+            | GroupState::Reconciling => {}
         }
     }
 }

@@ -16,7 +16,11 @@ fn an_offset_is_seen_once_it_is_on_disk_and_comes_back_as_it_was() {
     let token = stage.ask(GroupRequest::Commit(simple_commit(0, 7)));
     let fetch = |stage: &mut Stage, partitions| {
         let group = group();
-        let request = FetchOffsetsRequest { group, partitions };
+        let request = FetchOffsetsRequest {
+            group,
+            partitions,
+            member: None,
+        };
         let token = stage.ask(GroupRequest::FetchOffsets(request));
         match stage.take(token) {
             Some(GroupAnswer::FetchOffsets(Ok(found))) => found,
@@ -60,7 +64,11 @@ fn an_offset_is_not_shown_for_a_new_topic_of_the_same_name() {
             partitions: vec![PartitionIndex(0)],
         }]);
         let group = group();
-        let request = FetchOffsetsRequest { group, partitions };
+        let request = FetchOffsetsRequest {
+            group,
+            partitions,
+            member: None,
+        };
         let GroupAnswer::FetchOffsets(Ok(found)) = stage.call(GroupRequest::FetchOffsets(request))
         else {
             panic!("an error");
@@ -315,6 +323,7 @@ fn offsets_of_topics_that_nobody_wants_any_more_expire_in_a_stable_group() {
     let request = FetchOffsetsRequest {
         group: group(),
         partitions: FetchPartitions::All,
+        member: None,
     };
     let GroupAnswer::FetchOffsets(Ok(found)) = stage.call(GroupRequest::FetchOffsets(request))
     else {

@@ -354,6 +354,7 @@ impl Stage {
     /// The whole answer for one partition, without writing anything first.
     pub fn fetched(&mut self, partition: i32) -> FetchedOffset {
         let request = FetchOffsetsRequest {
+            member: None,
             group: group(),
             partitions: FetchPartitions::These(vec![crate::group::TopicPartitions {
                 topic: topic(),
@@ -499,6 +500,7 @@ pub fn simple_commit(partition: i32, at: i64) -> CommitRequest {
         retention_ms: None,
         offsets: vec![offset(partition, at)],
         transaction: None,
+        supports_member_epoch: true,
     }
 }
 

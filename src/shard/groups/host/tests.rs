@@ -59,6 +59,7 @@ fn commit_request(shard: &TestShard, offset: i64) -> CommitRequest {
     CommitRequest {
         group: GroupId::new("g"),
         generation: Generation::NONE,
+        supports_member_epoch: true,
         member: MemberId::new(""),
         instance: None,
         retention_ms: None,
@@ -96,6 +97,7 @@ async fn committed(
     let request = FetchOffsetsRequest {
         group: GroupId::new("g"),
         partitions: FetchPartitions::All,
+        member: None,
     };
     let GroupAnswer::FetchOffsets(fetched) =
         ask(shard, offsets, GroupRequest::FetchOffsets(request)).await?

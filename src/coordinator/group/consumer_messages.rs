@@ -1,0 +1,85 @@
+//! The requests and responses of the consumer group protocol (KIP-848).
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::id::{GroupId, InstanceId, MemberEpoch, MemberId};
+use super::state::GroupState;
+use corelog_base::config::Assignor;
+use corelog_base::model::{Principal, TopicName, TopicPartition};
+
+/// Sorted and without duplicates, so the partitions of a topic are adjacent.
+pub type Partitions = Arc<[TopicPartition]>;
+
+/// Sorted and without duplicates.
+pub type TopicNames = Arc<[TopicName]>;
+
+/// Answered when every change to the group so far is replicated. `None` means unchanged. The caller has checked which fields a request
+/// with this epoch must have.
+#[derive(Clone, Debug)]
+pub struct ConsumerHeartbeatRequest {
+    pub group: GroupId,
+    /// Never empty: the caller makes an id for a client that brings none.
+    pub member: MemberId,
+    pub epoch: MemberEpoch,
+    pub instance: Option<InstanceId>,
+    pub rack: Option<String>,
+    pub rebalance_timeout_ms: Option<i32>,
+    pub topics: Option<TopicNames>,
+    /// The empty string ends a regex subscription.
+    pub regex: Option<String>,
+    pub assignor: Option<Assignor>,
+    pub owned: Option<Partitions>,
+    pub client_id: String,
+    /// As Kafka shows it: `/127.0.0.1`.
+    pub client_host: String,
+    pub caller: Caller,
+}
+
+/// A regex matches only the topics that this client may describe.
+#[derive(Clone, Debug)]
+pub struct Caller {
+    pub principal: Principal,
+    pub address: IpAddr,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ConsumerHeartbeat {
+    pub member: MemberId,
+    pub epoch: MemberEpoch,
+    /// Zero for a member that has left.
+    pub interval: Duration,
+    /// `None`: unchanged.
+    pub assignment: Option<Partitions>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DescribedConsumerGroup {
+    pub group: GroupId,
+    pub state: GroupState,
+    pub epoch: MemberEpoch,
+    pub assignment_epoch: MemberEpoch,
+    pub assignor: Assignor,
+    pub members: Vec<DescribedConsumer>,
+}
+
+/// Its partitions may belong to topics that have been deleted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DescribedConsumer {
+    pub member: MemberId,
+    pub instance: Option<InstanceId>,
+    pub rack: Option<Arc<str>>,
+    pub epoch: MemberEpoch,
+    pub client_id: Arc<str>,
+    pub client_host: Arc<str>,
+    pub topics: TopicNames,
+    pub regex: Option<Arc<str>>,
+    /// Kafka's `Assignment`. It lacks the partitions that the member has been told to revoke.
+    pub assigned: Partitions,
+    pub target: Partitions,
+    /// The member uses JoinGroup, SyncGroup and Heartbeat.
+    pub is_classic: bool,
+    /// The member still owns partitions that its target lacks.
+    pub is_blocking: bool,
+}

@@ -176,6 +176,8 @@ pub struct AppendItem {
     pub partition: TopicPartition,
     /// The `records` field of the produce request, as it came.
     pub records: Bytes,
+    /// The batch is refused unless it would be appended at this offset.
+    pub expected_end: Option<Offset>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

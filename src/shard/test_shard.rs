@@ -278,6 +278,7 @@ impl TestShard {
         records: Bytes,
     ) -> impl Future<Output = Result<Offset, PartitionError>> + use<> {
         let items = vec![AppendItem {
+            expected_end: None,
             partition: partition.partition,
             records,
         }];

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::TopicName as WireTopicName;
-use kafka_protocol::messages::produce_request::ProduceRequest;
+use kafka_protocol::messages::produce_request::{PartitionProduceData, ProduceRequest};
 use kafka_protocol::messages::produce_response::{
     BatchIndexAndErrorMessage, NodeEndpoint, PartitionProduceResponse, ProduceResponse,
     TopicProduceResponse,
@@ -20,8 +20,9 @@ use crate::owners::ByOwner;
 use crate::reply::{PendingReply, Reply, RequestId};
 use corelog_base::model::internal_topic::is_internal;
 use corelog_base::model::{
-    PartitionIndex, TopicId, TopicPartition, TransactionFlow, TransactionalId,
+    Offset, PartitionIndex, TopicId, TopicPartition, TransactionFlow, TransactionalId,
 };
+use corelog_base::protocol::own_tags::EXPECTED_LOG_END;
 use corelog_base::record::compression::Codec;
 use corelog_base::record::header::RecordBatchHeader;
 use corelog_partition::leader::Acks;
@@ -121,13 +122,12 @@ pub fn dispatch(context: &ApiContext, id: RequestId, request: ProduceRequest) ->
                         topic: topic.id,
                         partition: index,
                     };
-                    let records = data.records.unwrap_or_else(Bytes::new);
-                    by_owner.push(
-                        context.shard.router(),
+                    let item = AppendItem {
                         partition,
-                        asked_count,
-                        AppendItem { partition, records },
-                    );
+                        expected_end: expected_end(&data),
+                        records: data.records.unwrap_or_else(Bytes::new),
+                    };
+                    by_owner.push(context.shard.router(), partition, asked_count, item);
                     asked_count += 1;
                     None
                 }
@@ -161,6 +161,12 @@ pub fn dispatch(context: &ApiContext, id: RequestId, request: ProduceRequest) ->
         fill(&mut topics, answers, id.version);
         respond(&context, id, acks, topics)
     })
+}
+
+/// A malformed field matches no offset.
+fn expected_end(data: &PartitionProduceData) -> Option<Offset> {
+    let field = data.unknown_tagged_fields.get(&EXPECTED_LOG_END)?;
+    Some(Offset(field[..].try_into().map_or(-1, i64::from_be_bytes)))
 }
 
 /// A client of an older version could not read zstd back (KIP-110).

@@ -14,7 +14,7 @@ use crate::model::{ClientAuth, SecurityProtocol, TlsSettings};
 
 pub(super) const ADMIN_SETTINGS: &[Setting] = &[
     Setting::string("admin.client.config", "").unset().doc(
-        "A Kafka client properties file with which the console and the lag metrics query the inter-broker listeners. If unset, they use \
+        "A Kafka client properties file with which the console, the lag metrics and the schema registry use the inter-broker listeners. If unset, they use \
          that listener's own certificate, and the username and password of its sasl.jaas.config. Kafka has no such config.",
     ),
     Setting::string("admin.listener.name", "ADMIN").doc(
@@ -64,7 +64,16 @@ impl BrokerConfig {
             SecurityProtocol::parse(name).ok_or_else(|| "is no security protocol".to_owned())
         })?;
         let listener_name = values.text("admin.listener.name").unwrap_or_default();
-        let own = values.for_listener(&listener_name);
+        self.http_security(protocol, listener_name)
+    }
+
+    /// For an HTTP listener that takes its `ssl.*` and `sasl.*` configs from `listener_name`.
+    pub(super) fn http_security(
+        &self,
+        protocol: SecurityProtocol,
+        listener_name: String,
+    ) -> Result<AdminSecurityConfig, ConfigError> {
+        let own = Values::new(self.layers()).for_listener(&listener_name);
         let mut tls = match protocol {
             SecurityProtocol::Ssl => Some(tls_settings::read(&own)?),
             SecurityProtocol::SaslSsl => Some(tls_settings::read_for_sasl(&own)?),

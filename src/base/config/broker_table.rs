@@ -6,6 +6,7 @@ use super::broker_settings::GENERAL_SETTINGS;
 use super::group_settings::CONSUMER_GROUP_SETTINGS;
 use super::no_effect_settings::no_effect_setting;
 use super::quota_settings::QUOTA_SETTINGS;
+use super::registry_settings::REGISTRY_SETTINGS;
 use super::remote_log_settings::REMOTE_LOG_SETTINGS;
 use super::sasl_settings::SASL_SETTINGS;
 use super::setting::Setting;
@@ -19,6 +20,7 @@ const PARTS: &[&[Setting]] = &[
     CONSUMER_GROUP_SETTINGS,
     QUOTA_SETTINGS,
     REMOTE_LOG_SETTINGS,
+    REGISTRY_SETTINGS,
     SASL_SETTINGS,
     TLS_SETTINGS,
     TRANSACTION_SETTINGS,

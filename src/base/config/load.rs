@@ -462,6 +462,7 @@ impl Given {
             "inter.broker.listener.name",
             "security.inter.broker.protocol",
             "admin.listener.name",
+            "schema.registry.listener.name",
         ];
         let lists = lists.map(|name| values.text(name).unwrap_or_default());
         let entries = lists.iter().flat_map(|list| parse_list(list));

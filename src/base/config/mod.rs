@@ -35,6 +35,7 @@ mod peer_security;
 mod properties;
 mod providers;
 mod quota_settings;
+mod registry_settings;
 mod remote_log_settings;
 mod replication;
 mod sasl_settings;
@@ -79,6 +80,7 @@ pub use overrides::Overrides;
 pub use peer_security::PeerTlsConfig;
 pub use properties::{decode as decode_text, parse_properties};
 pub use providers::ConfigProviders;
+pub use registry_settings::{REGISTRY_TLS_NAME, RegistryConfig};
 #[doc(hidden)]
 pub use remote_log_settings::RemoteLogConfig;
 pub use replication::ReplicationConfig;

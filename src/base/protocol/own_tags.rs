@@ -25,3 +25,8 @@ pub const REMOTE_BYTES: i32 = 10_011;
 /// An empty field of each member that holds up a rebalance, in a ConsumerGroupDescribe response and from version 5 of DescribeGroups.
 #[doc(hidden)]
 pub const HOLDS_UP_REBALANCE: i32 = 10_020;
+
+/// A field of a partition in a Produce request: an offset, as a big-endian 64-bit integer. The batch is appended only if that offset is the
+/// log end offset, and otherwise refused with OFFSET_OUT_OF_RANGE. Brokers that do not support cluster level 5 ignore the field.
+#[doc(hidden)]
+pub const EXPECTED_LOG_END: i32 = 10_030;

@@ -82,12 +82,20 @@ pub struct Authorizer<'a> {
 
 impl<'a> Authorizer<'a> {
     pub fn rights_on(&self, resource: Resource<'_>) -> Rights {
+        let (resource_type, name) = resource.type_and_name();
+        self.rights_on_names(resource_type, &[name])
+    }
+
+    /// The rights on a resource that has several names. The ACLs of all names apply, so a denial for one name holds for the others.
+    #[doc(hidden)]
+    pub fn rights_on_names(&self, resource_type: ResourceType, names: &[&str]) -> Rights {
         let is_super_user = |user: &String| user == self.principal.as_str();
         if !self.config.is_enabled || self.config.super_users.iter().any(is_super_user) {
             return Rights::ALL;
         }
-        let (resource_type, name) = resource.type_and_name();
-        let mut patterns = self.acls.applying_to(resource_type, name).peekable();
+        let mut patterns = (names.iter())
+            .flat_map(|name| self.acls.applying_to(resource_type, name))
+            .peekable();
         if patterns.peek().is_none() && self.config.allows_without_acl {
             return Rights::ALL;
         }

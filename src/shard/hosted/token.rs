@@ -34,6 +34,8 @@ pub struct AppendToken {
     cost: BatchCost,
     receipt: Option<AppendReceipt>,
     transaction: TransactionalAppend,
+    /// The only offset at which its batch may be appended.
+    expected_end: Option<Offset>,
 }
 
 impl AppendToken {
@@ -53,6 +55,7 @@ impl AppendToken {
             deadline,
             receipt: None,
             transaction: TransactionalAppend::None,
+            expected_end: None,
             growth: None,
             cost: BatchCost::default(),
         }
@@ -94,6 +97,17 @@ impl AppendToken {
 
     pub fn transaction(&self) -> TransactionalAppend {
         self.transaction
+    }
+
+    pub fn with_expected_end(self, expected_end: Option<Offset>) -> Self {
+        Self {
+            expected_end,
+            ..self
+        }
+    }
+
+    pub fn expected_end(&self) -> Option<Offset> {
+        self.expected_end
     }
 
     pub fn acks(&self) -> Acks {

@@ -46,6 +46,7 @@ fn send(shard: &TestShard, partition: &HostedPartition) -> Call<Vec<AppendReply>
     let (reply, call) = shard.parts.context.router().open_call();
     let request = AppendRequest {
         items: vec![AppendItem {
+            expected_end: None,
             partition: partition.partition,
             records: batch(BATCH_BYTES),
         }],

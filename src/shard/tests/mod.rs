@@ -125,6 +125,7 @@ impl Fixture {
     ) -> impl Future<Output = Result<i64, PartitionError>> + use<> {
         let request = AppendRequest {
             items: vec![AppendItem {
+                expected_end: None,
                 partition: self.partition.partition,
                 records,
             }],

@@ -105,6 +105,7 @@ impl Intake {
                 let mut at_once_bytes = CHECKED_AT_ONCE_BYTES_MAX;
                 for (item, slot) in items.into_iter().zip(slots) {
                     let token = AppendToken::new(slot, acks, started + timeout, &self.context)
+                        .with_expected_end(item.expected_end)
                         .with_cost(self.context.unanswered().add(false, item.records.len()));
                     match self.admit(item.partition, acks) {
                         Ok(partition) => {
@@ -325,6 +326,12 @@ impl Intake {
         }
         let (now, wall) = (self.context.clock().monotonic(), self.context.append_time());
         let end_before = partition.replica.borrow().log().end().offset;
+        if let Some(offset) = token.expected_end().filter(|&offset| offset != end_before) {
+            let (start, end) = (partition.replica.borrow().log().start(), end_before);
+            let why = PartitionError::OffsetOutOfRange { offset, start, end };
+            self.replies.refuse(token, why);
+            return true;
+        }
         let outcome = if partition.preparation.is_rolling() {
             Outcome::NotNow(Admission::AfterRoll)
         } else {

@@ -181,6 +181,7 @@ fn without_a_lease_acks_1_waits_for_the_whole_isr() {
         let request = AppendRequest {
             transaction: None,
             items: vec![AppendItem {
+                expected_end: None,
                 partition: partition.partition,
                 records: batch(10),
             }],

@@ -1,0 +1,150 @@
+//! The broker configs of the schema registry.
+
+use super::admin_settings::AdminSecurityConfig;
+use super::broker::BrokerConfig;
+use super::check::Check;
+use super::error::ConfigError;
+use super::listener::{HostPort, Listener, check_host_port};
+use super::peer_security::check_protocol;
+use super::setting::Setting;
+use super::values::Values;
+use crate::model::{ClientAuth, SecurityProtocol};
+
+const LISTENER: &str = "schema.registry.listener";
+const LISTENER_NAME: &str = "schema.registry.listener.name";
+const MEMORY_BYTES: &str = "schema.registry.memory.bytes";
+const PROTOCOL: &str = "schema.registry.security.protocol";
+
+pub(super) const REGISTRY_SETTINGS: &[Setting] = &[
+    Setting::string(LISTENER, "").check(Check::Form(check_address)).doc(
+        "HOST:PORT on which this node serves the schema registry's REST API. If empty, the registry is off. Kafka has no such config.",
+    ),
+    Setting::string(LISTENER_NAME, "").doc(
+        "The listener whose certificate, users and listener.name overrides the schema registry uses. If empty, the most secure client \
+         listener. Kafka has no such config.",
+    ),
+    Setting::long(MEMORY_BYTES, "0").at_least(0).bytes().low().doc(
+        "Memory for the schema registry's schemas and subjects. At the limit registrations are refused. 0 is an eighth of the \
+         process's memory. Kafka has no such config.",
+    ),
+    Setting::string(PROTOCOL, "").check(Check::Form(check_optional_protocol)).doc(
+        "Security of the schema registry: PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL. SSL means HTTPS, and SASL means HTTP Basic or Bearer \
+         credentials. If empty, the protocol of schema.registry.listener.name, or else of the most secure client listener. Kafka has no such config.",
+    ),
+];
+
+/// The name of the schema registry's listener in the logs and metrics of TLS.
+#[doc(hidden)]
+pub const REGISTRY_TLS_NAME: &str = "schema registry HTTP";
+
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub struct RegistryConfig {
+    pub listener: HostPort,
+    pub security: AdminSecurityConfig,
+    /// `None`: it depends on the process's memory.
+    pub memory_bytes: Option<u64>,
+}
+
+fn check_address(raw: &str) -> Result<(), String> {
+    if raw.is_empty() {
+        return Ok(());
+    }
+    check_host_port(raw)
+}
+
+fn check_optional_protocol(raw: &str) -> Result<(), String> {
+    if raw.is_empty() {
+        return Ok(());
+    }
+    check_protocol(raw)
+}
+
+impl BrokerConfig {
+    /// `None` if the registry is off.
+    #[doc(hidden)]
+    pub fn schema_registry(&self) -> Result<Option<RegistryConfig>, ConfigError> {
+        let values = Values::new(self.layers());
+        let text = |name| values.text(name).filter(|text| !text.is_empty());
+        if text(LISTENER).is_none() {
+            return Ok(None);
+        }
+        let name = text(LISTENER_NAME);
+        let mut listeners = self.listeners.iter();
+        let model = listeners
+            .find(|own| (name.as_ref()).is_some_and(|name| own.name.eq_ignore_ascii_case(name)))
+            .or_else(|| self.most_secure_listener());
+        let chosen = text(PROTOCOL).and_then(|name| SecurityProtocol::parse(&name));
+        let protocol = match chosen.or(model.map(|listener| listener.protocol)) {
+            Some(protocol) => protocol,
+            None if self.admin_client_config_file().is_none() => SecurityProtocol::Plaintext,
+            None => {
+                let reason =
+                    "must be set, because this node has no client listener to take it from";
+                return Err(ConfigError::invalid(PROTOCOL, "", reason.into()));
+            }
+        };
+        let name = name.or_else(|| model.map(|listener| listener.name.clone()));
+        let name = name.unwrap_or_else(|| protocol.name().to_owned());
+        Ok(Some(RegistryConfig {
+            listener: values.parsed(LISTENER, HostPort::parse)?,
+            security: self.http_security(protocol, name)?,
+            memory_bytes: Some(values.number::<u64>(MEMORY_BYTES)?).filter(|bytes| *bytes > 0),
+        }))
+    }
+
+    /// A login counts more than TLS. Among equals, the first one that is not the inter-broker listener.
+    fn most_secure_listener(&self) -> Option<&Listener> {
+        self.listeners.iter().rev().max_by_key(|listener| {
+            let protocol = listener.protocol;
+            let needs_certificate = protocol.uses_tls()
+                && (self.tls_settings(&listener.name))
+                    .is_ok_and(|tls| tls.client_auth == ClientAuth::Required);
+            (
+                protocol.uses_sasl() || needs_certificate,
+                protocol.uses_tls(),
+                listener.name != self.inter_broker_listener,
+            )
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Loaded;
+
+    fn registry(configs: &str) -> Option<RegistryConfig> {
+        let configs: Vec<String> = configs.split_whitespace().map(str::to_owned).collect();
+        let loaded = Loaded::from_command_line(None, &configs, None).unwrap();
+        loaded.config.schema_registry().unwrap()
+    }
+
+    #[test]
+    fn the_registry_is_as_secure_as_the_most_secure_listener_unless_configured_otherwise() {
+        assert!(registry("").is_none());
+        let base = "schema.registry.listener=h:9 listeners=A://h:1,B://h:2,C://h:3 inter.broker.listener.name=A \
+            listener.security.protocol.map=A:PLAINTEXT,B:SASL_SSL,C:SSL ssl.keystore.location=store";
+        for (more, name, uses_tls, uses_sasl) in [
+            ("", "B", true, true),
+            ("schema.registry.listener.name=a", "a", false, false),
+            ("schema.registry.listener.name=OWN", "OWN", true, true),
+            (
+                "schema.registry.security.protocol=SASL_PLAINTEXT",
+                "B",
+                false,
+                true,
+            ),
+        ] {
+            let security = registry(&format!("{base} {more}")).unwrap().security;
+            assert_eq!(
+                (
+                    &*security.listener_name,
+                    security.tls.is_some(),
+                    security.uses_sasl
+                ),
+                (name, uses_tls, uses_sasl),
+            );
+        }
+    }
+}

@@ -255,6 +255,42 @@ groups:
           summary: "{{ $labels.instance }} omits {{ $value }} {{ $labels.kind }} series because of metrics.series.max"
           runbook: docs/operations.md#missing-metrics
 
+  - name: corelog-tiered-storage
+    rules:
+      - alert: CorelogUploadsStalled
+        expr: max by (job, instance) (corelog_remote_upload_stall_seconds) > 300
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: an upload to the remote store has been due for {{ $value | humanizeDuration }}"
+          runbook: docs/operations.md#remote-store
+
+      # The minimum, because the lag jumps by a segment at every roll.
+      - alert: CorelogUploadLagGrowing
+        expr: >-
+          sum by (job, instance) (min_over_time(corelog_remote_upload_lag_bytes[10m])) > 10e9
+          and sum by (job, instance) (deriv(corelog_remote_upload_lag_bytes[10m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: over {{ $value | humanize }}B wait for their upload, and the lag grows"
+          runbook: docs/operations.md#remote-store
+
+      - alert: CorelogRemoteReadsFailing
+        expr: sum by (job, instance) (rate(corelog_remote_read_errors_total[5m])) > 0
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot read from the remote store"
+          runbook: docs/operations.md#remote-store
+
+      - alert: CorelogRemoteDeletesFailing
+        expr: sum by (job, instance) (rate(corelog_remote_delete_errors_total[5m])) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot delete objects from the remote store"
+          runbook: docs/operations.md#remote-store
+
   - name: corelog-consumers
     rules:
       # max, because two brokers can report a group for a moment while its coordinator moves.

@@ -219,6 +219,30 @@ CASES = {
         shards("oldest_open_transaction_age_seconds", "0+60x40", 5),
         shards("oldest_open_transaction_age_seconds", "0x24 0+60x15", "0+60x30 0x9"),
     ),
+    "CorelogUploadsStalled": Case(
+        "a: an upload to the remote store has been due for 40m 0s",
+        NODE,
+        shards("remote_upload_stall_seconds", "0+60x40", 5),
+        shards("remote_upload_stall_seconds", "0x34 0+60x5", "0+60x30 0x9"),
+    ),
+    "CorelogUploadLagGrowing": Case(
+        "a: over 20GB wait for their upload, and the lag grows",
+        NODE,
+        shards("remote_upload_lag_bytes", "20000000000+1x40", 0),
+        nodes("remote_upload_lag_bytes", "90000000000-1000000000x40", "0+100000000x40"),
+    ),
+    "CorelogRemoteReadsFailing": Case(
+        "a cannot read from the remote store",
+        NODE,
+        shards("remote_read_errors_total", RISING, 0),
+        shards("remote_read_errors_total", ONCE, LONG_AGO),
+    ),
+    "CorelogRemoteDeletesFailing": Case(
+        "a cannot delete objects from the remote store",
+        NODE,
+        shards("remote_delete_errors_total", RISING, 0),
+        shards("remote_delete_errors_total", "0x19 0+1x20", LONG_AGO),
+    ),
     "CorelogSeriesOmitted": Case(
         "a omits 12 topic series because of metrics.series.max",
         NODE | {"kind": "topic"},

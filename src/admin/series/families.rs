@@ -10,7 +10,7 @@ use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 
 use super::groups::GroupSeries;
-use super::topics::{HOSTED_SERIES, TopicSeries, TopicTotals};
+use super::topics::{HOSTED_SERIES, TIERED_SERIES, TopicSeries, TopicTotals};
 
 /// A name, its help text, and how its value is read.
 type TopicFamily = (&'static str, &'static str, fn(&TopicTotals) -> u64);
@@ -36,7 +36,7 @@ const TOPIC_COUNTERS: &[TopicFamily] = &[
 const TOPIC_GAUGES: &[TopicFamily] = &[
     (
         "corelog_topic_size_bytes",
-        "Size of the topic's partitions that this broker leads",
+        "Local size of the topic's partitions that this broker leads",
         |topic| topic.led_bytes,
     ),
     (
@@ -58,6 +58,24 @@ const TOPIC_GAUGES: &[TopicFamily] = &[
         "corelog_topic_under_min_isr_partitions",
         "Partitions of the topic that this broker leads and whose ISR is smaller than min.insync.replicas",
         |topic| topic.under_min_isr_count,
+    ),
+];
+
+const TIERED_GAUGES: [TopicFamily; TIERED_SERIES] = [
+    (
+        "corelog_topic_remote_bytes",
+        "Bytes in the remote store of the topic's partitions that this broker leads; only for tiered topics",
+        |topic| topic.remote_bytes,
+    ),
+    (
+        "corelog_topic_remote_segments",
+        "Segments in the remote store of the topic's partitions that this broker leads; only for tiered topics",
+        |topic| topic.remote_segment_count,
+    ),
+    (
+        "corelog_topic_remote_upload_lag_bytes",
+        "Bytes of the topic's sealed segments that this broker is due to upload; only for tiered topics",
+        |topic| topic.upload_lag_bytes,
     ),
 ];
 
@@ -103,6 +121,15 @@ fn encode_topics(encoder: &mut DescriptorEncoder<'_>, series: &TopicSeries) -> f
     }
     for &(name, help, read) in TOPIC_GAUGES {
         encode_gauges(encoder, name, help, values(read))?;
+    }
+    for (name, help, read) in TIERED_GAUGES {
+        let tiered = series.hosted.iter().filter(|(_, totals)| totals.is_tiered);
+        encode_gauges(
+            encoder,
+            name,
+            help,
+            tiered.map(|(topic, totals)| ([("topic", topic.as_str())], read(totals))),
+        )?;
     }
     encode_gauges(
         encoder,

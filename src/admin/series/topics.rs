@@ -14,6 +14,9 @@ pub(super) const HOSTED_SERIES: usize = 8;
 /// Includes the series of offline partitions, so that an outage does not push other topics over the limit.
 const SERIES_PER_TOPIC: usize = HOSTED_SERIES + 1;
 
+/// The further series of a tiered topic.
+pub(super) const TIERED_SERIES: usize = 3;
+
 #[derive(Debug, Default)]
 pub(super) struct TopicSeries {
     pub(super) hosted: Vec<(TopicName, TopicTotals)>,
@@ -30,6 +33,10 @@ pub(super) struct TopicTotals {
     pub(super) led_count: u64,
     pub(super) under_replicated_count: u64,
     pub(super) under_min_isr_count: u64,
+    pub(super) is_tiered: bool,
+    pub(super) remote_bytes: u64,
+    pub(super) remote_segment_count: u64,
+    pub(super) upload_lag_bytes: u64,
 }
 
 impl TopicSeries {
@@ -44,21 +51,28 @@ impl TopicSeries {
         let mut totals = add_up(samples);
         let reports_offline = is_controller && image.leaderless_count() > 0;
         let mut series = Self::default();
-        for (rank, topic) in image.topics().enumerate() {
-            let hosted = totals.remove(&topic.id);
+        let mut series_count = 0;
+        for topic in image.topics() {
+            let is_tiered = topic.is_tiered();
+            let tiered_count = if is_tiered { TIERED_SERIES } else { 0 };
+            series_count += SERIES_PER_TOPIC + tiered_count;
+            let hosted = totals.remove(&topic.id).map(|totals| TopicTotals {
+                is_tiered,
+                ..totals
+            });
             let offline = reports_offline
                 .then(|| {
                     let partitions = topic.partitions.iter();
                     partitions.filter(|state| state.leader.is_none()).count() as u64
                 })
                 .filter(|count| *count > 0);
-            if rank < series_max / SERIES_PER_TOPIC {
+            if series_count <= series_max {
                 let name = || topic.name.clone();
                 series.hosted.extend(hosted.map(|totals| (name(), totals)));
                 series.offline.extend(offline.map(|count| (name(), count)));
             } else {
-                series.omitted_count +=
-                    hosted.map_or(0, |_| HOSTED_SERIES) + usize::from(offline.is_some());
+                series.omitted_count += hosted.map_or(0, |_| HOSTED_SERIES + tiered_count)
+                    + usize::from(offline.is_some());
             }
         }
         series
@@ -82,6 +96,12 @@ fn add_up(samples: &[Arc<ShardSample>]) -> FxHashMap<TopicId, TopicTotals> {
             totals.under_replicated_count += u64::from(leader.is_under_replicated);
             totals.under_min_isr_count += u64::from(leader.is_under_min_isr);
         }
+    }
+    for partition in samples.iter().flat_map(|sample| &sample.tiered) {
+        let totals = topics.entry(partition.topic).or_default();
+        totals.remote_bytes += partition.remote_bytes;
+        totals.remote_segment_count += partition.remote_segment_count;
+        totals.upload_lag_bytes += partition.upload_lag_bytes;
     }
     topics
 }

@@ -165,9 +165,10 @@ catalogue! {
         CleanerDirtyPercentMax => ("cleaner_dirty_percent_max", "Highest dirty ratio of a compacted log at the cleaner's last check, in percent"),
         OldestOpenTransactionAgeSeconds => ("oldest_open_transaction_age_seconds", "Seconds for which the oldest open transaction has been open in a partition that this shard leads"),
         AbortedIndexBytes => ("aborted_index_bytes", "Memory used by the aborted-transaction indexes of this shard's partitions"),
+        RemoteBytes => ("remote_bytes", "Bytes of record batches in the remote store, of the partitions that this shard leads"),
         RemoteUploadLagBytes => ("remote_upload_lag_bytes", "Bytes of sealed segments that are due for upload and not committed yet, in the \
              partitions that this shard leads"),
-        RemoteUploadLagMsMax => ("remote_upload_lag_ms_max", "Longest time in milliseconds for which a partition that this shard leads has had \
+        RemoteUploadStallSeconds => ("remote_upload_stall_seconds", "Longest time for which a partition that this shard leads has had \
              an upload due without committing one"),
         RemoteDeletionsPending => ("remote_deletions_pending", "Deleted or no longer tiered topics whose objects may still be in the remote store; \
              one shard reports for the whole broker"),

@@ -13,6 +13,7 @@ mod faults;
 mod problem;
 mod released;
 mod state;
+mod uploads;
 mod verdict;
 
 #[doc(hidden)]

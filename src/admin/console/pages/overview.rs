@@ -1,5 +1,7 @@
 //! `/`: the verdict on the cluster, its problems, its nodes, and a summary of this node.
 
+use std::time::Duration;
+
 use maud::{Markup, html};
 use serde::Serialize;
 
@@ -12,6 +14,7 @@ use crate::console::html::units::length;
 use crate::console::lock;
 use crate::console::query::Query;
 use crate::console::survey::{Coverage, Nodes, Surveyed};
+use corelog_base::metrics::Gauge;
 use corelog_metadata::health::Verdict;
 use corelog_metadata::health::detailed::{
     self, AffectedPartition, ClusterState, HealthReport, Problem, ProblemKind,
@@ -45,6 +48,11 @@ pub fn build(context: &Context, survey: Option<&Surveyed<Nodes>>) -> Result<Over
     let mut health = detailed::assess_with_faults(&cluster, &faults);
     health.add_disks(&nodes.iter().filter_map(NodeRow::disk_state).collect());
     let node = context.console.node.config.node_id;
+    let shards = node_summary::shards(context, None).iter();
+    let stall_seconds = shards
+        .map(|shard| shard.gauge(Gauge::RemoteUploadStallSeconds))
+        .max();
+    health.add_upload_stall(node, Duration::from_secs(stall_seconds.unwrap_or(0)));
     detailed::allow_for_own_fault(node, &faults, &mut health.problems);
     context.connection_flags().add_to(&mut health.problems);
     let history = lock(&context.console.history).points(None);

@@ -14,7 +14,7 @@ from .history import Partition
 
 TIMEOUT_S = 5
 CONSUMER, READ_COMMITTED = -1, 1
-EARLIEST, LATEST = -2, -1
+EARLIEST_LOCAL, EARLIEST, LATEST = -4, -2, -1
 
 
 class BrokerRefusal(Exception):
@@ -68,6 +68,20 @@ def list_offset(address: str, partition: Partition, timestamp: int, leader_epoch
     answer.int32()
     expect_success(answer, partition)
     return int(answer.take(">qq")[1])
+
+
+def local_start(address: str, partition: Partition) -> int:
+    """Brokers accept this timestamp from ListOffsets version 8, which has compact fields."""
+    name = partition.topic.encode()
+    partitions = bytes([2]) + struct.pack(">iiq", partition.number, -1, EARLIEST_LOCAL) + bytes(1)
+    body = bytes(1) + struct.pack(">ib", CONSUMER, 0) + bytes([2, len(name) + 1]) + name + partitions + bytes(2)
+    with Wire(address, TIMEOUT_S) as wire:
+        answer = wire.ask(replicated.LIST_OFFSETS, 8, body)
+    # After the header's tags, the throttle time, the topic and the partition's number.
+    error, _, offset = answer.take(f">{len(name) + 12}xhqq")
+    if error:
+        raise BrokerRefusal(f"error {error} for {partition}")
+    return int(offset)
 
 
 def delete_records(address: str, partition: Partition, offset: int) -> None:

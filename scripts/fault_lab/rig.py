@@ -48,6 +48,8 @@ class Rig:
         self.clients_log = self.folder / "clients.log"
         self.network = network.Network(self.folder, BROKERS, undo)
         self.disks = {broker: Disk(claim, self.folder / f"node-{broker}") for broker in BROKERS}
+        self.store = Disk(claim, self.folder / "store")
+        self.store.data.mkdir()
         self.memory = {broker: claim.create_group(broker) for broker in BROKERS}
         self.running: set[int] = set()
         # Brokers whose disk is failing. They may exit with an error, but not panic.
@@ -73,6 +75,7 @@ class Rig:
         # scripts/cluster runs `BINARY broker --config NODE_FOLDER/server.properties`.
         launcher = write_launcher(self.folder / "launch", 'exec "${3%/*}/launch"')
         own = [f"log.dirs={self.folder}/node-{{id}}/disk/data", f"cores={min(os.sched_getaffinity(0))}"]
+        own += ["remote.log.storage.system.enable=true", f"remote.storage.url={self.store.data.as_uri()}"]
         try:
             self.cluster = LocalCluster(
                 launcher, self.folder, len(BROKERS), [*own, *CONFIGS, *configs], 9092, flags=["--host", network.HOST]

@@ -134,7 +134,7 @@ fn topics_with_the_same_problem_share_a_finding() {
     assert_findings(
         &findings,
         &[
-            ("refused", "whole retention"),
+            ("differs", "remote.storage.url"),
             ("differs", "preallocate=true"),
             ("differs", "max.request.size"),
         ],
@@ -184,7 +184,7 @@ fn the_script_has_valid_commands_and_a_comment_for_everything_else() {
     let mut script = Script::default();
     let configs = [
         "retention.ms=-1",
-        "remote.storage.enable=true",
+        "max.decompressed.message.bytes=1",
         "write.caching=true",
     ];
     script.add_topic("-orders", &entries(ConfigSource::Topic, &configs));

@@ -99,10 +99,10 @@ pub(super) fn check_configs(topic: &str, entries: &[ConfigEntry], findings: &mut
             continue;
         }
         match check_value(name, value) {
-            Err(error) if name == "remote.storage.enable" => add(
-                Verdict::Refused,
-                &error.to_string(),
-                "add the config to MirrorMaker's config.properties.exclude, and size Corelog's disks for the whole retention",
+            Ok(()) if name == "remote.storage.enable" && value.eq_ignore_ascii_case("true") => add(
+                Verdict::Differs,
+                "the topic is tiered, but Corelog cannot read the objects of Kafka's plug-ins, so MirrorMaker copies all records",
+                "set remote.log.storage.system.enable and remote.storage.url in Corelog before you mirror",
             ),
             Err(error) => add(
                 Verdict::Refused,

@@ -69,7 +69,7 @@ def a_pinned_cluster_rolls_back_until_the_operator_raises_its_level(binary: str,
         has(features(cluster, *upgrade, code=1), "node 2 supports only level 1")
         cluster.script("restart", 2)
         has(features(cluster, *upgrade, "--dry-run"), "can be upgraded to 2")
-        has(features(cluster, "describe"), r"corelog.level\s+SupportedMinVersion: 1\s+SupportedMaxVersion: 4\s+FinalizedVersionLevel: 1")
+        has(features(cluster, "describe"), r"corelog.level\s+SupportedMinVersion: 1\s+SupportedMaxVersion: 5\s+FinalizedVersionLevel: 1")
         has(corelog(cluster, 1, *create, code=1), "needs cluster level 2")
         has(features(cluster, *upgrade), "was upgraded to 2")
         corelog(cluster, 1, *create)
@@ -86,7 +86,7 @@ def the_level_waits_for_a_controller_of_e9d3564(binary: str, folder: pathlib.Pat
         cluster.script("restart", 1, "--binary", binary)
         has(features(cluster, "upgrade", "--feature", "corelog.level=2", code=1), "node 2 supports only level 1")
         cluster.script("restart", 2, "--binary", binary)
-        until("the level rises by itself", lambda: cluster.metric(1, "feature_level") == 4)
+        until("the level rises by itself", lambda: cluster.metric(1, "feature_level") == 5)
 
 
 CHECKS = [

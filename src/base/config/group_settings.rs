@@ -209,7 +209,7 @@ struct Bounded {
 
 impl Bounded {
     fn read(values: &Values<'_>, names: &TimingNames) -> Result<Self, ConfigError> {
-        let (min_ms, max_ms) = (values.number(names.min)?, values.number(names.max)?);
+        let (min_ms, max_ms): (i32, i32) = (values.number(names.min)?, values.number(names.max)?);
         if max_ms < min_ms {
             let reason = format!("must be at least {}, which is {min_ms}", names.min);
             return Err(ConfigError::invalid(names.max, &max_ms.to_string(), reason));

@@ -44,6 +44,7 @@ use corelog_io::tls::TlsError;
 use corelog_server::connection_rules::RulesError;
 use corelog_storage::cache::CacheBudget;
 use corelog_storage::journal::stored::JournalError;
+use corelog_tiering::{OpenError, Store, StoreResources};
 
 use bootstrap_name::SharedBootstrapName;
 use core_plan::CorePlan;
@@ -75,6 +76,8 @@ pub enum StartError {
     Tls { listener: String, source: TlsError },
     #[error("cannot start the thread that reloads certificates: {0}")]
     TlsReload(std::io::Error),
+    #[error("remote.storage.url: {0}")]
+    Store(#[from] OpenError),
     #[error(transparent)]
     BootstrapName(#[from] SharedBootstrapName),
     #[error(transparent)]
@@ -160,6 +163,10 @@ impl Broker {
         });
         // One request may be as large as all of a shard's together, and no larger.
         config.limit_request_bytes(memory.share.request_bytes);
+        let address = config.remote_store().filter(|_| shard_count > 0);
+        let resources = StoreResources::of_broker(shard_count, memory.limit.bytes);
+        let store = address.map(|address| Store::open(&address, resources));
+        let store = store.transpose()?;
         let readiness = Arc::new(Readiness::default());
         let metrics = MetricsRegistry::new(u16::try_from(shard_count).expect("cores are bounded"));
         metrics.set_memory_budget(memory.parts());
@@ -195,7 +202,9 @@ impl Broker {
             metrics,
             readiness: readiness.clone(),
         };
-        let node = JoiningNode::start(parts)?.open(progress)?;
+        let node = JoiningNode::start(parts)?
+            .with_store(store)
+            .open(progress)?;
         // The metadata may name other stores than the file does.
         tls_stores::reload(&static_config, &cluster);
         let locks = [lock];

@@ -38,6 +38,7 @@ use corelog_shard::placement;
 use corelog_shard::runtime::PartitionsAtStart;
 use corelog_shard::upkeep::strays::tell_of_strays;
 use corelog_storage::journal::stored::StoredJournal;
+use corelog_tiering::Store;
 
 use super::controller_executor::{ControllerExecutor, ControllerSeat};
 use super::node_life::{NodeLife, Service, StartedShards};
@@ -83,6 +84,7 @@ pub struct JoiningNode {
     /// Where the system chose a port, the sockets keep it. Others are bound late, so that clients are refused and not kept waiting.
     bound: Option<SocketsByShard>,
     connection_rules: ConnectionRules,
+    store: Option<Store>,
     service: AnswerSender<Service>,
     commands: ForeignSender<ControllerCommand>,
     executors: Vec<ExecutorThread<()>>,
@@ -193,10 +195,17 @@ impl JoiningNode {
             parts,
             bound,
             connection_rules,
+            store: None,
             service,
             commands,
             executors: vec![executor],
         })
+    }
+
+    /// Gives the shards the object store of tiered storage.
+    #[doc(hidden)]
+    pub fn with_store(self, store: Option<Store>) -> Self {
+        Self { store, ..self }
     }
 
     /// Whether `open` would not wait for the cluster.
@@ -245,7 +254,7 @@ impl JoiningNode {
                     image,
                     self.bound,
                     &self.connection_rules,
-                    self.clock,
+                    (self.clock, SharedBudgets::with_store(self.store)),
                     progress,
                 )
             })
@@ -296,7 +305,7 @@ impl Node {
         image: Arc<MetadataImage>,
         bound: Option<SocketsByShard>,
         connection_rules: &ConnectionRules,
-        clock: Clock,
+        (clock, budgets): (Clock, SharedBudgets),
         progress: &dyn Progress,
     ) -> Result<StartedShards, StartError> {
         let threads = parts.shard_cores.len();
@@ -343,7 +352,6 @@ impl Node {
 
         let mut listeners = bound.map_or_else(|| bind_all(parts), Ok)?;
         self.addresses = listeners[0].iter().map(BoundListener::local_addr).collect();
-        let budgets = SharedBudgets::default();
         let quota_budgets = Budgets::default();
         let fetch_session_slots = SessionSlots::new(config.fetch_sessions_max);
         let connection_descriptors = DescriptorShare::new(parts.connections_max);

@@ -34,6 +34,7 @@ use corelog_storage::cache::{Cache, CacheBudget};
 use corelog_storage::producers::producer_state::Expiry;
 use corelog_storage::reading::open_files::OpenFiles;
 use corelog_storage::reading::read_ahead::ReadAhead;
+use corelog_tiering::{Location, Store};
 
 /// What a shard is made of besides its partitions.
 pub struct ShardSetup {
@@ -160,6 +161,19 @@ impl ShardContext {
 
     pub fn memory(&self) -> MemoryShare {
         self.memory
+    }
+
+    /// The object store of tiered storage. `None` unless `remote.log.storage.system.enable` is set.
+    #[doc(hidden)]
+    pub fn store(&self) -> Option<&Store> {
+        self.budgets.store.as_ref()
+    }
+
+    /// Where this cluster keeps a partition's objects in the store.
+    #[doc(hidden)]
+    pub fn store_location(&self, partition: TopicPartition) -> Location {
+        let cluster = self.image.borrow().cluster_id();
+        Location { cluster, partition }
     }
 
     pub(super) fn budgets(&self) -> &SharedBudgets {

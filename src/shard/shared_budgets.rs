@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use corelog_io::answer::{AnswerSender, answer};
+use corelog_tiering::Store;
 
 /// One for each broker. A clone is the same budgets.
 #[derive(Clone, Default)]
@@ -17,9 +18,19 @@ pub struct SharedBudgets {
     pub(crate) groups: Total,
     pub(crate) transactions: Total,
     pub(crate) aborted_indexes: Total,
+    /// The object store of tiered storage, with its queues and its upload memory.
+    pub(crate) store: Option<Store>,
 }
 
 impl SharedBudgets {
+    #[doc(hidden)]
+    pub fn with_store(store: Option<Store>) -> Self {
+        Self {
+            store,
+            ..Self::default()
+        }
+    }
+
     /// The memory of all groups on this broker.
     pub fn group_bytes(&self) -> usize {
         self.groups.bytes()

@@ -157,6 +157,7 @@ impl BrokerConfig {
             host_name,
             ..Layers::default()
         })?;
+        super::remote_store::read(&Values::new(&config.layers))?;
         for listener in &config.listeners {
             if listener.protocol.uses_tls() {
                 config.tls_settings(&listener.name)?;

@@ -8,6 +8,7 @@ use super::no_effect_settings::no_effect_setting;
 use super::quota_settings::QUOTA_SETTINGS;
 use super::registry_settings::REGISTRY_SETTINGS;
 use super::remote_log_settings::REMOTE_LOG_SETTINGS;
+use super::remote_store::REMOTE_STORE_SETTINGS;
 use super::sasl_settings::SASL_SETTINGS;
 use super::setting::Setting;
 use super::tls_settings::TLS_SETTINGS;
@@ -22,6 +23,7 @@ const PARTS: &[&[Setting]] = &[
     REMOTE_LOG_SETTINGS,
     REGISTRY_SETTINGS,
     SASL_SETTINGS,
+    REMOTE_STORE_SETTINGS,
     TLS_SETTINGS,
     TRANSACTION_SETTINGS,
 ];

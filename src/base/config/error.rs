@@ -1,6 +1,7 @@
 //! Errors for unknown or invalid configs.
 
 use super::listener_override::is_secret;
+use super::remote_store::may_hold_credentials;
 use super::suggestion::nearest;
 use crate::model::Secret;
 
@@ -95,7 +96,7 @@ impl ConfigError {
     pub(super) fn invalid(name: &str, value: &str, reason: String) -> Self {
         Self::Invalid {
             name: shown(name),
-            value: shown(if is_secret(name) {
+            value: shown(if is_secret(name) || may_hold_credentials(name, value) {
                 Secret::HIDDEN
             } else {
                 value

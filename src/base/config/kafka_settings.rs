@@ -55,7 +55,6 @@ const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
     (Only(&["false"], "ZooKeeper is not supported"), "zookeeper.metadata.migration.enable"),
     (Only(&["true"], "topics with cleanup.policy=compact are always compacted"), "log.cleaner.enable"),
     (Only(&["true"], "a broker always transfers its leaderships before it shuts down"), "controlled.shutdown.enable"),
-    (Only(&["false"], "remote storage is not supported"), "remote.log.storage.system.enable"),
     (Only(&["false"], "share groups are not supported"), "group.share.enable"),
     (Only(&["false"], "two-phase commit is not supported"), "transaction.two.phase.commit.enable"),
     (Only(&["-1"], "the memory for requests is derived from the memory limit of the process"), "queued.max.request.bytes"),

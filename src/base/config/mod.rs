@@ -37,6 +37,7 @@ mod providers;
 mod quota_settings;
 mod registry_settings;
 mod remote_log_settings;
+mod remote_store;
 mod replication;
 mod sasl_settings;
 mod setting;
@@ -83,6 +84,8 @@ pub use providers::ConfigProviders;
 pub use registry_settings::{REGISTRY_TLS_NAME, RegistryConfig};
 #[doc(hidden)]
 pub use remote_log_settings::RemoteLogConfig;
+#[doc(hidden)]
+pub use remote_store::{CloudService, StoreAddress};
 pub use replication::ReplicationConfig;
 pub use sasl_settings::{
     INITIAL_USERS_FILE, JAAS_FILE, MechanismSettings, OauthSettings, SaslSettings,

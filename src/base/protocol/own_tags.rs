@@ -30,3 +30,8 @@ pub const HOLDS_UP_REBALANCE: i32 = 10_020;
 /// log end offset, and otherwise refused with OFFSET_OUT_OF_RANGE. Brokers that do not support cluster level 5 ignore the field.
 #[doc(hidden)]
 pub const EXPECTED_LOG_END: i32 = 10_030;
+
+/// A field of a topic in a CreateTopics request, for `corelog topic restore`. Its value names the new topic's id and the manifests that are
+/// already in the store under that id.
+#[doc(hidden)]
+pub const RESTORED_MANIFESTS: i32 = 10_030;

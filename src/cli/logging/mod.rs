@@ -70,6 +70,11 @@ pub(super) fn start(format: LogFormat) {
         let quiet = QUIET_BUFFER_REGISTRATION.parse();
         filter = filter.add_directive(quiet.expect("the directive is well-formed"));
     }
+    // Its lines about retries name no object, and the broker logs each call that finally fails.
+    if !directives.contains("object_store") {
+        let quiet = "object_store=off".parse();
+        filter = filter.add_directive(quiet.expect("the directive is well-formed"));
+    }
     let is_debugging = filter.max_level_hint() >= Some(LevelFilter::DEBUG);
     let rate_limit = RATE_LIMIT.get().filter(|_| !is_debugging).cloned();
     let logs = tracing_subscriber::fmt()

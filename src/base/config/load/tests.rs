@@ -151,7 +151,6 @@ fn a_setting_that_somebody_relies_on_is_refused() {
         "group.coordinator.rebalance.protocols=consumer",
         "advertised.host.name=example",
         "zookeeper.connect=localhost:2181",
-        "remote.log.storage.system.enable=true",
     ] {
         let refused = of_set(set).unwrap_err().to_string();
         assert!(refused.starts_with(&format!("{set}: ")), "{refused}");

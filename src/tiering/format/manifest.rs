@@ -1,0 +1,264 @@
+//! The manifest: the root of a partition's remote log at one commit.
+
+use std::borrow::Borrow;
+
+use bytes::{Buf, BufMut};
+
+use corelog_base::config::Overrides;
+use corelog_base::model::{LeaderEpoch, Offset, TimestampMs, TopicName};
+use corelog_io::checksum_frame::{ChecksumFrame, FrameDamage};
+use corelog_metadata::RemotePointer;
+use corelog_storage::leader_epochs::LeaderEpochs;
+
+use super::fields::{
+    Damage, expect_id, put_epochs, put_id, put_list, put_text, take_epochs, take_list, take_offset,
+    take_text,
+};
+use super::page::{Page, PageEntry, SegmentEntry, Span};
+use crate::key::ObjectId;
+
+const FRAME: ChecksumFrame = ChecksumFrame {
+    magic: *b"CLRM",
+    version: 1,
+};
+
+/// What a restore needs to create the topic again.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TopicDescription {
+    pub name: TopicName,
+    pub partition_count: i32,
+    pub replication_factor: i16,
+    pub configs: Overrides,
+}
+
+/// ```text
+/// | checksum frame "CLRM", 16 bytes | id | written at i64 |
+/// | topic name | partition count i32 | replication factor i16 | list of (config name, value) |
+/// | log start i64 | end i64 | leader epochs | list of page entries | list of segment entries |
+/// ```
+///
+/// Rules: the pages and then the segments are adjacent, and the last one ends at `end`. If there are pages, there are also segments, so the
+/// last segment is always in the manifest itself. A commit clones the previous manifest, changes it and gives it a fresh id.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Manifest {
+    pub id: ObjectId,
+    pub written_at: TimestampMs,
+    pub topic: TopicDescription,
+    /// Records below it are deleted. It may lie inside the first segment, or above `end`.
+    pub log_start: Offset,
+    /// The history from the log start to `end`.
+    pub epochs: LeaderEpochs,
+    end: Offset,
+    pub(super) pages: Vec<PageEntry>,
+    pub(super) segments: Vec<SegmentEntry>,
+}
+
+/// The objects that a manifest no longer refers to.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Dropped {
+    /// Whole pages. Their segments are dropped too, but are not in `segments`.
+    pub pages: Vec<PageEntry>,
+    pub segments: Vec<SegmentEntry>,
+}
+
+impl Manifest {
+    /// A manifest without segments, which starts and ends at `log_start`.
+    pub fn new(id: ObjectId, topic: TopicDescription, log_start: Offset) -> Self {
+        Self {
+            id,
+            written_at: TimestampMs::NONE,
+            topic,
+            log_start,
+            epochs: LeaderEpochs::default(),
+            end: log_start,
+            pages: Vec::new(),
+            segments: Vec::new(),
+        }
+    }
+
+    /// Where the first segment begins, or the end if there is none.
+    pub fn start(&self) -> Offset {
+        self.spans().next().map_or(self.end, |span| span.start)
+    }
+
+    /// The first offset that is not in the store.
+    pub fn end(&self) -> Offset {
+        self.end
+    }
+
+    /// The leader epoch of the last record, if the history has it.
+    pub fn last_epoch(&self) -> LeaderEpoch {
+        let epoch = self.epochs.epoch_of(self.end.plus(-1));
+        epoch.unwrap_or(LeaderEpoch::UNKNOWN)
+    }
+
+    pub fn size_bytes(&self) -> u64 {
+        Span::of_all(self.spans()).map_or(0, |all| all.size_bytes)
+    }
+
+    pub fn max_timestamp(&self) -> TimestampMs {
+        Span::of_all(self.spans()).map_or(TimestampMs::NONE, |all| all.max_timestamp)
+    }
+
+    pub fn segment_count(&self) -> u64 {
+        let paged = self.pages.iter().map(|page| u64::from(page.segment_count));
+        paged.sum::<u64>() + self.segments.len() as u64
+    }
+
+    /// What the metadata keeps of this manifest.
+    pub fn pointer(&self) -> RemotePointer {
+        RemotePointer {
+            manifest: self.id,
+            start: self.log_start.max(self.start()),
+            end: self.end,
+            last_epoch: self.last_epoch(),
+            size_bytes: self.size_bytes(),
+            segment_count: self.segment_count(),
+            max_timestamp: self.max_timestamp(),
+        }
+    }
+
+    pub fn pages(&self) -> &[PageEntry] {
+        &self.pages
+    }
+
+    /// The segments that follow those of the pages.
+    pub fn recent_segments(&self) -> &[SegmentEntry] {
+        &self.segments
+    }
+
+    pub fn last_segment(&self) -> Option<&SegmentEntry> {
+        self.segments.last()
+    }
+
+    pub fn memory_bytes(&self) -> usize {
+        let configs = self.topic.configs.iter();
+        size_of::<Self>()
+            + self.pages.capacity() * size_of::<PageEntry>()
+            + self.segments.capacity() * size_of::<SegmentEntry>()
+            + size_of_val(self.epochs.entries())
+            + configs
+                .map(|(name, value)| 64 + name.len() + value.len())
+                .sum::<usize>()
+    }
+
+    fn spans(&self) -> impl Iterator<Item = Span> {
+        let segments = self.segments.iter().map(|segment| segment.span);
+        self.pages.iter().map(|page| page.span).chain(segments)
+    }
+
+    /// Adds a segment at the end. If the manifest already lists `page_segments_max` segments itself, they move into a new page, which must
+    /// be stored before the manifest. The page takes the new segment's id.
+    ///
+    /// Panics unless the segment begins at the end. The first segment of an empty manifest may begin anywhere.
+    #[must_use = "the page must be stored"]
+    pub fn append(&mut self, segment: SegmentEntry, page_segments_max: usize) -> Option<Page> {
+        let span = segment.span;
+        assert!(
+            span.start < span.end && (self.segments.is_empty() || span.start == self.end),
+            "segment {span:?} does not continue the remote log at {}",
+            self.end
+        );
+        let page = (self.segments.len() >= page_segments_max).then(|| Page {
+            id: segment.id,
+            segments: std::mem::take(&mut self.segments),
+        });
+        let entry = page
+            .as_ref()
+            .map(|page| PageEntry::of(page.id, &page.segments));
+        self.pages.extend(entry);
+        self.segments.push(segment);
+        self.end = span.end;
+        page
+    }
+
+    /// Raises the log start, and drops the segments that are wholly below it and the epochs that only they had. The end stays. It loads at
+    /// most one page, and changes nothing if that fails.
+    pub async fn drop_below<P: Borrow<Page>, E>(
+        &mut self,
+        log_start: Offset,
+        mut load: impl AsyncFnMut(PageEntry) -> Result<P, E>,
+    ) -> Result<Dropped, E> {
+        let log_start = log_start.max(self.log_start);
+        let is_below = |segment: &SegmentEntry| segment.span.end <= log_start;
+        let page_count = self
+            .pages
+            .partition_point(|page| page.span.end <= log_start);
+        let mut dropped = Dropped::default();
+        if let Some(entry) = self.pages.get_mut(page_count)
+            && entry.span.start < log_start
+        {
+            let page = load(*entry).await?;
+            let segments = page.borrow().segments(entry);
+            let (below, kept) = segments.split_at(segments.partition_point(is_below));
+            dropped.segments.extend(below);
+            *entry = PageEntry::of(entry.id, kept);
+        }
+        dropped.pages.extend(self.pages.drain(..page_count));
+        let segment_count = self.segments.partition_point(is_below);
+        dropped
+            .segments
+            .extend(self.segments.drain(..segment_count));
+        self.log_start = log_start;
+        // The epoch of the last record stays, because replicas compare their logs with it.
+        self.epochs
+            .truncate_from_start(log_start.min(self.end.plus(-1)));
+        Ok(dropped)
+    }
+
+    /// For a restore: the producers of another cluster, and their open transactions, mean nothing in the new one.
+    pub fn forget_producers(&mut self) {
+        if let Some(last) = self.segments.last_mut() {
+            last.producers_bytes = 0;
+        }
+    }
+
+    pub fn encode(&self) -> Vec<u8> {
+        let mut body = Vec::new();
+        put_id(&mut body, self.id);
+        body.put_i64_le(self.written_at.0);
+        put_text(&mut body, self.topic.name.as_str());
+        body.put_i32_le(self.topic.partition_count);
+        body.put_i16_le(self.topic.replication_factor);
+        let configs: Vec<_> = self.topic.configs.iter().collect();
+        put_list(&mut body, &configs, |(name, value), body| {
+            put_text(body, name);
+            put_text(body, value);
+        });
+        body.put_i64_le(self.log_start.0);
+        body.put_i64_le(self.end.0);
+        put_epochs(&mut body, &self.epochs);
+        put_list(&mut body, &self.pages, PageEntry::put);
+        put_list(&mut body, &self.segments, SegmentEntry::put);
+        FRAME.wrap(&body)
+    }
+
+    pub fn decode(object: &[u8], id: ObjectId) -> Result<Self, Damage> {
+        let body = FRAME.unwrap(object)?;
+        let body = &mut body.as_slice();
+        expect_id(body, id)?;
+        let take_config = |body: &mut &[u8]| Ok((take_text(body)?, take_text(body)?));
+        let manifest = Self {
+            id,
+            written_at: TimestampMs(body.try_get_i64_le()?),
+            topic: TopicDescription {
+                name: TopicName::new(&take_text(body)?).map_err(|_| FrameDamage::Body)?,
+                partition_count: body.try_get_i32_le()?,
+                replication_factor: body.try_get_i16_le()?,
+                configs: take_list(body, take_config)?.into_iter().collect(),
+            },
+            log_start: take_offset(body)?,
+            end: take_offset(body)?,
+            epochs: take_epochs(body)?,
+            pages: take_list(body, PageEntry::take)?,
+            segments: take_list(body, SegmentEntry::take)?,
+        };
+        let end = Span::check_adjacent(manifest.spans())?;
+        let has_last_segment = manifest.pages.is_empty() || !manifest.segments.is_empty();
+        let is_negative = manifest.end.min(manifest.log_start) < Offset::ZERO;
+        if end.is_some_and(|end| end != manifest.end) || !has_last_segment || is_negative {
+            return Err(Damage::Order);
+        }
+        Ok(manifest)
+    }
+}

@@ -1,0 +1,16 @@
+//! The formats of manifests, pages and indexes. Each is a checksum frame (magic, version, length, CRC-32) around little-endian fields.
+//!
+//! No object contains its cluster id or topic id, so a restore can copy objects unchanged.
+
+mod fields;
+mod index;
+mod manifest;
+mod page;
+mod search;
+#[cfg(test)]
+pub(crate) mod tests;
+
+pub use fields::Damage;
+pub use index::{IndexPoint, SegmentIndex, SegmentIndexBuilder};
+pub use manifest::{Dropped, Manifest, TopicDescription};
+pub use page::{Page, PageEntry, SegmentEntry, Span};

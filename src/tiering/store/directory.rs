@@ -1,0 +1,279 @@
+//! Performs requests on a directory. Every call blocks.
+//!
+//! An object is written under the key of an unfinished upload, synced, and renamed. `object_store`'s own file store is not used, because its
+//! listings are unordered and hide such files, and it cannot tell a missing object from a missing mount.
+
+use std::collections::BTreeSet;
+use std::fs::{self, DirEntry, File, OpenOptions};
+use std::io::{self, ErrorKind, Read, Seek, SeekFrom, Write};
+use std::ops::Range;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use bytes::Bytes;
+
+use corelog_base::model::TimestampMs;
+
+use super::Listed;
+use super::request::{Request, Response};
+use crate::error::Failure;
+use crate::key::Key;
+
+/// A deletion may remove an empty folder while a writer creates a file in it.
+const CREATE_ATTEMPTS_MAX: usize = 8;
+
+pub(super) struct Directory {
+    root: PathBuf,
+    /// The first write creates the root. If the root disappears later, the store is down, and nothing may be written in its place.
+    has_seen_root: AtomicBool,
+}
+
+impl Directory {
+    pub fn new(root: PathBuf) -> Self {
+        Self {
+            root,
+            has_seen_root: AtomicBool::new(false),
+        }
+    }
+
+    pub fn perform(&self, key: &Key, request: Request) -> Result<Response, Failure> {
+        let performed = self
+            .check_root(&request)
+            .and_then(|()| self.run(key, request));
+        performed.map_err(|error| match error.kind() {
+            ErrorKind::NotFound if self.root.is_dir() => Failure::NotFound,
+            ErrorKind::NotFound => Failure::Other("the store's directory does not exist".into()),
+            ErrorKind::PermissionDenied => Failure::Denied(error.to_string()),
+            _ => Failure::Other(error.to_string()),
+        })
+    }
+
+    fn check_root(&self, request: &Request) -> io::Result<()> {
+        let is_write = matches!(request, Request::Put { .. } | Request::Begin { .. });
+        if !self.has_seen_root.load(Ordering::Relaxed) && is_write && !self.root.exists() {
+            fs::create_dir_all(&self.root)?;
+            for parent in self.root.ancestors().skip(1) {
+                // The folders that were just created can be opened. Those above them need no sync.
+                let _ = sync(parent);
+            }
+        }
+        match fs::metadata(&self.root) {
+            Ok(_) => self.has_seen_root.store(true, Ordering::Relaxed),
+            // A store to which nothing has been written yet is empty.
+            Err(error)
+                if error.kind() == ErrorKind::NotFound
+                    && !self.has_seen_root.load(Ordering::Relaxed) => {}
+            Err(error) => return Err(error),
+        }
+        Ok(())
+    }
+
+    fn run(&self, key: &Key, request: Request) -> io::Result<Response> {
+        let path = self.path_of(key);
+        match request {
+            Request::Get { range: None, .. } => return Ok(Response::Bytes(fs::read(path)?.into())),
+            Request::Get {
+                range: Some(range), ..
+            } => return read_range(&path, range).map(Response::Bytes),
+            Request::Put {
+                buffers,
+                memory: _memory,
+            } => {
+                self.write_whole(key, |file| {
+                    buffers.iter().try_for_each(|buffer| file.write_all(buffer))
+                })?;
+            }
+            Request::Begin { marker } => {
+                self.create(&marker)?;
+                return Ok(Response::Id(String::new()));
+            }
+            Request::Part {
+                upload,
+                position,
+                buffers,
+                _memory,
+                ..
+            } => {
+                let mut file = OpenOptions::new()
+                    .write(true)
+                    .open(self.path_of(&upload.marker))?;
+                file.seek(SeekFrom::Start(position))?;
+                buffers
+                    .iter()
+                    .try_for_each(|buffer| file.write_all(buffer))?;
+                // Only the descriptor that wrote is sure to learn of a failed write-back. This also bounds the dirty pages.
+                file.sync_data()?;
+                return Ok(Response::Id(String::new()));
+            }
+            Request::Complete { upload, .. } => self.publish(&upload.marker, key)?,
+            Request::Copy { to } => {
+                let mut source = File::open(path)?;
+                self.write_whole(&to, |file| io::copy(&mut source, file).map(drop))?;
+            }
+            Request::Delete => {
+                fs::remove_file(&path)?;
+                // A manifest that came back after a power cut could be chosen by a restore.
+                let _ = path.parent().map(sync);
+                for folder in self.folders_above(&path) {
+                    if fs::remove_dir(folder).is_err() {
+                        break;
+                    }
+                }
+            }
+            Request::List { after, count_max } => {
+                return self
+                    .list(key, after.as_ref(), count_max)
+                    .map(Response::Objects);
+            }
+            Request::Folders => {
+                let mut folders = Vec::new();
+                self.for_each_entry(key, |child, entry| {
+                    if entry.file_type()?.is_dir() {
+                        folders.push(child);
+                    }
+                    Ok(())
+                })?;
+                return Ok(Response::Folders(folders));
+            }
+        }
+        Ok(Response::Done)
+    }
+
+    fn path_of(&self, key: &Key) -> PathBuf {
+        self.root.join(key.as_str())
+    }
+
+    /// From the file's folder up, without the root.
+    fn folders_above<'a>(&self, path: &'a Path) -> Vec<&'a Path> {
+        let above = path.ancestors().skip(1);
+        above.take_while(|folder| *folder != self.root).collect()
+    }
+
+    fn create(&self, key: &Key) -> io::Result<File> {
+        let path = self.path_of(key);
+        for _ in 1..CREATE_ATTEMPTS_MAX {
+            match File::create_new(&path) {
+                Err(error) if error.kind() == ErrorKind::NotFound => {}
+                created => return created,
+            }
+            for folder in self.folders_above(&path).into_iter().rev() {
+                match fs::create_dir(folder) {
+                    Err(error)
+                        if !matches!(
+                            error.kind(),
+                            ErrorKind::AlreadyExists | ErrorKind::NotFound
+                        ) =>
+                    {
+                        return Err(error);
+                    }
+                    _ => {}
+                }
+            }
+        }
+        File::create_new(&path)
+    }
+
+    fn write_whole(
+        &self,
+        key: &Key,
+        write: impl FnOnce(&mut File) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let staged = key.for_upload();
+        let mut file = self.create(&staged)?;
+        let written = write(&mut file).and_then(|()| file.sync_data());
+        let published = written.and_then(|()| self.publish(&staged, key));
+        if published.is_err() {
+            // A file that stays is swept.
+            let _ = fs::remove_file(self.path_of(&staged));
+        }
+        published
+    }
+
+    /// Syncs all folders up to the root, because another writer may have just created them.
+    fn publish(&self, staged: &Key, key: &Key) -> io::Result<()> {
+        let path = self.path_of(key);
+        fs::rename(self.path_of(staged), &path)?;
+        self.folders_above(&path).into_iter().try_for_each(sync)?;
+        sync(&self.root)
+    }
+
+    fn list(&self, folder: &Key, after: Option<&Key>, count_max: usize) -> io::Result<Vec<Listed>> {
+        let mut first = BTreeSet::new();
+        let mut folders = vec![folder.clone()];
+        while let Some(folder) = folders.pop() {
+            let prefix = folder.as_prefix();
+            let is_passed = after.is_some_and(|after| {
+                *after.as_str() > *prefix && !after.as_str().starts_with(&prefix)
+            });
+            let last = first.last().filter(|_| first.len() == count_max);
+            if is_passed || last.is_some_and(|last: &Key| *last.as_str() < *prefix) {
+                continue;
+            }
+            self.for_each_entry(&folder, |child, entry| {
+                if entry.file_type()?.is_dir() {
+                    folders.push(child);
+                } else if after.is_none_or(|after| child > *after) {
+                    first.insert(child);
+                    if first.len() > count_max {
+                        first.pop_last();
+                    }
+                }
+                Ok(())
+            })?;
+            // The lowest folder comes next, so that the higher ones can be skipped.
+            folders.sort_unstable_by(|a, b| b.cmp(a));
+        }
+        // A file that has just been deleted keeps its place, because a shorter listing would mean the end.
+        let listed = first.into_iter().map(|key| {
+            let metadata = match fs::metadata(self.path_of(&key)) {
+                Err(error) if error.kind() == ErrorKind::NotFound => None,
+                metadata => Some(metadata?),
+            };
+            let modified_ms =
+                |file: &fs::Metadata| file.mtime() * 1000 + file.mtime_nsec() / 1_000_000;
+            Ok(Listed {
+                key,
+                size_bytes: metadata.as_ref().map_or(0, fs::Metadata::len),
+                modified: TimestampMs(metadata.as_ref().map_or(0, modified_ms)),
+            })
+        });
+        listed.collect()
+    }
+
+    /// A folder that does not exist is empty. Names that are not UTF-8 are not Corelog's.
+    fn for_each_entry(
+        &self,
+        folder: &Key,
+        mut visit: impl FnMut(Key, &DirEntry) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let entries = match fs::read_dir(self.path_of(folder)) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
+            entries => entries?,
+        };
+        for entry in entries {
+            let entry = entry?;
+            if let Some(name) = entry.file_name().to_str() {
+                visit(folder.join(name), &entry)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The result is shorter if the file ends before the range does.
+fn read_range(path: &Path, range: Range<u64>) -> io::Result<Bytes> {
+    let mut file = File::open(path)?;
+    let length = range
+        .end
+        .min(file.metadata()?.len())
+        .saturating_sub(range.start);
+    file.seek(SeekFrom::Start(range.start))?;
+    let mut bytes = vec![0; length as usize];
+    file.read_exact(&mut bytes)?;
+    Ok(bytes.into())
+}
+
+fn sync(folder: &Path) -> io::Result<()> {
+    File::open(folder)?.sync_all()
+}

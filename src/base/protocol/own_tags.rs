@@ -34,4 +34,4 @@ pub const EXPECTED_LOG_END: i32 = 10_030;
 /// A field of a topic in a CreateTopics request, for `corelog topic restore`. Its value names the new topic's id and the manifests that are
 /// already in the store under that id.
 #[doc(hidden)]
-pub const RESTORED_MANIFESTS: i32 = 10_030;
+pub const RESTORED_MANIFESTS: i32 = 10_040;

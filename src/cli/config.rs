@@ -32,19 +32,22 @@ enum ConfigCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Show the configs of a topic or a running broker.
+    /// Show the configs of a topic, a group or a running broker.
     Describe(DescribeArguments),
-    /// Change configs of a topic or a running broker.
+    /// Change configs of a topic, a group or a running broker.
     Alter(AlterArguments),
 }
 
-/// The topic or broker whose configs are meant.
+/// The topic, group or broker whose configs are meant.
 #[derive(Args, Debug)]
 #[command(group(ArgGroup::new("resource").required(true)))]
 struct ResourceArguments {
     /// The configs of this topic.
     #[arg(long, group = "resource")]
     topic: Option<String>,
+    /// The configs of this consumer group. The group need not exist.
+    #[arg(long, group = "resource")]
+    group: Option<String>,
     /// The configs of the broker with this node.id.
     #[arg(long, group = "resource", value_name = "ID")]
     broker: Option<i32>,
@@ -82,12 +85,18 @@ struct AlterArguments {
     cluster: ClusterArguments,
 }
 
+enum Subject<'a> {
+    Resource(Resource),
+    Group(&'a str),
+}
+
 impl ResourceArguments {
-    fn resource(&self) -> Resource {
-        match (&self.topic, self.broker) {
-            (Some(topic), _) => Resource::Topic(topic.clone()),
-            (None, Some(node)) => Resource::Broker(NodeId(node)),
-            (None, None) => unreachable!("clap requires --topic or --broker"),
+    fn subject(&self) -> Subject<'_> {
+        match (&self.topic, self.broker, &self.group) {
+            (Some(topic), ..) => Subject::Resource(Resource::Topic(topic.clone())),
+            (_, Some(node), _) => Subject::Resource(Resource::Broker(NodeId(node))),
+            (.., Some(group)) => Subject::Group(group),
+            (None, None, None) => unreachable!("clap requires --topic, --group or --broker"),
         }
     }
 }
@@ -132,16 +141,27 @@ fn list(json: bool) -> Result<Outcome, CliError> {
 }
 
 fn alter(arguments: &AlterArguments) -> Result<Outcome, CliError> {
-    let resource = arguments.resource.resource();
-    let scope = match resource {
-        Resource::Topic(_) => AlterScope::Topic,
-        Resource::Broker(_) => AlterScope::Broker,
+    let subject = arguments.resource.subject();
+    let scope = match subject {
+        Subject::Resource(Resource::Topic(_)) => AlterScope::Topic,
+        Subject::Resource(Resource::Broker(_)) => AlterScope::Broker,
+        Subject::Group(_) => AlterScope::Group,
     };
     let settings = changes_of(scope, &arguments.set, &arguments.unset)?;
     let mut cluster = arguments.cluster.connect()?;
     let mut changes = Changes::default();
-    match cluster.alter_configs(&resource, &settings) {
-        Ok(()) => changes.done(&resource.to_string(), "settings changed"),
+    let (name, result) = match subject {
+        Subject::Resource(resource) => (
+            resource.to_string(),
+            cluster.alter_configs(&resource, &settings),
+        ),
+        Subject::Group(group) => (
+            format!("group '{group}'"),
+            cluster.alter_group_configs(group, &settings),
+        ),
+    };
+    match result {
+        Ok(()) => changes.done(&name, "settings changed"),
         Err(error) => changes.refused(error),
     }
     changes.finish(arguments.json)
@@ -170,14 +190,18 @@ impl From<ConfigEntry> for Described {
 }
 
 fn describe(arguments: &DescribeArguments) -> Result<Outcome, CliError> {
-    let resource = arguments.resource.resource();
     let mut cluster = arguments.cluster.connect()?;
-    // A broker says the settings of any topic name, also of one that does not exist.
-    if let Resource::Topic(name) = &resource {
-        cluster.topic(name)?;
-    }
-    let described: Vec<Described> = cluster
-        .describe_configs(&resource)?
+    let entries = match arguments.resource.subject() {
+        Subject::Resource(resource) => {
+            // A broker says the settings of any topic name, also of one that does not exist.
+            if let Resource::Topic(name) = &resource {
+                cluster.topic(name)?;
+            }
+            cluster.describe_configs(&resource)?
+        }
+        Subject::Group(group) => cluster.describe_group_configs(group)?,
+    };
+    let described: Vec<Described> = entries
         .into_iter()
         .filter(|entry| arguments.all || entry.source != ConfigSource::Default)
         .map(Described::from)

@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use serde::Serialize;
 
-use crate::config::{BROKER_SETTINGS, Setting, TOPIC_SETTINGS, Unit, Update};
+use crate::config::{BROKER_SETTINGS, GROUP_SETTINGS, Setting, TOPIC_SETTINGS, Unit, Update};
 
 /// One setting, as `corelog config --json` prints it.
 #[derive(Debug, Serialize)]
@@ -44,14 +44,14 @@ impl Listed {
 }
 
 fn all() -> impl Iterator<Item = Listed> {
-    let broker = BROKER_SETTINGS
-        .iter()
-        .map(|setting| Listed::of("broker", setting));
-    broker.chain(
-        TOPIC_SETTINGS
-            .iter()
-            .map(|setting| Listed::of("topic", setting)),
-    )
+    let tables = [
+        ("broker", BROKER_SETTINGS),
+        ("topic", TOPIC_SETTINGS),
+        ("group", GROUP_SETTINGS),
+    ];
+    tables
+        .into_iter()
+        .flat_map(|(scope, table)| table.iter().map(move |setting| Listed::of(scope, setting)))
 }
 
 pub(super) fn json() -> String {
@@ -101,7 +101,10 @@ mod tests {
     #[test]
     fn every_setting_is_listed_with_what_it_does() {
         let listed: Vec<Listed> = all().collect();
-        assert_eq!(listed.len(), BROKER_SETTINGS.len() + TOPIC_SETTINGS.len());
+        assert_eq!(
+            listed.len(),
+            BROKER_SETTINGS.len() + TOPIC_SETTINGS.len() + GROUP_SETTINGS.len()
+        );
         for setting in &listed {
             assert!(!setting.doc.is_empty(), "{} has no doc", setting.name);
         }

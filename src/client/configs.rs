@@ -1,4 +1,4 @@
-//! Describes and alters the configs of topics and brokers.
+//! Describes and alters the configs of topics, brokers and groups.
 
 use std::collections::BTreeMap;
 
@@ -47,6 +47,41 @@ impl std::fmt::Display for Resource {
     }
 }
 
+/// A resource as a request names it. Unlike a [`Resource`], it can be a group.
+struct Target {
+    type_id: i8,
+    name: String,
+    /// The broker to ask, if only one knows the configs.
+    node: Option<NodeId>,
+    about: String,
+}
+
+impl Target {
+    fn of(resource: &Resource) -> Self {
+        Self {
+            type_id: resource.type_id(),
+            name: resource.name(),
+            node: match resource {
+                Resource::Topic(_) => None,
+                Resource::Broker(node) => Some(*node),
+            },
+            about: format!("configs of {resource}"),
+        }
+    }
+
+    fn of_group(group: &str) -> Self {
+        Self {
+            type_id: 32,
+            name: group.to_owned(),
+            node: None,
+            about: format!("configs of group '{group}'"),
+        }
+    }
+}
+
+/// Kafka's number for the source of a config that is set on a group.
+const GROUP_SOURCE: i8 = 8;
+
 /// Where a value comes from, under the name of Kafka's ConfigSource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConfigSource {
@@ -77,6 +112,7 @@ impl ConfigSource {
             Self::AllBrokers => "DYNAMIC_DEFAULT_BROKER_CONFIG",
             Self::StaticBroker => "STATIC_BROKER_CONFIG",
             Self::Default => "DEFAULT_CONFIG",
+            Self::Other(GROUP_SOURCE) => "DYNAMIC_GROUP_CONFIG",
             Self::Other(_) => "UNKNOWN",
         }
     }
@@ -142,19 +178,28 @@ impl Cluster {
         &mut self,
         resource: &Resource,
     ) -> Result<Vec<ConfigEntry>, ClientError> {
+        self.describe_target(&Target::of(resource))
+    }
+
+    #[doc(hidden)]
+    pub fn describe_group_configs(&mut self, group: &str) -> Result<Vec<ConfigEntry>, ClientError> {
+        self.describe_target(&Target::of_group(group))
+    }
+
+    fn describe_target(&mut self, target: &Target) -> Result<Vec<ConfigEntry>, ClientError> {
         let wanted = DescribeConfigsResource::default()
-            .with_resource_type(resource.type_id())
-            .with_resource_name(text(&resource.name()))
+            .with_resource_type(target.type_id)
+            .with_resource_name(text(&target.name))
             .with_configuration_keys(None);
         let request = DescribeConfigsRequest::default().with_resources(vec![wanted]);
-        let about = format!("configs of {resource}");
-        let address = self.broker_for(resource)?;
+        let about = &target.about;
+        let address = self.broker_for(target)?;
         self.ask(&address, |broker| {
             let response = broker.call(&request)?;
             let mut entries = Vec::new();
             for result in &response.results {
                 let message = result.error_message.as_deref();
-                broker.refuse_error(ApiKey::DescribeConfigs, &about, result.error_code, message)?;
+                broker.refuse_error(ApiKey::DescribeConfigs, about, result.error_code, message)?;
                 entries.extend(result.configs.iter().map(ConfigEntry::read));
             }
             entries.sort_by(|a, b| a.name.cmp(&b.name));
@@ -200,20 +245,37 @@ impl Cluster {
         resource: &Resource,
         changes: &[ConfigChange],
     ) -> Result<(), ClientError> {
+        self.alter_target(&Target::of(resource), changes)
+    }
+
+    #[doc(hidden)]
+    pub fn alter_group_configs(
+        &mut self,
+        group: &str,
+        changes: &[ConfigChange],
+    ) -> Result<(), ClientError> {
+        self.alter_target(&Target::of_group(group), changes)
+    }
+
+    fn alter_target(
+        &mut self,
+        target: &Target,
+        changes: &[ConfigChange],
+    ) -> Result<(), ClientError> {
         let wanted = AlterConfigsResource::default()
-            .with_resource_type(resource.type_id())
-            .with_resource_name(text(&resource.name()))
+            .with_resource_type(target.type_id)
+            .with_resource_name(text(&target.name))
             .with_configs(changes.iter().map(ConfigChange::to_wire).collect());
         let request = IncrementalAlterConfigsRequest::default().with_resources(vec![wanted]);
-        let about = format!("configs of {resource}");
+        let about = &target.about;
         self.until_ready(|cluster| {
-            let address = cluster.broker_for(resource)?;
+            let address = cluster.broker_for(target)?;
             cluster.ask(&address, |broker| {
                 let response = broker.call(&request)?;
                 response.responses.iter().try_for_each(|result| {
                     let message = result.error_message.as_deref();
                     let code = result.error_code;
-                    broker.refuse_error(ApiKey::IncrementalAlterConfigs, &about, code, message)
+                    broker.refuse_error(ApiKey::IncrementalAlterConfigs, about, code, message)
                 })
             })
         })
@@ -249,7 +311,7 @@ impl Cluster {
                 .iter()
                 .map(|resource| (resource.name(), resource))
                 .collect();
-            let address = self.broker_for(&batch[0])?;
+            let address = self.broker_for(&Target::of(&batch[0]))?;
             self.ask(&address, |broker| {
                 for result in broker.call(&request)?.results {
                     let resource = by_name.get(result.resource_name.as_str());
@@ -289,7 +351,7 @@ impl Cluster {
             let request =
                 IncrementalAlterConfigsRequest::default().with_resources(wanted.collect());
             self.until_ready(|cluster| {
-                let address = match cluster.broker_for(&batch[0].0) {
+                let address = match cluster.broker_for(&Target::of(&batch[0].0)) {
                     Err(ClientError::UnknownNode { .. }) => cluster.contact(),
                     found => found?,
                 };
@@ -310,10 +372,10 @@ impl Cluster {
     }
 
     /// A broker's own settings are known to itself alone.
-    fn broker_for(&mut self, resource: &Resource) -> Result<String, ClientError> {
-        match resource {
-            Resource::Topic(_) => Ok(self.contact()),
-            Resource::Broker(node) => self.node(*node),
+    fn broker_for(&mut self, target: &Target) -> Result<String, ClientError> {
+        match target.node {
+            None => Ok(self.contact()),
+            Some(node) => self.node(node),
         }
     }
 }

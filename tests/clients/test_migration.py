@@ -186,8 +186,8 @@ def check_kafka(shell, application, kafka):
     until("the quota is listed", lambda: "request_percentage" in str(shell.json("quota list", "old")))
     print(shell.run("corelog migrate check --command-config old.properties", code=3))
     report = shell.json("migrate check", "old", code=3)
-    assert subjects(report, "refused") == {("groups", "modern"), ("quotas", "user=bob")}
-    assert {("topics", "orders"), ("users", "alice"), ("acls", "cluster"), ("features", "group.version=1")} <= subjects(report, "differs")
+    assert subjects(report, "refused") == {("quotas", "user=bob")}
+    assert {("topics", "orders"), ("users", "alice"), ("acls", "cluster"), ("features", "share.version=1")} <= subjects(report, "differs")
     assert not subjects(report, "unread")
 
     shell.run("corelog group delete modern --command-config old.properties")

@@ -8,7 +8,7 @@ use std::process::{Child, Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use corelog::config::{BROKER_SETTINGS, Setting, TOPIC_SETTINGS};
+use corelog::config::{BROKER_SETTINGS, GROUP_SETTINGS, Setting, TOPIC_SETTINGS};
 
 const CORELOG: &str = env!("CARGO_BIN_EXE_corelog");
 const REGENERATE: &str = "CORELOG_UPDATE_DOCS=1 cargo test --workspace --test documents";
@@ -34,7 +34,7 @@ fn cell(text: &str) -> String {
         .replace("__", "\\_\\_")
 }
 
-fn config_table(settings: &[Setting], is_topic: bool) -> String {
+fn config_table(settings: &[Setting], has_broker_defaults: bool) -> String {
     let mut table =
         "| Config | Type | Default | Dynamic | Description |\n|---|---|---|---|---|\n".to_owned();
     for setting in settings {
@@ -50,7 +50,7 @@ fn config_table(settings: &[Setting], is_topic: bool) -> String {
         let fallbacks: Vec<String> = (setting.synonyms.iter())
             .map(|synonym| format!("`{}`", synonym.name))
             .collect();
-        if is_topic && !fallbacks.is_empty() {
+        if has_broker_defaults && !fallbacks.is_empty() {
             description += &format!(" Broker default: {}.", fallbacks.join(", then "));
         }
         table += &format!(
@@ -69,17 +69,21 @@ fn the_config_reference_matches_the_definitions() {
     let text = format!(
         "# Config reference
 
-This page lists every [broker config](#broker-configs) and [topic config](#topic-configs) that Corelog implements. A dynamic config can be
-changed at run time; the others need a restart. [Configuration](configuration.md) explains how to set configs, and what happens to Kafka's other configs.
+This page lists every [broker config](#broker-configs), [topic config](#topic-configs) and [group config](#group-configs) that Corelog implements.
+A dynamic config can be changed at run time; the others need a restart. [Configuration](configuration.md) explains how to set configs, and what happens to Kafka's other configs.
 
 ## Broker configs
 
 {}
 ## Topic configs
 
+{}
+## Group configs
+
 {}",
         config_table(BROKER_SETTINGS, false),
         config_table(TOPIC_SETTINGS, true),
+        config_table(GROUP_SETTINGS, true),
     );
     check_page("docs/config-reference.md", &text);
 }

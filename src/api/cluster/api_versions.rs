@@ -8,6 +8,7 @@ use kafka_protocol::messages::api_versions_response::{
 use kafka_protocol::protocol::StrBytes;
 
 use crate::admin_context::AdminContext;
+use crate::groups::consumer_protocol;
 use crate::transactions::transaction_coordinator::are_available;
 use corelog_base::config::KAFKA_METADATA_LEVEL;
 use corelog_base::protocol::api_versions;
@@ -20,6 +21,9 @@ const CLIENT_NAMED_FROM: i16 = 3;
 const LEVEL_0_FROM: i16 = 4;
 
 pub const METADATA_VERSION: &str = "metadata.version";
+
+pub const GROUP_VERSION: &str = "group.version";
+const GROUP_VERSION_MAX: i16 = 1;
 
 pub const TRANSACTION_VERSION: &str = "transaction.version";
 const TRANSACTION_VERSION_MAX: i16 = 2;
@@ -38,22 +42,35 @@ pub async fn handle(
             .with_error_code(ResponseError::InvalidRequest.code());
     }
     let mut response = with_features(api_versions::response(), &context.image());
-    let name = StrBytes::from_static_str(TRANSACTION_VERSION);
-    if version >= LEVEL_0_FROM {
-        let supported = SupportedFeatureKey::default()
-            .with_name(name.clone())
-            .with_max_version(TRANSACTION_VERSION_MAX);
-        response.supported_features.push(supported);
-    }
-    let level = transaction_version(&context);
-    if level > 0 {
-        let finalized = FinalizedFeatureKey::default()
-            .with_name(name)
-            .with_min_version_level(level)
-            .with_max_version_level(level);
-        response.finalized_features.push(finalized);
+    for (name, level_max, level) in [
+        (GROUP_VERSION, GROUP_VERSION_MAX, group_version(&context)),
+        (
+            TRANSACTION_VERSION,
+            TRANSACTION_VERSION_MAX,
+            transaction_version(&context),
+        ),
+    ] {
+        let name = StrBytes::from_static_str(name);
+        if version >= LEVEL_0_FROM {
+            let supported = SupportedFeatureKey::default()
+                .with_name(name.clone())
+                .with_max_version(level_max);
+            response.supported_features.push(supported);
+        }
+        if level > 0 {
+            let finalized = FinalizedFeatureKey::default()
+                .with_name(name)
+                .with_min_version_level(level)
+                .with_max_version_level(level);
+            response.finalized_features.push(finalized);
+        }
     }
     response
+}
+
+/// At level 1, clients may use the consumer group protocol of KIP-848.
+pub fn group_version(context: &impl AdminContext) -> i16 {
+    consumer_protocol::check_available(context).map_or(0, |()| GROUP_VERSION_MAX)
 }
 
 /// At level 2, Java and franz-go use the transaction protocol of KIP-890.
@@ -106,17 +123,29 @@ mod tests {
     use super::*;
     use crate::test_context::{TestContext, read_back, run, string};
 
+    fn finalized_level(context: TestContext, name: &str) -> Option<i16> {
+        let request = ApiVersionsRequest::default()
+            .with_client_software_name(string("a"))
+            .with_client_software_version(string("1"));
+        let response = read_back(&run(handle(context, request, 4)), 4);
+        let mut features = response.finalized_features.into_iter();
+        let feature = features.find(|feature| feature.name.as_str() == name);
+        feature.map(|feature| feature.max_version_level)
+    }
+
+    #[test]
+    fn group_version_is_finalized_if_the_cluster_level_and_the_config_allow_it() {
+        let finalized = |context| finalized_level(context, GROUP_VERSION);
+        assert_eq!(finalized(TestContext::new()), Some(1));
+        let classic = [("group.coordinator.rebalance.protocols", "classic")];
+        assert_eq!(finalized(TestContext::with_settings(&classic)), None);
+        let upgrading = TestContext::new().at_level(ClusterLevel::DiskFaults);
+        assert_eq!(finalized(upgrading), None);
+    }
+
     #[test]
     fn transaction_version_is_finalized_if_the_cluster_level_and_the_config_allow_it() {
-        let finalized = |context: TestContext| {
-            let request = ApiVersionsRequest::default()
-                .with_client_software_name(string("a"))
-                .with_client_software_version(string("1"));
-            let response = read_back(&run(handle(context, request, 4)), 4);
-            let mut features = response.finalized_features.into_iter();
-            let feature = features.find(|feature| feature.name.as_str() == TRANSACTION_VERSION);
-            feature.map(|feature| feature.max_version_level)
-        };
+        let finalized = |context| finalized_level(context, TRANSACTION_VERSION);
         assert_eq!(finalized(TestContext::new()), Some(2));
         let disabled = TestContext::with_settings(&[(TRANSACTION_VERSION, "0")]);
         assert_eq!(finalized(disabled), None);
@@ -131,7 +160,7 @@ mod tests {
             .with_client_software_version(string("1"));
         let context = TestContext::new().at_level(ClusterLevel::Replication);
         let response = read_back(&run(handle(context, request, 4)), 4);
-        let ([supported, kafka_supported, _], [finalized, kafka_finalized]) = (
+        let ([supported, kafka_supported, _, _], [finalized, kafka_finalized]) = (
             &response.supported_features[..],
             &response.finalized_features[..],
         ) else {

@@ -6,7 +6,9 @@ use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::update_features_response::UpdatableFeatureResult;
 use kafka_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 
-use super::api_versions::{METADATA_VERSION, TRANSACTION_VERSION, transaction_version};
+use super::api_versions::{
+    GROUP_VERSION, METADATA_VERSION, TRANSACTION_VERSION, group_version, transaction_version,
+};
 use crate::admin_context::AdminContext;
 use crate::error_code;
 use crate::text::message;
@@ -49,16 +51,14 @@ async fn update(
     context: &impl AdminContext,
     request: &UpdateFeaturesRequest,
 ) -> Result<(), Failure> {
-    let current = context.image().level();
     let mut wanted = None;
     for update in &request.feature_updates {
-        let level =
-            requested_level(update, current, transaction_version(context)).map_err(|reason| {
-                (
-                    ResponseError::InvalidUpdateVersion,
-                    describe(update, reason),
-                )
-            })?;
+        let level = requested_level(context, update).map_err(|reason| {
+            (
+                ResponseError::InvalidUpdateVersion,
+                describe(update, reason),
+            )
+        })?;
         wanted = level.map(|level| (update, level)).or(wanted);
     }
     let Some((update, level)) = wanted else {
@@ -81,9 +81,8 @@ async fn update(
 
 /// Returns `None` for a request that leaves another feature at the level that it has.
 fn requested_level(
+    context: &impl AdminContext,
     update: &FeatureUpdateKey,
-    current: ClusterLevel,
-    transaction_version: i16,
 ) -> Result<Option<u16>, &'static str> {
     let is_downgrade = match update.upgrade_type {
         UPGRADE => update.allow_downgrade,
@@ -92,8 +91,13 @@ fn requested_level(
     };
     let level =
         u16::try_from(update.max_version_level).map_err(|_| "a level cannot be negative")?;
+    if update.feature.as_str() == GROUP_VERSION {
+        return (update.max_version_level == group_version(context))
+            .then_some(None)
+            .ok_or("the broker config group.coordinator.rebalance.protocols sets this level, from cluster level 5 on");
+    }
     if update.feature.as_str() == TRANSACTION_VERSION {
-        return (update.max_version_level == transaction_version)
+        return (update.max_version_level == transaction_version(context))
             .then_some(None)
             .ok_or(
                 "the broker config transaction.version sets this level, from cluster level 3 on",
@@ -109,7 +113,7 @@ fn requested_level(
             .then_some(None)
             .ok_or("Corelog does not have this feature");
     }
-    if is_downgrade && level > current.number() {
+    if is_downgrade && level > context.image().level().number() {
         return Err("a downgrade cannot name a higher level");
     }
     Ok(Some(level))
@@ -175,7 +179,8 @@ mod tests {
             ((TRANSACTION_VERSION, 2, UPGRADE), "broker config"),
             ((METADATA_VERSION, 30, UPGRADE), "fixed level"),
             ((METADATA_VERSION, 0, UNSAFE_DOWNGRADE), "fixed level"),
-            (("group.version", 1, UPGRADE), "does not have this feature"),
+            ((GROUP_VERSION, 1, UPGRADE), "cluster level 5"),
+            (("share.version", 1, UPGRADE), "does not have this feature"),
         ] {
             let response = ask(&context, 2, &[(LEVEL, 2, UPGRADE), update], false);
             assert_eq!(
@@ -191,14 +196,17 @@ mod tests {
     }
 
     #[test]
-    fn setting_the_reported_metadata_version_succeeds() {
-        let same = (METADATA_VERSION, KAFKA_METADATA_LEVEL, UPGRADE);
-        assert_eq!(ask(&TestContext::new(), 2, &[same], false).error_code, 0);
+    fn setting_the_reported_level_of_a_kafka_feature_succeeds() {
+        let same = [
+            (METADATA_VERSION, KAFKA_METADATA_LEVEL, UPGRADE),
+            (GROUP_VERSION, 1, UPGRADE),
+        ];
+        assert_eq!(ask(&TestContext::new(), 2, &same, false).error_code, 0);
     }
 
     #[test]
     fn disabling_a_feature_that_corelog_lacks_succeeds() {
-        let disable = ("group.version", 0, SAFE_DOWNGRADE);
+        let disable = ("share.version", 0, SAFE_DOWNGRADE);
         assert_eq!(ask(&TestContext::new(), 2, &[disable], false).error_code, 0);
     }
 }

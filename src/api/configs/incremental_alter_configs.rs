@@ -184,6 +184,18 @@ mod tests {
             ),
             (
                 resource(GROUP, "g", ("x", SET, Some("1"))),
+                ResponseError::InvalidConfig,
+            ),
+            (
+                resource(GROUP, "g", ("consumer.session.timeout.ms", SET, Some("1"))),
+                ResponseError::InvalidConfig,
+            ),
+            (
+                resource(
+                    GROUP,
+                    "",
+                    ("consumer.session.timeout.ms", SET, Some("50000")),
+                ),
                 ResponseError::InvalidRequest,
             ),
         ];

@@ -1,5 +1,6 @@
 //! The APIs of consumer groups and their offsets.
 
+pub(crate) mod consumer_protocol;
 pub mod delete_groups;
 pub mod describe_groups;
 pub(crate) mod group_coordinator;

@@ -7,9 +7,10 @@ use crate::client::groups::ListedGroup;
 use crate::group::GROUP_NAME_BYTES_MAX;
 
 /// Corelog has these features, or they concern only the brokers.
-const FEATURES_WITHOUT_LOSS: [&str; 5] = [
+const FEATURES_WITHOUT_LOSS: [&str; 6] = [
     "corelog.level",
     "eligible.leader.replicas.version",
+    "group.version",
     "kraft.version",
     "metadata.version",
     "transaction.version",
@@ -30,8 +31,8 @@ pub(super) fn check_groups(groups: &[ListedGroup], findings: &mut Findings) {
         );
         let protocol = group_type.to_ascii_lowercase();
         let remedy = match protocol.as_str() {
-            "" | "classic" => continue,
-            "consumer" | "streams" => "restart the members with group.protocol=classic",
+            "" | "classic" | "consumer" => continue,
+            "streams" => "restart the members with group.protocol=classic",
             _ => "use a consumer group instead, or keep this application on Kafka",
         };
         let problem = format!("Corelog does not support the {protocol} group protocol");

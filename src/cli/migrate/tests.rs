@@ -143,7 +143,7 @@ fn topics_with_the_same_problem_share_a_finding() {
 }
 
 #[test]
-fn groups_of_newer_protocols_and_unsupported_quotas_are_refused() {
+fn share_groups_streams_groups_and_unsupported_quotas_are_refused() {
     let listed = ["", "Classic", "Consumer", "share", "streams"].map(|group_type| ListedGroup {
         group: format!("of-{group_type}"),
         state: String::new(),
@@ -157,13 +157,7 @@ fn groups_of_newer_protocols_and_unsupported_quotas_are_refused() {
     security::check_quotas(&BTreeMap::from([(entity, values)]), &mut findings);
     assert_findings(
         &findings,
-        &[
-            "of-Consumer",
-            "of-share",
-            "of-streams",
-            "request_percentage",
-        ]
-        .map(|part| ("refused", part)),
+        &["of-share", "of-streams", "request_percentage"].map(|part| ("refused", part)),
     );
 }
 

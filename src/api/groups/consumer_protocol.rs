@@ -1,0 +1,34 @@
+//! Decides whether this broker accepts the APIs of the consumer group protocol (KIP-848).
+//!
+//! As in Kafka, the APIs are always advertised, and answer UNSUPPORTED_VERSION while they are off. Clients keep the result of ApiVersions
+//! for the life of a connection, so they would otherwise miss the end of a rolling upgrade.
+
+use crate::admin_context::AdminContext;
+use corelog_metadata::ClusterLevel;
+
+/// Nodes of lower levels cannot load the protocol's records in `__consumer_offsets`.
+const NEEDED_LEVEL: ClusterLevel = ClusterLevel::Tiering;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Unavailable {
+    #[error(
+        "the consumer group protocol needs cluster level {NEEDED_LEVEL}, but the cluster is at level {0}; finish the upgrade, or set \
+         group.protocol=classic"
+    )]
+    Level(ClusterLevel),
+    #[error(
+        "the broker config group.coordinator.rebalance.protocols disables the consumer group protocol; set group.protocol=classic"
+    )]
+    Disabled,
+}
+
+pub fn check_available(context: &impl AdminContext) -> Result<(), Unavailable> {
+    let level = context.image().level();
+    if !level.allows(NEEDED_LEVEL) {
+        return Err(Unavailable::Level(level));
+    }
+    if !context.config().consumer_groups.is_enabled {
+        return Err(Unavailable::Disabled);
+    }
+    Ok(())
+}

@@ -56,7 +56,7 @@ def results(request, binary, folder):
     course.is_wanted = selected.__contains__
     of_clients.check_installed(course.clients)
     with contextlib.ExitStack() as running:
-        if request.cls.part == "clients":
+        if request.cls.part in ("clients", "consumer-clients"):
             course.tools = running.enter_context(contextlib.closing(ToolProcess()))
         course.on_broker(request.cls.part, *course.parts()[request.cls.part])
     return course.report
@@ -76,6 +76,21 @@ class Part:
 @pytest.mark.alone
 class TestGroupClients(Part):
     part = "clients"
+
+
+class TestConsumerProtocol(Part):
+    part = "consumer"
+
+
+@pytest.mark.long
+@pytest.mark.alone
+class TestConsumerProtocolClients(Part):
+    part = "consumer-clients"
+
+
+@pytest.mark.long
+def test_kafka_follows_the_same_rules_of_the_consumer_protocol(run_command):
+    run_command("tests/clients/groups", "--peer", "kafka", "--only", "consumer protocol rules")
 
 
 class TestGroupLimits(Part):

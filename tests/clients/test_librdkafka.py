@@ -37,6 +37,12 @@ def test_all_that_kafka_passes_with_one_broker_pass(run_suite):
 
 
 @pytest.mark.long
+@pytest.mark.timeout(2400)
+def test_all_that_kafka_passes_with_the_consumer_group_protocol_pass(run_suite):
+    run_suite("--protocol", "consumer")
+
+
+@pytest.mark.long
 def test_the_security_tests_pass(run_suite):
     run_suite("--security")
 

@@ -7,7 +7,7 @@ import random
 import sys
 import tempfile
 
-from group_scenarios import of_bad_input, of_clients, of_compaction, of_restart, of_rules, of_scale, of_tools
+from group_scenarios import of_bad_input, of_clients, of_compaction, of_consumer_clients, of_consumer_rules, of_restart, of_rules, of_scale, of_tools
 from group_scenarios.scene import play, play_together
 from harness.apache_kafka import ApacheKafka
 from harness.broker import BrokerError, Corelog, log_tail
@@ -62,8 +62,15 @@ class Course:
         """By name: the broker's settings, the scenarios that run at the same time, and those that follow one at a time."""
         delay_and_size = [f"group.initial.rebalance.delay.ms={INITIAL_DELAY_MS}", f"group.max.size={GROUP_MAX_SIZE}"]
         cleaning = of_compaction.KAFKA_SETTINGS if self.options.peer == "kafka" else of_compaction.SETTINGS
+        modern = [client for client in self.clients if client.has_consumer_protocol]
         return {
             "clients": (["group.initial.rebalance.delay.ms=0"], *self.with_clients()),
+            "consumer": (of_consumer_rules.SETTINGS, [*of_consumer_clients.quick_scenarios(modern), *of_consumer_rules.scenarios()], []),
+            "consumer-clients": (
+                of_consumer_rules.SETTINGS,
+                list(of_consumer_clients.scenarios(modern, self.options.seed, self.tools)),
+                of_consumer_clients.scenarios_in_turn(modern, self.tools),
+            ),
             "limits": (delay_and_size, [], self.with_limits()),
             "compaction": (cleaning, [], self.with_compaction()),
             "scale": (["group.initial.rebalance.delay.ms=0"], [], self.at_scale()),
@@ -103,7 +110,6 @@ class Course:
         clients, seed = self.clients, self.options.seed
         together = [*of_rules.scenarios(), *of_clients.scenarios(clients, seed), *of_tools.scenarios(clients, self.tools)]
         in_turn = [
-            ("the consumer protocol is served whole or not advertised", lambda s: of_clients.consumer_protocol(s, clients)),
             *(
                 (
                     f"kill -9 of the broker under load, {number + 1}: commits are there and groups go on",

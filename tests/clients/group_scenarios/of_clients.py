@@ -248,28 +248,6 @@ def topic_deleted(scene, client):
     member.leave()
 
 
-def consumer_protocol(scene, clients):
-    """KIP-848 is served whole, or its requests are not advertised, so that clients say so and nobody half works."""
-    ranges = wire.served(scene.wire())
-    advertised = [key for key in (wire.CONSUMER_GROUP_HEARTBEAT, wire.CONSUMER_GROUP_HEARTBEAT + 1) if key in ranges]
-    if not advertised:
-        return
-    expect(len(advertised), 2, "both requests are served")
-    for client in clients:
-        if client.has_consumer_protocol:
-            topic = scene.topic(client.name, 4)
-            group = f"{scene.name}-{client.name}"
-            members = [
-                scene.member(client, [topic], group, protocol="consumer", assignor="range") for _ in range(2)
-            ]
-            settled(members, topic.places())
-            topic.send(80)
-            topic.wait_until_handled(members)
-            members[0].leave()
-            settled(members[1:], topic.places())
-            members[1].leave()
-
-
 def check_installed(clients):
     needs = [pathlib.Path(need) for client in clients for need in client.needs]
     missing = sorted({str(need) for need in needs if not need.exists()})

@@ -16,6 +16,8 @@ class Scene:
     def __init__(self, broker, name):
         self.broker = broker
         self.name = name
+        # The group protocol of members that do not name one.
+        self.protocol = "classic"
         self.members = []
         self.wires = []
 
@@ -28,7 +30,7 @@ class Scene:
 
     def member(self, client, topics, group=None, **options):
         names = [topic if isinstance(topic, str) else topic.name for topic in topics]
-        member = Member(client, self.bootstrap, group or self.name, names, **options)
+        member = Member(client, self.bootstrap, group or self.name, names, **{"protocol": self.protocol, **options})
         self.members.append(member)
         return member
 

@@ -10,7 +10,7 @@ from .client import TIMEOUT_S, Mismatch, expect
 
 
 class Topic:
-    def __init__(self, bootstrap, name, partitions, **settings):
+    def __init__(self, bootstrap, name, partitions, replication_factor=1, **settings):
         self.bootstrap = bootstrap
         self.name = name
         self.partitions = partitions
@@ -18,7 +18,7 @@ class Topic:
         self.next = 0
         self.producer = Producer({"bootstrap.servers": bootstrap, "enable.idempotence": True, "linger.ms": 5})
         admin = AdminClient({"bootstrap.servers": bootstrap})
-        new = NewTopic(name, partitions, 1, config={key: str(value) for key, value in settings.items()})
+        new = NewTopic(name, partitions, replication_factor, config={key: str(value) for key, value in settings.items()})
         admin.create_topics([new])[name].result(TIMEOUT_S)
         # Kafka answers before its metadata shows the topic.
         deadline = time.monotonic() + TIMEOUT_S

@@ -77,6 +77,7 @@ class Member:
             "rebalance_ms": 20_000,
             "ask": False,
             "protocol": "classic",
+            "transactional_id": None,
             **options,
         }
         self.errors = tempfile.TemporaryFile()

@@ -17,10 +17,13 @@ import org.apache.kafka.clients.consumer.ConsumerRebalanceListener;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.ConsumerRecords;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.kafka.clients.consumer.SubscriptionPattern;
+import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.common.KafkaException;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.errors.FencedInstanceIdException;
 import org.apache.kafka.common.serialization.StringDeserializer;
+import org.apache.kafka.common.serialization.StringSerializer;
 
 /** Kafka's own consumer as a member of a group. See tests/clients/members/__init__.py for what it is given and prints. */
 public final class GroupMember implements ConsumerRebalanceListener {
@@ -70,14 +73,23 @@ public final class GroupMember implements ConsumerRebalanceListener {
                 new KafkaConsumer<>(settings(), new StringDeserializer(), new StringDeserializer())) {
             List<String> topics = new ArrayList<>();
             options.get("topics").forEach(topic -> topics.add(topic.asText()));
-            consumer.subscribe(topics, this);
+            KafkaProducer<String, String> producer = options.get("transactional_id").isNull() ? null : transactionalProducer();
+            if (topics.get(0).startsWith("^")) {
+                consumer.subscribe(new SubscriptionPattern(topics.get(0)), this);
+            } else {
+                consumer.subscribe(topics, this);
+            }
             while (!leaves) {
                 ConsumerRecords<String, String> records = consumer.poll(Duration.ofMillis(100));
                 for (ConsumerRecord<String, String> r : records) {
                     say("record " + r.topic() + " " + r.partition() + " " + r.offset() + " " + r.value());
                 }
                 if (!records.isEmpty() && mayCommit()) {
-                    commit(consumer);
+                    if (producer == null) {
+                        commit(consumer);
+                    } else {
+                        commitTransaction(consumer, producer, records);
+                    }
                 }
             }
         }
@@ -114,6 +126,28 @@ public final class GroupMember implements ConsumerRebalanceListener {
             settings.put("group.instance.id", options.get("instance").asText());
         }
         return settings;
+    }
+
+    private KafkaProducer<String, String> transactionalProducer() {
+        Properties settings = new Properties();
+        settings.put("bootstrap.servers", options.get("bootstrap").asText());
+        settings.put("transactional.id", options.get("transactional_id").asText());
+        KafkaProducer<String, String> producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer());
+        producer.initTransactions();
+        return producer;
+    }
+
+    private void commitTransaction(
+            KafkaConsumer<String, String> consumer, KafkaProducer<String, String> producer, ConsumerRecords<String, String> records) {
+        producer.beginTransaction();
+        try {
+            producer.sendOffsetsToTransaction(records.nextOffsets(), consumer.groupMetadata());
+            producer.commitTransaction();
+            say("committed");
+        } catch (KafkaException failure) {
+            producer.abortTransaction();
+            say("commit failed " + failure);
+        }
     }
 
     private boolean mayCommit() throws InterruptedException {

@@ -6,8 +6,9 @@
     session_ms, rebalance_ms
     ask           it asks before it commits, and waits for the answer
     protocol      "consumer" for the group protocol of KIP-848 (where the client has it)
+    transactional_id   Java and librdkafka commit in transactions under this id, unless it is null
 
-and prints, as they happen,
+With the consumer protocol, Java and librdkafka read a topic that starts with ^ as a regex. A member prints, as they happen,
 
     owns TOPIC:PARTITION ...             the whole of what it owns, after every change
     gave TOPIC:PARTITION ...             what it was told to give up

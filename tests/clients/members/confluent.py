@@ -1,6 +1,6 @@
 """librdkafka as a member of a group."""
 
-from confluent_kafka import Consumer, KafkaError, KafkaException
+from confluent_kafka import Consumer, KafkaError, KafkaException, Producer
 
 from members.console import Console
 
@@ -27,6 +27,10 @@ def run(console):
         settings[strategy] = options["assignor"]
     if options["instance"]:
         settings["group.instance.id"] = options["instance"]
+    producer = None
+    if options["transactional_id"]:
+        producer = Producer({"bootstrap.servers": options["bootstrap"], "transactional.id": options["transactional_id"]})
+        producer.init_transactions()
     consumer = Consumer(settings)
     consumer.subscribe(
         options["topics"],
@@ -47,7 +51,10 @@ def run(console):
             elif error.code() not in PASSING:
                 console.say("error", error)
         if handled and console.may_commit():
-            commit(console, consumer)
+            if producer:
+                commit_transaction(console, consumer, producer)
+            else:
+                commit(console, consumer)
     consumer.close()
     console.say("left")
 
@@ -71,6 +78,18 @@ class Fenced(Exception):
 
 def names(places):
     return [(place.topic, place.partition) for place in places]
+
+
+def commit_transaction(console, consumer, producer):
+    producer.begin_transaction()
+    try:
+        producer.send_offsets_to_transaction(consumer.position(consumer.assignment()), consumer.consumer_group_metadata())
+        producer.commit_transaction()
+    except KafkaException as error:
+        producer.abort_transaction()
+        console.say("commit failed", error)
+    else:
+        console.say("committed")
 
 
 def commit(console, consumer):

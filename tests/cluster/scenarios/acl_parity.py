@@ -30,7 +30,7 @@ def grants(prefix):
         return [acl(*right.split(), prefix, is_prefixed=not right.startswith("Cluster")) for right in rights]
 
     single = [f"Topic {operation}" for operation in OPERATIONS if operation not in ("ClusterAction", "IdempotentWrite")]
-    single += [f"Group {operation}" for operation in ("Read", "Delete", "Describe")]
+    single += [f"Group {operation}" for operation in ("Read", "Delete", "Describe", "DescribeConfigs", "AlterConfigs")]
     single += [f"TransactionalId {operation}" for operation in ("Write", "Describe")]
     single += [f"Cluster {operation}" for operation in OPERATIONS if operation not in ("All", "Read", "Write")]
     combined = [

@@ -26,7 +26,7 @@ ETL_SETTINGS = [
     "group.initial.rebalance.delay.ms=0",
     "broker.session.timeout.ms=10000",
 ]
-# The other variants need the group protocol of KIP-848.
+# test_consumer_protocol.py runs the variants for the group protocol of KIP-848.
 ETL_VARIANTS = ["range", "cooperative-sticky", "cooperative-sticky/static"]
 
 

@@ -14,8 +14,8 @@ use crate::configs::{
 use crate::context::ApiContext;
 use crate::gate::{self, Verdict};
 use crate::groups::{
-    delete_groups, describe_groups, heartbeat, join_group, leave_group, list_groups, offset_commit,
-    offset_delete, offset_fetch, sync_group,
+    consumer_group_describe, consumer_group_heartbeat, delete_groups, describe_groups, heartbeat,
+    join_group, leave_group, list_groups, offset_commit, offset_delete, offset_fetch, sync_group,
 };
 use crate::records::{delete_records, fetch, list_offsets, offset_for_leader_epoch, produce};
 use crate::reply::{PendingReply, Reply, RequestId};
@@ -59,6 +59,7 @@ pub fn reply_size(key: ApiKey) -> ReplySize {
     match key {
         ApiKey::Fetch => ReplySize::OfGrant,
         ApiKey::Metadata
+        | ApiKey::ConsumerGroupDescribe
         | ApiKey::DeleteAcls
         | ApiKey::DescribeAcls
         | ApiKey::DescribeClientQuotas
@@ -83,9 +84,10 @@ pub fn reply_size(key: ApiKey) -> ReplySize {
 #[doc(hidden)]
 pub fn collected_bytes(context: &ApiContext, key: ApiKey) -> Option<usize> {
     let bytes = match key {
-        ApiKey::DescribeGroups | ApiKey::ListGroups | ApiKey::OffsetFetch => {
-            context.shard.budgets().group_bytes()
-        }
+        ApiKey::ConsumerGroupDescribe
+        | ApiKey::DescribeGroups
+        | ApiKey::ListGroups
+        | ApiKey::OffsetFetch => context.shard.budgets().group_bytes(),
         ApiKey::DescribeTransactions | ApiKey::ListTransactions => {
             context.shard.budgets().transaction_bytes()
         }
@@ -167,6 +169,17 @@ pub fn dispatch(
         ApiKey::Heartbeat => shared(heartbeat::dispatch(context, id, body.decode()?)),
         ApiKey::LeaveGroup => shared(leave_group::dispatch(context, id, body.decode()?)),
         ApiKey::DescribeGroups => shared(describe_groups::dispatch(context, id, body.decode()?)),
+        ApiKey::ConsumerGroupHeartbeat => shared(consumer_group_heartbeat::dispatch(
+            context,
+            id,
+            &client_id,
+            body.decode()?,
+        )),
+        ApiKey::ConsumerGroupDescribe => shared(consumer_group_describe::dispatch(
+            context,
+            id,
+            body.decode()?,
+        )),
         ApiKey::ListGroups => shared(list_groups::dispatch(context, id, body.decode()?)),
         ApiKey::DeleteGroups => shared(delete_groups::dispatch(context, id, body.decode()?)),
         ApiKey::AddPartitionsToTxn => {

@@ -29,6 +29,7 @@ macro_rules! deny_at_top_level {
 deny_at_top_level! {
     AddOffsetsToTxnRequest;
     AddRaftVoterRequest: with_error_message(MESSAGE);
+    ConsumerGroupHeartbeatRequest: with_error_message(MESSAGE);
     DescribeAclsRequest: with_error_message(MESSAGE);
     DescribeClientQuotasRequest: with_error_message(MESSAGE), with_entries(None);
     DescribeLogDirsRequest;

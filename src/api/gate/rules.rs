@@ -48,6 +48,7 @@ pub fn judge(gate: &impl Gate, body: &Body) -> Result<Verdict, DecodeError> {
         | ApiKey::FindCoordinator
         | ApiKey::OffsetFetch
         | ApiKey::DescribeGroups
+        | ApiKey::ConsumerGroupDescribe
         | ApiKey::ListGroups
         | ApiKey::DescribeTransactions
         | ApiKey::ListTransactions
@@ -57,6 +58,11 @@ pub fn judge(gate: &impl Gate, body: &Body) -> Result<Verdict, DecodeError> {
         ApiKey::OffsetCommit => require(body, |request: &OffsetCommitRequest| {
             on_group(Read, &request.group_id)
         }),
+        ApiKey::ConsumerGroupHeartbeat => {
+            require(body, |request: &ConsumerGroupHeartbeatRequest| {
+                on_group(Read, &request.group_id)
+            })
+        }
         ApiKey::AddPartitionsToTxn => require(body, |request: &AddPartitionsToTxnRequest| {
             in_transaction(&request.v3_and_below_transactional_id)
         }),

@@ -1,9 +1,10 @@
-//! Decides whether this broker accepts the APIs of the consumer group protocol (KIP-848).
+//! What the two APIs of the consumer group protocol (KIP-848) share: whether the broker accepts them, and the form of an assignment.
 //!
 //! As in Kafka, the APIs are always advertised, and answer UNSUPPORTED_VERSION while they are off. Clients keep the result of ApiVersions
 //! for the life of a connection, so they would otherwise miss the end of a rolling upgrade.
 
 use crate::admin_context::AdminContext;
+use corelog_base::model::{TopicId, TopicPartition};
 use corelog_metadata::ClusterLevel;
 
 /// Nodes of lower levels cannot load the protocol's records in `__consumer_offsets`.
@@ -31,4 +32,12 @@ pub fn check_available(context: &impl AdminContext) -> Result<(), Unavailable> {
         return Err(Unavailable::Disabled);
     }
     Ok(())
+}
+
+/// The partition indexes of each topic. `partitions` is sorted.
+pub fn by_topic(partitions: &[TopicPartition]) -> impl Iterator<Item = (TopicId, Vec<i32>)> {
+    partitions.chunk_by(|a, b| a.topic == b.topic).map(|run| {
+        let indexes = run.iter().map(|partition| partition.partition.0);
+        (run[0].topic, indexes.collect())
+    })
 }

@@ -8,7 +8,7 @@ use kafka_protocol::messages::describe_groups_response::{
     DescribeGroupsResponse, DescribedGroup as WireGroup, DescribedGroupMember,
 };
 
-use super::group_coordinator::{allowed_groups, ask_each, code_of, wrong_answer};
+use super::group_coordinator::{allowed_groups, ask_each, blocking_tag, code_of, wrong_answer};
 use crate::context::ApiContext;
 use crate::gate::{Gate, Operation};
 use crate::reply::{PendingReply, Reply, RequestId};
@@ -103,14 +103,15 @@ fn describe(group: DescribedGroup, version: i16) -> WireGroup {
             client_host,
             metadata,
             assignment,
-            ..
+            is_blocking,
         } = member;
         let described = DescribedGroupMember::default()
             .with_member_id(text(member))
             .with_client_id(text(client_id))
             .with_client_host(text(client_host))
             .with_member_metadata(metadata)
-            .with_member_assignment(assignment);
+            .with_member_assignment(assignment)
+            .with_unknown_tagged_fields(blocking_tag(is_blocking));
         match version >= INSTANCE_FROM {
             true => described.with_group_instance_id(instance.map(text)),
             false => described,
@@ -167,7 +168,7 @@ mod tests {
                     client_host: "/127.0.0.1".into(),
                     metadata: Bytes::from_static(b"topics"),
                     assignment: Bytes::from_static(b"partitions"),
-                    is_blocking: false,
+                    is_blocking: true,
                 }],
             };
             let replies = vec![
@@ -193,6 +194,8 @@ mod tests {
             assert_eq!(found.protocol_data.as_str(), "range");
             assert_eq!(&found.members[0].member_assignment[..], b"partitions");
             assert_eq!(found.members[0].client_host.as_str(), "/127.0.0.1");
+            let tags = &found.members[0].unknown_tagged_fields;
+            assert_eq!(tags.len(), usize::from(version >= 5));
             let operations = if version >= 3 { 3400 } else { i32::MIN };
             assert_eq!(found.authorized_operations, operations);
             assert_eq!(gone.error_code, if version >= 6 { 69 } else { 0 });

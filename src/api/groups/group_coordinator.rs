@@ -1,7 +1,9 @@
 //! Routes a group id to its coordinator: the offsets topic partition that the id hashes to, and the shard that owns that partition.
 
+use std::collections::BTreeMap;
 use std::future::Future;
 
+use bytes::Bytes;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::TopicName as WireTopicName;
 use kafka_protocol::protocol::StrBytes;
@@ -12,6 +14,7 @@ use crate::coordinator_calls::{ask_items, items_of_all};
 use crate::gate::{Gate, Operation, Resource};
 use corelog_base::model::internal_topic::OFFSETS_TOPIC;
 use corelog_base::model::{TopicId, TopicName};
+use corelog_base::protocol::own_tags::HOLDS_UP_REBALANCE;
 use corelog_coordinator::group::{GroupAnswer, GroupError, GroupId, GroupRequest, InstanceId};
 use corelog_io::random::KeyedSet;
 use corelog_metadata::MetadataImage;
@@ -63,6 +66,12 @@ pub fn wrong_answer(answer: &GroupAnswer) -> ! {
 
 pub fn instance(id: Option<&StrBytes>) -> Option<InstanceId> {
     id.map(|id| InstanceId::new(id))
+}
+
+/// The tagged fields of a described member. Versions without tagged fields omit them.
+pub fn blocking_tag(is_blocking: bool) -> BTreeMap<i32, Bytes> {
+    let tag = is_blocking.then(|| (HOLDS_UP_REBALANCE, Bytes::new()));
+    tag.into_iter().collect()
 }
 
 /// The group of each name, if the client may perform `operation` on it. A repeated name is refused, because what is known of a group can be

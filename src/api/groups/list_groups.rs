@@ -1,4 +1,4 @@
-//! ListGroups (key 16), versions 0 to 5. KIP-518 (states, from version 4 on), KIP-848 (types, from 5 on: every group is classic).
+//! ListGroups (key 16), versions 0 to 5. KIP-518 (states, from version 4 on), KIP-848 (types, from 5 on).
 
 use kafka_protocol::messages::GroupId as WireGroupId;
 use kafka_protocol::messages::list_groups_request::ListGroupsRequest;
@@ -21,17 +21,14 @@ const STATE_FROM: i16 = 4;
 const TYPE_FROM: i16 = 5;
 
 const CLASSIC: &str = "classic";
+const CONSUMER: &str = "consumer";
 
 pub fn dispatch(context: &ApiContext, id: RequestId, request: ListGroupsRequest) -> PendingReply {
-    let list = list_request(&request);
-    let replies = list.map(|list| ask_all(context, &GroupRequest::List(list)));
+    let replies = ask_all(context, &GroupRequest::List(list_request(&request)));
+    let types = wanted_types(&request);
     let context = context.clone();
     Box::pin(async move {
-        let replies = match replies {
-            Some(replies) => replies.await,
-            None => Vec::new(),
-        };
-        let mut response = respond(replies, id.version);
+        let mut response = respond(replies.await, &types, id.version);
         if !context.may_quietly(Operation::Describe, Resource::Cluster) {
             let is_visible = |group: &WireGroup| {
                 context.may_quietly(Operation::Describe, Resource::Group(&group.group_id))
@@ -42,12 +39,22 @@ pub fn dispatch(context: &ApiContext, id: RequestId, request: ListGroupsRequest)
     })
 }
 
-/// `None`: no group is of a type that is asked for.
-fn list_request(request: &ListGroupsRequest) -> Option<ListRequest> {
-    let types = &request.types_filter;
-    if !types.is_empty() && !types.iter().any(|it| it.eq_ignore_ascii_case(CLASSIC)) {
-        return None;
-    }
+fn wanted_types(request: &ListGroupsRequest) -> Vec<&'static str> {
+    let filter = &request.types_filter;
+    let is_wanted = |name: &&str| {
+        filter.is_empty()
+            || filter
+                .iter()
+                .any(|wanted| wanted.eq_ignore_ascii_case(name))
+    };
+    [CLASSIC, CONSUMER].into_iter().filter(is_wanted).collect()
+}
+
+fn type_of(group: &ListedGroup) -> &'static str {
+    if group.is_classic { CLASSIC } else { CONSUMER }
+}
+
+fn list_request(request: &ListGroupsRequest) -> ListRequest {
     let states = &request.states_filter;
     let named = || {
         states
@@ -55,19 +62,24 @@ fn list_request(request: &ListGroupsRequest) -> Option<ListRequest> {
             .filter_map(|name| GroupState::named(name))
             .collect()
     };
-    Some(ListRequest {
+    ListRequest {
         states: (!states.is_empty()).then(named),
-    })
+    }
 }
 
 /// The groups of all coordinators; with the error of one that could not answer beside those of the others.
-fn respond(replies: Vec<GroupReply>, version: i16) -> ListGroupsResponse {
+fn respond(replies: Vec<GroupReply>, types: &[&str], version: i16) -> ListGroupsResponse {
     let mut response = ListGroupsResponse::default();
     for reply in replies {
         match reply {
-            Ok(GroupAnswer::List(groups)) => response
-                .groups
-                .extend(groups.into_iter().map(|group| describe(group, version))),
+            Ok(GroupAnswer::List(groups)) => {
+                let wanted = groups
+                    .into_iter()
+                    .filter(|group| types.contains(&type_of(group)));
+                response
+                    .groups
+                    .extend(wanted.map(|group| describe(group, version)));
+            }
             Ok(other) => wrong_answer(&other),
             Err(error) => response.error_code = code_of(error),
         }
@@ -83,7 +95,7 @@ fn describe(group: ListedGroup, version: i16) -> WireGroup {
         described = described.with_group_state(text(group.state.name()));
     }
     if version >= TYPE_FROM {
-        described = described.with_group_type(text(CLASSIC));
+        described = described.with_group_type(text(type_of(&group)));
     }
     described
 }
@@ -106,7 +118,10 @@ mod tests {
     #[test]
     fn every_version_says_of_a_group_what_it_can() {
         for version in 0..=5 {
-            let response = read_back(&respond(vec![listed(), listed()], version), version);
+            let response = read_back(
+                &respond(vec![listed(), listed()], &[CLASSIC], version),
+                version,
+            );
             assert_eq!(response.groups.len(), 2);
             let group = &response.groups[0];
             assert_eq!(group.protocol_type.as_str(), "consumer");
@@ -124,7 +139,7 @@ mod tests {
     #[test]
     fn a_coordinator_that_is_loading_is_told_beside_the_groups_of_the_others() {
         let replies = vec![listed(), Err(GroupError::CoordinatorLoading), listed()];
-        let response = respond(replies, 5);
+        let response = respond(replies, &[CLASSIC], 5);
         assert_eq!((response.error_code, response.groups.len()), (14, 2));
     }
 
@@ -136,13 +151,24 @@ mod tests {
                 .with_types_filter(strings(types))
                 .with_states_filter(strings(states))
         };
-        let states = |types, states| list_request(&request(types, states)).map(|it| it.states);
-        assert_eq!(states(&[], &[]), Some(None));
-        assert_eq!(states(&["consumer", "share"], &[]), None);
+        let count = |types| {
+            let types = wanted_types(&request(types, &[]));
+            respond(vec![listed()], &types, 5).groups.len()
+        };
         assert_eq!(
-            states(&["Classic"], &["stable", "no such state"]),
-            Some(Some(vec![GroupState::Stable]))
+            [
+                count(&[]),
+                count(&["Classic"]),
+                count(&["consumer", "share"])
+            ],
+            [1, 1, 0]
         );
-        assert_eq!(states(&[], &["no such state"]), Some(Some(Vec::new())));
+        let states = |states| list_request(&request(&[], states)).states;
+        assert_eq!(states(&[]), None);
+        assert_eq!(
+            states(&["stable", "no such state"]),
+            Some(vec![GroupState::Stable])
+        );
+        assert_eq!(states(&["no such state"]), Some(Vec::new()));
     }
 }

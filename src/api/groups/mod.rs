@@ -1,5 +1,7 @@
 //! The APIs of consumer groups and their offsets.
 
+pub(crate) mod consumer_group_describe;
+pub(crate) mod consumer_group_heartbeat;
 pub(crate) mod consumer_protocol;
 pub mod delete_groups;
 pub mod describe_groups;

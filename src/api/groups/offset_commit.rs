@@ -1,5 +1,5 @@
 //! OffsetCommit (key 8), versions 2 to 9. KIP-211 (no per-request retention time from version 5 on), KIP-320 (leader epochs, from 6 on),
-//! KIP-345 (static members, from 7 on).
+//! KIP-345 (static members, from 7 on), KIP-848 (member epochs, from 9 on).
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::TopicName as WireTopicName;
@@ -22,6 +22,9 @@ use corelog_shard::command::GroupReply;
 
 /// From this version on an offset has a leader epoch.
 const LEADER_EPOCH_FROM: i16 = 6;
+
+/// From this version on the generation may be a member epoch.
+const MEMBER_EPOCH_FROM: i16 = 9;
 
 /// A partition of the request: whether its offset was given to the coordinator.
 struct Place {
@@ -47,7 +50,7 @@ pub fn dispatch(context: &ApiContext, id: RequestId, request: OffsetCommitReques
         retention_ms: (request.retention_time_ms >= 0).then_some(request.retention_time_ms),
         offsets,
         transaction: None,
-        supports_member_epoch: id.version >= 9,
+        supports_member_epoch: id.version >= MEMBER_EPOCH_FROM,
     };
     // Without a known partition there is nothing to commit and nobody to ask.
     let answer = is_any_asked.then(|| ask(context, &group, GroupRequest::Commit(commit)));

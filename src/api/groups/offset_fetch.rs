@@ -1,5 +1,5 @@
 //! OffsetFetch (key 9), versions 1 to 9. KIP-88 (all offsets of a group, from version 2 on), KIP-320 (leader epochs, from 5 on), KIP-447
-//! (stable offsets only, from 7 on), KIP-709 (batched groups, from 8 on).
+//! (stable offsets only, from 7 on), KIP-709 (batched groups, from 8 on), KIP-848 (the member and its epoch, from 9 on).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +19,7 @@ use crate::text::text;
 use corelog_base::model::{PartitionIndex, TopicName};
 use corelog_coordinator::group::{
     Committed, FetchOffsetsRequest, FetchPartitions, FetchedOffset, GroupAnswer, GroupId,
-    GroupRequest, TopicPartitions,
+    GroupRequest, MemberEpoch, MemberId, TopicPartitions,
 };
 use corelog_metadata::MetadataImage;
 use corelog_shard::command::GroupReply;
@@ -37,6 +37,8 @@ const LEADER_EPOCH_FROM: i16 = 5;
 struct Asked {
     group: WireGroupId,
     topics: Option<Vec<(WireTopicName, Vec<i32>)>>,
+    /// `None` for a client that is no member.
+    member: Option<(MemberId, MemberEpoch)>,
 }
 
 /// One group's answer.
@@ -78,7 +80,7 @@ pub fn dispatch(context: &ApiContext, id: RequestId, request: OffsetFetchRequest
         let request = FetchOffsetsRequest {
             group: group.clone(),
             partitions: partitions(&image, asked.topics.as_deref()),
-            member: None,
+            member: asked.member.clone(),
         };
         Some((group, GroupRequest::FetchOffsets(request)))
     });
@@ -105,9 +107,17 @@ fn asked(request: OffsetFetchRequest, version: i16) -> Vec<Asked> {
             topics.map(|it| (it.name, it.partition_indexes)).collect()
         });
         let group = request.group_id;
-        return vec![Asked { group, topics }];
+        return vec![Asked {
+            group,
+            topics,
+            member: None,
+        }];
     }
     let groups = request.groups.into_iter().map(|asked| Asked {
+        member: (asked.member_id.is_some() || asked.member_epoch >= 0).then(|| {
+            let member = MemberId::new(asked.member_id.as_deref().unwrap_or_default());
+            (member, MemberEpoch(asked.member_epoch))
+        }),
         group: asked.group_id,
         topics: asked.topics.map(|topics| {
             let topics = topics.into_iter();
@@ -398,7 +408,11 @@ mod tests {
         version: i16,
     ) -> OffsetFetchResponse {
         let group = WireGroupId(string("g"));
-        let asked = vec![Asked { group, topics }];
+        let asked = vec![Asked {
+            group,
+            topics,
+            member: None,
+        }];
         let groups = [Ok(GroupId::new("g"))];
         let found = put_together(asked, &groups, vec![reply]);
         read_back(&respond(found, version), version)
@@ -489,6 +503,7 @@ mod tests {
         let asked = || Asked {
             group: WireGroupId(string("g")),
             topics: None,
+            member: None,
         };
         let gate = crate::test_context::TestContext::new();
         let groups = allowed_groups(&gate, Operation::Describe, ["g", "g"].into_iter());

@@ -1,0 +1,331 @@
+//! ConsumerGroupHeartbeat (key 68), versions 0 to 1. KIP-848, and KIP-1082 (from version 1 on, the client chooses its member id).
+
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::consumer_group_heartbeat_response::{Assignment, TopicPartitions};
+use kafka_protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
+
+use super::consumer_protocol::{by_topic, check_available};
+use super::group_coordinator::{ask, instance, wrong_answer};
+use crate::admin_context::AdminContext;
+use crate::context::ApiContext;
+use crate::error_code;
+use crate::gate::{DENIED, Operation, Resource};
+use crate::reply::{PendingReply, Reply, RequestId};
+use crate::text::{message, text};
+use corelog_base::config::Assignor;
+use corelog_base::model::{PartitionIndex, TopicId, TopicName, TopicPartition};
+use corelog_coordinator::group::{
+    Caller, ConsumerHeartbeat, ConsumerHeartbeatRequest, GroupAnswer, GroupId, GroupRequest,
+    MemberEpoch, MemberId,
+};
+use corelog_io::random;
+use corelog_shard::command::GroupReply;
+
+/// From this version on, even a joining member has an id.
+const OWN_MEMBER_ID_FROM: i16 = 1;
+
+const UNCHANGED_TIMEOUT: i32 = -1;
+
+type Failure = (ResponseError, String);
+
+pub fn dispatch(
+    context: &ApiContext,
+    id: RequestId,
+    client_id: &str,
+    request: ConsumerGroupHeartbeatRequest,
+) -> PendingReply {
+    let caller = Caller {
+        principal: context.principal.clone(),
+        address: context.client_host,
+    };
+    let answer = admit(context, &request, id.version).map(|assignor| {
+        let heartbeat = heartbeat_of(&request, assignor, client_id, caller);
+        let group = heartbeat.group.clone();
+        ask(
+            context,
+            &group,
+            GroupRequest::ConsumerHeartbeat(Box::new(heartbeat)),
+        )
+    });
+    Box::pin(async move {
+        let result = match answer {
+            Ok(answer) => heartbeat_in(answer.await),
+            Err(failure) => Err(failure),
+        };
+        let response = respond(result);
+        Ok(Reply::of(&id, &response)?.with_error_codes([response.error_code]))
+    })
+}
+
+/// Makes the checks that need no group, in Kafka's order. Returns the assignor that the request names.
+fn admit(
+    context: &impl AdminContext,
+    request: &ConsumerGroupHeartbeatRequest,
+    version: i16,
+) -> Result<Option<Assignor>, Failure> {
+    check_available(context)
+        .map_err(|error| (ResponseError::UnsupportedVersion, error.to_string()))?;
+    for name in request.subscribed_topic_names.iter().flatten() {
+        context
+            .authorize(Operation::Describe, Resource::Topic(name))
+            .map_err(|error| (error, DENIED.to_owned()))?;
+    }
+    check_fields(request, version)
+        .map_err(|reason| (ResponseError::InvalidRequest, reason.to_owned()))?;
+    let name = request.server_assignor.as_deref();
+    name.map(|name| assignor_named(&context.config().consumer_groups.assignors, name))
+        .transpose()
+}
+
+/// The messages are Kafka's, because clients show them and users search for them.
+fn check_fields(request: &ConsumerGroupHeartbeatRequest, version: i16) -> Result<(), &'static str> {
+    let is_blank = |text: &str| text.chars().all(|character| character <= ' ');
+    let epoch = MemberEpoch(request.member_epoch);
+    let needs_member_id =
+        version >= OWN_MEMBER_ID_FROM || epoch > MemberEpoch::JOIN || epoch == MemberEpoch::LEAVE;
+    let is_join = epoch == MemberEpoch::JOIN;
+    let owns_nothing = request.topic_partitions.as_ref().is_some_and(Vec::is_empty);
+    let has_subscription =
+        request.subscribed_topic_names.is_some() || request.subscribed_topic_regex.is_some();
+    let faults = [
+        (
+            needs_member_id && is_blank(&request.member_id),
+            "MemberId can't be empty.",
+        ),
+        (is_blank(&request.group_id), "GroupId can't be empty."),
+        (
+            request.instance_id.as_deref().is_some_and(is_blank),
+            "InstanceId can't be empty.",
+        ),
+        (
+            request.rack_id.as_deref().is_some_and(is_blank),
+            "RackId can't be empty.",
+        ),
+        (
+            is_join && request.rebalance_timeout_ms == UNCHANGED_TIMEOUT,
+            "RebalanceTimeoutMs must be provided in first request.",
+        ),
+        (
+            is_join && !owns_nothing,
+            "TopicPartitions must be empty when (re-)joining.",
+        ),
+        (
+            is_join && !has_subscription,
+            "Either SubscribedTopicNames or SubscribedTopicRegex must be non-null when (re-)joining.",
+        ),
+        (
+            epoch == MemberEpoch::STATIC_LEAVE && request.instance_id.is_none(),
+            "InstanceId can't be null.",
+        ),
+        (epoch < MemberEpoch::STATIC_LEAVE, "MemberEpoch is invalid."),
+    ];
+    let fault = faults.into_iter().find(|(applies, _)| *applies);
+    fault.map_or(Ok(()), |(_, reason)| Err(reason))
+}
+
+fn assignor_named(enabled: &[Assignor], name: &str) -> Result<Assignor, Failure> {
+    let found = enabled.iter().find(|assignor| assignor.name() == name);
+    found.copied().ok_or_else(|| {
+        let names: Vec<&str> = enabled.iter().map(|assignor| assignor.name()).collect();
+        let reason = format!(
+            "ServerAssignor {name} is not supported. Supported assignors: {}.",
+            names.join(", ")
+        );
+        (ResponseError::UnsupportedAssignor, reason)
+    })
+}
+
+/// Copies all text, because a slice of the request would keep the whole receive buffer alive.
+fn heartbeat_of(
+    request: &ConsumerGroupHeartbeatRequest,
+    assignor: Option<Assignor>,
+    client_id: &str,
+    caller: Caller,
+) -> ConsumerHeartbeatRequest {
+    let member = if request.member_id.is_empty() {
+        MemberId::new(&random::uuid().to_string())
+    } else {
+        MemberId::new(&request.member_id)
+    };
+    // An illegal name can never match a topic, and a missing topic is no error.
+    let topics = request.subscribed_topic_names.as_ref().map(|names| {
+        let legal = names.iter().filter_map(|name| TopicName::new(name).ok());
+        sorted_set(legal).into()
+    });
+    let owned = request.topic_partitions.as_ref().map(|topics| {
+        let partitions = topics.iter().flat_map(|topic| {
+            topic.partitions.iter().map(|index| TopicPartition {
+                topic: TopicId(topic.topic_id),
+                partition: PartitionIndex(*index),
+            })
+        });
+        sorted_set(partitions).into()
+    });
+    let timeout_ms = request.rebalance_timeout_ms;
+    ConsumerHeartbeatRequest {
+        group: GroupId::new(&request.group_id),
+        member,
+        epoch: MemberEpoch(request.member_epoch),
+        instance: instance(request.instance_id.as_ref()),
+        rack: request.rack_id.as_deref().map(str::to_owned),
+        rebalance_timeout_ms: (timeout_ms != UNCHANGED_TIMEOUT).then_some(timeout_ms.max(0)),
+        topics,
+        regex: request.subscribed_topic_regex.as_deref().map(str::to_owned),
+        assignor,
+        owned,
+        client_id: client_id.to_owned(),
+        client_host: format!("/{}", caller.address),
+        caller,
+    }
+}
+
+fn sorted_set<T: Ord>(items: impl Iterator<Item = T>) -> Vec<T> {
+    let mut items: Vec<T> = items.collect();
+    items.sort_unstable();
+    items.dedup();
+    items
+}
+
+fn heartbeat_in(reply: GroupReply) -> Result<ConsumerHeartbeat, Failure> {
+    let result = reply.and_then(|answer| match answer {
+        GroupAnswer::ConsumerHeartbeat(result) => result,
+        other => wrong_answer(&other),
+    });
+    result.map_err(|error| (error_code::of_group(error), error.to_string()))
+}
+
+fn respond(result: Result<ConsumerHeartbeat, Failure>) -> ConsumerGroupHeartbeatResponse {
+    let response = ConsumerGroupHeartbeatResponse::default();
+    let heartbeat = match result {
+        Ok(heartbeat) => heartbeat,
+        Err((error, reason)) => {
+            return response
+                .with_error_code(error.code())
+                .with_error_message(message(reason));
+        }
+    };
+    let assignment = heartbeat.assignment.map(|partitions| {
+        let topics = by_topic(&partitions).map(|(topic, indexes)| {
+            TopicPartitions::default()
+                .with_topic_id(topic.0)
+                .with_partitions(indexes)
+        });
+        Assignment::default().with_topic_partitions(topics.collect())
+    });
+    let interval_ms = i32::try_from(heartbeat.interval.as_millis()).unwrap_or(i32::MAX);
+    response
+        .with_member_id(Some(text(&heartbeat.member)))
+        .with_member_epoch(heartbeat.epoch.0)
+        .with_heartbeat_interval_ms(interval_ms)
+        .with_assignment(assignment)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use kafka_protocol::messages::consumer_group_heartbeat_request::TopicPartitions as Owned;
+    use kafka_protocol::messages::{GroupId as WireGroupId, TopicName as WireTopicName};
+
+    use super::*;
+    use crate::test_context::{TestContext, read_back, string};
+    use corelog_base::model::Principal;
+    use corelog_metadata::ClusterLevel;
+
+    fn join(topics: &[&str]) -> ConsumerGroupHeartbeatRequest {
+        let names = topics.iter().map(|name| WireTopicName(string(name)));
+        ConsumerGroupHeartbeatRequest::default()
+            .with_group_id(WireGroupId(string("g")))
+            .with_member_id(string("m"))
+            .with_rebalance_timeout_ms(1000)
+            .with_subscribed_topic_names(Some(names.collect()))
+            .with_topic_partitions(Some(Vec::new()))
+    }
+
+    fn converted(request: &ConsumerGroupHeartbeatRequest) -> ConsumerHeartbeatRequest {
+        let caller = Caller {
+            principal: Principal::anonymous(),
+            address: [127, 0, 0, 1].into(),
+        };
+        heartbeat_of(request, None, "client", caller)
+    }
+
+    #[test]
+    fn the_protocol_needs_the_cluster_level_and_the_config() {
+        assert_eq!(admit(&TestContext::new(), &join(&[]), 1), Ok(None));
+        let classic = [("group.coordinator.rebalance.protocols", "classic")];
+        for (context, cause) in [
+            (
+                TestContext::new().at_level(ClusterLevel::DiskFaults),
+                "level 5",
+            ),
+            (TestContext::with_settings(&classic), classic[0].0),
+        ] {
+            let (error, reason) = admit(&context, &join(&[]), 1).unwrap_err();
+            assert_eq!(error, ResponseError::UnsupportedVersion);
+            assert!(reason.contains(cause), "{reason}");
+        }
+    }
+
+    #[test]
+    fn only_an_enabled_assignor_may_be_named() {
+        let context = TestContext::with_settings(&[("group.consumer.assignors", "range")]);
+        let named = |name| {
+            admit(
+                &context,
+                &join(&[]).with_server_assignor(Some(string(name))),
+                1,
+            )
+        };
+        assert_eq!(named("range"), Ok(Some(Assignor::Range)));
+        assert_eq!(
+            named("uniform").unwrap_err().0,
+            ResponseError::UnsupportedAssignor
+        );
+    }
+
+    #[test]
+    fn only_a_join_of_version_0_gets_its_member_id_from_the_broker() {
+        let nameless = join(&[]).with_member_id(string(""));
+        assert_eq!(check_fields(&nameless, 0), Ok(()));
+        assert!(!converted(&nameless).member.is_unknown());
+        assert!(check_fields(&nameless, 1).is_err());
+        assert!(check_fields(&nameless.with_member_epoch(1), 0).is_err());
+    }
+
+    #[test]
+    fn topics_and_partitions_are_sorted_sets_and_return_grouped_by_topic() {
+        let topic = |bits, indexes: &[i32]| {
+            Owned::default()
+                .with_topic_id(uuid::Uuid::from_u128(bits))
+                .with_partitions(indexes.to_vec())
+        };
+        let owned = vec![topic(2, &[1, 0]), topic(1, &[5]), topic(2, &[1])];
+        let request =
+            converted(&join(&["b", "no/name", "a", "b"]).with_topic_partitions(Some(owned)));
+        assert!(
+            request
+                .topics
+                .unwrap()
+                .iter()
+                .map(TopicName::as_str)
+                .eq(["a", "b"])
+        );
+        let heartbeat = ConsumerHeartbeat {
+            member: request.member,
+            epoch: MemberEpoch(3),
+            interval: Duration::from_secs(5),
+            assignment: request.owned,
+        };
+        for version in 0..=1 {
+            let response = read_back(&respond(Ok(heartbeat.clone())), version);
+            assert_eq!(
+                (response.member_epoch, response.heartbeat_interval_ms),
+                (3, 5000)
+            );
+            let topics = response.assignment.unwrap().topic_partitions;
+            let indexes: Vec<_> = topics.into_iter().map(|topic| topic.partitions).collect();
+            assert_eq!(indexes, [vec![5], vec![0, 1]]);
+        }
+    }
+}

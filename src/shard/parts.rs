@@ -24,6 +24,7 @@ use crate::shared_budgets::SharedBudgets;
 use crate::transaction_calls::calls::TransactionCalls;
 use crate::transactions::host::TransactionHost;
 use crate::upkeep::cleaner::Cleaner;
+use crate::upkeep::eviction::Evictor;
 use crate::upkeep::remover::Remover;
 use crate::upkeep::retention::Retention;
 use crate::upkeep::strays::Strays;
@@ -64,6 +65,7 @@ pub struct Parts {
     pub remover: Rc<Remover>,
     pub strays: Rc<Strays>,
     pub retention: Rc<Retention>,
+    pub evictor: Rc<Evictor>,
     pub cleaner: Rc<Cleaner>,
     pub groups: Rc<GroupHost>,
     pub transactions: Rc<TransactionHost>,
@@ -122,6 +124,7 @@ impl Parts {
         let remover = Remover::new(&context);
         let strays = Strays::new(&context);
         let retention = Retention::new(&context, &table, &checkpointer, &preparer, &remover);
+        let evictor = Evictor::new(&context, &checkpointer, &retention);
         let swapper = Swapper::new(&context, &replies, &remover);
         let cleaner = Cleaner::new(&context, &table, &checkpointer, &preparer, &swapper);
 
@@ -178,6 +181,7 @@ impl Parts {
             remover,
             strays,
             retention,
+            evictor,
             cleaner,
             groups,
             transactions,

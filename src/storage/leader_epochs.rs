@@ -14,7 +14,7 @@ pub const LEADER_EPOCHS_FILE: &str = "leader-epoch-checkpoint";
 const VERSION: u32 = 0;
 
 /// A bound on what is read at a start: a million changes of leader, at up to 31 bytes a line.
-const FILE_BYTES_MAX: u64 = 32 * 1024 * 1024;
+pub(crate) const FILE_BYTES_MAX: u64 = 32 * 1024 * 1024;
 
 /// Where each leader epoch of a partition starts (KIP-101): the first offset that its leader appended.
 ///
@@ -109,6 +109,15 @@ impl LeaderEpochs {
             self.assign(entry.epoch, entry.start_offset);
         }
         self.assign(epoch, *starts.end());
+    }
+
+    /// Puts `earlier`, the epochs below `offset`, in front, unless these epochs reach below `offset` themselves.
+    pub(crate) fn prepend(&mut self, earlier: &Self, offset: Offset) {
+        if self.epoch_of(offset.plus(-1)).is_none() {
+            for entry in std::mem::replace(self, earlier.clone()).entries {
+                self.assign(entry.epoch, entry.start_offset);
+            }
+        }
     }
 
     /// The largest epoch at or below `requested`, and where it ends (KIP-101, 279, 320):

@@ -20,6 +20,8 @@ pub mod high_watermarks;
 pub mod index;
 pub mod journal;
 pub mod leader_epochs;
+#[doc(hidden)]
+pub mod local_start;
 pub mod log;
 pub mod marks;
 pub mod producers;

@@ -4,6 +4,7 @@
 //! - Only this module assigns offsets. Consecutive batches get consecutive offsets, without gaps.
 //! - `log start <= durable <= end`, and none of the three ever decreases. [`LogMarks`] orders the other marks. A truncation closes this
 //!   `Log` and opens a new one.
+//! - The first segment begins at or below the log start offset, unless the records in between were evicted to the remote store.
 //! - A batch is appended only into preallocated space, so on a full disk the batch is rejected before it gets an offset.
 //! - Only followers may read bytes above `durable`.
 //! - A segment is sealed once every write to it has completed.
@@ -21,6 +22,7 @@ use crate::index::index_files::IndexTail;
 use crate::index::segment_indexes::SegmentIndexes;
 use crate::leader_epochs::LeaderEpochs;
 use crate::marks::LogMarks;
+use crate::producers::roll_snapshot::RollSnapshot;
 use crate::recovery::recovered::FoundLog;
 use crate::segment::active_segment::{ActiveSegment, RollRules};
 use crate::segment::sealed_segment::SealedSegment;
@@ -198,7 +200,12 @@ impl Log {
         self.start
     }
 
-    /// Where its oldest segment begins, at or below `start`.
+    /// The first offset that can be read from the segments. The records from `start` up to here are only in the remote store.
+    pub fn local_start(&self) -> Offset {
+        self.start.max(self.base())
+    }
+
+    /// Where its oldest segment begins, at or below `local_start`.
     pub fn base(&self) -> Offset {
         self.sealed
             .iter()
@@ -253,6 +260,13 @@ impl Log {
     /// Bytes of all segments.
     pub fn size_bytes(&self) -> u64 {
         self.sealed.size_bytes() + self.active.size().0
+    }
+
+    /// Bytes of the segments that have offsets from `offset` on.
+    pub fn bytes_from(&self, offset: Offset) -> u64 {
+        let sealed = self.sealed.iter();
+        let below = sealed.take_while(|segment| segment.next_offset() <= offset);
+        self.size_bytes() - below.map(|segment| segment.size().0).sum::<u64>()
     }
 
     /// Of all segments, in order.
@@ -394,12 +408,19 @@ impl Log {
             path,
             size,
             index_tail,
+            producers: None,
         };
         self.sealed.push_rolled(segment, to_seal);
         self.appender.start_segment();
         if self.appender.is_all_in_segment() {
             self.marks.on_in_segment(self.appender.end());
         }
+    }
+
+    /// Has the seal of the segment that was just rolled store `snapshot`.
+    #[doc(hidden)]
+    pub fn keep_roll_snapshot(&mut self, snapshot: RollSnapshot) {
+        self.sealed.keep_roll_snapshot(snapshot);
     }
 
     pub fn space(&mut self) -> &mut PreparedSpace {
@@ -539,5 +560,13 @@ impl Log {
             self.epochs.truncate_from_start(self.start);
         }
         dropped
+    }
+
+    /// Takes the sealed segments below `to` out of the log, and leaves the log start offset alone. The local start offset must be on disk.
+    /// Their files are the caller's to delete.
+    #[doc(hidden)]
+    pub fn evict_below(&mut self, to: Offset) -> Vec<Rc<SealedSegment>> {
+        self.epochs.truncate_from_start(self.start);
+        self.sealed.drop_below(to)
     }
 }

@@ -10,12 +10,14 @@ use super::index::index_check::IndexCheck;
 use super::index::offset_index::IndexDamage;
 use super::journal::overlay::PartitionOverlay;
 use super::leader_epochs::{LEADER_EPOCHS_FILE, LeaderEpochs, LeaderEpochsDamage};
+use super::local_start::{LOCAL_START_FILE, LocalStart};
 use super::producers::producer_snapshot::{self, SnapshotDamage};
 use super::recovery::scan::{BadBatch, ScanStart};
 use super::recovery::sealed_scan::scan_sealed;
 use super::segment::segment_name::{SegmentFileKind, SegmentFileName};
 use super::segment::segment_walk::{Found, SegmentWalk};
 use super::transactions::index_check::{TransactionCheck, TransactionFault};
+use corelog_io::checksum_frame::FrameDamage;
 use corelog_io::file_error::FileError;
 
 /// What was looked at, and everything in it that is not as it should be.
@@ -85,6 +87,10 @@ pub enum Fault {
     Producers(#[from] SnapshotDamage),
     #[error(transparent)]
     Transaction(#[from] TransactionFault),
+    #[error("the local start checkpoint is damaged: {0}")]
+    LocalStart(FrameDamage),
+    #[error("the segments from offset {expected} up to this one are missing, and were not evicted")]
+    MissingStart { expected: Offset },
 }
 
 fn known_epoch(known: &Option<LeaderEpoch>) -> String {
@@ -102,6 +108,18 @@ pub fn verify_partition(
 ) -> Result<Verification, FileError> {
     let mut verifier = Verifier::new(dir, overlay, records)?;
     let bases: Vec<Offset> = verifier.files.segments.keys().copied().collect();
+    let (files, expected) = (&verifier.files, verifier.local_start);
+    // Without the checkpoint, retention may explain the missing segments.
+    let is_tiered = files.has_local_start || !files.roll_snapshots.is_empty();
+    if let Some(&first) = bases.first()
+        && first > expected
+        && is_tiered
+        && verifier.point.is_some()
+    {
+        let path = verifier.path(first, SegmentFileKind::Log);
+        let fault = Fault::MissingStart { expected };
+        verifier.report(path, FilePosition::ZERO, first, fault);
+    }
     let mut log_end = None;
     for &base_offset in &bases {
         log_end = Some(verifier.segment(base_offset)?);
@@ -135,7 +153,8 @@ struct Verifier<'a> {
     files: PartitionFiles,
     overlay: PartitionOverlay,
     point: Option<RecoveryPoint>,
-    log_start: Offset,
+    /// The log start offset, or the end of the evicted records.
+    local_start: Offset,
     epochs: Option<LeaderEpochs>,
     /// Of the batch in front, over all segments.
     leader_epoch: LeaderEpoch,
@@ -157,7 +176,7 @@ impl<'a> Verifier<'a> {
             files,
             overlay,
             point: None,
-            log_start: Offset::ZERO,
+            local_start: Offset::ZERO,
             epochs: None,
             leader_epoch: LeaderEpoch::UNKNOWN,
             is_cleaned: None,
@@ -173,10 +192,15 @@ impl<'a> Verifier<'a> {
         match PartitionCheckpoint::read(self.dir)? {
             Ok(checkpoint) => {
                 self.point = Some(checkpoint.recovery_point);
-                self.log_start = checkpoint.log_start_offset;
+                self.local_start = checkpoint.log_start_offset;
             }
             Err(CheckpointDamage::Missing) => {}
             Err(damage) => self.report_state(super::checkpoint::CHECKPOINT_FILE, damage.into()),
+        }
+        match LocalStart::read(self.dir, &self.files)? {
+            Some(Ok(start)) => self.local_start = self.local_start.max(start.offset),
+            None => {}
+            Some(Err(damage)) => self.report_state(LOCAL_START_FILE, Fault::LocalStart(damage)),
         }
         match LeaderEpochs::read(self.dir)? {
             Some(Ok(epochs)) => self.epochs = Some(epochs),
@@ -189,7 +213,7 @@ impl<'a> Verifier<'a> {
                 Ok(state) => {
                     self.transactions = TransactionCheck::new(
                         state.transactions().aborted(),
-                        self.log_start..point.offset,
+                        self.local_start..point.offset,
                     );
                 }
                 Err(damage) => {
@@ -296,7 +320,7 @@ impl<'a> Verifier<'a> {
                 .point
                 .is_some_and(|point| point.offset <= header.base_offset);
         // Deleted records stay in the first segment, but the epochs begin at the log start offset.
-        let known = known.filter(|_| !is_not_stored_yet && header.base_offset >= self.log_start);
+        let known = known.filter(|_| !is_not_stored_yet && header.base_offset >= self.local_start);
         if found < last {
             faults.push(BadBatch::LeaderEpoch { last, found }.into());
         } else if let Some(known) = known.filter(|&known| known != Some(found)) {

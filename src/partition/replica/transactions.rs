@@ -9,6 +9,7 @@ use corelog_base::model::{
 };
 use corelog_base::record::{RecordBatchHeader, marker};
 use corelog_io::planted::Planted;
+use corelog_storage::producers::roll_snapshot::RollSnapshot;
 
 use super::{ProducerRefusal, Replica};
 
@@ -54,6 +55,14 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
     pub fn syncs_next_ack(&self) -> bool {
         let synced = self.log.marks().durable_synced().offset;
         self.durable.syncs_next_ack(synced)
+    }
+
+    /// Call this right after a roll of a tiered log. The seal then stores the producers and transactions as they are now.
+    #[doc(hidden)]
+    pub fn keep_roll_snapshot(&mut self) {
+        let snapshot =
+            RollSnapshot::take(&self.producers, self.log.end().offset, self.log.epochs());
+        self.log.keep_roll_snapshot(snapshot);
     }
 
     /// Call this after segments have left the start of the log. Returns whether one of them had abort markers.

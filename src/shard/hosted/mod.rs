@@ -16,6 +16,7 @@ pub(super) mod parked;
 pub(super) mod partition;
 pub(super) mod places;
 pub(super) mod preparation;
+pub(super) mod remote_end;
 pub(super) mod replication;
 pub(super) mod replies;
 pub(super) mod schedule;

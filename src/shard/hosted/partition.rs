@@ -12,6 +12,7 @@ use crate::hosted::health::{Damage, Health};
 use crate::hosted::parked::ParkedBatches;
 use crate::hosted::places::Places;
 use crate::hosted::preparation::Preparation;
+use crate::hosted::remote_end::ResetState;
 use crate::hosted::replication::Replication;
 use crate::hosted::streams::Streams;
 use crate::hosted::token::AppendToken;
@@ -42,6 +43,7 @@ pub struct HostedPartition {
     pub replication: Replication,
     pub streams: Streams,
     pub health: Health,
+    pub reset: ResetState,
     pub directory: Directory,
     pub parked: ParkedBatches,
     pub appends: Appends,
@@ -76,6 +78,7 @@ impl HostedPartition {
             replication: Replication::default(),
             streams: Streams::new(partition),
             health: Health::default(),
+            reset: ResetState::default(),
             parked: ParkedBatches::default(),
             preparation: Preparation::default(),
             places: Places::default(),

@@ -218,6 +218,7 @@ impl MetadataApplier {
                 partition,
                 node: self.context.me(),
                 occasion: Occasion::Creation,
+                remote: None,
             })
             .collect()
     }

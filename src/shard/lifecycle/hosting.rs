@@ -81,7 +81,9 @@ impl Hosting {
             return Vec::new();
         }
         let (config, image) = (self.context.config(), self.context.image());
+        let newest_image = self.context.newest_image();
         let wanted = wanted.into_iter().map(|it| {
+            let it = it.with_remote_log(&newest_image);
             // Later updates reconfigure by their difference from the applied image. A config that only a preview had would stay for ever.
             let applied = image.topic_by_id(it.partition.topic).unwrap_or(&it.topic);
             let topic_config = config.topic_config(&applied.overrides);
@@ -167,6 +169,7 @@ impl Hosting {
                 partition,
                 node: self.context.me(),
                 occasion,
+                remote: None,
             })
         });
         let wanted: Vec<_> = wanted.filter(is_wanted).collect();

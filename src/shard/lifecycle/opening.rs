@@ -7,12 +7,14 @@
 //! A replica that a reassignment has added starts empty. Its assignment epoch is stored in its directory, so the files of an earlier replica
 //! of the same partition are recognized and deleted, however many metadata changes this broker has missed.
 
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::context::ShardContext;
 use crate::hosted::checkpoints::Checkpointed;
 use crate::hosted::partition::HostedPartition;
+use crate::hosted::remote_end::remote_log;
 use crate::hosted::table::Occasion;
 use crate::lifecycle::created_replicas::{CreatedReplicas, TopicList};
 use crate::log_dir::LogDir;
@@ -27,7 +29,7 @@ use corelog_io::file_error::{FileError, SALVAGE};
 use corelog_io::planted::Planted;
 use corelog_io::reached::Reached;
 use corelog_io::{dir, fs};
-use corelog_metadata::{Loss, Partition, Topic};
+use corelog_metadata::{Loss, MetadataImage, Partition, Topic};
 use corelog_partition::replica::Replica;
 use corelog_storage::caching_mark;
 use corelog_storage::cleaner;
@@ -37,9 +39,10 @@ use corelog_storage::directory::partition_directory::{
 use corelog_storage::directory::partition_metadata::PartitionMetadata;
 use corelog_storage::index::offset_index::OFFSET_INDEX_ENTRY_BYTES;
 use corelog_storage::journal::stored::{ReplayTarget, StoredJournal};
+use corelog_storage::local_start::cover_lost_prefix;
 use corelog_storage::log::{Log, LogId, LogSettings};
 use corelog_storage::recovery::recover::{
-    FoundLog, Recovered, RecoveryError, RecoveryRules, recover, recover_only_replica,
+    FoundLog, Recovered, RecoveryError, RecoveryRules, recover, recover_only_tiered_replica,
 };
 use corelog_storage::segment::active_segment::RollRules;
 use corelog_storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
@@ -60,6 +63,8 @@ pub struct PartitionToOpen {
     /// Whose copy it is.
     pub node: NodeId,
     pub(super) occasion: Occasion,
+    /// The offsets that the remote store has.
+    pub(super) remote: Option<Range<Offset>>,
 }
 
 /// A partition that recovery has read, on its way to the shard that will host it.
@@ -154,7 +159,16 @@ impl PartitionToOpen {
             partition,
             node,
             occasion,
+            remote: None,
         }
+    }
+
+    /// Lets recovery rely on what the remote store has according to `image`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_remote_log(self, image: &MetadataImage) -> Self {
+        let remote = remote_log(image, self.partition).map(|pointer| pointer.start..pointer.end);
+        Self { remote, ..self }
     }
 
     /// Whether it could be elected for the records that it had.
@@ -254,12 +268,19 @@ impl PartitionToOpen {
         let journal = log_dir.stored_journal();
         let replayed_bytes = journal.replay_into(self.replay_target(&directory))?;
         Reached::JournalReplayed.count_if(replayed_bytes > 0);
+        if let Some(remote) = self.remote.clone() {
+            cover_lost_prefix(&directory, *partition, remote, !self.state().is_replicated())?;
+        }
         let mut recovered = if self.state().is_replicated() {
             recover(&directory, *partition, &rules)?
         } else {
-            let may_have_lost_entries = self.may_have_lost_entries(journal);
-            let mut recovered =
-                recover_only_replica(&directory, *partition, &rules, may_have_lost_entries)?;
+            let mut recovered = recover_only_tiered_replica(
+                &directory,
+                *partition,
+                &rules,
+                self.may_have_lost_entries(journal),
+                self.remote.as_ref().map(|remote| remote.end),
+            )?;
             let transactions = recovered.producers.transactions_mut();
             transactions.on_recovered(recovered.log_end_offset);
             recovered

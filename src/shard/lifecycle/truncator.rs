@@ -226,6 +226,7 @@ impl Truncator {
                     partition: id,
                     node: self.context.me(),
                     occasion,
+                    remote: None,
                 }])
                 .await;
         }

@@ -61,13 +61,16 @@ pub async fn checkpoint(
         }
         if let Some(bases) = bases.take() {
             remove_indexes(partition, bases).await;
-        } else {
-            let path = context.log_dir().path().join(RESERVE_FILE);
-            if !matches!(blocking::run(move || release_step(&path)).await, Ok(true)) {
-                return stored;
-            }
+        } else if !release(context).await {
+            return stored;
         }
     }
+}
+
+/// Frees one step of the reserve. Returns whether it had space left.
+pub async fn release(context: &ShardContext) -> bool {
+    let path = context.log_dir().path().join(RESERVE_FILE);
+    matches!(blocking::run(move || release_step(&path)).await, Ok(true))
 }
 
 fn grow(path: &Path, size_bytes: u64) -> io::Result<()> {

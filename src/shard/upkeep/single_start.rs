@@ -1,7 +1,7 @@
 //! Copies the log start offset of a single replica into the metadata.
 //!
 //! A single replica deletes records without the controller, and its checkpoint makes that durable. But if DeleteRecords ended inside a
-//! segment, the loss of that one file would bring the deleted records back.
+//! segment, the loss of that one file would bring the deleted records back. So would the loss of the disk, if the remote store has them.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ pub fn request(partition: &HostedPartition, context: &ShardContext) -> Option<Pe
     let replica = partition.replica.borrow();
     let start = replica.log().start();
     if partition.replication.is_replicated()
-        || start <= replica.log().base()
+        || start <= replica.log().base() && !partition.config.get().tiering.is_enabled
         || context.log_dir().room() == Room::Full
     {
         return None;

@@ -329,6 +329,9 @@ impl Preparer {
 
     fn roll(&self, partition: &Rc<HostedPartition>, prepared: FilePosition) {
         partition.replica.borrow_mut().log_mut().roll(prepared);
+        if partition.config.get().tiering.is_enabled {
+            partition.replica.borrow_mut().keep_roll_snapshot();
+        }
         // What the roll closed is written, and the full segment sealed, though nothing may follow in the new one.
         self.flusher.mark_dirty(partition);
         self.sealer.seal_written(partition);

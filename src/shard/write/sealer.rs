@@ -14,6 +14,7 @@ use corelog_base::model::limits::SHORTAGE_RETRY_MS;
 use corelog_io::disk::{DiskError, OpenMode};
 use corelog_io::executor;
 use corelog_storage::directory::partition_files;
+use corelog_storage::producers::roll_snapshot;
 use corelog_storage::segment::sealed_segment::SealedSegment;
 use corelog_storage::segment::sealed_segments::ToSeal;
 
@@ -76,7 +77,14 @@ impl Sealer {
         };
         let index_tail = segment.index_tail;
         let base_offset = segment.key.segment;
+        let (producers, log_base) = (segment.producers, partition.replica.borrow().log().base());
         let stored = turn.change(move |directory| {
+            if let Some(producers) = producers
+                && let Err(error) = roll_snapshot::remove_below(directory, log_base)
+                    .and_then(|()| producers.write(directory))
+            {
+                tracing::debug!(%error, "cannot store a roll's producer snapshot; it will be rebuilt");
+            }
             let stored = index_tail.write_if_there_is_space(directory);
             if stored.is_err() {
                 // Nobody knows what they hold; missing ones are made anew.

@@ -20,6 +20,7 @@ use super::partition_metadata::PartitionMetadata;
 use crate::checkpoint::CHECKPOINT_FILE;
 use crate::checkpoint::PartitionCheckpoint;
 use crate::leader_epochs::LEADER_EPOCHS_FILE;
+use crate::local_start::LOCAL_START_FILE;
 use crate::segment::segment_name::{SWAP_SUFFIX, SegmentFileName, is_leftover};
 use corelog_io::atomic_file;
 use corelog_io::fault_point;
@@ -83,6 +84,7 @@ impl Identity {
 fn is_of_a_partition(file_name: &str) -> bool {
     SegmentFileName::parse(file_name).is_some()
         || file_name.ends_with(SWAP_SUFFIX)
+        || file_name == LOCAL_START_FILE
         || [CHECKPOINT_FILE, PARTITION_METADATA_FILE, LEADER_EPOCHS_FILE].contains(&file_name)
 }
 

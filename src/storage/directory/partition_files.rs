@@ -1,4 +1,4 @@
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -6,6 +6,8 @@ use corelog_base::model::{FilePosition, Offset, TimestampMs};
 use corelog_io::fs;
 
 use crate::index::time_index::TimeIndexEntry;
+use crate::local_start::LOCAL_START_FILE;
+use crate::producers::roll_snapshot;
 use crate::segment::segment_name::{DELETED_SUFFIX, SegmentFileKind, SegmentFileName, is_leftover};
 use corelog_io::atomic_file;
 use corelog_io::fault_point;
@@ -22,6 +24,8 @@ pub struct PartitionFiles {
     pub others: Vec<SegmentFileName>,
     /// What a crash left half-made or half-removed.
     pub leftovers: Vec<String>,
+    pub(crate) has_local_start: bool,
+    pub(crate) roll_snapshots: BTreeSet<Offset>,
 }
 
 impl PartitionFiles {
@@ -44,7 +48,8 @@ impl PartitionFiles {
                 }
                 Some(other) => files.others.push(other),
                 None if is_leftover(&name) => files.leftovers.push(name),
-                None => {}
+                None if name == LOCAL_START_FILE => files.has_local_start = true,
+                None => files.roll_snapshots.extend(roll_snapshot::parse_name(&name)),
             }
         }
         Ok(files)

@@ -28,7 +28,7 @@ const TRANSACTIONAL_FRAME: ChecksumFrame = ChecksumFrame {
 };
 
 /// More than the largest state takes, checked before anything is read.
-const FILE_BYTES_MAX: u64 = 1024
+pub(crate) const FILE_BYTES_MAX: u64 = 1024
     + STORED_BYTES_MAX
     + PRODUCERS_PER_PARTITION_MAX as u64 * (64 + 48 * PRODUCER_BATCHES_REMEMBERED as u64);
 

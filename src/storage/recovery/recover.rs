@@ -20,6 +20,8 @@ use crate::checkpoint::{CheckpointDamage, PartitionCheckpoint, RecoveryPoint};
 use crate::cleaner::swap;
 use crate::directory::partition_files::{self, PartitionFiles, remove_segment};
 use crate::leader_epochs::{LeaderEpochs, LeaderEpochsDamage};
+use crate::local_start::LocalStart;
+use crate::producers::roll_snapshot;
 use crate::segment::abandoned_segments::{AbandonedSegment, holds_nothing};
 use crate::segment::segment_name::{SegmentFileKind, SegmentFileName};
 use corelog_io::dir;
@@ -28,6 +30,7 @@ use corelog_io::file_error::{FileError, SYNC_LOG};
 
 mod below;
 mod damage;
+mod evicted;
 mod new_point;
 
 use damage::Repair;
@@ -80,14 +83,23 @@ pub fn recover_only_replica(
     rules: &RecoveryRules,
     may_have_lost_entries: bool,
 ) -> Result<Recovered, RecoveryError> {
-    recover_with(
-        dir,
-        partition,
-        rules,
-        Repair::Salvage {
-            may_have_lost_entries,
-        },
-    )
+    recover_only_tiered_replica(dir, partition, rules, may_have_lost_entries, None)
+}
+
+/// Like [`recover_only_replica`]. Damaged segments that end at or below `remote_end` are evicted instead of salvaged.
+#[doc(hidden)]
+pub fn recover_only_tiered_replica(
+    dir: &Path,
+    partition: TopicPartition,
+    rules: &RecoveryRules,
+    may_have_lost_entries: bool,
+    remote_end: Option<Offset>,
+) -> Result<Recovered, RecoveryError> {
+    let repair = Repair::Salvage {
+        may_have_lost_entries,
+        remote_end,
+    };
+    recover_with(dir, partition, rules, repair)
 }
 
 fn recover_with(
@@ -118,9 +130,11 @@ fn recover_with(
         rules,
         repair,
         files,
+        evicted: None,
         cuts: Vec::new(),
         indexes_rebuilt: Cell::new(0),
     };
+    let checkpoint = recovery.finish_eviction(checkpoint)?;
     // Before anything is judged by where the next segment starts.
     recovery.remove_abandoned(checkpoint.as_ref().ok())?;
     recovery.run(checkpoint)
@@ -132,6 +146,7 @@ struct Recovery<'a> {
     rules: &'a RecoveryRules,
     repair: Repair,
     files: PartitionFiles,
+    evicted: Option<LocalStart>,
     cuts: Vec<Cut>,
     indexes_rebuilt: Cell<usize>,
 }
@@ -149,7 +164,7 @@ impl Recovery<'_> {
         mut self,
         checkpoint: Result<PartitionCheckpoint, CheckpointDamage>,
     ) -> Result<Recovered, RecoveryError> {
-        let is_new = checkpoint == Err(CheckpointDamage::Missing) && self.files.segments.is_empty();
+        let is_new = checkpoint == Err(CheckpointDamage::Missing) && self.files.segments.is_empty() && self.evicted.is_none();
         let epochs_before = LeaderEpochs::read(self.dir)?;
         if let Ok(checkpoint) = &checkpoint {
             self.remove_below(checkpoint.log_start_offset)?;
@@ -167,9 +182,12 @@ impl Recovery<'_> {
         }
         let first_read = replay.first_segment();
         let mut below = self.check_below(first_read)?;
-        if self.salvage(checkpoint.as_ref().ok(), &replay, &below)? {
+        if let Some(repair) = self.salvage(checkpoint.as_ref().ok(), &replay, &below)? {
             drop((replay, below));
-            return recover(self.dir, self.partition, self.rules);
+            return recover_with(self.dir, self.partition, self.rules, repair);
+        }
+        if let Some(evicted) = &self.evicted {
+            replay.epochs.prepend(&evicted.epochs, evicted.offset);
         }
         if lacks_synced {
             error!(path = %self.dir.display(), %end, "the log ends before its recovery point; records were lost");
@@ -235,6 +253,9 @@ impl Recovery<'_> {
             }
         };
         self.files.remove_strays(self.dir, recovery_point.offset)?;
+        roll_snapshot::remove_unless(self.dir, &self.files, |offset| {
+            offset == replay.last_segment || self.files.segments.contains_key(&offset)
+        })?;
         Ok(Recovered {
             log_start_offset,
             log_end_offset: replay.end.next_offset,
@@ -331,7 +352,7 @@ impl Recovery<'_> {
             }
         };
         // With no segment left the log goes on behind what it had, so that no offset is given twice.
-        let lost_end = checkpoint.as_ref().map_or(Offset::ZERO, |lost| {
+        let lost_end = checkpoint.as_ref().map_or(self.evicted_end(), |lost| {
             lost.log_start_offset.max(lost.recovery_point.offset)
         });
         let first_segment = self
@@ -347,7 +368,7 @@ impl Recovery<'_> {
                 partition_files::sync_segment(self.dir, base_offset, FilePosition::ZERO)?;
             }
         }
-        let start = RecoveryStart::at_segment(first_segment, stored_epochs.clone(), self.rules);
+        let start = self.full_scan_start(first_segment, stored_epochs.clone());
         let mut replay = Replay::run(self.dir, start, &self.files, self.rules)?;
         if let Ok(point) = point
             && let Some(longer) = self.replay_to_empty_segment(&replay, point, stored_epochs)?
@@ -368,7 +389,7 @@ impl Recovery<'_> {
         if short.end.next_offset >= point.segment || !short.unreachable.is_empty() {
             return Ok(None);
         }
-        let start = RecoveryStart::at_segment(short.first_segment(), stored_epochs, self.rules);
+        let start = self.full_scan_start(short.first_segment(), stored_epochs);
         self.files.segments.insert(point.segment, 0);
         let replay = Replay::run(self.dir, start, &self.files, self.rules);
         self.files.segments.remove(&point.segment);
@@ -438,19 +459,17 @@ impl Recovery<'_> {
         let first_segment = sealed
             .first()
             .map_or(replay.last_segment, |sealed| sealed.base_offset);
-        let Some(checkpoint) = checkpoint else {
+        let Some(log_start_offset) = self.stored_start(checkpoint, first_segment) else {
             return Ok(first_segment);
         };
-        let log_start_offset = checkpoint.log_start_offset;
-        if first_segment > log_start_offset {
+        let expected = log_start_offset.max(self.evicted_end());
+        if first_segment > expected {
             self.cuts.push(Cut {
                 path: self.dir.to_owned(),
                 position: FilePosition::ZERO,
                 offset: first_segment,
                 dropped_bytes: 0,
-                reason: CutReason::Missing {
-                    expected: log_start_offset,
-                },
+                reason: CutReason::Missing { expected },
             });
             return Ok(first_segment);
         }

@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::path::Path;
 
 use crate::directory::partition_files::PartitionFiles;
+use crate::local_start::LocalStart;
 use crate::recovery::scan::ScanStart;
 use crate::recovery::sealed_scan::scan_sealed;
 use crate::recovery::truncation::{TruncationError, log_path};
@@ -28,7 +29,11 @@ pub(super) fn rewind(
     kept: Range<Offset>,
     is_compacted: bool,
 ) -> Result<Rewound, TruncationError> {
-    let mut state = TransactionState::default();
+    let first_segment = files.segments.keys().next().copied();
+    let mut state = LocalStart::read_intact(dir, files)?
+        .filter(|start| Some(start.offset) == first_segment)
+        .map(|start| start.producer_state(0).transactions().clone())
+        .unwrap_or_default();
     let mut last_quiet = None;
     let mut segments = files.segments.range(..kept.end).peekable();
     while let Some((&segment, _)) = segments.next() {

@@ -22,7 +22,8 @@ use crate::index::index_builder::IndexBuilder;
 use crate::index::index_files::{self, IndexTail};
 use crate::index::offset_index::SegmentEnd;
 use crate::leader_epochs::{LEADER_EPOCHS_FILE, LeaderEpochs};
-use crate::producers::producer_snapshot;
+use crate::local_start::{LOCAL_START_FILE, LocalStart};
+use crate::producers::{producer_snapshot, roll_snapshot};
 use crate::producers::producer_state::{ProducerBatch, ProducerState};
 use crate::recovery::sealed_scan::has_compaction_gaps;
 use crate::recovery::transaction_rewind::rewind;
@@ -255,14 +256,8 @@ pub fn start_over(
     partition: TopicPartition,
     at: Offset,
 ) -> Result<Offset, TruncationError> {
-    swap::finish_interrupted(dir)?;
-    for name in [CHECKPOINT_FILE, LEADER_EPOCHS_FILE, CLEANER_CHECKPOINT_FILE] {
-        atomic_file::remove(&dir.join(name))?;
-    }
-    create_empty(&dir.join(UNDER_WAY_FILE))?;
-    dir::sync_dir(dir)?;
-    for &base_offset in PartitionFiles::list(dir)?.segments.keys().rev() {
-        partition_files::remove_segment(dir, base_offset)?;
+    if remove_log(dir)?.has_local_start {
+        atomic_file::remove(&dir.join(LOCAL_START_FILE))?;
         dir::sync_dir(dir)?;
     }
     let recovery_point = RecoveryPoint::segment_start(at, LeaderEpoch::UNKNOWN);
@@ -275,6 +270,47 @@ pub fn start_over(
     .write(dir)?;
     atomic_file::remove(&dir.join(UNDER_WAY_FILE))?;
     Ok(at)
+}
+
+/// Empties the log in `dir`, which then continues at `start` with its epochs and producers. Blocks. If this is interrupted, the log is a
+/// prefix of what it was, or has been reset.
+#[doc(hidden)]
+pub fn reset(dir: &Path, start: &LocalStart) -> Result<Offset, TruncationError> {
+    remove_log(dir)?;
+    start.write(dir)?;
+    atomic_file::remove(&dir.join(UNDER_WAY_FILE))?;
+    Ok(start.offset)
+}
+
+/// Removes all local records of a log that has evicted segments, and keeps what it knows of the evicted ones. Without that knowledge the
+/// log starts over at 0. Blocks.
+#[doc(hidden)]
+pub fn remove_local_records(
+    dir: &Path,
+    partition: TopicPartition,
+    log_start: Offset,
+) -> Result<Offset, TruncationError> {
+    match LocalStart::read_intact(dir, &PartitionFiles::list(dir)?)? {
+        Some(start) if log_start < start.offset => reset(dir, &LocalStart { log_start, ..start }),
+        _ => start_over(dir, partition, Offset::ZERO),
+    }
+}
+
+/// Removes the checkpoints and then the segments, last one first. Returns the files that were there.
+fn remove_log(dir: &Path) -> Result<PartitionFiles, FileError> {
+    swap::finish_interrupted(dir)?;
+    for name in [CHECKPOINT_FILE, LEADER_EPOCHS_FILE, CLEANER_CHECKPOINT_FILE] {
+        atomic_file::remove(&dir.join(name))?;
+    }
+    create_empty(&dir.join(UNDER_WAY_FILE))?;
+    dir::sync_dir(dir)?;
+    let files = PartitionFiles::list(dir)?;
+    for &base_offset in files.segments.keys().rev() {
+        partition_files::remove_segment(dir, base_offset)?;
+        dir::sync_dir(dir)?;
+    }
+    roll_snapshot::remove_unless(dir, &files, |_| false)?;
+    Ok(files)
 }
 
 /// Makes what an interrupted truncation has cut stay cut. Otherwise a power loss could bring old batches back among new ones.

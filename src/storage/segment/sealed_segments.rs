@@ -12,6 +12,7 @@ use std::rc::Rc;
 use crate::cleaner::segment_group::SegmentGroup;
 use crate::index::index_files::IndexTail;
 use crate::log::SegmentKey;
+use crate::producers::roll_snapshot::RollSnapshot;
 use crate::retention::{Due, RetentionRules, SegmentAge};
 use crate::segment::sealed_segment::SealedSegment;
 use corelog_base::model::{FilePosition, Offset, TimestampMs};
@@ -23,6 +24,9 @@ pub struct ToSeal {
     pub size: FilePosition,
     /// What of its indexes is not yet in their files.
     pub index_tail: IndexTail,
+    /// The producers at its end, in a tiered log.
+    #[doc(hidden)]
+    pub producers: Option<RollSnapshot>,
 }
 
 pub struct SealedSegments {
@@ -62,6 +66,11 @@ impl SealedSegments {
         self.segments.iter()
     }
 
+    /// The oldest ones, as far as they are synced, have their exact length and are not being replaced.
+    pub fn settled(&self) -> impl Iterator<Item = &Rc<SealedSegment>> {
+        self.segments.iter().take(self.sealed_count())
+    }
+
     pub fn size_bytes(&self) -> u64 {
         self.size_bytes
     }
@@ -84,6 +93,11 @@ impl SealedSegments {
         self.size_bytes += segment.size().0;
         self.segments.push_back(Rc::new(segment));
         self.rolled.push_back(to_seal);
+    }
+
+    pub(crate) fn keep_roll_snapshot(&mut self, snapshot: RollSnapshot) {
+        let rolled = self.rolled.back_mut().expect("a segment was just rolled");
+        rolled.producers = Some(snapshot);
     }
 
     /// Hands out the rolled segments below `written`, the segment up to which every write has completed.

@@ -10,6 +10,7 @@ use crate::recovery::scan::{ScanStart, ScanStop};
 use crate::recovery::unfinished::has_distant_data;
 use crate::segment::abandoned_segments::holds_nothing;
 use crate::set_aside::SetAside;
+use corelog_base::model::Offset;
 use corelog_io::file_error::FileError;
 
 /// Who can restore what damage has taken from a log.
@@ -19,28 +20,33 @@ pub(super) enum Repair {
     FromLeader,
     Salvage {
         may_have_lost_entries: bool,
+        /// The remote store has the records below this offset.
+        remote_end: Option<Offset>,
     },
 }
 
 impl Recovery<'_> {
-    /// Returns whether the log was salvaged. Its files must then be recovered again.
+    /// If this has changed the files, returns how they must be recovered again.
     pub(super) fn salvage(
         &self,
         checkpoint: Option<&PartitionCheckpoint>,
         replay: &Replay,
         below: &Below,
-    ) -> Result<bool, FileError> {
+    ) -> Result<Option<Repair>, FileError> {
         let Repair::Salvage {
             may_have_lost_entries,
+            remote_end,
         } = self.repair
         else {
-            return Ok(false);
+            return Ok(None);
         };
+        let first_segment = self.files.segments.keys().next().copied().unwrap_or_default();
         let log = DamagedLog {
             dir: self.dir,
             partition: self.partition,
             files: &self.files,
             checkpoint,
+            log_start: self.stored_start(checkpoint, first_segment).unwrap_or(first_segment),
             may_have_lost_entries,
         };
         let end = ScanStart {
@@ -55,17 +61,23 @@ impl Recovery<'_> {
             || checkpoint.is_some_and(|stored| stored.recovery_point.offset > end.next_offset);
         let ends_early = may_end_early && log.is_damaged_after(end)?;
         if !ends_early && below.damaged.is_empty() {
-            return Ok(false);
+            return Ok(None);
+        }
+        if let Some(remote_end) = remote_end
+            && self.evict_uploaded(checkpoint, remote_end)?
+        {
+            warn!(path = %self.dir.display(), "the log is damaged; evicting the segments that the remote store has");
+            return Ok(Some(self.repair));
         }
         match log.rewrite(self.rules.now_ns) {
             // Recovery truncates nothing for damage in a segment that it did not have to replay, so that damage can wait.
             Err(error) if error.is_disk_full() && !ends_early => {
                 warn!(path = %self.dir.display(), %error, "no disk space to rewrite a damaged segment");
-                Ok(false)
+                Ok(None)
             }
             Err(error) => Err(error),
-            Ok(None) => Ok(false),
-            Ok(Some(salvage)) => salvage.commit().map(|()| true),
+            Ok(None) => Ok(None),
+            Ok(Some(salvage)) => salvage.commit().map(|()| Some(Repair::FromLeader)),
         }
     }
 

@@ -51,6 +51,7 @@ pub(super) struct DamagedLog<'a> {
     pub partition: TopicPartition,
     pub files: &'a PartitionFiles,
     pub checkpoint: Option<&'a PartitionCheckpoint>,
+    pub log_start: Offset,
     /// The journal may have lost acknowledged bytes of this log, so no hole is the work of a crash.
     pub may_have_lost_entries: bool,
 }
@@ -254,10 +255,9 @@ impl Salvage<'_> {
             producer_count: 1,
             ..RecoveryPoint::segment_start(end.next_offset, end.leader_epoch)
         };
-        let first_segment = files.segments.keys().next().copied().unwrap_or_default();
         PartitionCheckpoint {
             partition,
-            log_start_offset: checkpoint.map_or(first_segment, |stored| stored.log_start_offset),
+            log_start_offset: self.log.log_start,
             recovery_point,
             high_watermark: recovery_point.mark(),
         }

@@ -1,0 +1,103 @@
+//! Compares a replica's log with the partition's remote log. The remote log is authoritative: a replica that lacks its last record must not
+//! lead, and may replace its own log with the state in the store, which is called a *reset*.
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use crate::hosted::partition::HostedPartition;
+use corelog_base::model::{NodeId, Offset, TopicPartition};
+use corelog_io::clock::Monotonic;
+use corelog_metadata::{MetadataImage, Partition, RemotePointer};
+
+/// How long a follower waits for its reset before it copies from the leader instead.
+const RESET_AWAITED: Duration = Duration::from_secs(2);
+
+/// How long a leader keeps its segments for a follower that resets. Otherwise frequent uploads could outrun every reset.
+const EVICTION_HELD: Duration = Duration::from_secs(5);
+
+/// The partition's pointer, if the store has any of its records.
+pub fn remote_log(image: &MetadataImage, id: TopicPartition) -> Option<RemotePointer> {
+    let pointer = image.remote_pointer(id).copied();
+    pointer.filter(|pointer| !pointer.is_empty())
+}
+
+#[derive(Debug, Default)]
+pub struct ResetState {
+    /// A leader has answered that it has evicted the records below this offset.
+    leader_local_start: Cell<Offset>,
+    awaited_since: Cell<Option<Monotonic>>,
+    /// On a leader: nothing from this offset on is evicted before this time.
+    held: Cell<(Offset, Monotonic)>,
+}
+
+impl ResetState {
+    pub fn on_leader_evicted(&self, local_start: Offset) {
+        self.leader_local_start.set(local_start);
+    }
+
+    /// Whether a follower that wants a reset still waits for it. The first call starts the wait.
+    pub fn is_awaited(&self, now: Monotonic) -> bool {
+        let since = self.awaited_since.get().unwrap_or(now);
+        self.awaited_since.set(Some(since));
+        now.since(since) < RESET_AWAITED
+    }
+
+    /// Does not extend an earlier hold, so that a follower that cannot reset does not fill the leader's disk.
+    pub fn hold_eviction(&self, from: Offset, now: Monotonic) {
+        if self.held_from(now).is_none() {
+            self.held.set((from, now + EVICTION_HELD));
+        }
+    }
+
+    pub fn held_from(&self, now: Monotonic) -> Option<Offset> {
+        let (from, until) = self.held.get();
+        (now < until).then_some(from)
+    }
+}
+
+impl HostedPartition {
+    /// Whether the log cannot continue the remote log: it is shorter, has other records at its end, or has lost those that follow it.
+    pub fn lacks_remote_end(&self, pointer: &RemotePointer, state: &Partition) -> bool {
+        let replica = self.replica.borrow();
+        let log = replica.log();
+        if log.end().offset < pointer.end {
+            return true;
+        }
+        // An only replica cannot diverge, but a salvage has to guess the epochs of lost batches.
+        if !state.is_replicated() {
+            return false;
+        }
+        if log.start() < pointer.end {
+            let last_epoch = log.epochs().epoch_of(pointer.end.plus(-1));
+            return last_epoch.is_some_and(|epoch| epoch != pointer.last_epoch);
+        }
+        let damage = self.health.damage();
+        state.log_start < pointer.end
+            && pointer.end < log.start()
+            && damage.is_some_and(|damage| damage.from <= pointer.end)
+    }
+
+    /// The pointer to which the replica on `me` should reset. A follower resets if its leader cannot send the next records, or if the reset
+    /// skips more bytes than it discards.
+    pub fn wanted_reset(&self, image: &MetadataImage, me: NodeId) -> Option<RemotePointer> {
+        let pointer = remote_log(image, self.partition)?;
+        let state = image.partition(self.partition)?;
+        self.check_usable().ok()?;
+        if state.leader == Some(me) {
+            let must_reset = self.leader_epoch().is_err() && self.lacks_remote_end(&pointer, state);
+            return must_reset.then_some(pointer);
+        }
+        let replica = self.replica.borrow();
+        let end = replica.log().end().offset;
+        let skipped_count = pointer.end.since(end.max(pointer.start));
+        let skipped_bytes = pointer.size_bytes as f64 * skipped_count as f64
+            / pointer.end.since(pointer.start).max(1) as f64;
+        let leader_start = self.reset.leader_local_start.get();
+        let is_left_behind = end < leader_start && leader_start <= pointer.end;
+        let is_wanted = replica.follower().is_some()
+            && self.health.damage().is_none()
+            && end.max(state.log_start) < pointer.end
+            && (is_left_behind || skipped_bytes > replica.log().size_bytes() as f64);
+        is_wanted.then_some(pointer)
+    }
+}

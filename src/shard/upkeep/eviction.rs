@@ -1,0 +1,150 @@
+//! Removes segments that the remote store has from the disk. The log start offset stays where it is.
+//!
+//! ```text
+//! the recovery point has left the segments
+//!   -> local-start.checkpoint stores the new local start offset, with its epochs and producers; a restart removes what lies below it
+//!     -> the segments leave the log: new reads go to the store, reads in flight continue
+//!       -> their files are deleted like those of expired segments
+//! ```
+
+use std::rc::Rc;
+
+use crate::context::ShardContext;
+use crate::disk_guard::Room;
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::remote_end::remote_log;
+use crate::upkeep::deletion_reserve;
+use crate::upkeep::retention::Retention;
+use crate::upkeep::sealed_state::{self, StateError};
+use crate::write::checkpointer::Checkpointer;
+use corelog_base::metrics::Deletion;
+use corelog_base::model::Offset;
+use corelog_storage::local_start::LocalStart;
+use corelog_storage::segment::sealed_segment::SealedSegment;
+
+pub struct Evictor {
+    context: Rc<ShardContext>,
+    checkpointer: Rc<Checkpointer>,
+    retention: Rc<Retention>,
+}
+
+/// The offset below which this replica's records are committed, and known to be the same as those in the store.
+pub fn evictable_end(partition: &HostedPartition, context: &ShardContext) -> Offset {
+    let (image, id) = (context.newest_image(), partition.partition);
+    let Some((pointer, state)) = remote_log(&image, id).zip(image.partition(id)) else {
+        return Offset::ZERO;
+    };
+    // A leader has the end of the remote log, so a prefix of its log agrees with the store.
+    let is_accepted = partition.follower().is_some_and(|role| role.is_accepted());
+    if !is_accepted && partition.lacks_remote_end(&pointer, state) {
+        return Offset::ZERO;
+    }
+    let held_from = partition
+        .reset
+        .held_from(context.clock().monotonic())
+        .filter(|_| context.log_dir().room() == Room::Free);
+    let end = pointer.end.min(partition.replica.borrow().high_watermark());
+    held_from.map_or(end, |held_from| held_from.min(end))
+}
+
+impl Evictor {
+    pub fn new(
+        context: &Rc<ShardContext>,
+        checkpointer: &Rc<Checkpointer>,
+        retention: &Rc<Retention>,
+    ) -> Rc<Self> {
+        Rc::new(Self {
+            context: context.clone(),
+            checkpointer: checkpointer.clone(),
+            retention: retention.clone(),
+        })
+    }
+
+    /// Evicts the sealed segments that end at or below both `below` and [`evictable_end`], and returns their number.
+    pub async fn evict_below(
+        &self,
+        partition: &Rc<HostedPartition>,
+        below: Offset,
+    ) -> Result<usize, StateError> {
+        let context = &self.context;
+        let Some(end) = self.new_local_start(partition, below) else {
+            return Ok(0);
+        };
+        let producers = sealed_state::producers_at(context, partition, end).await?;
+        if partition.checkpoints.last().offset <= end {
+            deletion_reserve::checkpoint(context, &self.checkpointer, partition, Vec::new())
+                .await?;
+        }
+        let evicted = loop {
+            match self.move_local_start(partition, end, &producers).await {
+                Err(StateError::File(error))
+                    if error.is_disk_full() && deletion_reserve::release(context).await => {}
+                Err(StateError::File(error)) if error.shortage().is_none() => {
+                    context.log_dir().fail(&error);
+                    return Err(error.into());
+                }
+                moved => break moved?,
+            }
+        };
+        if evicted.is_empty() {
+            return Ok(0);
+        }
+        let size_bytes = evicted.iter().map(|segment| segment.size().0).sum();
+        let metrics = context.metrics();
+        metrics.count_deleted(Deletion::LocalRetention, evicted.len() as u64, size_bytes);
+        partition.checkpoints.on_removed(size_bytes);
+        let has_forgotten = partition.replica.borrow_mut().forget_deleted_transactions();
+        partition.changes.notify();
+        self.retention.delete_files(partition, &evicted).await;
+        if has_forgotten {
+            // This removes their `.txnindex` files. If it fails, the next checkpoint does.
+            drop(self.checkpointer.checkpoint(partition).await);
+        }
+        Ok(evicted.len())
+    }
+
+    /// `None` if no segment can go, or if those that can are below the log start offset and left to retention.
+    fn new_local_start(&self, partition: &HostedPartition, below: Offset) -> Option<Offset> {
+        let below = below.min(evictable_end(partition, &self.context));
+        let replica = partition.replica.borrow();
+        let ends = replica.log().sealed().settled();
+        let ends = ends.map(|segment| segment.next_offset());
+        ends.take_while(|end| *end <= below)
+            .last()
+            .filter(|end| *end > replica.log().start() && !self.context.is_stopping())
+    }
+
+    async fn move_local_start(
+        &self,
+        partition: &HostedPartition,
+        end: Offset,
+        producers: &[u8],
+    ) -> Result<Vec<Rc<SealedSegment>>, StateError> {
+        let turn = partition.directory.turn().await;
+        let turn = turn.ok_or_else(|| partition.why_gone())?;
+        partition.check_usable()?;
+        // Tiered storage may have been switched off meanwhile.
+        if self.new_local_start(partition, end) != Some(end) {
+            return Ok(Vec::new());
+        }
+        let start = {
+            let replica = partition.replica.borrow();
+            let mut epochs = replica.log().epochs().clone();
+            epochs.truncate_from_end(end);
+            LocalStart {
+                partition: partition.partition,
+                log_start: replica.log().start(),
+                offset: end,
+                epochs,
+                producers: producers.to_vec(),
+            }
+        };
+        let written = turn.change(move |dir| start.write(dir)).await;
+        partition.check_usable()?;
+        written?;
+        Ok(partition.replica.borrow_mut().log_mut().evict_below(end))
+    }
+}
+
+#[cfg(test)]
+mod tests;

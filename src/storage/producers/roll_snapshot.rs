@@ -1,0 +1,132 @@
+//! The producer snapshots that a tiered log takes when it rolls a segment, in `<20 digits of the new segment's base offset>.roll`. An upload
+//! and an eviction need the producers at a segment's end.
+//!
+//! ```text
+//! | checksum frame "CLRS", 16 bytes | leader epoch of the last batch, i32 little-endian | the bytes of a producer snapshot |
+//! ```
+//!
+//! The files are not synced, because a replay of the log rebuilds one that is missing or torn. Two logs with the same epoch at an offset are
+//! equal up to that offset, so the epoch exposes a file from before a truncation.
+
+use std::path::{Path, PathBuf};
+
+use super::producer_snapshot::{self, SnapshotDamage};
+use super::producer_state::ProducerState;
+use crate::directory::partition_files::PartitionFiles;
+use crate::leader_epochs::LeaderEpochs;
+use crate::local_start::LocalStart;
+use corelog_base::model::{LeaderEpoch, Offset};
+use corelog_io::checksum_frame::ChecksumFrame;
+use corelog_io::file_error::FileError;
+use corelog_io::fs::File;
+use corelog_io::{atomic_file, fault_point};
+
+const SUFFIX: &str = ".roll";
+
+const FRAME: ChecksumFrame = ChecksumFrame {
+    magic: *b"CLRS",
+    version: 1,
+};
+
+pub struct RollSnapshot {
+    offset: Offset,
+    last_epoch: LeaderEpoch,
+    producers: Vec<u8>,
+}
+
+impl RollSnapshot {
+    /// `state` must be the state after every batch below `offset`, and `epochs` are those of the log.
+    pub fn take(state: &ProducerState, offset: Offset, epochs: &LeaderEpochs) -> Self {
+        Self {
+            offset,
+            last_epoch: last_epoch(epochs, offset),
+            producers: producer_snapshot::encode(state, offset),
+        }
+    }
+
+    /// The log must be synced up to the snapshot's offset. Blocks.
+    pub fn write(&self, dir: &Path) -> Result<(), FileError> {
+        let path = path_of(dir, self.offset);
+        let bytes = FRAME.wrap(&[&self.last_epoch.0.to_le_bytes(), &self.producers[..]].concat());
+        let file = fault_point::growth(|| File::create(&path));
+        let file = file.map_err(FileError::of("create", &path))?;
+        fault_point::write_all_at(&file, &bytes, 0).map_err(FileError::of("write", &path))
+    }
+}
+
+/// The producer snapshot at `offset` of the log with these `epochs`. `None` if its file is missing, damaged or outdated. Blocks.
+pub fn read(
+    dir: &Path,
+    offset: Offset,
+    epochs: &LeaderEpochs,
+) -> Result<Option<Vec<u8>>, FileError> {
+    let file = atomic_file::read(&path_of(dir, offset), producer_snapshot::FILE_BYTES_MAX)?;
+    let body = file.and_then(|file| FRAME.unwrap(&file).ok());
+    let expected = last_epoch(epochs, offset).0.to_le_bytes();
+    Ok(body.and_then(|body| Some(body.strip_prefix(&expected)?.to_vec())))
+}
+
+/// The state from which a replay up to `end` can start, and its offset. The log's first segment begins at `base`. Blocks.
+pub fn latest_below(
+    dir: &Path,
+    base: Offset,
+    end: Offset,
+    epochs: &LeaderEpochs,
+    now_ns: u64,
+) -> Result<(Offset, ProducerState), FileError> {
+    let files = PartitionFiles::list(dir)?;
+    for &offset in files.roll_snapshots.range(base..end).rev() {
+        let snapshot = read(dir, offset, epochs)?;
+        if let Some(Ok(state)) = snapshot.map(|bytes| restore(&bytes, offset, now_ns)) {
+            return Ok((offset, state));
+        }
+    }
+    let evicted = LocalStart::read_intact(dir, &files)?.filter(|start| start.offset == base);
+    let state = evicted.map(|start| start.producer_state(now_ns));
+    Ok((base, state.unwrap_or_default()))
+}
+
+/// Decodes a snapshot below which everything is committed. The state has no aborted transactions.
+pub fn restore(
+    snapshot: &[u8],
+    offset: Offset,
+    now_ns: u64,
+) -> Result<ProducerState, SnapshotDamage> {
+    let mut state = producer_snapshot::decode(snapshot, offset, now_ns)?;
+    state.transactions_mut().on_recovered(offset);
+    Ok(state)
+}
+
+/// Removes the snapshots of the segments that have left the start of the log. Blocks.
+pub fn remove_below(dir: &Path, base: Offset) -> Result<(), FileError> {
+    remove_unless(dir, &PartitionFiles::list(dir)?, |offset| offset >= base)
+}
+
+pub(crate) fn remove_unless(
+    dir: &Path,
+    files: &PartitionFiles,
+    stays: impl Fn(Offset) -> bool,
+) -> Result<(), FileError> {
+    let mut unwanted = files.roll_snapshots.iter().filter(|offset| !stays(**offset));
+    unwanted.try_for_each(|offset| atomic_file::remove(&path_of(dir, *offset)))
+}
+
+/// The offset in the name of a roll snapshot. `None` for any other file.
+pub(crate) fn parse_name(name: &str) -> Option<Offset> {
+    let offset = Offset(name.strip_suffix(SUFFIX)?.parse().ok()?);
+    (name_of(offset) == name).then_some(offset)
+}
+
+fn name_of(offset: Offset) -> String {
+    format!("{:020}{SUFFIX}", offset.0)
+}
+
+fn path_of(dir: &Path, offset: Offset) -> PathBuf {
+    dir.join(name_of(offset))
+}
+
+fn last_epoch(epochs: &LeaderEpochs, offset: Offset) -> LeaderEpoch {
+    epochs
+        .epoch_of(offset.plus(-1))
+        .unwrap_or(LeaderEpoch::UNKNOWN)
+}

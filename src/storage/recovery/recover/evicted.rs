@@ -1,0 +1,94 @@
+//! The part of a recovery that concerns a log whose first records are only in the remote store.
+
+use super::Recovery;
+use crate::checkpoint::{CheckpointDamage, PartitionCheckpoint};
+use crate::leader_epochs::LeaderEpochs;
+use crate::local_start::LocalStart;
+use crate::recovery::recovery_start::RecoveryStart;
+use corelog_base::model::Offset;
+use corelog_io::file_error::FileError;
+
+type Checkpoint = Result<PartitionCheckpoint, CheckpointDamage>;
+
+impl Recovery<'_> {
+    /// Reads the local start offset, and finishes the removal of the segments below it. Returns the checkpoint as it applies to the rest.
+    pub(super) fn finish_eviction(
+        &mut self,
+        checkpoint: Checkpoint,
+    ) -> Result<Checkpoint, FileError> {
+        let evicted = LocalStart::read_intact(self.dir, &self.files)?;
+        let Some(mut evicted) = evicted.filter(|start| start.partition == self.partition) else {
+            return Ok(checkpoint);
+        };
+        while let Some((&base_offset, _)) = self.files.segments.range(..evicted.offset).next() {
+            self.remove_segment(base_offset)?;
+        }
+        let checkpoint = checkpoint.and_then(|stored| {
+            evicted.log_start = evicted.log_start.max(stored.log_start_offset);
+            if stored.recovery_point.segment < evicted.offset {
+                return Err(CheckpointDamage::Missing);
+            }
+            Ok(PartitionCheckpoint {
+                log_start_offset: evicted.log_start,
+                ..stored
+            })
+        });
+        self.evicted = Some(evicted);
+        Ok(checkpoint)
+    }
+
+    /// No segment begins below this offset. It is 0 for a log that has never evicted one.
+    pub(super) fn evicted_end(&self) -> Offset {
+        self.evicted
+            .as_ref()
+            .map_or(Offset::ZERO, |start| start.offset)
+    }
+
+    /// The log start offset, if a file has it for a log whose first segment begins at `first_segment`.
+    pub(super) fn stored_start(
+        &self,
+        checkpoint: Option<&PartitionCheckpoint>,
+        first_segment: Offset,
+    ) -> Option<Offset> {
+        let stored = checkpoint.map(|stored| stored.log_start_offset);
+        stored.or(self.evicted_at(first_segment).map(|start| start.log_start))
+    }
+
+    /// The state from which a scan of the whole log begins.
+    pub(super) fn full_scan_start(
+        &self,
+        first_segment: Offset,
+        stored_epochs: LeaderEpochs,
+    ) -> RecoveryStart {
+        let mut start = RecoveryStart::at_segment(first_segment, stored_epochs, self.rules);
+        if let Some(evicted) = self.evicted_at(first_segment) {
+            start.producers = evicted.producer_state(self.rules.now_ns);
+        }
+        start
+    }
+
+    /// Evicts the segments that lie wholly below `remote_end`, so that a salvage replaces no record that the store has. Returns whether
+    /// there were any. The files must then be recovered again.
+    pub(super) fn evict_uploaded(
+        &self,
+        checkpoint: Option<&PartitionCheckpoint>,
+        remote_end: Offset,
+    ) -> Result<bool, FileError> {
+        let mut bases = self.files.segments.range(..=remote_end);
+        let (Some((&first, _)), Some((&last, _))) = (bases.next(), bases.next_back()) else {
+            return Ok(false);
+        };
+        let log_start = self.stored_start(checkpoint, first).unwrap_or(first);
+        if log_start >= last {
+            return Ok(false);
+        }
+        let before = self.evicted.clone();
+        LocalStart::move_to(self.dir, self.partition, log_start..last, before)?;
+        Ok(true)
+    }
+
+    fn evicted_at(&self, first_segment: Offset) -> Option<&LocalStart> {
+        let evicted = self.evicted.as_ref();
+        evicted.filter(|start| start.offset == first_segment)
+    }
+}

@@ -15,6 +15,7 @@ use super::hello::{Hello, Target};
 use super::local::{LocalEnd, PeerEvent, Sender};
 use super::refusal::{Refusal, RefusalCounts};
 use super::shard_stream::ShardStream;
+use super::tagged_fields::TaggedFields;
 use super::stream::{StreamEnd, read_frame, write_frame, write_verdict};
 use corelog_base::model::limits::SHORTAGE_RETRY_MS;
 use corelog_io::clock::Clock;
@@ -216,8 +217,8 @@ impl Acceptor {
         write_verdict(writer, Ok(incarnation)).await?;
         // An empty node has nothing long to say.
         let expected: &[_] = match hello.from.cluster {
-            Some(_) => &[FrameKind::Message, FrameKind::Piece],
-            None => &[FrameKind::Message],
+            Some(_) => &[FrameKind::Message, FrameKind::Fields, FrameKind::Piece],
+            None => &[FrameKind::Message, FrameKind::Fields],
         };
         let clock = Clock::system();
         let mut receipt_at = clock.monotonic();
@@ -227,6 +228,9 @@ impl Acceptor {
             hello.judge(&self.local.identity(), sender.source)?;
             if kind == FrameKind::Piece {
                 self.keep(unfinished, &body)?;
+            } else if kind == FrameKind::Fields {
+                // No message between controllers has a tag yet.
+                TaggedFields::decode(body)?;
             } else {
                 let mut whole = self.release(unfinished);
                 whole.extend_from_slice(&body);

@@ -12,6 +12,7 @@ use futures_lite::future;
 
 use super::frame::{FrameKind, HEADER_BYTES, Header, header_of};
 use super::stream::{SILENCE_MAX, StreamEnd};
+use super::tagged_fields::TaggedFields;
 use corelog_base::metrics::{Counter, ShardMetrics};
 use corelog_io::chunk::OpenChunk;
 use corelog_io::executor;
@@ -108,15 +109,29 @@ impl Flow {
 }
 
 impl Inflow {
-    /// The body of the next frame, which fits its checksum.
+    /// The body of the next message, which fits its checksum. Skips its tagged fields.
     pub async fn message(&mut self) -> Result<Vec<u8>, StreamEnd> {
+        Ok(self.message_with_fields().await?.0)
+    }
+
+    #[doc(hidden)]
+    pub async fn message_with_fields(&mut self) -> Result<(Vec<u8>, TaggedFields), StreamEnd> {
+        let (kind, body) = self.frame(&[FrameKind::Message, FrameKind::Fields]).await?;
+        if kind == FrameKind::Message {
+            return Ok((body, TaggedFields::default()));
+        }
+        let fields = TaggedFields::decode(body)?;
+        Ok((self.frame(&[FrameKind::Message]).await?.1, fields))
+    }
+
+    async fn frame(&mut self, expected: &[FrameKind]) -> Result<(FrameKind, Vec<u8>), StreamEnd> {
         let mut header = [0; HEADER_BYTES];
         self.fill(&mut header).await?;
-        let header = Header::parse(header, &[FrameKind::Message])?;
+        let header = Header::parse(header, expected)?;
         let mut body = vec![0; header.body_bytes()];
         self.fill(&mut body).await?;
         header.check(&body)?;
-        Ok(body)
+        Ok((header.kind(), body))
     }
 
     pub async fn fill(&mut self, mut out: &mut [u8]) -> Result<(), StreamEnd> {
@@ -173,9 +188,23 @@ impl Inflow {
 impl Outflow {
     /// Completes when the kernel has a frame with `message`, and the `batches` after it, which it takes from where they lie.
     pub async fn send(&mut self, message: &[u8], batches: &[Bytes]) -> Result<(), StreamEnd> {
-        let header = header_of(FrameKind::Message, message);
-        let parts = [&header[..], message]
-            .into_iter()
+        self.send_with_fields(message, &TaggedFields::default(), batches)
+            .await
+    }
+
+    #[doc(hidden)]
+    pub async fn send_with_fields(
+        &mut self,
+        message: &[u8],
+        fields: &TaggedFields,
+        batches: &[Bytes],
+    ) -> Result<(), StreamEnd> {
+        let (header, fields) = (header_of(FrameKind::Message, message), fields.as_bytes());
+        let fields_header = (!fields.is_empty()).then(|| header_of(FrameKind::Fields, fields));
+        let parts = fields_header
+            .iter()
+            .flat_map(|header| [&header[..], fields])
+            .chain([&header[..], message])
             .chain(batches.iter().map(|it| &it[..]));
         let mut parts: Vec<_> = parts.map(IoSlice::new).collect();
         self.metrics.count(

@@ -6,7 +6,8 @@
 //! ```
 //!
 //! The CRC (IEEE) covers the whole frame except the CRC field. The connecting node sends a `Hello` and receives a `Verdict`. It then sends
-//! messages, each as zero or more `Piece` frames followed by one `Message` frame. The accepting node periodically sends a `Receipt`.
+//! messages, each as zero or more `Piece` frames followed by one `Message` frame. A `Fields` frame may precede a message. The accepting
+//! node periodically sends a `Receipt`.
 
 use super::refusal::Refusal;
 use corelog_io::checksum_frame::checksum;
@@ -27,13 +28,15 @@ pub enum FrameKind {
     Piece = 3,
     Message = 4,
     Receipt = 5,
+    /// The tagged fields of the next message. Needs `ClusterLevel::Tiering`.
+    Fields = 6,
 }
 
 impl FrameKind {
     fn body_bytes_max(self) -> usize {
         match self {
             Self::Hello | Self::Verdict => GREETING_BYTES_MAX,
-            Self::Piece | Self::Message => PIECE_BYTES,
+            Self::Piece | Self::Message | Self::Fields => PIECE_BYTES,
             Self::Receipt => 0,
         }
     }

@@ -22,6 +22,7 @@ mod refusal;
 pub mod replication_message;
 mod shard_stream;
 mod stream;
+mod tagged_fields;
 pub mod transaction_message;
 mod transport;
 
@@ -38,4 +39,6 @@ pub use network::PeerNetwork;
 pub use refusal::{Refusal, RefusalCounts};
 pub use shard_stream::ShardStream;
 pub use stream::StreamEnd;
+#[doc(hidden)]
+pub use tagged_fields::{Tag, TaggedFields};
 pub use transport::PeerTransport;

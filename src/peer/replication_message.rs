@@ -2,14 +2,15 @@
 //! frame.
 //!
 //! ```text
-//! follower -> leader   | frame header | Report (rkyv)   |
+//! follower -> leader   | frame header | Report (rkyv)   |, after the tagged fields of a FollowerStatus that is not the default
 //! leader -> follower   | frame header | Delivery (rkyv) | the batches of its first item | of its second | ...
 //! ```
 //!
 //! The frame's checksum does not cover the batches, because each batch has its own CRC. The rkyv layout of these types is the wire format.
 
+use crate::tagged_fields::{Tag, TaggedFields};
 use corelog_base::model::{LeaderEpoch, Offset, PartitionIndex, TopicId, TopicPartition};
-use corelog_metadata::LogEnd;
+use corelog_metadata::{ClusterLevel, LogEnd};
 
 /// The most items in one message, so that the message fits into a frame. Further items go into the next message.
 pub const ITEMS_PER_MESSAGE_MAX: usize = 512;
@@ -36,8 +37,9 @@ pub struct Report {
 
 /// The state of the follower's shard, which every report carries.
 ///
-/// Each field that is not 0 travels as one more item at the end of the report: a `Cancel` for a partition that no topic has, with the value
-/// as the ticket's number. A leader of an earlier release that does not know an item finds nothing to cancel.
+/// From `ClusterLevel::Tiering` on it travels in tagged fields. Below that level, each field that is not 0 is one more item at the end of
+/// the report: a `Cancel` for a partition that no topic has, with the value as the ticket's number. A leader of an earlier release that does
+/// not know an item finds nothing to cancel.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FollowerStatus {
     /// Consumers read from follower replicas of this shard, so the shard wants each new high watermark at once.
@@ -50,6 +52,29 @@ const GUARD_LEVEL_INDEX: PartitionIndex = PartitionIndex(-1);
 const HAS_CONSUMERS_INDEX: PartitionIndex = PartitionIndex(-2);
 
 impl Report {
+    /// Adds `status` in the form that the nodes of a cluster at `level` understand, and returns the report's tagged fields.
+    #[doc(hidden)]
+    pub fn attach_status(&mut self, status: FollowerStatus, level: ClusterLevel) -> TaggedFields {
+        let mut fields = TaggedFields::default();
+        if level >= ClusterLevel::Tiering {
+            fields.push_number(Tag::HasConsumers, status.has_consumers.into());
+            fields.push_number(Tag::GuardLevel, status.guard_level);
+        } else {
+            self.push_status(status);
+        }
+        fields
+    }
+
+    /// Accepts both forms, because the follower may see a new cluster level before or after its leader.
+    #[doc(hidden)]
+    pub fn detach_status(&mut self, fields: &TaggedFields) -> FollowerStatus {
+        let of_items = self.pop_status();
+        FollowerStatus {
+            has_consumers: of_items.has_consumers || fields.number(Tag::HasConsumers) > 0,
+            guard_level: of_items.guard_level.max(fields.number(Tag::GuardLevel)),
+        }
+    }
+
     pub fn push_status(&mut self, status: FollowerStatus) {
         self.push_value(HAS_CONSUMERS_INDEX, status.has_consumers.into());
         self.push_value(GUARD_LEVEL_INDEX, status.guard_level);
@@ -154,6 +179,10 @@ pub enum Cut {
     StartOver(Offset),
     /// The leader can restore the follower's records from this offset on.
     Refill(Offset),
+    /// Like `StartOver`, but the remote store has the records below this offset, so the follower resets from there. Needs
+    /// `ClusterLevel::Tiering`.
+    #[doc(hidden)]
+    Evicted(Offset),
 }
 
 #[cfg(test)]
@@ -168,6 +197,27 @@ mod tests {
         assert!(
             (ITEMS_PER_MESSAGE_MAX + 2) * item_bytes + size_of::<ArchivedReport>() <= PIECE_BYTES
         );
+    }
+
+    #[test]
+    fn a_status_leaves_the_items_only_from_level_5_on() {
+        let status = FollowerStatus {
+            has_consumers: true,
+            guard_level: 2,
+        };
+        for (level, item_count) in [(ClusterLevel::DiskFaults, 2), (ClusterLevel::Tiering, 0)] {
+            let mut report = Report {
+                window_bytes: 0,
+                has_clients: false,
+                receipt_count: 0,
+                items: Vec::new(),
+            };
+            let fields = report.attach_status(status, level);
+            assert_eq!(report.items.len(), item_count);
+            assert_eq!(fields.as_bytes().is_empty(), item_count > 0);
+            assert_eq!(report.detach_status(&fields), status);
+            assert!(report.items.is_empty());
+        }
     }
 
     #[test]

@@ -69,6 +69,7 @@ pub struct ShardContext {
     lease: ShardLease,
     new_roles: Attention,
     reviews: Attention,
+    resets: Attention,
     memory: MemoryShare,
     budgets: SharedBudgets,
     continuing: ContinuingProducers,
@@ -116,6 +117,7 @@ impl ShardContext {
             lease: ShardLease::default(),
             new_roles: Attention::default(),
             reviews: Attention::default(),
+            resets: Attention::default(),
             retention_clock: RefCell::default(),
             send_turns: SendTurns::new(clock.clone()),
             follower_reads: FollowerReads::default(),
@@ -334,6 +336,11 @@ impl ShardContext {
     /// Those about which there may be something to ask of the controller.
     pub(super) fn reviews(&self) -> &Attention {
         &self.reviews
+    }
+
+    /// Those that may need the state at the end of their remote log.
+    pub(super) fn resets(&self) -> &Attention {
+        &self.resets
     }
 
     pub(super) fn files(&self) -> &OpenFiles {

@@ -17,6 +17,7 @@ use crate::memory_share::MemoryShare;
 use crate::parts::Parts;
 use crate::read::lookups::Lookups;
 use crate::replication::repair::scrubber::Scrubber;
+use crate::replication::resets::Resets;
 use crate::router::Router;
 use crate::sampler::serve_samples;
 use crate::send_turns::SendTurns;
@@ -83,6 +84,9 @@ impl Shard {
         executor::spawn_local(evict_on_demand(parts.context.clone())).detach();
         executor::spawn_background(parts.cleaner.clone().run()).detach();
         executor::spawn_local(parts.truncations.clone().run()).detach();
+        if let Some(resets) = Resets::new(&parts.context, &parts.table, &parts.intake, &parts.truncations) {
+            executor::spawn_local(resets.run()).detach();
+        }
         executor::spawn_local(parts.fetchers.clone().run()).detach();
         executor::spawn_local(parts.review.clone().run()).detach();
         executor::spawn_background(Scrubber::new(&parts.context, &parts.table).run()).detach();

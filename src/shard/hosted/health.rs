@@ -119,6 +119,10 @@ impl Health {
         self.is_being_cut.set(is_so);
     }
 
+    pub fn is_being_cut(&self) -> bool {
+        self.is_being_cut.get()
+    }
+
     /// Whether the follower is neither backing off nor being truncated.
     pub fn is_ready(&self, now: Monotonic) -> bool {
         !self.is_being_cut.get() && now >= self.rests_until.get()

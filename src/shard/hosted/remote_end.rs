@@ -26,6 +26,7 @@ pub struct ResetState {
     /// A leader has answered that it has evicted the records below this offset.
     leader_local_start: Cell<Offset>,
     awaited_since: Cell<Option<Monotonic>>,
+    has_failed: Cell<bool>,
     /// On a leader: nothing from this offset on is evicted before this time.
     held: Cell<(Offset, Monotonic)>,
 }
@@ -42,6 +43,11 @@ impl ResetState {
         now.since(since) < RESET_AWAITED
     }
 
+    /// Records a failed download.
+    pub fn is_first_failure(&self) -> bool {
+        !self.has_failed.replace(true)
+    }
+
     /// Does not extend an earlier hold, so that a follower that cannot reset does not fill the leader's disk.
     pub fn hold_eviction(&self, from: Offset, now: Monotonic) {
         if self.held_from(now).is_none() {
@@ -56,6 +62,12 @@ impl ResetState {
 }
 
 impl HostedPartition {
+    /// Whether the log's first records are not on this broker.
+    pub fn has_evicted(&self) -> bool {
+        let replica = self.replica.borrow();
+        replica.log().start() < replica.log().base()
+    }
+
     /// Whether the log cannot continue the remote log: it is shorter, has other records at its end, or has lost those that follow it.
     pub fn lacks_remote_end(&self, pointer: &RemotePointer, state: &Partition) -> bool {
         let replica = self.replica.borrow();

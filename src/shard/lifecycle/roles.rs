@@ -8,9 +8,11 @@ use crate::command::PartitionError;
 use crate::context::ShardContext;
 use crate::groups::host::GroupHost;
 use crate::hosted::partition::HostedPartition;
+use crate::hosted::remote_end::remote_log;
 use crate::hosted::replies::Replies;
 use crate::lifecycle::opening::{flush_message_count, log_settings};
 use crate::transactions::host::TransactionHost;
+use crate::upkeep::eviction;
 use crate::upkeep::retention::Retention;
 use crate::write::activity::Activity;
 use crate::write::syncer::Syncer;
@@ -82,7 +84,13 @@ impl Roles {
             .leader
             .filter(|_| !(state.is_replicated() && self.context.is_stopping()))
         {
-            Some(leader) if leader == self.context.me() => self.lead(partition, state),
+            Some(leader) if leader == self.context.me() => {
+                if self.must_reset(partition, state) {
+                    self.resign(partition, &PartitionError::NotLeader);
+                } else {
+                    self.lead(partition, state);
+                }
+            }
             // Following an unverified leader could truncate the only intact logs.
             Some(leader) if state.is_replicated() && !state.has_unverified_leader() => {
                 self.follow(partition, Follower::new(leader, state.leader_epoch))
@@ -98,9 +106,22 @@ impl Roles {
             self.retention.take_over_start(partition, state.log_start);
         }
         self.retention.restore_start(partition, state);
+        eviction::drop_unstored_prefix(partition, &self.context, &self.retention);
         if partition.is_behind() {
             self.activity.mark_active(partition);
         }
+    }
+
+    /// A log that lacks records of the remote store would give their offsets to other records.
+    fn must_reset(&self, partition: &HostedPartition, state: &Partition) -> bool {
+        let pointer = remote_log(&self.context.newest_image(), partition.partition);
+        let Some(pointer) = pointer.filter(|_| partition.leader_epoch() != Ok(state.leader_epoch))
+        else {
+            return false;
+        };
+        // A log that has those records may still lack the markers of their transactions.
+        self.context.resets().call(partition.partition);
+        partition.lacks_remote_end(&pointer, state)
     }
 
     fn follow(&self, partition: &Rc<HostedPartition>, role: Follower) {

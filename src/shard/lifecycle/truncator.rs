@@ -25,6 +25,8 @@ use crate::write::journal::Journal;
 use corelog_base::metrics::Counter;
 use corelog_base::model::Offset;
 use corelog_io::turns::Turn;
+use corelog_partition::replication::divergence;
+use corelog_storage::local_start::LocalStart;
 use corelog_storage::recovery::truncation;
 use corelog_storage::recovery::truncation::{Removed, TruncationError, TruncationRules};
 
@@ -146,6 +148,49 @@ impl Truncator {
             truncation::start_over(dir, id, at)
         })
         .await
+    }
+
+    /// Like `truncate_to` at the local start offset, but reads nothing of the segments.
+    pub async fn remove_local_records(
+        &self,
+        partition: &Rc<HostedPartition>,
+        _turn: &Turn,
+    ) -> Result<Offset, NotTruncated> {
+        let (id, start) = (partition.partition, partition.replica.borrow().log().start());
+        self.cut(partition, Offset::ZERO, move |dir| {
+            truncation::remove_local_records(dir, id, start)
+        })
+        .await
+    }
+
+    /// Replaces the log with `start`, the state at the end of the remote log. Segments with committed records that the store lacks are set
+    /// aside.
+    pub async fn reset(
+        &self,
+        partition: &Rc<HostedPartition>,
+        start: LocalStart,
+        _turn: &Turn,
+    ) -> Result<Offset, NotTruncated> {
+        let set_aside_from = {
+            let replica = partition.replica.borrow();
+            let (log, end) = (replica.log(), replica.log_end());
+            let is_stored = divergence::contains(&start.epochs, start.log_start..start.offset, end);
+            let committed = log.local_start()..replica.high_watermark();
+            (!is_stored && !committed.is_empty()).then(|| log.base())
+        };
+        let reset = self.cut(partition, start.log_start, move |dir| {
+            if let Some(from) = set_aside_from {
+                truncation::set_segments_aside(dir, from)?;
+            }
+            truncation::reset(dir, &start)
+        });
+        let end = reset.await?;
+        if let Some(reopened) = self.table.get(partition.partition) {
+            reopened.health.forget_damage_below(end);
+        }
+        self.context.metrics().count(Counter::RemoteResets, 1);
+        tracing::info!(topic = %partition.topic, partition = %partition.partition.partition, %end, "reset a log to the end of the remote log");
+        Ok(end)
     }
 
     /// `cut_files` raises the log's start to `start` at most.

@@ -51,6 +51,9 @@ pub async fn read(
     {
         return Ok(made);
     }
+    if from < partition.replica.borrow().log().base() && partition.has_evicted() {
+        return Err(Unreadable::Gone);
+    }
     let start = partition.replica.borrow().log().start();
     if from < start {
         partition
@@ -76,7 +79,7 @@ pub async fn read_or_give_up(
     }
     let (again, end) = read_stored(context, partition, from, max_bytes).await?;
     let replica = partition.replica.borrow();
-    let (start, epochs) = (replica.log().start(), replica.log().epochs());
+    let (start, epochs) = (replica.log().local_start(), replica.log().epochs());
     let is_lost = from >= start
         && Gapless::of(&again, from, end, epochs).is_none()
         && !partition.report_damage(from, context);

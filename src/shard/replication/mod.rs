@@ -8,6 +8,7 @@
 //! repair     finds damaged replicas, and checks that the leader can restore them
 //! leader     the connections from followers: sends batches and counts acknowledgements
 //! follower   the connections to leaders: subscribes, appends, acknowledges and truncates
+//! resets     replaces a log that lacks the end of the remote log with the state in the store
 //! isr        ISR changes, leadership transfers and elections, as requests to the controller
 //! ```
 //!
@@ -17,8 +18,10 @@
 //! After a crash: no state here survives. A follower subscribes again from the end of its log.
 
 mod backlog;
+mod decided_transactions;
 pub(super) mod follower;
 pub(super) mod isr;
 pub(super) mod leader;
 pub(super) mod repair;
+pub(super) mod resets;
 mod throttle;

@@ -47,6 +47,29 @@ pub fn evictable_end(partition: &HostedPartition, context: &ShardContext) -> Off
     held_from.map_or(end, |held_from| held_from.min(end))
 }
 
+/// Has a leader raise the log start offset to its local start offset, if the store does not have all the records in between. That happens
+/// when tiered storage is switched off, and again if a replica that has evicted more becomes leader.
+pub fn drop_unstored_prefix(
+    partition: &Rc<HostedPartition>,
+    context: &ShardContext,
+    retention: &Rc<Retention>,
+) {
+    if !partition.has_evicted() || partition.leader_epoch().is_err() {
+        return;
+    }
+    let local_start = partition.replica.borrow().log().local_start();
+    let pointer = remote_log(&context.newest_image(), partition.partition);
+    if pointer.is_some_and(|pointer| local_start <= pointer.end) {
+        return;
+    }
+    if partition.replication.is_replicated() {
+        partition.replication.want_start(local_start);
+        context.reviews().call(partition.partition);
+    } else {
+        retention.take_over_start(partition, local_start);
+    }
+}
+
 impl Evictor {
     pub fn new(
         context: &Rc<ShardContext>,
@@ -95,6 +118,7 @@ impl Evictor {
         partition.checkpoints.on_removed(size_bytes);
         let has_forgotten = partition.replica.borrow_mut().forget_deleted_transactions();
         partition.changes.notify();
+        drop_unstored_prefix(partition, context, &self.retention);
         self.retention.delete_files(partition, &evicted).await;
         if has_forgotten {
             // This removes their `.txnindex` files. If it fails, the next checkpoint does.

@@ -239,11 +239,12 @@ impl ReplicaFetcher {
                 continue;
             };
             let now = context.clock().monotonic();
-            report.push_status(FollowerStatus {
+            let status = FollowerStatus {
                 has_consumers: context.follower_reads().are_recent(now),
                 guard_level: context.log_dir().guard().room_to_begin_leading(now) as u64,
-            });
-            outflow.send(&archive::encode(&report), &[]).await?;
+            };
+            let fields = report.attach_status(status, context.newest_image().level());
+            outflow.send_with_fields(&archive::encode(&report), &fields, &[]).await?;
         }
         Err(StreamEnd::Closed)
     }
@@ -274,7 +275,9 @@ impl ReplicaFetcher {
     }
 
     fn subscribe(&self, partition: Rc<HostedPartition>) -> Option<Subscription> {
-        if !subscription::is_ready(&partition, &self.context) {
+        if !subscription::is_ready(&partition, &self.context)
+            || subscription::awaits_reset(&partition, &self.context)
+        {
             return None;
         }
         if Planted::TruncateToHighWatermark.is_here() {

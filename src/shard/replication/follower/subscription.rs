@@ -60,6 +60,15 @@ pub fn is_ready(partition: &HostedPartition, context: &ShardContext) -> bool {
         && partition.parked.first_extent().is_none()
 }
 
+/// Asks for a reset if the follower wants one. Returns whether the follower waits for it, instead of copying what the store has.
+pub fn awaits_reset(partition: &HostedPartition, context: &ShardContext) -> bool {
+    let wanted = partition.wanted_reset(&context.newest_image(), context.me());
+    wanted.is_some() && {
+        context.resets().call(partition.partition);
+        partition.reset.is_awaited(context.clock().monotonic())
+    }
+}
+
 fn process_of(leader: NodeId, context: &ShardContext) -> LeaderProcess {
     let image = context.newest_image();
     (

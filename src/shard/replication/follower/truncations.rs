@@ -1,5 +1,5 @@
 //! Truncates follower logs to remove records that the leader does not have, and records that are damaged. Each follower subscribes again
-//! after its log has been reopened.
+//! after its log has been reopened. Resets share the queue, also those of replicas that are about to lead.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -17,6 +17,7 @@ use corelog_io::turns::Turn;
 use corelog_metadata::Partition;
 use corelog_partition::replication::divergence;
 use corelog_peer::replication_message::{Cut, Span};
+use corelog_storage::local_start::LocalStart;
 use corelog_storage::recovery::truncation::TruncationError;
 
 /// The maximum number of concurrent truncations. A failover may cause many truncations, and each waits for about a dozen syncs.
@@ -40,7 +41,6 @@ struct Order {
 }
 
 /// What remains of the log after the truncation.
-#[derive(Clone, Copy)]
 enum Left {
     Below(Offset),
     /// The leader has read its log from `verified_from` on.
@@ -51,6 +51,10 @@ enum Left {
     NothingAt(Offset),
     /// Like `Below`, or nothing with `None`. The rest may be committed, and is set aside.
     BelowSetAside(Option<Offset>),
+    /// What the log knows of its evicted records.
+    Evicted,
+    /// The state from the remote store.
+    Reset(Box<LocalStart>),
 }
 
 impl Truncations {
@@ -78,7 +82,7 @@ impl Truncations {
             match cut {
                 Cut::Diverged(common) => {
                     let end = replica.log_end();
-                    let to = divergence::cut_at(log.epochs(), log.start()..end.offset, common);
+                    let to = divergence::cut_at(log.epochs(), log.local_start()..end.offset, common);
                     // After a crash the high watermark lags, so it does not show all committed records.
                     let image = self.context.newest_image();
                     let state = image.partition(partition.partition);
@@ -95,11 +99,20 @@ impl Truncations {
                     let damage = partition.health.damage();
                     let damaged_from = damage.map(|damage| segment_of(partition, damage.from));
                     match verified_from.max(damaged_from.unwrap_or(verified_from)) {
-                        to if to > log.start() => Left::BelowDamage { to, verified_from },
+                        to if to > log.local_start() => Left::BelowDamage { to, verified_from },
+                        _ if partition.has_evicted() => Left::Evicted,
                         _ => Left::NothingAt(Offset::ZERO),
                     }
                 }
                 Cut::StartOver(at) => Left::NothingAt(at.max(Offset::ZERO)),
+                Cut::Evicted(local_start) if log.end().offset < local_start => {
+                    // The follower subscribes again after a back-off, in case the leader changes before the store answers.
+                    let now = self.context.clock().monotonic();
+                    partition.health.on_setback(false, now);
+                    partition.reset.on_leader_evicted(local_start);
+                    return self.context.resets().call(partition.partition);
+                }
+                Cut::Evicted(_) => Left::NothingAt(Offset::ZERO),
             },
         );
     }
@@ -123,15 +136,35 @@ impl Truncations {
         if let Some(role) = partition.follower()
             && partition.health.is_ready(self.context.clock().monotonic())
         {
-            partition.parked.drop_copied();
-            partition.health.set_being_cut(true);
-            self.waiting.borrow_mut().push_back(Order {
-                partition: partition.clone(),
-                epoch: role.epoch(),
-                left,
-            });
-            self.came.raise();
+            self.push(partition, role.epoch(), left);
         }
+    }
+
+    /// Replaces the log of a replica that does not lead with `start`.
+    pub fn reset(&self, partition: &Rc<HostedPartition>, start: LocalStart) {
+        if let Some(epoch) = self.newest_epoch(partition) {
+            // The setback ends the subscription.
+            let now = self.context.clock().monotonic();
+            partition.health.on_setback(false, now);
+            partition.streams.call();
+            self.push(partition, epoch, Left::Reset(Box::new(start)));
+        }
+    }
+
+    fn newest_epoch(&self, partition: &HostedPartition) -> Option<LeaderEpoch> {
+        let image = self.context.newest_image();
+        Some(image.partition(partition.partition)?.leader_epoch)
+    }
+
+    fn push(&self, partition: &Rc<HostedPartition>, epoch: LeaderEpoch, left: Left) {
+        partition.parked.drop_copied();
+        partition.health.set_being_cut(true);
+        self.waiting.borrow_mut().push_back(Order {
+            partition: partition.clone(),
+            epoch,
+            left,
+        });
+        self.came.raise();
     }
 
     /// Runs as long as the shard does.
@@ -161,7 +194,16 @@ impl Truncations {
         }: Order,
         turn: Rc<Turn>,
     ) {
-        let is_wanted = || partition.follower().is_some_and(|it| it.epoch() == epoch);
+        let is_reset = matches!(left, Left::Reset(_));
+        let is_wanted = || {
+            if is_reset {
+                let (image, me) = (self.context.newest_image(), self.context.me());
+                self.newest_epoch(&partition) == Some(epoch)
+                    && partition.wanted_reset(&image, me).is_some()
+            } else {
+                partition.follower().is_some_and(|it| it.epoch() == epoch)
+            }
+        };
         if is_wanted() {
             let cut = match left {
                 Left::Below(to) => self.truncator.truncate_to(&partition, to, &turn).await,
@@ -174,6 +216,8 @@ impl Truncations {
                     self.truncator.set_aside_from(&partition, to, &turn).await
                 }
                 Left::NothingAt(at) => self.truncator.start_over(&partition, at, &turn).await,
+                Left::Evicted => self.truncator.remove_local_records(&partition, &turn).await,
+                Left::Reset(start) => self.truncator.reset(&partition, *start, &turn).await,
             };
             let is_open_anew = self
                 .table
@@ -194,7 +238,7 @@ impl Truncations {
         let damaged_from = match why {
             NotTruncated::Refused(_) | NotTruncated::Failed(TruncationError::File(_)) => return,
             NotTruncated::Failed(TruncationError::Damaged { from, .. }) => *from,
-            NotTruncated::Failed(_) => open.replica.borrow().log().start(),
+            NotTruncated::Failed(_) => open.replica.borrow().log().local_start(),
         };
         open.report_damage(damaged_from, &self.context);
     }

@@ -117,7 +117,8 @@ impl IsrReview {
                 // record.
                 let start = partition.replica.borrow().log().start();
                 if start <= state.log_start {
-                    partition.health.forget_damage_below(start);
+                    let local_start = partition.replica.borrow().log().local_start();
+                    partition.health.forget_damage_below(local_start);
                 }
                 let wish = match state.leader {
                     None => self.leaderless.wish(

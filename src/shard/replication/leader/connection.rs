@@ -21,7 +21,7 @@ use corelog_partition::replication::liveness::Liveness;
 use corelog_partition::replication::send_state::NeverSent;
 use corelog_partition::replication::window::Lane;
 use corelog_peer::replication_message::{FromFollower, Report, Ticket};
-use corelog_peer::{Flow, Identity, Inflow, Outflow, Refusal, StreamEnd, UntilEnd};
+use corelog_peer::{Flow, Identity, Inflow, Outflow, Refusal, StreamEnd, TaggedFields, UntilEnd};
 
 pub struct FollowerConnection {
     context: Rc<ShardContext>,
@@ -84,15 +84,15 @@ impl FollowerConnection {
 
     async fn receive(self: Rc<Self>, mut inflow: Inflow) -> UntilEnd {
         loop {
-            let report = archive::decode(&inflow.message().await?).map_err(Refusal::body)?;
-            self.take_report(report)?;
+            let (message, fields) = inflow.message_with_fields().await?;
+            self.take_report(archive::decode(&message).map_err(Refusal::body)?, &fields)?;
             executor::yield_if_needed().await;
         }
     }
 
-    fn take_report(&self, mut report: Report) -> Result<(), Refusal> {
+    fn take_report(&self, mut report: Report, fields: &TaggedFields) -> Result<(), Refusal> {
         let (subscriptions, now) = (&self.subscriptions, self.context.clock().monotonic());
-        let status = report.pop_status();
+        let status = report.detach_status(fields);
         subscriptions.set_room(Room::of_level(status.guard_level));
         self.has_consumers.set(status.has_consumers);
         subscriptions.sender().on_report(&report, now);

@@ -17,6 +17,7 @@ use crate::attention::Attention;
 use crate::context::ShardContext;
 use crate::disk_guard::Room;
 use crate::hosted::partition::HostedReplica;
+use crate::hosted::remote_end::remote_log;
 use crate::hosted::replies::Replies;
 use crate::hosted::table::PartitionTable;
 use crate::replication::backlog;
@@ -218,7 +219,18 @@ impl Subscriptions {
     }
 
     /// Ends the subscription, and tells the follower to truncate its log.
-    pub fn send_cut(&self, ticket: Ticket, cut: Cut) {
+    pub fn send_cut(&self, ticket: Ticket, mut cut: Cut) {
+        // A follower that started over there would take the evicted records for deleted ones.
+        if let Cut::StartOver(local_start) = cut
+            && let Some(partition) = self.table.get(ticket.partition)
+            && partition.has_evicted()
+        {
+            cut = Cut::Evicted(local_start);
+            if let Some(pointer) = remote_log(&self.context.newest_image(), ticket.partition) {
+                let now = self.context.clock().monotonic();
+                partition.reset.hold_eviction(pointer.end, now);
+            }
+        }
         self.cancel(ticket.partition);
         self.sender().push_cut(ticket, cut);
         self.due.wake();

@@ -171,7 +171,7 @@ fn report(
         receipt_count,
         items: item.map(|item| (ticket, item)).into_iter().collect(),
     };
-    connection.take_report(report).unwrap();
+    connection.take_report(report, &TaggedFields::default()).unwrap();
 }
 
 #[test]
@@ -326,11 +326,12 @@ fn the_high_watermark_waits_for_a_heartbeat_unless_the_follower_has_consumers() 
                 receipt_count: 0,
                 items: Vec::new(),
             };
-            status_only.push_status(FollowerStatus {
+            let status = FollowerStatus {
                 has_consumers,
                 guard_level: 0,
-            });
-            connection.take_report(status_only).unwrap();
+            };
+            let fields = status_only.attach_status(status, corelog_metadata::ClusterLevel::NEWEST);
+            connection.take_report(status_only, &fields).unwrap();
             if !has_consumers {
                 assert_eq!(sent_high_watermark(), None);
                 connection.on_heartbeat();

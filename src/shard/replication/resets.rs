@@ -1,0 +1,216 @@
+//! Resets replicas to the end of the remote log. `hosted::remote_end` says which replicas want that.
+//!
+//! ```text
+//! download the log start offset, the epochs and the producer snapshot, without holding any lock
+//!   -> if the reset is still wanted, a truncation replaces the log with that state
+//!     -> the log is reopened: a follower subscribes at the remote end, and a leader begins to lead
+//! ```
+//!
+//! Whatever fails is tried again in the next round.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::time::Duration;
+
+use rustc_hash::FxHashSet;
+
+use crate::context::ShardContext;
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::remote_end::remote_log;
+use crate::hosted::table::PartitionTable;
+use crate::replication::decided_transactions;
+use crate::replication::follower::truncations::Truncations;
+use crate::write::intake::Intake;
+use corelog_base::model::{Offset, TopicPartition};
+use corelog_io::event::Signal;
+use corelog_io::executor;
+use corelog_metadata::RemotePointer;
+use corelog_storage::local_start::LocalStart;
+use corelog_storage::producers::producer_snapshot::{self, SnapshotDamage};
+use corelog_storage::producers::producer_state::ProducerState;
+use corelog_tiering::{Manifest, ObjectId, SegmentEntry, Store, StoreError};
+
+const ROUND: Duration = Duration::from_secs(1);
+
+/// Further partitions wait in the queue, which holds each of them once.
+const DOWNLOADS_AT_ONCE_MAX: usize = 16;
+
+#[derive(Debug, thiserror::Error)]
+enum ResetError {
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    #[error("the producer snapshot in {object} is damaged: {damage}")]
+    Producers {
+        object: String,
+        damage: SnapshotDamage,
+    },
+    #[error("manifest {manifest} has no segment that ends at offset {end}, as the metadata says")]
+    OtherEnd { manifest: ObjectId, end: Offset },
+}
+
+pub struct Resets {
+    context: Rc<ShardContext>,
+    table: Rc<PartitionTable>,
+    intake: Rc<Intake>,
+    truncations: Rc<Truncations>,
+    store: Store,
+    running: RefCell<FxHashSet<TopicPartition>>,
+    finished: Signal,
+}
+
+impl Resets {
+    /// `None` if the broker has no remote store.
+    pub fn new(
+        context: &Rc<ShardContext>,
+        table: &Rc<PartitionTable>,
+        intake: &Rc<Intake>,
+        truncations: &Rc<Truncations>,
+    ) -> Option<Rc<Self>> {
+        Some(Rc::new(Self {
+            store: context.store()?.clone(),
+            context: context.clone(),
+            table: table.clone(),
+            intake: intake.clone(),
+            truncations: truncations.clone(),
+            running: RefCell::default(),
+            finished: Signal::new(),
+        }))
+    }
+
+    /// Runs as long as the shard does.
+    pub async fn run(self: Rc<Self>) {
+        executor::spawn_background(self.clone().go_rounds()).detach();
+        loop {
+            while self.running.borrow().len() >= DOWNLOADS_AT_ONCE_MAX {
+                self.finished.wait().await;
+            }
+            let id = self.context.resets().next().await;
+            if let Some(partition) = self.table.get(id)
+                && self.has_work(&partition)
+                && self.running.borrow_mut().insert(id)
+            {
+                executor::spawn_local(self.clone().attempt(partition)).detach();
+            }
+            executor::yield_if_needed().await;
+        }
+    }
+
+    async fn go_rounds(self: Rc<Self>) {
+        loop {
+            executor::sleep(ROUND).await;
+            for partition in self.table.all() {
+                if partition.config.get().tiering.is_enabled && self.has_work(&partition) {
+                    self.context.resets().call(partition.partition);
+                }
+                executor::yield_if_needed().await;
+            }
+        }
+    }
+
+    fn has_work(&self, partition: &HostedPartition) -> bool {
+        let pointer = remote_log(&self.context.newest_image(), partition.partition);
+        pointer.is_some_and(|pointer| {
+            self.wanted_reset(partition).is_some()
+                || !decided_transactions::of(partition, pointer.end).is_empty()
+        })
+    }
+
+    fn wanted_reset(&self, partition: &HostedPartition) -> Option<RemotePointer> {
+        let is_possible = !self.context.is_stopping() && !partition.health.is_being_cut();
+        let wanted = partition.wanted_reset(&self.context.newest_image(), self.context.me());
+        wanted.filter(|_| is_possible)
+    }
+
+    async fn attempt(self: Rc<Self>, partition: Rc<HostedPartition>) {
+        let id = partition.partition;
+        let pointer = || remote_log(&self.context.newest_image(), id);
+        if let Some(tried) = pointer()
+            && let Err(error) = self.work(&partition, tried).await
+        {
+            if pointer() != Some(tried) {
+                // A later commit may have deleted the objects.
+                self.context.resets().call(id);
+            } else if partition.reset.is_first_failure() {
+                let is_leader = partition.follower().is_none();
+                tracing::warn!(topic = %partition.topic, partition = %id.partition, is_leader, %error, "cannot load the state at the end of the remote log; retrying");
+            }
+        }
+        self.running.borrow_mut().remove(&id);
+        self.finished.raise();
+    }
+
+    async fn work(
+        &self,
+        partition: &Rc<HostedPartition>,
+        pointer: RemotePointer,
+    ) -> Result<(), ResetError> {
+        let location = self.context.store_location(partition.partition);
+        let id = ObjectId {
+            epoch: pointer.manifest.epoch,
+            sequence: pointer.manifest.sequence,
+            nonce: pointer.manifest.nonce,
+        };
+        let manifest = self.store.read_manifest(location, id).await?;
+        let last = manifest.last_segment().copied();
+        let last = last.filter(|last| last.span.end == pointer.end);
+        let last = last.ok_or(ResetError::OtherEnd {
+            manifest: id,
+            end: pointer.end,
+        })?;
+        if partition.leader_epoch().is_ok() {
+            let index = self.store.read_index(location, &last).await?;
+            let aborted = index.aborted(pointer.end.plus(-1)..pointer.end);
+            decided_transactions::end(partition, pointer.end, &aborted, &self.context, &self.intake)
+                .await;
+            return Ok(());
+        }
+        let start = self.local_start(partition, manifest, &last).await?;
+        // A follower may have copied the records meanwhile. Only the leader changes the pointer, unless tiered storage is switched off.
+        let is_short = partition.replica.borrow().log().end().offset < start.offset;
+        if self
+            .wanted_reset(partition)
+            .is_some_and(|wanted| is_short || wanted == pointer)
+        {
+            self.truncations.reset(partition, start);
+        }
+        Ok(())
+    }
+
+    async fn local_start(
+        &self,
+        partition: &HostedPartition,
+        manifest: Manifest,
+        last: &SegmentEntry,
+    ) -> Result<LocalStart, ResetError> {
+        let (location, offset) = (
+            self.context.store_location(partition.partition),
+            last.span.end,
+        );
+        // A restored topic has no producers.
+        let mut producers = producer_snapshot::encode(&ProducerState::default(), offset);
+        if last.producers_bytes > 0 {
+            producers = self.store.read_producers(location, last).await?.to_vec();
+        }
+        if let Err(damage) = producer_snapshot::decode(&producers, offset, 0) {
+            let object = self.store.url_of(&location.key(last.index()));
+            return Err(ResetError::Producers { object, damage });
+        }
+        let mut log_start = manifest.log_start.max(manifest.start());
+        if !partition.replication.is_replicated() {
+            // Only its checkpoint may know of the last deletion.
+            log_start = log_start.max(partition.replica.borrow().log().start());
+        }
+        let mut epochs = manifest.epochs;
+        epochs.truncate_from_end(offset);
+        Ok(LocalStart {
+            partition: partition.partition,
+            log_start: log_start.min(offset),
+            offset,
+            epochs,
+            producers,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests;

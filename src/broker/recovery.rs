@@ -90,7 +90,8 @@ pub fn recover_all(
                 .partitions_from(0)
                 .filter(|(_, it)| it.replicas.contains(&config.node_id))
                 .map(|(partition, _)| {
-                    PartitionToOpen::at_start(topic, partition, config.node_id, created).with_remote_log(image)
+                    PartitionToOpen::at_start(topic, partition, config.node_id, created)
+                        .with_remote_log(image)
                 })
         })
         .collect();

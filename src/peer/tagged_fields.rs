@@ -51,7 +51,8 @@ impl TaggedFields {
     /// 0 if the field is absent. Bytes after the eighth are left to later releases.
     pub fn number(&self, tag: Tag) -> u64 {
         let mut rest = &self.0[..];
-        let found = std::iter::from_fn(|| take_field(&mut rest)).find(|field| field.0 == tag as u16);
+        let found =
+            std::iter::from_fn(|| take_field(&mut rest)).find(|field| field.0 == tag as u16);
         let value = found.map_or(&[][..], |(_, value)| value);
         let bytes = value.iter().take(size_of::<u64>()).rev();
         bytes.fold(0, |number, byte| number << 8 | u64::from(*byte))

@@ -84,7 +84,12 @@ impl Shard {
         executor::spawn_local(evict_on_demand(parts.context.clone())).detach();
         executor::spawn_background(parts.cleaner.clone().run()).detach();
         executor::spawn_local(parts.truncations.clone().run()).detach();
-        if let Some(resets) = Resets::new(&parts.context, &parts.table, &parts.intake, &parts.truncations) {
+        if let Some(resets) = Resets::new(
+            &parts.context,
+            &parts.table,
+            &parts.intake,
+            &parts.truncations,
+        ) {
             executor::spawn_local(resets.run()).detach();
         }
         executor::spawn_local(parts.fetchers.clone().run()).detach();

@@ -44,6 +44,7 @@ use corelog_storage::checkpoint::PartitionCheckpoint;
 use corelog_storage::directory::partition_directory::PartitionDirectory;
 use corelog_storage::journal::rings;
 use corelog_storage::journal::stored::StoredJournal;
+use corelog_tiering::SimulatedStore;
 
 const DATA: &str = "/data";
 
@@ -52,6 +53,7 @@ type Settings<'a> = &'a [(&'a str, &'a str)];
 pub struct TestShard {
     pub parts: Rc<Parts>,
     pub disk: TestDisk,
+    pub store: SimulatedStore,
     pub figures: Arc<ShardFigures>,
     /// The last update that the shard was sent.
     sent: RefCell<(MetadataVersion, Arc<MetadataImage>)>,
@@ -70,12 +72,19 @@ impl TestShard {
     pub fn run(test: impl AsyncFnOnce(Self) + Copy + 'static) {
         run_alone(async move |disk| {
             dir::create_dir_all(Path::new(DATA)).unwrap();
-            test(Self::start(disk, Arc::new(MetadataImage::new(ClusterId::from_bits(1)))).await)
-                .await;
+            test(
+                Self::start(
+                    disk,
+                    SimulatedStore::new(1),
+                    Arc::new(MetadataImage::new(ClusterId::from_bits(1))),
+                )
+                .await,
+            )
+            .await;
         });
     }
 
-    async fn start(disk: TestDisk, image: Arc<MetadataImage>) -> Self {
+    async fn start(disk: TestDisk, store: SimulatedStore, image: Arc<MetadataImage>) -> Self {
         let syncfs_count = Self::SYNCFS_PARTITION_COUNT.to_string();
         let settings = [
             ("node.id", "1"),
@@ -128,7 +137,7 @@ impl TestShard {
             },
             open_files_max: 32,
         };
-        let parts = Parts::new(setup, SharedBudgets::default());
+        let parts = Parts::new(setup, SharedBudgets::with_store(Some(store.connect())));
         for id in recovered {
             parts
                 .table
@@ -141,6 +150,7 @@ impl TestShard {
             reclaimer: executor::spawn_local(parts.reclaimer.clone().unwrap().run()),
             parts,
             disk,
+            store,
             figures: metrics.shards()[0].clone(),
             sent: RefCell::new((MetadataVersion::default(), image)),
         }
@@ -155,7 +165,7 @@ impl TestShard {
     /// Starts another on the same directory, without a stop. This one must have nothing in flight.
     pub async fn restart_after_kill(self) -> Self {
         drop(self.reclaimer);
-        Self::start(self.disk, self.parts.context.image()).await
+        Self::start(self.disk, self.store, self.parts.context.image()).await
     }
 
     /// Lets virtual time pass.

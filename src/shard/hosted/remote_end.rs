@@ -72,6 +72,9 @@ impl HostedPartition {
     pub fn lacks_remote_end(&self, pointer: &RemotePointer, state: &Partition) -> bool {
         let replica = self.replica.borrow();
         let log = replica.log();
+        if pointer.is_empty() {
+            return log.end().offset < pointer.start;
+        }
         if log.end().offset < pointer.end {
             return true;
         }
@@ -92,7 +95,7 @@ impl HostedPartition {
     /// The pointer to which the replica on `me` should reset. A follower resets if its leader cannot send the next records, or if the reset
     /// skips more bytes than it discards.
     pub fn wanted_reset(&self, image: &MetadataImage, me: NodeId) -> Option<RemotePointer> {
-        let pointer = remote_log(image, self.partition)?;
+        let pointer = *image.remote_pointer(self.partition)?;
         let state = image.partition(self.partition)?;
         self.check_usable().ok()?;
         if state.leader == Some(me) {
@@ -107,6 +110,7 @@ impl HostedPartition {
         let leader_start = self.reset.leader_local_start.get();
         let is_left_behind = end < leader_start && leader_start <= pointer.end;
         let is_wanted = replica.follower().is_some()
+            && !pointer.is_empty()
             && self.health.damage().is_none()
             && end.max(state.log_start) < pointer.end
             && (is_left_behind || skipped_bytes > replica.log().size_bytes() as f64);

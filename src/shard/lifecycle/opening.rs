@@ -269,7 +269,12 @@ impl PartitionToOpen {
         let replayed_bytes = journal.replay_into(self.replay_target(&directory))?;
         Reached::JournalReplayed.count_if(replayed_bytes > 0);
         if let Some(remote) = self.remote.clone() {
-            cover_lost_prefix(&directory, *partition, remote, !self.state().is_replicated())?;
+            cover_lost_prefix(
+                &directory,
+                *partition,
+                remote,
+                !self.state().is_replicated(),
+            )?;
         }
         let mut recovered = if self.state().is_replicated() {
             recover(&directory, *partition, &rules)?

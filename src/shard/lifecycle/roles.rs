@@ -8,7 +8,6 @@ use crate::command::PartitionError;
 use crate::context::ShardContext;
 use crate::groups::host::GroupHost;
 use crate::hosted::partition::HostedPartition;
-use crate::hosted::remote_end::remote_log;
 use crate::hosted::replies::Replies;
 use crate::lifecycle::opening::{flush_message_count, log_settings};
 use crate::transactions::host::TransactionHost;
@@ -114,14 +113,15 @@ impl Roles {
 
     /// A log that lacks records of the remote store would give their offsets to other records.
     fn must_reset(&self, partition: &HostedPartition, state: &Partition) -> bool {
-        let pointer = remote_log(&self.context.newest_image(), partition.partition);
+        let image = self.context.newest_image();
+        let pointer = image.remote_pointer(partition.partition);
         let Some(pointer) = pointer.filter(|_| partition.leader_epoch() != Ok(state.leader_epoch))
         else {
             return false;
         };
         // A log that has those records may still lack the markers of their transactions.
         self.context.resets().call(partition.partition);
-        partition.lacks_remote_end(&pointer, state)
+        partition.lacks_remote_end(pointer, state)
     }
 
     fn follow(&self, partition: &Rc<HostedPartition>, role: Follower) {

@@ -23,8 +23,9 @@ use crate::lifecycle::opening::PartitionToOpen;
 use crate::write::checkpointer::Checkpointer;
 use crate::write::journal::Journal;
 use corelog_base::metrics::Counter;
-use corelog_base::model::Offset;
+use corelog_base::model::{LeaderEpoch, Offset};
 use corelog_io::turns::Turn;
+use corelog_metadata::LogEnd;
 use corelog_partition::replication::divergence;
 use corelog_storage::local_start::LocalStart;
 use corelog_storage::recovery::truncation;
@@ -156,7 +157,10 @@ impl Truncator {
         partition: &Rc<HostedPartition>,
         _turn: &Turn,
     ) -> Result<Offset, NotTruncated> {
-        let (id, start) = (partition.partition, partition.replica.borrow().log().start());
+        let (id, start) = (
+            partition.partition,
+            partition.replica.borrow().log().start(),
+        );
         self.cut(partition, Offset::ZERO, move |dir| {
             truncation::remove_local_records(dir, id, start)
         })
@@ -171,13 +175,7 @@ impl Truncator {
         start: LocalStart,
         _turn: &Turn,
     ) -> Result<Offset, NotTruncated> {
-        let set_aside_from = {
-            let replica = partition.replica.borrow();
-            let (log, end) = (replica.log(), replica.log_end());
-            let is_stored = divergence::contains(&start.epochs, start.log_start..start.offset, end);
-            let committed = log.local_start()..replica.high_watermark();
-            (!is_stored && !committed.is_empty()).then(|| log.base())
-        };
+        let set_aside_from = self.first_unstored_segment(partition, &start);
         let reset = self.cut(partition, start.log_start, move |dir| {
             if let Some(from) = set_aside_from {
                 truncation::set_segments_aside(dir, from)?;
@@ -191,6 +189,38 @@ impl Truncator {
         self.context.metrics().count(Counter::RemoteResets, 1);
         tracing::info!(topic = %partition.topic, partition = %partition.partition.partition, %end, "reset a log to the end of the remote log");
         Ok(end)
+    }
+
+    /// The first segment with records that may be committed and that the remote log, which ends at `remote`, lacks.
+    fn first_unstored_segment(
+        &self,
+        partition: &HostedPartition,
+        remote: &LocalStart,
+    ) -> Option<Offset> {
+        let (replica, image) = (partition.replica.borrow(), self.context.newest_image());
+        let (log, end) = (replica.log(), replica.log_end());
+        let is_stored_up_to = |offset: Offset| {
+            let epoch = log
+                .epochs()
+                .epoch_of(offset.plus(-1))
+                .unwrap_or(LeaderEpoch::UNKNOWN);
+            let stored = remote.log_start..remote.offset;
+            divergence::contains(&remote.epochs, stored, LogEnd { epoch, offset })
+        };
+        // After a crash the high watermark lags, so it does not show all committed records.
+        let unclean_epoch = image
+            .partition(partition.partition)?
+            .unclean_election_epoch();
+        let committed_end = if unclean_epoch > Some(end.epoch) {
+            end.offset
+        } else {
+            replica.high_watermark()
+        };
+        let last_stored = log
+            .base_offsets()
+            .take_while(|base| is_stored_up_to(*base))
+            .last();
+        (!is_stored_up_to(committed_end)).then(|| last_stored.unwrap_or(log.base()))
     }
 
     /// `cut_files` raises the log's start to `start` at most.

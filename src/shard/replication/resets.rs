@@ -25,10 +25,11 @@ use corelog_base::model::{Offset, TopicPartition};
 use corelog_io::event::Signal;
 use corelog_io::executor;
 use corelog_metadata::RemotePointer;
+use corelog_storage::leader_epochs::LeaderEpochs;
 use corelog_storage::local_start::LocalStart;
 use corelog_storage::producers::producer_snapshot::{self, SnapshotDamage};
 use corelog_storage::producers::producer_state::ProducerState;
-use corelog_tiering::{Manifest, ObjectId, SegmentEntry, Store, StoreError};
+use corelog_tiering::{Manifest, Object, SegmentEntry, Store, StoreError};
 
 const ROUND: Duration = Duration::from_secs(1);
 
@@ -44,8 +45,8 @@ enum ResetError {
         object: String,
         damage: SnapshotDamage,
     },
-    #[error("manifest {manifest} has no segment that ends at offset {end}, as the metadata says")]
-    OtherEnd { manifest: ObjectId, end: Offset },
+    #[error("{object} has no segment that ends at offset {end}, as the metadata says")]
+    OtherEnd { object: String, end: Offset },
 }
 
 pub struct Resets {
@@ -109,10 +110,9 @@ impl Resets {
 
     fn has_work(&self, partition: &HostedPartition) -> bool {
         let pointer = remote_log(&self.context.newest_image(), partition.partition);
-        pointer.is_some_and(|pointer| {
-            self.wanted_reset(partition).is_some()
-                || !decided_transactions::of(partition, pointer.end).is_empty()
-        })
+        self.wanted_reset(partition).is_some()
+            || pointer
+                .is_some_and(|pointer| !decided_transactions::of(partition, pointer.end).is_empty())
     }
 
     fn wanted_reset(&self, partition: &HostedPartition) -> Option<RemotePointer> {
@@ -123,7 +123,7 @@ impl Resets {
 
     async fn attempt(self: Rc<Self>, partition: Rc<HostedPartition>) {
         let id = partition.partition;
-        let pointer = || remote_log(&self.context.newest_image(), id);
+        let pointer = || self.context.newest_image().remote_pointer(id).copied();
         if let Some(tried) = pointer()
             && let Err(error) = self.work(&partition, tried).await
         {
@@ -144,24 +144,42 @@ impl Resets {
         partition: &Rc<HostedPartition>,
         pointer: RemotePointer,
     ) -> Result<(), ResetError> {
+        if pointer.is_empty() {
+            if self.wanted_reset(partition).is_some() {
+                self.truncations.reset(
+                    partition,
+                    LocalStart {
+                        partition: partition.partition,
+                        log_start: pointer.start,
+                        offset: pointer.start,
+                        epochs: LeaderEpochs::default(),
+                        producers: no_producers(pointer.start),
+                    },
+                );
+            }
+            return Ok(());
+        }
         let location = self.context.store_location(partition.partition);
-        let id = ObjectId {
-            epoch: pointer.manifest.epoch,
-            sequence: pointer.manifest.sequence,
-            nonce: pointer.manifest.nonce,
-        };
-        let manifest = self.store.read_manifest(location, id).await?;
+        let manifest = self.store.read_manifest(location, pointer.manifest).await?;
         let last = manifest.last_segment().copied();
         let last = last.filter(|last| last.span.end == pointer.end);
-        let last = last.ok_or(ResetError::OtherEnd {
-            manifest: id,
+        let last = last.ok_or_else(|| ResetError::OtherEnd {
+            object: self
+                .store
+                .url_of(&location.key(Object::Manifest(pointer.manifest))),
             end: pointer.end,
         })?;
         if partition.leader_epoch().is_ok() {
             let index = self.store.read_index(location, &last).await?;
             let aborted = index.aborted(pointer.end.plus(-1)..pointer.end);
-            decided_transactions::end(partition, pointer.end, &aborted, &self.context, &self.intake)
-                .await;
+            decided_transactions::end(
+                partition,
+                pointer.end,
+                &aborted,
+                &self.context,
+                &self.intake,
+            )
+            .await;
             return Ok(());
         }
         let start = self.local_start(partition, manifest, &last).await?;
@@ -187,7 +205,7 @@ impl Resets {
             last.span.end,
         );
         // A restored topic has no producers.
-        let mut producers = producer_snapshot::encode(&ProducerState::default(), offset);
+        let mut producers = no_producers(offset);
         if last.producers_bytes > 0 {
             producers = self.store.read_producers(location, last).await?.to_vec();
         }
@@ -212,5 +230,6 @@ impl Resets {
     }
 }
 
-#[cfg(test)]
-mod tests;
+fn no_producers(offset: Offset) -> Vec<u8> {
+    producer_snapshot::encode(&ProducerState::default(), offset)
+}

@@ -1,4 +1,4 @@
-//! Tests of transactions in a partition's log and of memory limits, on a test shard whose coordinator is a stub.
+//! Tests of transactions in a partition's log, of tiered logs and of memory limits, on a test shard whose coordinator is a stub.
 //!
 //! Owns: the stub, and a consumer that filters aborted records as Kafka's clients do.
 //! Must never know: the real coordinator.
@@ -6,6 +6,7 @@
 //! After a crash: nothing remains.
 
 mod memory;
+mod tiered_log;
 mod transaction_appends;
 mod transaction_model;
 mod transaction_reads;

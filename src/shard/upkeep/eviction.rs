@@ -169,6 +169,3 @@ impl Evictor {
         Ok(partition.replica.borrow_mut().log_mut().evict_below(end))
     }
 }
-
-#[cfg(test)]
-mod tests;

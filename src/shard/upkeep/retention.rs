@@ -397,7 +397,11 @@ impl Retention {
         }
     }
 
-    pub(super) async fn delete_files(&self, partition: &Rc<HostedPartition>, dropped: &[Rc<SealedSegment>]) {
+    pub(super) async fn delete_files(
+        &self,
+        partition: &Rc<HostedPartition>,
+        dropped: &[Rc<SealedSegment>],
+    ) {
         let log = partition.log_id();
         for segment in dropped {
             partition.uncache_segment(segment.key(log), &self.context);

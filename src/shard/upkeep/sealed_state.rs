@@ -78,7 +78,10 @@ pub(super) async fn producers_at(
 ) -> Result<Vec<u8>, StateError> {
     let (base, epochs) = {
         let replica = partition.replica.borrow();
-        (replica.log().base(), Arc::new(replica.log().epochs().clone()))
+        (
+            replica.log().base(),
+            Arc::new(replica.log().epochs().clone()),
+        )
     };
     let stored = {
         let (directory, epochs) = (partition.directory.path().to_owned(), epochs.clone());
@@ -99,7 +102,8 @@ pub(super) async fn producers_at(
         offset = replay_segment(context, partition, offset, &mut state).await?;
         state.transactions_mut().on_recovered(offset);
         state.transactions_mut().aborted_mut().forget_below(offset);
-        let snapshot = RollSnapshot::take(&state, offset, partition.replica.borrow().log().epochs());
+        let snapshot =
+            RollSnapshot::take(&state, offset, partition.replica.borrow().log().epochs());
         let turn = partition.directory.turn().await;
         let turn = turn.ok_or_else(|| partition.why_gone())?;
         if let Err(error) = turn.change(move |dir| snapshot.write(dir)).await {
@@ -182,7 +186,9 @@ async fn read(
     };
     let read = match plan {
         ReadPlan::Memory { run, .. } => Ok(run),
-        ReadPlan::Nothing | ReadPlan::Corrupt { .. } => Ok(ByteRun::starting_at(FilePosition::ZERO)),
+        ReadPlan::Nothing | ReadPlan::Corrupt { .. } => {
+            Ok(ByteRun::starting_at(FilePosition::ZERO))
+        }
         ReadPlan::Disk(read) => read_batches(read, &context.read_ahead().transient()).await,
     };
     check_is_local()?;

@@ -49,7 +49,9 @@ impl PartitionFiles {
                 Some(other) => files.others.push(other),
                 None if is_leftover(&name) => files.leftovers.push(name),
                 None if name == LOCAL_START_FILE => files.has_local_start = true,
-                None => files.roll_snapshots.extend(roll_snapshot::parse_name(&name)),
+                None => files
+                    .roll_snapshots
+                    .extend(roll_snapshot::parse_name(&name)),
             }
         }
         Ok(files)

@@ -107,7 +107,10 @@ pub(crate) fn remove_unless(
     files: &PartitionFiles,
     stays: impl Fn(Offset) -> bool,
 ) -> Result<(), FileError> {
-    let mut unwanted = files.roll_snapshots.iter().filter(|offset| !stays(**offset));
+    let mut unwanted = files
+        .roll_snapshots
+        .iter()
+        .filter(|offset| !stays(**offset));
     unwanted.try_for_each(|offset| atomic_file::remove(&path_of(dir, *offset)))
 }
 

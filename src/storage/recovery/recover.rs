@@ -164,7 +164,9 @@ impl Recovery<'_> {
         mut self,
         checkpoint: Result<PartitionCheckpoint, CheckpointDamage>,
     ) -> Result<Recovered, RecoveryError> {
-        let is_new = checkpoint == Err(CheckpointDamage::Missing) && self.files.segments.is_empty() && self.evicted.is_none();
+        let is_new = checkpoint == Err(CheckpointDamage::Missing)
+            && self.files.segments.is_empty()
+            && self.evicted.is_none();
         let epochs_before = LeaderEpochs::read(self.dir)?;
         if let Ok(checkpoint) = &checkpoint {
             self.remove_below(checkpoint.log_start_offset)?;

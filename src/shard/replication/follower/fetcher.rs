@@ -244,7 +244,9 @@ impl ReplicaFetcher {
                 guard_level: context.log_dir().guard().room_to_begin_leading(now) as u64,
             };
             let fields = report.attach_status(status, context.newest_image().level());
-            outflow.send_with_fields(&archive::encode(&report), &fields, &[]).await?;
+            outflow
+                .send_with_fields(&archive::encode(&report), &fields, &[])
+                .await?;
         }
         Err(StreamEnd::Closed)
     }

@@ -82,7 +82,8 @@ impl Truncations {
             match cut {
                 Cut::Diverged(common) => {
                     let end = replica.log_end();
-                    let to = divergence::cut_at(log.epochs(), log.local_start()..end.offset, common);
+                    let to =
+                        divergence::cut_at(log.epochs(), log.local_start()..end.offset, common);
                     // After a crash the high watermark lags, so it does not show all committed records.
                     let image = self.context.newest_image();
                     let state = image.partition(partition.partition);

@@ -40,13 +40,21 @@ impl Recovery<'_> {
         else {
             return Ok(None);
         };
-        let first_segment = self.files.segments.keys().next().copied().unwrap_or_default();
+        let first_segment = self
+            .files
+            .segments
+            .keys()
+            .next()
+            .copied()
+            .unwrap_or_default();
         let log = DamagedLog {
             dir: self.dir,
             partition: self.partition,
             files: &self.files,
             checkpoint,
-            log_start: self.stored_start(checkpoint, first_segment).unwrap_or(first_segment),
+            log_start: self
+                .stored_start(checkpoint, first_segment)
+                .unwrap_or(first_segment),
             may_have_lost_entries,
         };
         let end = ScanStart {

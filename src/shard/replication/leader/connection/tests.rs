@@ -171,7 +171,9 @@ fn report(
         receipt_count,
         items: item.map(|item| (ticket, item)).into_iter().collect(),
     };
-    connection.take_report(report, &TaggedFields::default()).unwrap();
+    connection
+        .take_report(report, &TaggedFields::default())
+        .unwrap();
 }
 
 #[test]

@@ -8,7 +8,7 @@
 //! with `write.caching`.
 //!
 //! `runtime` executes commands with the `parts`. The parts are grouped in folders, and each folder uses only those before it: `hosted`,
-//! `write`, `read`, `upkeep`, `coordinators`, `groups`, `transactions`, `lifecycle`, `replication`.
+//! `write`, `read`, `upkeep`, `coordinators`, `groups`, `transactions`, `lifecycle`, `replication`, `tiering`.
 //!
 //! A borrow of a partition's replica is never held across an await.
 
@@ -52,6 +52,7 @@ mod sync_interval;
 mod test_shard;
 #[cfg(test)]
 mod tests;
+mod tiering;
 mod topic_traffic;
 mod transaction_calls;
 mod transactions;

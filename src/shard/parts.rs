@@ -21,6 +21,7 @@ use crate::replication::follower::truncations::Truncations;
 use crate::replication::isr::review::IsrReview;
 use crate::replication::leader::connections::FollowerConnections;
 use crate::shared_budgets::SharedBudgets;
+use crate::tiering::schedule::Tiering;
 use crate::transaction_calls::calls::TransactionCalls;
 use crate::transactions::host::TransactionHost;
 use crate::upkeep::cleaner::Cleaner;
@@ -77,6 +78,8 @@ pub struct Parts {
     pub follower_connections: Rc<FollowerConnections>,
     pub fetchers: Rc<ReplicaFetchers>,
     pub review: Rc<IsrReview>,
+    /// `None` without a remote store.
+    pub tiering: Option<Rc<Tiering>>,
 }
 
 impl Parts {
@@ -160,6 +163,7 @@ impl Parts {
             &retention,
             &follower_connections,
         );
+        let tiering = Tiering::new(&context, &table, &preparer, &retention, &evictor);
         Rc::new(Self {
             context,
             table,
@@ -193,6 +197,7 @@ impl Parts {
             follower_connections,
             fetchers,
             review,
+            tiering,
         })
     }
 

@@ -97,6 +97,9 @@ impl Shard {
         executor::spawn_background(Scrubber::new(&parts.context, &parts.table).run()).detach();
         executor::spawn_local(parts.preallocation.clone().run()).detach();
         executor::spawn_local(HighWatermarkSaver::new(&parts.context, &parts.table).run()).detach();
+        if let Some(tiering) = &parts.tiering {
+            executor::spawn_local(tiering.clone().run()).detach();
+        }
         let metrics = parts.context.metrics().clone();
         executor::spawn_local(serve_samples(metrics, Rc::downgrade(&parts))).detach();
         let shard = Rc::new(Self {

@@ -37,10 +37,14 @@ async fn sample(parts: &Parts) -> ShardSample {
         }
         executor::yield_if_needed().await;
     }
+    let tiered = match &parts.tiering {
+        Some(tiering) => tiering.sample().await,
+        None => Vec::new(),
+    };
     ShardSample {
         traffic: parts.context.traffic().sample(),
         replicas,
-        tiered: Vec::new(),
+        tiered,
         groups,
     }
 }

@@ -143,7 +143,7 @@ fn upper_modules(source: Source<'_>) -> Vec<Violation> {
 }
 
 /// The folders of the shard; each uses only those before it.
-const SHARD_FOLDERS: [&str; 10] = [
+const SHARD_FOLDERS: [&str; 11] = [
     "hosted",
     "transaction_calls",
     "write",
@@ -154,6 +154,7 @@ const SHARD_FOLDERS: [&str; 10] = [
     "transactions",
     "lifecycle",
     "replication",
+    "tiering",
 ];
 
 /// The folders of `src/shard/replication/`; each uses only those before it.

@@ -19,6 +19,7 @@ use crate::command::{DeleteBefore, DeleteRecordsReply, PartitionError};
 use crate::context::ShardContext;
 use crate::disk_guard::Room;
 use crate::hosted::partition::HostedPartition;
+use crate::hosted::remote_end::remote_log;
 use crate::hosted::table::PartitionTable;
 use crate::upkeep::remover::Remover;
 use crate::upkeep::{deletion_reserve, single_start};
@@ -107,8 +108,11 @@ impl Retention {
                 .producers_mut()
                 .expire(expiry);
             self.tell_of_future(&partition, &told);
-            self.ask_for_due_start(&partition);
-            self.delete_due_segments(&partition);
+            if partition.config.get().tiering.is_enabled && self.context.store().is_none() {
+                let topic = &partition.topic;
+                tracing::error!(%topic, "the topic is tiered, but this broker has no remote store: set remote.log.storage.system.enable");
+            }
+            self.expire(&partition);
             starts.extend(single_start::request(&partition, &self.context));
         }
         if !starts.is_empty() {
@@ -116,6 +120,12 @@ impl Retention {
             executor::spawn_local(async move { single_start::send(starts, &context).await })
                 .detach();
         }
+    }
+
+    /// Begins to delete the local segments that are due.
+    pub(crate) fn expire(self: &Rc<Self>, partition: &Rc<HostedPartition>) {
+        self.ask_for_due_start(partition);
+        self.delete_due_segments(partition);
     }
 
     /// [`Self::delete_before`] for each item. One request gives the controller the new offsets of all single replicas.
@@ -223,7 +233,7 @@ impl Retention {
         } else {
             high_watermark
         };
-        let due = DueSegments::of(log, rules_of(partition), below, self.context.judging_time());
+        let due = self.due_below(partition, below);
         if due.is_active_due() {
             self.ask_for_start(partition, log.end().offset.min(high_watermark));
         } else if !due.is_empty() {
@@ -339,12 +349,22 @@ impl Retention {
             false => replica.high_watermark(),
         };
         let log = replica.log();
-        let due = DueSegments::of(log, rules_of(partition), below, self.context.judging_time());
+        let due = self.due_below(partition, below);
         if self.context.log_dir().room() != Room::Free || partition.preparation.is_out_of_space() {
             due.with_emptied_active(log)
         } else {
             due
         }
+    }
+
+    /// While the oldest records are in the remote store, the partition's uploader applies the limits.
+    fn due_below(&self, partition: &HostedPartition, below: Offset) -> DueSegments {
+        let (replica, mut rules) = (partition.replica.borrow(), topic_rules(partition));
+        let remote = remote_log(&self.context.newest_image(), partition.partition);
+        if remote.is_some_and(|pointer| pointer.end > replica.log().start()) {
+            (rules.bytes, rules.ms) = (None, None);
+        }
+        DueSegments::of(replica.log(), rules, below, self.context.judging_time())
     }
 
     /// One round; false where it came to nothing, so that the next look tries again.
@@ -461,7 +481,7 @@ impl Retention {
 
     /// Says once that a timestamp in the future keeps a log from being deleted by age.
     fn tell_of_future(&self, partition: &HostedPartition, told: &FxHashSet<LogId>) {
-        let has_limit = rules_of(partition).ms.is_some();
+        let has_limit = topic_rules(partition).ms.is_some();
         let newest = oldest_newest(partition.replica.borrow().log());
         let is_future = has_limit && newest > self.context.clock().now();
         if is_future && !told.contains(&partition.log_id()) {
@@ -476,7 +496,7 @@ impl Retention {
 }
 
 /// Kafka's rule: without the policy `delete` nothing goes by age or size.
-fn rules_of(partition: &HostedPartition) -> RetentionRules {
+pub(crate) fn topic_rules(partition: &HostedPartition) -> RetentionRules {
     let config = partition.config.get();
     let deletes = config.cleanup_policy.delete;
     RetentionRules {

@@ -160,6 +160,11 @@ impl Store {
         format!("{}{key}", self.0.url)
     }
 
+    /// An upload makes one request for each this many bytes.
+    pub fn part_bytes(&self) -> usize {
+        self.0.sizes.part_bytes
+    }
+
     /// The limit for [`Manifest::append`](crate::Manifest::append).
     pub fn page_segments_max(&self) -> usize {
         self.0.sizes.page_segments_max

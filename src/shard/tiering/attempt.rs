@@ -1,0 +1,138 @@
+//! The work towards one commit of a partition: its sequence number, the objects that it has written, and its failures.
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+
+use crate::tiering::led_log::LedLog;
+use crate::tiering::store_access::StoreAccess;
+use crate::upkeep::sealed_state::StateError;
+use corelog_base::metrics::Counter;
+use corelog_base::model::Offset;
+use corelog_io::executor;
+use corelog_metadata::{ManifestId, RemotePointer};
+use corelog_tiering::{Key, Object, ObjectId, StoreError, fresh_id};
+
+#[derive(Debug, thiserror::Error)]
+pub enum UploadError {
+    /// The role, the topic or the log has changed. That is no failure of the store.
+    #[error("the attempt is out of date")]
+    Stale,
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    #[error("the local log is damaged at offset {0}")]
+    Damaged(Offset),
+    #[error(transparent)]
+    State(#[from] StateError),
+}
+
+impl UploadError {
+    pub fn is_stale(&self) -> bool {
+        matches!(
+            self,
+            Self::Stale | Self::State(StateError::Deleted(_) | StateError::Partition(_))
+        )
+    }
+}
+
+pub struct Attempt {
+    pub access: Rc<StoreAccess>,
+    pub log: Rc<LedLog>,
+    /// The commit on top of which this one is made.
+    pub previous: Option<RemotePointer>,
+    pub sequence: u64,
+    /// Includes writes that failed, because those may still take effect.
+    written: RefCell<Vec<Object>>,
+    has_failed_upload: Cell<bool>,
+    failure_count: Cell<u32>,
+}
+
+impl Attempt {
+    pub fn new(access: &Rc<StoreAccess>, log: &Rc<LedLog>) -> Rc<Self> {
+        let image = access.context.newest_image();
+        Rc::new(Self {
+            access: access.clone(),
+            log: log.clone(),
+            previous: log.pointer(),
+            sequence: image.next_remote_sequence(log.partition.partition),
+            written: RefCell::default(),
+            has_failed_upload: Cell::new(false),
+            failure_count: Cell::new(0),
+        })
+    }
+
+    pub fn fresh_id(&self) -> ObjectId {
+        fresh_id(self.log.epoch, self.sequence)
+    }
+
+    /// Whether the metadata still allows this commit.
+    pub fn is_allowed(&self) -> bool {
+        let context = &self.access.context;
+        let manifest = ManifestId {
+            sequence: self.sequence,
+            epoch: self.log.epoch,
+            nonce: 0,
+        };
+        context.newest_image().may_commit_remote(
+            self.log.partition.partition,
+            context.me(),
+            manifest,
+        )
+    }
+
+    pub fn check(&self) -> Result<(), UploadError> {
+        (self.log.is_led() && self.is_allowed())
+            .then_some(())
+            .ok_or(UploadError::Stale)
+    }
+
+    /// The key of an object that is about to be written.
+    pub fn begin_object(&self, object: Object) -> Key {
+        self.written.borrow_mut().push(object);
+        self.log.location.key(object)
+    }
+
+    pub fn take_written(&self) -> Vec<Object> {
+        self.written.take()
+    }
+
+    pub fn on_failed_upload(&self) {
+        self.has_failed_upload.set(true);
+    }
+
+    pub fn has_failed_upload(&self) -> bool {
+        self.has_failed_upload.get()
+    }
+
+    pub fn report(&self, error: &UploadError) {
+        if error.is_stale() {
+            return;
+        }
+        self.access
+            .context
+            .metrics()
+            .count(Counter::RemoteUploadErrors, 1);
+        let (topic, index) = (
+            &self.log.partition.topic,
+            self.log.partition.partition.partition,
+        );
+        tracing::warn!(%topic, partition = %index, %error, "cannot update the remote log; segments stay on disk, retrying");
+    }
+
+    /// Repeats `call` until it succeeds or the attempt is out of date, so that one failure does not waste the uploads before it.
+    pub async fn persist<T>(
+        &self,
+        call: impl AsyncFn() -> Result<T, StoreError>,
+    ) -> Result<T, UploadError> {
+        loop {
+            self.check()?;
+            match call().await {
+                Ok(value) => return Ok(value),
+                Err(error) => self.report(&error.into()),
+            }
+            // A write that failed may have left an unfinished upload.
+            self.log.request_sweep();
+            self.failure_count.update(|count| count.saturating_add(1));
+            executor::sleep(self.access.backoff(self.failure_count.get())).await;
+        }
+    }
+}

@@ -1,0 +1,254 @@
+//! Writes a partition's next manifest, and has the controller point to it.
+
+use std::time::Duration;
+
+use crate::tiering::attempt::{Attempt, UploadError};
+use crate::tiering::garbage::{Garbage, objects_of};
+use crate::tiering::manifests::{ManifestLoader, is_lost};
+use crate::tiering::segment_upload::Uploaded;
+use corelog_base::metrics::Counter;
+use corelog_controller::ControllerCommand;
+use corelog_io::executor;
+use corelog_metadata::{ManifestId, RemotePointer, RemoteRequest};
+use corelog_tiering::{Manifest, Object, Page, StoreError, TopicDescription};
+
+/// After the controller's reply, the shard's image is checked after each of these waits. Then the request is repeated.
+const IMAGE_WAITS_MS: [u64; 7] = [1, 4, 15, 30, 150, 300, 500];
+
+/// The previous manifest. `None` if there is none, or if it is lost and all of its records are deleted anyway.
+pub async fn load_previous(
+    attempt: &Attempt,
+    loader: &ManifestLoader<'_>,
+) -> Result<Option<Manifest>, StoreError> {
+    let Some(previous) = attempt.previous else {
+        return Ok(None);
+    };
+    match loader.manifest(previous.manifest).await {
+        Err(error) if is_lost(&error) && attempt.log.remote_end(attempt.previous).is_none() => {
+            attempt.log.request_sweep();
+            Ok(None)
+        }
+        loaded => loaded.map(Some),
+    }
+}
+
+/// Commits the previous manifest without the segments below the log start offset, and with `uploaded`. `written` gets the manifest before
+/// the controller does.
+pub async fn commit(
+    attempt: &Attempt,
+    topic: TopicDescription,
+    uploaded: &[Uploaded],
+    written: impl FnOnce(&Manifest),
+) -> Result<(), UploadError> {
+    let (access, log) = (&attempt.access, &attempt.log);
+    let load = async || {
+        let slot = access.manifests.take().await;
+        Ok((slot, trimmed(attempt, &topic).await?))
+    };
+    let (slot, (mut manifest, mut garbage)) = attempt.persist(load).await?;
+    let (expired, kept) = uploaded
+        .split_at(uploaded.partition_point(|segment| segment.entry.span.end <= manifest.log_start));
+    let expired: Vec<_> = expired.iter().map(|segment| segment.entry).collect();
+    garbage.objects.extend(objects_of(&expired));
+    // Each retry writes the same bytes, so a failed write that takes effect late does no harm.
+    for page in extend(&mut manifest, kept, access.store.page_segments_max()) {
+        let key = attempt.begin_object(Object::Page(page.id()));
+        attempt
+            .persist(async || access.put(&key, page.encode()).await)
+            .await?;
+    }
+    let key = attempt.begin_object(Object::Manifest(manifest.id));
+    attempt
+        .persist(async || access.put(&key, manifest.encode()).await)
+        .await?;
+    let pointer = manifest.pointer();
+    written(&manifest);
+    drop((manifest, slot));
+
+    // From here on the objects may be referenced, unless the metadata proves otherwise.
+    let objects = attempt.take_written();
+    match propose(attempt, pointer).await {
+        Outcome::Committed => {
+            access
+                .context
+                .metrics()
+                .count(Counter::RemoteSegmentsUploaded, kept.len() as u64);
+            garbage.delete_later(access, log);
+            Ok(())
+        }
+        Outcome::Refused => {
+            Garbage {
+                objects,
+                ..Garbage::default()
+            }
+            .delete_later(access, log);
+            Err(UploadError::Stale)
+        }
+        Outcome::Unknown => Err(UploadError::Stale),
+    }
+}
+
+/// The next manifest before any segment is added, and what it no longer refers to.
+async fn trimmed(
+    attempt: &Attempt,
+    topic: &TopicDescription,
+) -> Result<(Manifest, Garbage), StoreError> {
+    let loader = ManifestLoader::new(&attempt.access, attempt.log.location);
+    let previous = load_previous(attempt, &loader).await?;
+    let (id, start) = (attempt.fresh_id(), attempt.log.start());
+    let (mut manifest, mut garbage) = (Manifest::new(id, topic.clone(), start), Garbage::default());
+    if let Some(mut previous) = previous {
+        garbage.objects.push(Object::Manifest(previous.id));
+        garbage.dropped = previous
+            .drop_below(start, async |entry| loader.page(entry).await)
+            .await?;
+        if previous.last_segment().is_some() {
+            (previous.id, previous.topic) = (id, topic.clone());
+            manifest = previous;
+        }
+    }
+    manifest.written_at = attempt.access.context.stamping_time();
+    Ok((manifest, garbage))
+}
+
+/// Returns the pages that have filled up.
+fn extend(manifest: &mut Manifest, segments: &[Uploaded], page_segments_max: usize) -> Vec<Page> {
+    let mut pages = Vec::new();
+    for Uploaded { entry, epochs } in segments {
+        let (start, end) = (entry.span.start, entry.span.end);
+        if let Some(first) = epochs.epoch_of(start) {
+            manifest.epochs.assign(first, start);
+        }
+        for later in epochs.entries() {
+            if start < later.start_offset && later.start_offset < end {
+                manifest.epochs.assign(later.epoch, later.start_offset);
+            }
+        }
+        pages.extend(manifest.append(*entry, page_segments_max));
+    }
+    pages
+}
+
+#[derive(Debug, PartialEq, Eq)]
+enum Outcome {
+    Committed,
+    /// No manifest refers to the attempt's objects, and none will.
+    Refused,
+    Unknown,
+}
+
+/// Repeats the request until the metadata has decided. A request is granted at most once.
+async fn propose(attempt: &Attempt, pointer: RemotePointer) -> Outcome {
+    let context = &attempt.access.context;
+    let (partition, from) = (attempt.log.partition.partition, context.me());
+    while !context.is_stopping() {
+        let broker_epoch = context.newest_image().nodes().serving_epoch(from);
+        if let Some(broker_epoch) = broker_epoch {
+            let requests = vec![RemoteRequest::Commit {
+                partition,
+                from,
+                broker_epoch,
+                pointer,
+            }];
+            let asked = context
+                .controller()
+                .ask(|reply| ControllerCommand::ChangeRemoteLogs { requests, reply });
+            if asked.await.is_err() {
+                break;
+            }
+        }
+        for wait_ms in IMAGE_WAITS_MS {
+            executor::sleep(Duration::from_millis(wait_ms)).await;
+            if !attempt.is_allowed() {
+                let current = attempt.log.pointer().map(|current| current.manifest);
+                return outcome(pointer.manifest, current);
+            }
+        }
+    }
+    Outcome::Unknown
+}
+
+/// `current` is from an image in which `proposed` can no longer be committed.
+fn outcome(proposed: ManifestId, current: Option<ManifestId>) -> Outcome {
+    match current {
+        Some(current) if current == proposed => Outcome::Committed,
+        // A later leader may have built on the proposed manifest.
+        Some(current) if current.sequence > proposed.sequence => Outcome::Unknown,
+        Some(_) | None => Outcome::Refused,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use corelog_base::model::{LeaderEpoch, Offset, TimestampMs, TopicName};
+    use corelog_storage::leader_epochs::LeaderEpochs;
+    use corelog_tiering::{ObjectId, SegmentEntry, Span};
+
+    #[test]
+    fn a_commit_counts_as_refused_only_if_no_manifest_can_build_on_it() {
+        let id = |sequence, nonce| ManifestId {
+            sequence,
+            epoch: LeaderEpoch(1),
+            nonce,
+        };
+        assert_eq!(outcome(id(5, 1), Some(id(5, 1))), Outcome::Committed);
+        assert_eq!(outcome(id(5, 1), Some(id(6, 2))), Outcome::Unknown);
+        for current in [None, Some(id(4, 2)), Some(id(5, 2))] {
+            assert_eq!(outcome(id(5, 1), current), Outcome::Refused);
+        }
+    }
+
+    #[test]
+    fn a_manifest_keeps_the_epochs_that_a_later_leader_has_forgotten() {
+        let id = ObjectId {
+            epoch: LeaderEpoch(9),
+            sequence: 1,
+            nonce: 0,
+        };
+        let segment = |start, end, history: &[(i32, i64)]| {
+            let mut epochs = LeaderEpochs::default();
+            for &(epoch, offset) in history {
+                epochs.assign(LeaderEpoch(epoch), Offset(offset));
+            }
+            let span = Span {
+                start: Offset(start),
+                end: Offset(end),
+                size_bytes: 100,
+                max_timestamp: TimestampMs(end),
+                newest: TimestampMs(end),
+            };
+            let entry = SegmentEntry {
+                id,
+                span,
+                index_bytes: 1,
+                producers_bytes: 0,
+            };
+            Uploaded { entry, epochs }
+        };
+        let topic = TopicDescription {
+            name: TopicName::new("t").unwrap(),
+            partition_count: 1,
+            replication_factor: 1,
+            configs: Default::default(),
+        };
+        let mut manifest = Manifest::new(id, topic, Offset(12));
+        let segments = [
+            segment(10, 20, &[(0, 0), (1, 5), (2, 15)]),
+            segment(20, 30, &[(3, 20), (4, 25), (5, 30)]),
+        ];
+        assert_eq!(extend(&mut manifest, &segments, 1).len(), 1);
+        let history = manifest
+            .epochs
+            .entries()
+            .iter()
+            .map(|entry| (entry.epoch.0, entry.start_offset.0));
+        assert!(history.eq([(1, 10), (2, 15), (3, 20), (4, 25)]));
+        let pointer = manifest.pointer();
+        assert_eq!(
+            (pointer.start, pointer.end, pointer.last_epoch),
+            (Offset(12), Offset(30), LeaderEpoch(4))
+        );
+        assert_eq!((pointer.segment_count, pointer.size_bytes), (2, 200));
+    }
+}

@@ -1,0 +1,99 @@
+//! Uploads one sealed segment, or its rest, as a data object and an index object.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use crate::paid_until::Background;
+use crate::replication::backlog::{self, Unreadable};
+use crate::tiering::attempt::{Attempt, UploadError};
+use crate::upkeep::sealed_state::SealedState;
+use corelog_base::model::limits::{READ_BLOCK_BYTES, RECORD_BATCH_HEADER_BYTES};
+use corelog_base::model::{Offset, TimestampMs};
+use corelog_base::record::RecordBatchHeader;
+use corelog_io::executor;
+use corelog_partition::replication::gapless::Gapless;
+use corelog_storage::leader_epochs::LeaderEpochs;
+use corelog_storage::reading::byte_run::ByteRun;
+use corelog_tiering::{Object, SegmentEntry, SegmentIndexBuilder};
+
+/// The wait before a read is repeated that lacked a file descriptor or memory.
+const READ_RETRY: Duration = Duration::from_millis(100);
+
+/// A segment whose objects are in the store.
+pub struct Uploaded {
+    pub entry: SegmentEntry,
+    /// The log's history up to the segment's end.
+    pub epochs: LeaderEpochs,
+}
+
+/// `offsets` begins at a batch and ends with a sealed segment. `written_at` stands in for missing timestamps.
+pub async fn upload(
+    attempt: &Attempt,
+    offsets: Range<Offset>,
+    state: SealedState,
+    written_at: TimestampMs,
+) -> Result<Uploaded, UploadError> {
+    let access = &attempt.access;
+    let (id, start) = (attempt.fresh_id(), offsets.start);
+    let mut data = access
+        .store
+        .upload(attempt.begin_object(Object::Data { start, id }));
+    let mut index = SegmentIndexBuilder::new(id, start);
+    let mut next = start;
+    while next < offsets.end {
+        let read = read(attempt, next).await?;
+        // A compaction from before the topic was tiered has merged the segment with its successor.
+        if read.next > offsets.end {
+            return Err(UploadError::Stale);
+        }
+        next = read.next;
+        add_headers(&read.run, &mut index);
+        let size_bytes = read.run.len() as u64;
+        for piece in read.run.into_pieces() {
+            data.write(piece).await?;
+        }
+        access
+            .context
+            .disk()
+            .pace(Background::Upload, size_bytes)
+            .await;
+    }
+    attempt.check()?;
+    data.finish().await?;
+    let (entry, object) = index.finish(offsets.end, &state.aborted, &state.producers, written_at);
+    access.count_upload(entry.span.size_bytes);
+    let key = attempt.begin_object(entry.index());
+    access.put(&key, object).await?;
+    Ok(Uploaded {
+        entry,
+        epochs: state.epochs,
+    })
+}
+
+/// Batches come from the cache's recent writes if they are still there. Those from the disk have their checksums verified.
+async fn read(attempt: &Attempt, from: Offset) -> Result<Gapless, UploadError> {
+    let (context, partition) = (&attempt.access.context, &attempt.log.partition);
+    loop {
+        attempt.check()?;
+        if partition.config.get().tiering.is_copy_disabled {
+            return Err(UploadError::Stale);
+        }
+        match backlog::read(context, partition, from, READ_BLOCK_BYTES).await {
+            Ok(read) => return Ok(read),
+            Err(Unreadable::Retry) => executor::sleep(READ_RETRY).await,
+            Err(Unreadable::Gone) => return Err(UploadError::Stale),
+            Err(Unreadable::Damaged) => return Err(UploadError::Damaged(from)),
+        }
+    }
+}
+
+fn add_headers(run: &ByteRun, index: &mut SegmentIndexBuilder) {
+    let (mut cursor, mut position) = (run.cursor(), run.start());
+    let mut bytes = [0; RECORD_BATCH_HEADER_BYTES];
+    while cursor.copy_at(position, &mut bytes) {
+        let header = RecordBatchHeader::from_array(&bytes).expect("a read has checked its headers");
+        index.add(&header);
+        position = position.plus(header.size_bytes() as u64);
+    }
+    assert_eq!(position, run.end(), "a read has whole batches");
+}

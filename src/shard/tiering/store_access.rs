@@ -1,0 +1,115 @@
+//! What all tiering tasks of a shard share: the store, the limits on their concurrency, and the wait after a failure.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use crate::context::ShardContext;
+use crate::slots::Slots;
+use corelog_base::config::RemoteLogConfig;
+use corelog_base::metrics::Counter;
+use corelog_base::model::limits::READ_BLOCK_BYTES;
+use corelog_io::{executor, random};
+use corelog_tiering::{Key, Store, StoreError};
+
+/// Each upload holds one read beside the store's upload memory. Further uploads wait.
+const UPLOADS_MAX: usize = 16;
+
+/// The manifests that are being loaded or written. Further partitions wait.
+const MANIFESTS_MAX: usize = 16;
+
+/// The commits whose garbage waits for its deletion. Beyond this, the garbage is left to a sweep.
+const GARBAGE_LISTS_MAX: usize = 4096;
+
+/// The objects that one task deletes at a time.
+const DELETIONS_IN_FLIGHT_MAX: usize = 16;
+
+pub struct StoreAccess {
+    pub context: Rc<ShardContext>,
+    pub store: Store,
+    pub uploads: Slots,
+    pub manifests: Slots,
+    pub garbage_lists: Slots,
+}
+
+impl StoreAccess {
+    pub fn new(context: &Rc<ShardContext>, store: Store) -> Rc<Self> {
+        let read_count = context.memory().read_blocks_bytes / READ_BLOCK_BYTES;
+        Rc::new(Self {
+            context: context.clone(),
+            store,
+            uploads: Slots::new((read_count / 2).clamp(2, UPLOADS_MAX)),
+            manifests: Slots::new(MANIFESTS_MAX),
+            garbage_lists: Slots::new(GARBAGE_LISTS_MAX),
+        })
+    }
+
+    pub fn config(&self) -> RemoteLogConfig {
+        self.context.config().remote_log
+    }
+
+    /// The wait after this many failures in a row. It is shortened by up to a fifth, so that partitions do not retry together.
+    pub fn backoff(&self, failure_count: u32) -> Duration {
+        let wait = full_backoff(&self.config(), failure_count);
+        wait - Duration::from_millis(random::up_to(wait.as_millis() as u64 / 5))
+    }
+
+    /// Counts an object that was written.
+    pub fn count_upload(&self, size_bytes: u64) {
+        let metrics = self.context.metrics();
+        metrics.count(Counter::RemoteUploadBytes, size_bytes);
+        metrics.count(
+            Counter::RemoteUploadRequests,
+            size_bytes.div_ceil(self.store.part_bytes() as u64),
+        );
+    }
+
+    pub async fn put(&self, key: &Key, bytes: Vec<u8>) -> Result<(), StoreError> {
+        let size_bytes = bytes.len() as u64;
+        self.store.put(key, bytes).await?;
+        self.count_upload(size_bytes);
+        Ok(())
+    }
+
+    /// Stops at the first failure.
+    pub async fn delete(&self, keys: &[Key]) -> Result<(), StoreError> {
+        for together in keys.chunks(DELETIONS_IN_FLIGHT_MAX) {
+            let start = |key: &Key| {
+                let (store, key) = (self.store.clone(), key.clone());
+                executor::spawn_local(async move { store.delete(&key).await })
+            };
+            for deletion in together.iter().map(start).collect::<Vec<_>>() {
+                deletion.await?;
+                self.context
+                    .metrics()
+                    .count(Counter::RemoteObjectsDeleted, 1);
+            }
+        }
+        Ok(())
+    }
+
+    pub fn report_delete_failure(&self, error: &StoreError) {
+        self.context.metrics().count(Counter::RemoteDeleteErrors, 1);
+        tracing::warn!(%error, "cannot clean up the remote store; retrying");
+    }
+}
+
+fn full_backoff(config: &RemoteLogConfig, failure_count: u32) -> Duration {
+    let factor = 2u32.saturating_pow(failure_count.saturating_sub(1));
+    config
+        .retry_backoff
+        .saturating_mul(factor)
+        .min(config.retry_backoff_max)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use corelog_base::config::BrokerConfig;
+
+    #[test]
+    fn the_backoff_doubles_up_to_its_maximum() {
+        let config = BrokerConfig::default().remote_log;
+        let waits_ms = [1, 2, 4, 5, u32::MAX].map(|count| full_backoff(&config, count).as_millis());
+        assert_eq!(waits_ms, [500, 1_000, 4_000, 5_000, 5_000]);
+    }
+}

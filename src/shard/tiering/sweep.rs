@@ -1,0 +1,116 @@
+//! Lists a partition's objects, and deletes those that no manifest refers to or ever will.
+
+use crate::tiering::garbage::READERS_GRACE;
+use crate::tiering::led_log::LedLog;
+use crate::tiering::manifests::ManifestLoader;
+use crate::tiering::store_access::StoreAccess;
+use corelog_base::model::LeaderEpoch;
+use corelog_io::executor;
+use corelog_metadata::RemotePointer;
+use corelog_tiering::{ObjectId, StoreError};
+
+/// Judges by one metadata image. That is safe however old the image has become, because what it shows to be garbage stays garbage.
+pub async fn sweep(access: &StoreAccess, log: &LedLog) {
+    log.postpone_sweep();
+    let (pointer, image) = (log.pointer(), access.context.newest_image());
+    let Some(state) = image.partition(log.partition.partition) else {
+        return;
+    };
+    let next = NextCommit {
+        sequence: image.next_remote_sequence(log.partition.partition),
+        epoch: state.leader_epoch,
+    };
+    drop(image);
+    match delete_garbage(access, log, pointer, next).await {
+        Ok(()) => return,
+        // A later commit has deleted the manifest or one of its pages.
+        Err(error) if error.is_not_found() && log.pointer() != pointer => {}
+        Err(error) => access.report_delete_failure(&error),
+    }
+    log.request_sweep();
+}
+
+#[derive(Clone, Copy)]
+struct NextCommit {
+    sequence: u64,
+    epoch: LeaderEpoch,
+}
+
+impl NextCommit {
+    /// Whether this or a later commit may add the object to the remote log.
+    fn may_add(self, object: ObjectId) -> bool {
+        object.sequence >= self.sequence && object.epoch >= self.epoch
+    }
+}
+
+async fn delete_garbage(
+    access: &StoreAccess,
+    log: &LedLog,
+    pointer: Option<RemotePointer>,
+    next: NextCommit,
+) -> Result<(), StoreError> {
+    let loader = ManifestLoader::new(access, log.location);
+    let manifest = match pointer {
+        Some(pointer) => Some(loader.manifest(pointer.manifest).await?),
+        None => None,
+    };
+    let (folder, mut after, mut has_waited) = (log.location.folder(), None, false);
+    while log.is_led() {
+        let listing = access.store.list(&folder, after.as_ref()).await?;
+        let mut garbage = Vec::new();
+        for listed in listing.objects {
+            executor::yield_if_needed().await;
+            let Some(found) = listed.key.parse() else {
+                continue;
+            };
+            if next.may_add(found.object.id()) {
+                if !log.is_uploader_running() {
+                    log.request_commit(next.sequence);
+                }
+                continue;
+            }
+            let is_referenced = match manifest.as_ref().filter(|_| !found.is_unfinished) {
+                Some(manifest) => {
+                    manifest
+                        .references(found.object, async |entry| loader.page(entry).await)
+                        .await?
+                }
+                None => false,
+            };
+            if !is_referenced {
+                garbage.push(listed.key);
+            }
+        }
+        if !garbage.is_empty() && !std::mem::replace(&mut has_waited, true) {
+            executor::sleep(READERS_GRACE).await;
+        }
+        access.delete(&garbage).await?;
+        after = listing.next;
+        if after.is_none() {
+            break;
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_objects_of_the_next_commits_and_of_no_deposed_leader_are_spared() {
+        let next = NextCommit {
+            sequence: 5,
+            epoch: LeaderEpoch(2),
+        };
+        let is_spared = |(sequence, epoch)| {
+            next.may_add(ObjectId {
+                epoch: LeaderEpoch(epoch),
+                sequence,
+                nonce: 0,
+            })
+        };
+        assert_eq!([(5, 2), (6, 2), (5, 3)].map(is_spared), [true; 3]);
+        assert_eq!([(4, 2), (5, 1), (4, 3)].map(is_spared), [false; 3]);
+    }
+}

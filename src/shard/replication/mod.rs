@@ -17,7 +17,7 @@
 //! Runs on: the shard's core.
 //! After a crash: no state here survives. A follower subscribes again from the end of its log.
 
-mod backlog;
+pub mod backlog;
 mod decided_transactions;
 pub(super) mod follower;
 pub(super) mod isr;

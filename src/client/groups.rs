@@ -1,7 +1,8 @@
 //! Admin requests to group coordinators about consumer groups, their members and their committed offsets.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
 use kafka_protocol::messages::consumer_group_describe_response::{
     Assignment, DescribedGroup as NewDescribedGroup,
 };
@@ -21,6 +22,7 @@ use kafka_protocol::messages::{
 };
 
 use corelog_base::model::{IsolationLevel, Offset};
+use corelog_base::protocol::own_tags::HOLDS_UP_REBALANCE;
 
 use super::cluster::Cluster;
 use super::connection::Connection;
@@ -156,6 +158,15 @@ impl Cluster {
 
     /// A group that is not there is refused with GROUP_ID_NOT_FOUND, whatever the version.
     pub fn group(&mut self, group: &str) -> Result<Group, ClientError> {
+        Ok(self.group_with_blockers(group)?.0)
+    }
+
+    /// Like [`Self::group`], with the ids of the members that hold up a rebalance. Only Corelog reports those.
+    #[doc(hidden)]
+    pub fn group_with_blockers(
+        &mut self,
+        group: &str,
+    ) -> Result<(Group, BTreeSet<String>), ClientError> {
         let request = DescribeGroupsRequest::default().with_groups(vec![group_id(group)]);
         let classic = self.ask_coordinator(group, |broker| {
             let response = broker.call(&request)?;
@@ -166,7 +177,9 @@ impl Cluster {
             };
             let message = described.error_message.as_deref();
             broker.refuse_error(ApiKey::DescribeGroups, &about(group), code, message)?;
-            Ok(Group::of_classic(described))
+            let members = described.members.iter();
+            let tags = members.map(|member| (&*member.member_id, &member.unknown_tagged_fields));
+            Ok((Group::of_classic(described), blockers(tags)))
         });
         match classic {
             Err(error)
@@ -190,7 +203,7 @@ impl Cluster {
     }
 
     /// A group of the protocol of KIP-848, which DescribeGroups does not find.
-    fn new_group(&mut self, group: &str) -> Result<Group, ClientError> {
+    fn new_group(&mut self, group: &str) -> Result<(Group, BTreeSet<String>), ClientError> {
         let request = ConsumerGroupDescribeRequest::default().with_group_ids(vec![group_id(group)]);
         self.ask_coordinator(group, |broker| {
             let response = broker.call(&request)?;
@@ -198,7 +211,9 @@ impl Cluster {
             let message = described.error_message.as_deref();
             let code = described.error_code;
             broker.refuse_error(ApiKey::ConsumerGroupDescribe, &about(group), code, message)?;
-            Ok(Group::of_new(described))
+            let members = described.members.iter();
+            let tags = members.map(|member| (&*member.member_id, &member.unknown_tagged_fields));
+            Ok((Group::of_new(described), blockers(tags)))
         })
     }
 
@@ -347,6 +362,14 @@ impl Cluster {
             Ok(results)
         })
     }
+}
+
+/// `members` are the ids and the tagged fields.
+fn blockers<'a>(
+    members: impl Iterator<Item = (&'a str, &'a BTreeMap<i32, Bytes>)>,
+) -> BTreeSet<String> {
+    let blocking = members.filter(|(_, tags)| tags.contains_key(&HOLDS_UP_REBALANCE));
+    blocking.map(|(id, _)| id.to_owned()).collect()
 }
 
 /// The only element of an answer about one group.

@@ -37,6 +37,8 @@ pub struct MemberLag {
     pub host: String,
     pub partitions: usize,
     pub lag: i64,
+    /// The group waits for this member to rejoin or to revoke partitions.
+    pub holds_up_rebalance: bool,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -53,9 +55,17 @@ pub struct PartitionLag {
     pub member_id: Option<String>,
 }
 
+impl MemberLag {
+    /// The instance id of a static member, or else the member id.
+    pub fn name(&self) -> &str {
+        self.instance_id.as_ref().unwrap_or(&self.member_id)
+    }
+}
+
 impl GroupLag {
     pub fn of(
         group: Group,
+        blockers: &BTreeSet<String>,
         partitions: &BTreeSet<TopicPartition>,
         committed: &BTreeMap<TopicPartition, Offset>,
         ends: &BTreeMap<TopicPartition, Offset>,
@@ -93,6 +103,7 @@ impl GroupLag {
                 host: member.host.clone(),
                 partitions: member.assigned.len(),
                 lag: member.assigned.iter().filter_map(lag_of).sum(),
+                holds_up_rebalance: blockers.contains(&member.member_id),
             })
             .collect();
         Self {

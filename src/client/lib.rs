@@ -23,6 +23,8 @@ pub mod fetch;
 #[doc(hidden)]
 pub mod group_member;
 pub mod groups;
+#[doc(hidden)]
+pub mod heartbeat_member;
 pub mod isolation;
 #[doc(hidden)]
 pub mod lag;

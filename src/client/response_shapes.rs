@@ -568,6 +568,7 @@ pub const SPOKEN: &[SpokenApi] = &[
         transactions::DESCRIBE,
     ),
     api(ApiKey::ListTransactions, (0, 2), 0, transactions::LIST),
+    consumer_groups::HEARTBEAT,
     api(
         ApiKey::ConsumerGroupDescribe,
         (0, 1),

@@ -39,7 +39,14 @@ pub enum GroupAssignmentArg {
     Range,
     #[value(name = "roundrobin")]
     RoundRobin,
+    Uniform,
     None,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum GroupProtocolArg {
+    Classic,
+    Consumer,
 }
 
 /// The groups of `run --help`.
@@ -152,8 +159,12 @@ pub struct RunArgs {
     pub consumers: Option<u32>,
     /// Make each subscription a consumer group with this assignor; none assigns fixed partitions without a group [default: from the
     /// driver; otherwise range with a workload file and none without]
-    #[arg(help_heading = CONSUMERS, long, value_name = "range|roundrobin|none")]
+    #[arg(help_heading = CONSUMERS, long, value_name = "range|roundrobin|uniform|none")]
     pub group_assignment: Option<GroupAssignmentArg>,
+    /// Make each subscription a consumer group with this protocol. consumer is KIP-848, whose assignors are uniform (its default) and
+    /// range [default: from the driver, or classic]
+    #[arg(help_heading = CONSUMERS, long, value_name = "classic|consumer")]
+    pub group_protocol: Option<GroupProtocolArg>,
     /// How often group members commit their offsets; 0s commits after each fetch [default: from the driver, or 5s]
     #[arg(help_heading = CONSUMERS, long, value_name = "TIME", value_parser = quantity::duration)]
     pub commit_interval: Option<Duration>,

@@ -147,6 +147,20 @@ fn encode_groups(encoder: &mut DescriptorEncoder<'_>, series: &GroupSeries) -> f
         "Members of the group; only on the group's coordinator",
         groups().map(|group| ([("group", group.label.as_str())], group.member_count as u64)),
     )?;
+    let blockers = groups().flat_map(|group| {
+        let labels = |member| [("group", group.label.as_str()), ("member", member)];
+        group
+            .blockers
+            .iter()
+            .map(move |member| (labels(member.as_str()), 1))
+    });
+    encode_gauges(
+        encoder,
+        "corelog_consumer_group_rebalance_blocker",
+        "1 while the group waits for this member to rejoin or to revoke partitions; only on the group's coordinator, and for at most 5 \
+         members",
+        blockers,
+    )?;
     let known_lags = groups().flat_map(|group| {
         group.lags.iter().filter_map(|(topic, lag)| {
             let labels = [("group", group.label.as_str()), ("topic", topic.as_str())];

@@ -9,7 +9,7 @@ use corelog_base::model::{Offset, TopicName, TopicPartition};
 use corelog_base::record::crc::crc32c;
 use corelog_metadata::MetadataImage;
 
-/// A longer group id is shortened in labels.
+/// A longer group id or member id is shortened in labels.
 const GROUP_LABEL_BYTES_MAX: usize = 255;
 
 #[derive(Debug, Default)]
@@ -22,6 +22,8 @@ pub(super) struct GroupSeries {
 pub(super) struct Group {
     pub(super) label: String,
     pub(super) member_count: usize,
+    /// Labels of the members that hold up a rebalance.
+    pub(super) blockers: BTreeSet<String>,
     /// `None`: the end offset of at least one partition is unknown.
     pub(super) lags: Vec<(TopicName, Option<u64>)>,
 }
@@ -35,6 +37,7 @@ pub(super) struct GroupSelection {
 struct Selected {
     label: String,
     member_count: usize,
+    blockers: BTreeSet<String>,
     commits: Commits,
 }
 
@@ -54,6 +57,7 @@ impl GroupSelection {
         let (mut groups, mut left_count, mut omitted_count) = (Vec::new(), series_max, 0);
         for group in sampled {
             let commits = commits_by_topic(image, group);
+            let blockers = group.blocking_members.iter().map(|id| group_label(id));
             let series_count = 1 + commits.len();
             // Two shortened ids can collide, and Prometheus rejects duplicate series.
             let label = (series_count <= left_count)
@@ -67,8 +71,19 @@ impl GroupSelection {
             groups.push(Selected {
                 label,
                 member_count: group.member_count,
+                blockers: blockers.collect(),
                 commits,
             });
+        }
+        // These series take only what is left, so that a rebalance does not hide another group's lag.
+        for group in &mut groups {
+            let kept_count = group.blockers.len().min(left_count);
+            omitted_count += group.blockers.len() - kept_count;
+            left_count -= kept_count;
+            group.blockers = std::mem::take(&mut group.blockers)
+                .into_iter()
+                .take(kept_count)
+                .collect();
         }
         Self {
             groups,
@@ -86,6 +101,7 @@ impl GroupSelection {
         let with_lags = |group: Selected| Group {
             label: group.label,
             member_count: group.member_count,
+            blockers: group.blockers,
             lags: (group.commits.into_iter())
                 .map(|(topic, commits)| (topic, lag(&commits, ends)))
                 .collect(),

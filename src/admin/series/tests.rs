@@ -172,6 +172,18 @@ fn a_group_that_does_not_fit_is_omitted_whole_and_hides_no_other() {
 }
 
 #[test]
+fn a_member_that_holds_up_a_rebalance_is_named_and_displaces_no_group() {
+    let mut blocked = coordinating("a", &[]);
+    blocked.groups[0].blocking_members = vec!["m1".into(), "m2".into()];
+    let page = page(vec![blocked, coordinating("b", &[])], 3);
+    assert_eq!(lines(&page, "corelog_consumer_group_members").len(), 2);
+    assert_eq!(
+        lines(&page, "corelog_consumer_group_rebalance_blocker"),
+        [r#"{group="a",member="m1"} 1"#]
+    );
+}
+
+#[test]
 fn group_ids_are_escaped_and_long_ids_are_shortened_to_distinct_labels() {
     let long = "é".repeat(16_000);
     let ids = ["a\"b\\c\nd", &format!("{long}1"), &format!("{long}2")];

@@ -35,7 +35,7 @@ pub(super) fn run(arguments: &DescribeArguments) -> Result<Outcome, CliError> {
 }
 
 fn describe(cluster: &mut Cluster, name: &str) -> Result<Described, ClientError> {
-    let group = cluster.group(name)?;
+    let (group, blockers) = cluster.group_with_blockers(name)?;
     let committed = cluster.committed(name)?;
     let partitions = lag::partitions_of(&group, &committed);
     let ends = lag::ends(cluster, &partitions)?
@@ -44,6 +44,7 @@ fn describe(cluster: &mut Cluster, name: &str) -> Result<Described, ClientError>
         .collect();
     Ok(Described(GroupLag::of(
         group,
+        &blockers,
         &partitions,
         &committed,
         &ends,
@@ -69,6 +70,19 @@ impl fmt::Display for Described {
         }
         let members = counted(group.members.len(), "member");
         write!(f, ", {members}, lag {}", group.lag)?;
+        for member in group
+            .members
+            .iter()
+            .filter(|member| member.holds_up_rebalance)
+        {
+            write!(
+                f,
+                "\nthe rebalance waits for member {} (client {} on {})",
+                printable(member.name()),
+                printable(&member.client_id),
+                printable(&member.host)
+            )?;
+        }
         if !group.members.is_empty() {
             let mut table = Table::new(&[
                 ("MEMBER", Align::Left),
@@ -78,9 +92,8 @@ impl fmt::Display for Described {
                 ("LAG", Align::Right),
             ]);
             for member in &group.members {
-                let name = member.instance_id.as_ref().unwrap_or(&member.member_id);
                 table.push([
-                    name.clone(),
+                    member.name().to_owned(),
                     member.client_id.clone(),
                     member.host.clone(),
                     member.partitions.to_string(),
@@ -149,7 +162,7 @@ mod tests {
         let committed = offsets(&[(at("orders", 0), 40), (at("gone", 0), 7)]);
         let ends = offsets(&[(at("orders", 0), 100), (at("orders", 1), 5)]);
         let partitions = [at("gone", 0), at("orders", 0), at("orders", 1)].into();
-        let described = GroupLag::of(group, &partitions, &committed, &ends);
+        let described = GroupLag::of(group.clone(), &[].into(), &partitions, &committed, &ends);
         let expected = "\
 billing: Stable, classic, range assignor, 1 member, lag 60
 MEMBER  CLIENT  HOST       PARTITIONS  LAG
@@ -158,6 +171,17 @@ TOPIC   PARTITION  COMMITTED  END  LAG  MEMBER
 gone            0          7    -    -  -
 orders          0         40  100   60  c-1
 orders          1          -    5    -  c-1";
-        assert_eq!(Described(described.clone()).to_string(), expected);
+        assert_eq!(Described(described).to_string(), expected);
+        let blocked = GroupLag::of(
+            group,
+            &["c-1".into()].into(),
+            &partitions,
+            &committed,
+            &ends,
+        );
+        assert_eq!(
+            Described(blocked).to_string().lines().nth(1),
+            Some("the rebalance waits for member c-1 (client c on /10.0.0.7)")
+        );
     }
 }

@@ -1,6 +1,31 @@
-//! The schema of the response that describes groups of the consumer protocol (KIP-848).
+//! The schemas of the responses of the consumer protocol (KIP-848).
 
+use kafka_protocol::messages::ApiKey;
+
+use super::{SpokenApi, api};
 use corelog_base::protocol::field::{Field, INT8, INT16, INT32, Kind, UUID, array, field, one};
+
+pub(super) const HEARTBEAT: SpokenApi = api(
+    ApiKey::ConsumerGroupHeartbeat,
+    (0, 1),
+    0,
+    &[
+        field("ThrottleTimeMs", INT32),
+        field("ErrorCode", INT16),
+        field("ErrorMessage", Kind::String).nullable(),
+        field("MemberId", Kind::String).nullable(),
+        field("MemberEpoch", INT32),
+        field("HeartbeatIntervalMs", INT32),
+        one(
+            "Assignment",
+            &[array(
+                "TopicPartitions",
+                &Kind::Struct(&[field("TopicId", UUID), array("Partitions", &INT32)]),
+            )],
+        )
+        .nullable(),
+    ],
+);
 
 pub(super) const DESCRIBE: &[Field] = &[
     field("ThrottleTimeMs", INT32),

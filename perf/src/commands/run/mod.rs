@@ -469,6 +469,7 @@ fn workload_report(run: &Run, broker: &Broker) -> WorkloadReport {
         subscriptions_per_topic: plan.subscriptions,
         consumer_per_subscription: plan.consumers,
         consumer_assignment: plan.groups.map_or("fixed", |group| group.assignor.name()),
+        group_protocol: plan.groups.map(|group| group.protocol.name()),
         warmup_seconds: plan.warmup.as_secs_f64(),
         test_duration_seconds: plan.duration.as_secs_f64(),
         producer_rates: plan.offer.names(),

@@ -29,11 +29,11 @@ pub struct GroupsReport {
 }
 
 /// How the consumers got their partitions, in words.
-pub fn assignment(name: &str) -> String {
-    match name {
-        "fixed" => "consumers have fixed partitions and commit no offsets".to_owned(),
-        assignor => format!(
-            "each subscription is a consumer group (classic protocol, '{assignor}' assignor)"
+pub fn assignment(protocol: Option<&str>, assignor: &str) -> String {
+    match protocol {
+        None => "consumers have fixed partitions and commit no offsets".to_owned(),
+        Some(protocol) => format!(
+            "each subscription is a consumer group ({protocol} protocol, '{assignor}' assignor)"
         ),
     }
 }

@@ -101,6 +101,8 @@ pub struct WorkloadReport {
     pub consumer_per_subscription: u32,
     /// How a subscription's consumers got their partitions: `fixed`, or the assignor of their group.
     pub consumer_assignment: &'static str,
+    /// `classic` or `consumer`; None without groups.
+    pub group_protocol: Option<&'static str>,
     pub warmup_seconds: f64,
     pub test_duration_seconds: f64,
     /// What was asked for: a rate of each step, or a search.

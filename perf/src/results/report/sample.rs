@@ -204,6 +204,7 @@ fn workload(rates: &[Rate]) -> WorkloadReport {
         subscriptions_per_topic: 0,
         consumer_per_subscription: 0,
         consumer_assignment: "fixed",
+        group_protocol: None,
         warmup_seconds: 1.0,
         test_duration_seconds: 10.0,
         producer_rates: rates.iter().map(ToString::to_string).collect(),

@@ -25,7 +25,11 @@ pub fn write(out: &mut String, load: &WorkloadReport) -> std::fmt::Result {
         load.producer_rates.join(", "),
     )?;
     if load.subscriptions_per_topic > 0 && load.consumer_per_subscription > 0 {
-        writeln!(out, "{}", assignment(load.consumer_assignment))?;
+        writeln!(
+            out,
+            "{}",
+            assignment(load.group_protocol, load.consumer_assignment)
+        )?;
     }
     if let Some(size_gb) = load.consumer_backlog_size_gb {
         writeln!(

@@ -69,7 +69,6 @@ pub const CONSUMER: Catalogue = &[
     ("max.poll.records", NoEffect),
     // A consumer is there before the first record, so both ends of its log are the same.
     ("auto.offset.reset", Only(&["earliest", "latest"])),
-    ("group.protocol", Only(&["classic"])),
     ("check.crcs", NotApplied),
     // One cluster for both sides, named in commonConfig.
     ("bootstrap.servers", NotSupported),

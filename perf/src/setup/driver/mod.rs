@@ -15,7 +15,7 @@ use corelog_client::security::is_security_property;
 use self::properties::Properties;
 use crate::input::settings_file::{FileError, SettingsFile};
 use crate::kafka::compression::Compression;
-use crate::load::consumer::group::Assignor;
+use crate::load::consumer::group::{Assignor, GroupProtocol};
 use crate::load::producer::frame::Acks;
 
 const KEYS: &[&str] = &[
@@ -104,7 +104,9 @@ pub struct ConsumerConfig {
 /// What concerns only the members of consumer groups.
 #[derive(Clone, Debug, Default)]
 pub struct GroupConfig {
+    pub protocol: Option<GroupProtocol>,
     pub assignor: Option<Assignor>,
+    pub remote_assignor: Option<Assignor>,
     pub session_timeout: Option<Duration>,
     pub heartbeat_interval: Option<Duration>,
     /// Kafka's consumers give their `max.poll.interval.ms` as the time that the others wait for one that is to join again.
@@ -197,7 +199,9 @@ impl Driver {
                 request_timeout: consumer.milliseconds("request.timeout.ms")?,
                 is_read_committed: consumer.is_read_committed()?,
                 group: GroupConfig {
+                    protocol: consumer.group_protocol()?,
                     assignor: consumer.assignor()?,
+                    remote_assignor: consumer.remote_assignor()?,
                     session_timeout: consumer.milliseconds("session.timeout.ms")?,
                     heartbeat_interval: consumer.milliseconds("heartbeat.interval.ms")?,
                     rebalance_timeout: consumer.milliseconds("max.poll.interval.ms")?,
@@ -360,7 +364,6 @@ consumerConfig: |
         for text in [
             "producerConfig: 'transactional.id=a'",
             "consumerConfig: 'group.instance.id=a'",
-            "consumerConfig: 'group.protocol=consumer'",
             "producerConfig: 'security.protocol=SSL'",
         ] {
             assert!(

@@ -7,7 +7,7 @@ use super::catalogue::{self, COMMON, Catalogue, Treatment};
 use crate::input::settings_file::FileError;
 use crate::input::spelling::nearest;
 use crate::kafka::compression::Compression;
-use crate::load::consumer::group::Assignor;
+use crate::load::consumer::group::{Assignor, GroupProtocol};
 use crate::load::producer::frame::Acks;
 
 /// One of a driver file's blocks of properties, of which each is taken once.
@@ -95,6 +95,22 @@ impl<'a> Properties<'a> {
                 _ => None,
             },
         )
+    }
+
+    pub fn remote_assignor(&mut self) -> Result<Option<Assignor>, FileError> {
+        self.take("group.remote.assignor", "uniform or range", |value| {
+            [Assignor::Uniform, Assignor::Range]
+                .into_iter()
+                .find(|assignor| assignor.name() == value)
+        })
+    }
+
+    pub fn group_protocol(&mut self) -> Result<Option<GroupProtocol>, FileError> {
+        self.take("group.protocol", "classic or consumer", |value| {
+            [GroupProtocol::Classic, GroupProtocol::Consumer]
+                .into_iter()
+                .find(|protocol| protocol.name().eq_ignore_ascii_case(value))
+        })
     }
 
     pub fn acks(&mut self) -> Result<Option<Acks>, FileError> {

@@ -52,6 +52,11 @@ pub enum PlanError {
         flag: &'static str,
         distributor: KeyDistributor,
     },
+    #[error("{setting} cannot be used with group.protocol={}", protocol.name())]
+    OtherGroupProtocol {
+        setting: &'static str,
+        protocol: crate::load::consumer::group::GroupProtocol,
+    },
     #[error("--{flag} has no effect {reason}")]
     WithoutEffect {
         flag: &'static str,

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use super::check::within;
 use super::{PlanError, named};
-use crate::load::consumer::group::{Assignor, GroupSettings};
+use crate::load::consumer::group::{Assignor, GroupProtocol, GroupSettings};
 use crate::setup::driver::GroupConfig;
-use crate::setup::run_flags::{GroupAssignmentArg, RunArgs};
+use crate::setup::run_flags::{GroupAssignmentArg, GroupProtocolArg, RunArgs};
 
 /// Those of Kafka's consumers.
 const SESSION_TIMEOUT_DEFAULT: Duration = Duration::from_secs(45);
@@ -24,11 +24,26 @@ impl RunArgs {
         consumers: u32,
         driver: &GroupConfig,
     ) -> Result<Option<GroupSettings>, PlanError> {
+        let protocol = match self.group_protocol {
+            Some(GroupProtocolArg::Classic) => GroupProtocol::Classic,
+            Some(GroupProtocolArg::Consumer) => GroupProtocol::Consumer,
+            None if self.group_assignment == Some(GroupAssignmentArg::Uniform) => {
+                driver.protocol.unwrap_or(GroupProtocol::Consumer)
+            }
+            None => driver.protocol.unwrap_or_default(),
+        };
         let assignor = match self.group_assignment {
             Some(GroupAssignmentArg::None) => None,
             Some(GroupAssignmentArg::Range) => Some(Assignor::Range),
             Some(GroupAssignmentArg::RoundRobin) => Some(Assignor::RoundRobin),
-            None if of_workload || driver.auto_commit == Some(true) => {
+            Some(GroupAssignmentArg::Uniform) => Some(Assignor::Uniform),
+            None if protocol == GroupProtocol::Consumer => {
+                Some(driver.remote_assignor.unwrap_or(Assignor::Uniform))
+            }
+            None if of_workload
+                || driver.auto_commit == Some(true)
+                || self.group_protocol.is_some() =>
+            {
                 Some(driver.assignor.unwrap_or(Assignor::Range))
             }
             None => driver.assignor,
@@ -36,7 +51,9 @@ impl RunArgs {
         let Some(assignor) = assignor.filter(|_| consumers > 0) else {
             return self.refuse_what_only_groups_need();
         };
+        refuse_settings_of_the_other_protocol(protocol, assignor, driver)?;
         let settings = GroupSettings {
+            protocol,
             assignor,
             session_timeout: driver.session_timeout.unwrap_or(SESSION_TIMEOUT_DEFAULT),
             heartbeat_interval: driver
@@ -76,6 +93,7 @@ impl RunArgs {
     fn refuse_what_only_groups_need(&self) -> Result<Option<GroupSettings>, PlanError> {
         let without_groups = "without consumer groups; set --group-assignment";
         let flags = [
+            ("group-protocol", self.group_protocol.is_some()),
             ("commit-interval", self.commit_interval.is_some()),
             ("rebalance-every", self.rebalance_every.is_some()),
         ];
@@ -89,16 +107,46 @@ impl RunArgs {
     }
 }
 
+/// Kafka's Java client refuses the same configs.
+fn refuse_settings_of_the_other_protocol(
+    protocol: GroupProtocol,
+    assignor: Assignor,
+    driver: &GroupConfig,
+) -> Result<(), PlanError> {
+    let settings: &[_] = match protocol {
+        GroupProtocol::Classic => &[
+            ("the uniform assignor", assignor == Assignor::Uniform),
+            ("group.remote.assignor", driver.remote_assignor.is_some()),
+        ],
+        GroupProtocol::Consumer => &[
+            ("the roundrobin assignor", assignor == Assignor::RoundRobin),
+            ("partition.assignment.strategy", driver.assignor.is_some()),
+            ("session.timeout.ms", driver.session_timeout.is_some()),
+            ("heartbeat.interval.ms", driver.heartbeat_interval.is_some()),
+        ],
+    };
+    match settings.iter().find(|(_, is_set)| *is_set) {
+        Some(&(setting, _)) => Err(PlanError::OtherGroupProtocol { setting, protocol }),
+        None => Ok(()),
+    }
+}
+
 /// Under Kafka's names.
 pub(super) fn consumer_config(group: &GroupSettings) -> impl Iterator<Item = (String, String)> {
     let ms = |time: Duration| time.as_millis().to_string();
+    let assignor = group.assignor.name().to_owned();
+    let of_protocol = match group.protocol {
+        GroupProtocol::Classic => Vec::from_iter(named([
+            ("partition.assignment.strategy", assignor),
+            ("session.timeout.ms", ms(group.session_timeout)),
+            ("heartbeat.interval.ms", ms(group.heartbeat_interval)),
+        ])),
+        GroupProtocol::Consumer => Vec::from_iter(named([
+            ("group.protocol", group.protocol.name().to_owned()),
+            ("group.remote.assignor", assignor),
+        ])),
+    };
     let all = named([
-        (
-            "partition.assignment.strategy",
-            group.assignor.name().to_owned(),
-        ),
-        ("session.timeout.ms", ms(group.session_timeout)),
-        ("heartbeat.interval.ms", ms(group.heartbeat_interval)),
         ("max.poll.interval.ms", ms(group.rebalance_timeout)),
         (
             "enable.auto.commit",
@@ -107,6 +155,8 @@ pub(super) fn consumer_config(group: &GroupSettings) -> impl Iterator<Item = (St
         ("auto.commit.interval.ms", ms(group.commit_interval)),
     ]);
     let commits_by_time = !group.commit_interval.is_zero();
-    all.into_iter()
+    of_protocol
+        .into_iter()
+        .chain(all)
         .filter(move |(name, _)| commits_by_time || name != "auto.commit.interval.ms")
 }

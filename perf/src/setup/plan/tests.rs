@@ -380,6 +380,34 @@ fn the_subscriptions_of_a_workload_file_are_groups_and_built_in_ones_are_not() {
 }
 
 #[test]
+fn a_flag_or_a_driver_selects_the_consumer_protocol_and_its_assignors() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("driver.yaml");
+    let with_driver = |config: &str| {
+        let text = format!("consumerConfig: |\n  group.protocol=CONSUMER\n  {config}\n");
+        std::fs::write(&path, text).unwrap();
+        plan(&["--driver", path.to_str().unwrap()])
+    };
+    for (plan, assignor) in [
+        (plan(&["--group-protocol", "consumer"]), "uniform"),
+        (plan(&["--group-assignment", "uniform"]), "uniform"),
+        (with_driver("group.remote.assignor=range"), "range"),
+    ] {
+        let config = plan.unwrap().consumer_config();
+        assert_eq!(config["group.protocol"], "consumer");
+        assert_eq!(config["group.remote.assignor"], assignor);
+        assert!(!config.contains_key("session.timeout.ms"));
+    }
+    for refused in [
+        with_driver("session.timeout.ms=9000"),
+        plan(&["--group-protocol=consumer", "--group-assignment=roundrobin"]),
+        plan(&["--group-protocol=classic", "--group-assignment=uniform"]),
+    ] {
+        assert!(matches!(refused, Err(PlanError::OtherGroupProtocol { .. })));
+    }
+}
+
+#[test]
 fn a_members_settings_are_under_kafkas_names() {
     let config = plan_of_file(&["--commit-interval", "250ms"])
         .unwrap()

@@ -5,7 +5,7 @@ use serde::Serialize;
 
 use super::groups::state_badge;
 use super::{Context, Page, PageError};
-use crate::console::html::parts::{self, fact, name};
+use crate::console::html::parts::{self, Tone, badge, fact, name};
 use crate::console::html::table::Column::{Number, Text};
 use crate::console::html::table::{pager, search, table};
 use crate::console::html::units::{count, duration, known, length};
@@ -34,7 +34,7 @@ struct Details {
     lag: Option<i64>,
     lag_seconds: Option<f64>,
     member_count: usize,
-    /// The largest lag first, as are the partitions.
+    /// Members that hold up a rebalance first, then the largest lag.
     members: Vec<MemberLag>,
     partitions: Paged<PartitionRow>,
 }
@@ -80,7 +80,7 @@ impl Details {
                 .chain(&member.instance_id)
                 .any(|text| matches(text))
         });
-        members.sort_by_key(|member| std::cmp::Reverse(member.lag));
+        members.sort_by_key(|member| std::cmp::Reverse((member.holds_up_rebalance, member.lag)));
         let partitions = group.partitions.iter().zip(&detail.lag_seconds);
         let partitions = partitions.filter(|(row, _)| context.viewer.sees_topic(&row.topic));
         let partitions = partitions.filter(|(row, _)| {
@@ -152,7 +152,7 @@ impl Page for GroupPage {
             }
             h2 { "Members" @if group.members.len() < group.member_count { small { (group.members.len()) " of " (group.member_count) } } }
             (table(&members, &group.members, "No members found.", |member| html! {
-                td { (name(member.instance_id.as_ref().unwrap_or(&member.member_id))) }
+                td { (name(member.name())) @if member.holds_up_rebalance { " " (badge(Tone::Warn, "holds up the rebalance")) } }
                 td { (name(&member.client_id)) }
                 td { (name(&member.host)) }
                 td.n { (length(member.partitions)) }

@@ -165,7 +165,7 @@ pub(super) fn survey_one(peers: &Peers, id: &str) -> Result<GroupDetail, Failure
             Failure::Unanswered(error.to_string())
         }
     };
-    let group = cluster.group(id).map_err(failure)?;
+    let (group, blockers) = cluster.group_with_blockers(id).map_err(failure)?;
     let committed = cluster.committed(id).map_err(failure)?;
     drop(cluster);
     let partitions = lag::partitions_of(&group, &committed);
@@ -173,7 +173,13 @@ pub(super) fn survey_one(peers: &Peers, id: &str) -> Result<GroupDetail, Failure
     let known_ends = ends
         .iter()
         .filter_map(|(name, end)| Some((name.clone(), (*end)?)));
-    let mut lag = GroupLag::of(group, &partitions, &committed, &known_ends.collect());
+    let mut lag = GroupLag::of(
+        group,
+        &blockers,
+        &partitions,
+        &committed,
+        &known_ends.collect(),
+    );
     lag.partitions.sort_by_key(|row| Reverse(row.lag));
 
     let position = |row: &lag::PartitionLag| {

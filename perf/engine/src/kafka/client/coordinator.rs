@@ -2,6 +2,7 @@
 
 use crate::plural::counted;
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
 use corelog_client::groups::Committer;
 use kafka_protocol::messages::offset_commit_request::{
@@ -161,7 +162,7 @@ impl Coordinator {
         self.connection.take_traffic()
     }
 
-    /// For the requests of a `GroupMember`.
+    /// For the requests of the group protocols.
     pub fn connection(&mut self) -> &mut corelog_client::connection::Connection {
         self.connection.inner()
     }
@@ -171,13 +172,12 @@ impl Coordinator {
         membership: &Committer,
         topic: &str,
         offsets: &[(usize, i64)],
+        versions: RangeInclusive<i16>,
     ) -> Result<(), ClientError> {
         let request = commit_request(&self.group, Some(membership), topic, offsets);
-        let answer = self.connection.call(
-            &request,
-            OFFSET_COMMIT_VERSION_MIN,
-            OFFSET_COMMIT_VERSION_MAX,
-        )?;
+        let answer = self
+            .connection
+            .call(&request, *versions.start(), *versions.end())?;
         let partitions = answer.topics.iter().flat_map(|topic| &topic.partitions);
         partitions.map(|part| part.error_code).try_for_each(|code| {
             self.connection

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Share {
     pub partitions: Vec<usize>,
-    /// How many members the generation has. The leader sends it as the assignment's user data.
+    /// How many members the generation has. The leader sends it as the assignment's user data. 0 with the consumer protocol.
     pub members: u32,
 }
 
@@ -35,6 +35,8 @@ pub enum Assignor {
     Range,
     /// One after the other in turn.
     RoundRobin,
+    /// Equal shares with the fewest moves. Only a broker runs it.
+    Uniform,
 }
 
 impl Assignor {
@@ -43,6 +45,7 @@ impl Assignor {
         match self {
             Self::Range => "range",
             Self::RoundRobin => "roundrobin",
+            Self::Uniform => "uniform",
         }
     }
 
@@ -71,6 +74,7 @@ impl Assignor {
                 let shares = (0..).map(|first| own(first).collect());
                 members.into_iter().zip(shares).collect()
             }
+            Self::Uniform => unreachable!("the plan gives no classic group the uniform assignor"),
         };
         let assignment = |partitions| Assignment {
             partitions,

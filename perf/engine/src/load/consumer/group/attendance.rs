@@ -1,14 +1,12 @@
 //! What a member does while its readers read: heartbeats and commits, until something ends it.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use corelog_client::group_member::GroupMember;
-use corelog_client::groups::Committer;
-
 use super::desk::Desk;
+use super::protocol::Membership;
 use super::{MemberPlan, Shared};
 use crate::kafka::client::coordinator::Coordinator;
 use crate::kafka::client::error::{ClientError, ErrorCode};
@@ -17,6 +15,9 @@ use crate::probe::histogram::LatencyHistogram;
 
 /// How often a member looks whether something is due.
 const TICK: Duration = Duration::from_millis(10);
+
+/// Before the load begins, how often a member asks whether its group is stable.
+const DESCRIBE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Why a member stopped reading.
 pub enum End {
@@ -68,15 +69,16 @@ pub struct Attendance<'a> {
     pub(super) shared: &'a Shared,
     pub(super) commits: &'a mut Commits,
     pub(super) absences: u32,
-    pub(super) member: &'a GroupMember,
-    pub(super) membership: &'a Committer,
+    pub(super) member: &'a mut Membership,
+    pub(super) complete: &'a AtomicBool,
 }
 
 impl Attendance<'_> {
     /// Heartbeats and commits until something ends it.
     pub fn attend(&mut self, coordinator: &mut Coordinator) -> Result<End, ClientError> {
         let settings = self.plan.settings;
-        let mut heartbeat_due = Instant::now() + settings.heartbeat_interval;
+        let mut heartbeat_due = Instant::now() + self.member.heartbeat_interval(self.plan);
+        let mut describe_due = Instant::now();
         self.commits.due = Instant::now() + settings.commit_interval;
         loop {
             if self.shared.done.load(Relaxed) {
@@ -86,10 +88,20 @@ impl Attendance<'_> {
                 return Ok(End::Away);
             }
             let now = Instant::now();
+            if now >= describe_due && self.following.begun.get().is_none() {
+                if self.member.stable_member_count(coordinator)? == Some(self.plan.members as usize)
+                {
+                    self.complete.store(true, Relaxed);
+                }
+                describe_due = now + DESCRIBE_INTERVAL;
+            }
             let mut told = Ok(());
             if now >= heartbeat_due {
-                told = self.member.heartbeat(coordinator.connection());
-                heartbeat_due = now + settings.heartbeat_interval;
+                match self.member.heartbeat(coordinator) {
+                    Ok(true) => return Ok(End::Rebalance),
+                    response => told = response.map(drop),
+                }
+                heartbeat_due = now + self.member.heartbeat_interval(self.plan);
             }
             if told.is_ok() && now >= self.commits.due {
                 told = self.commit(coordinator);
@@ -143,7 +155,8 @@ impl Attendance<'_> {
             return Ok(());
         }
         let sent = Instant::now();
-        coordinator.commit(self.membership, &self.plan.topic.name, &moved)?;
+        self.member
+            .commit(coordinator, &self.plan.topic.name, &moved)?;
         let latency_ns = sent.elapsed().as_nanos() as u64;
         self.commits.last.extend(moved);
         if self.following.begun.get().is_some() {

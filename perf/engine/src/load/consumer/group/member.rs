@@ -6,12 +6,10 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
 
-use corelog_client::group_member::GroupMember;
-use corelog_client::groups::Committer;
-
 use super::assignor::Share;
 use super::attendance::{Attendance, Commits, End, refusal};
 use super::desk::Desk;
+use super::protocol::Membership;
 use super::{Handed, MemberPlan, Seen, Shared};
 use crate::kafka::client::cluster::BrokerAddress;
 use crate::kafka::client::coordinator::Coordinator;
@@ -51,7 +49,7 @@ pub struct Member {
     commits: Commits,
     /// Whether its generation has all the members that the group is to have.
     complete: Arc<AtomicBool>,
-    member: GroupMember,
+    member: Membership,
     paused_at: Option<Instant>,
     /// How often it has been away.
     absences: u32,
@@ -72,7 +70,7 @@ impl Member {
         Self {
             desk: Desk::new(seen, &plan.starts),
             commits: Commits::new(),
-            member: GroupMember::new(plan.member_settings()),
+            member: Membership::new(&plan),
             plan,
             following,
             shared,
@@ -152,13 +150,13 @@ impl Member {
     fn belong(&mut self) -> Result<(), ClientError> {
         let mut coordinator = self.open_coordinator()?;
         while !self.is_done() {
-            let (membership, share) = self.enter(&mut coordinator)?;
-            let end = self.take_part(&mut coordinator, &membership, share);
+            let share = self.member.enter(&mut coordinator, &self.plan)?;
+            let end = self.take_part(&mut coordinator, share);
             self.following.live.moved(coordinator.take_traffic());
             match end? {
                 End::Rebalance => self.paused_at = Some(Instant::now()),
                 End::Away => {
-                    self.member.leave(coordinator.connection())?;
+                    self.member.leave(&mut coordinator)?;
                     self.absences += 1;
                     self.stay_away();
                 }
@@ -168,29 +166,18 @@ impl Member {
         Ok(())
     }
 
-    /// Joins, decides who reads what if it is the leader, and learns what it is to read.
-    fn enter(&mut self, coordinator: &mut Coordinator) -> Result<(Committer, Share), ClientError> {
-        let (topic, assignor) = (&self.plan.topic, self.plan.settings.assignor);
-        let members = self.member.join(coordinator.connection())?.into_iter();
-        let members = members.map(|member| member.member_id).collect();
-        let assignments = assignor.assign(members, &topic.name, topic.leaders.len());
-        let own = self.member.sync(coordinator.connection(), &assignments)?;
-        let membership = self.member.identity().expect("the member has joined");
-        Ok((membership.clone(), Share::of(&own, &topic.name)))
-    }
-
     /// Reads its share for as long as the generation lasts, then commits where it stands.
     fn take_part(
         &mut self,
         coordinator: &mut Coordinator,
-        membership: &Committer,
         share: Share,
     ) -> Result<End, ClientError> {
         let plans = self.positions(coordinator, &share)?;
         self.streak.end();
         let paused_at = self.paused_at.take();
         if self.following.begun.get().is_some() {
-            self.generations.insert(membership.generation);
+            self.generations
+                .extend(self.member.identity().map(|identity| identity.generation));
             if let Some(since) = paused_at {
                 self.pause.record_ns(since.elapsed().as_nanos() as u64);
             }
@@ -207,8 +194,8 @@ impl Member {
             shared: &self.shared,
             commits: &mut self.commits,
             absences: self.absences,
-            member: &self.member,
-            membership,
+            member: &mut self.member,
+            complete: &self.complete,
         };
         let (end, tails) = thread::scope(|scope| {
             let readers: Vec<_> = plans
@@ -278,7 +265,7 @@ impl Member {
             return;
         }
         let opened = self.open_coordinator();
-        let _left = opened.and_then(|mut coordinator| self.member.leave(coordinator.connection()));
+        let _left = opened.and_then(|mut coordinator| self.member.leave(&mut coordinator));
     }
 
     /// Until the others have noticed.

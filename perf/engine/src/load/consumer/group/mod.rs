@@ -1,4 +1,4 @@
-//! Consumers that share a topic as members of a group, by Kafka's classic protocol: each subscription is a group.
+//! Consumers that share a topic as members of a group: each subscription is a group.
 //!
 //! Owns: the members of one crew, and what they were handed. Must never know: the other crews' members, other than through the
 //! group's coordinator; what becomes of the records. Runs on: a thread for each member, which joins, commits and sends its
@@ -9,12 +9,14 @@ mod attendance;
 mod desk;
 mod handed;
 mod member;
+mod protocol;
 #[cfg(test)]
 mod tests;
 
 pub use assignor::Assignor;
 pub use handed::{Consumption, Handed};
 pub use member::MemberResult;
+pub use protocol::GroupProtocol;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::Relaxed};
@@ -22,7 +24,6 @@ use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle, sleep};
 use std::time::{Duration, Instant};
 
-use corelog_client::group_member::{MemberSettings, Versions};
 use serde::{Deserialize, Serialize};
 
 use self::member::Member;
@@ -39,7 +40,10 @@ const TICK: Duration = Duration::from_millis(10);
 /// How the members of a group behave.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct GroupSettings {
+    #[serde(default)]
+    pub protocol: GroupProtocol,
     pub assignor: Assignor,
+    /// With the consumer protocol, the broker sets this and the heartbeat interval.
     pub session_timeout: Duration,
     pub heartbeat_interval: Duration,
     /// How long the others wait for a member that is to join again.
@@ -65,19 +69,6 @@ pub struct MemberPlan {
     pub bootstrap: BrokerAddress,
     pub limits: FetchLimits,
     pub settings: GroupSettings,
-}
-
-impl MemberPlan {
-    fn member_settings(&self) -> MemberSettings {
-        MemberSettings {
-            group: self.group.clone(),
-            topics: vec![self.topic.name.clone()],
-            assignor: self.settings.assignor.name(),
-            session_timeout: self.settings.session_timeout,
-            rebalance_timeout: self.settings.rebalance_timeout,
-            versions: Versions::NotFlexible,
-        }
-    }
 }
 
 /// What the members of one crew know of each other.

@@ -76,6 +76,7 @@ fn members(coordinator: &FakeCoordinator, count: u32, settings: GroupSettings) -
 
 fn settings(commit_interval: Duration, rebalance_every: Option<Duration>) -> GroupSettings {
     GroupSettings {
+        protocol: GroupProtocol::Classic,
         assignor: Assignor::Range,
         session_timeout: Duration::from_secs(30),
         heartbeat_interval: Duration::from_millis(20),

@@ -66,6 +66,7 @@ pub struct Parts {
     pub remover: Rc<Remover>,
     pub strays: Rc<Strays>,
     pub retention: Rc<Retention>,
+    #[cfg(test)]
     pub evictor: Rc<Evictor>,
     pub cleaner: Rc<Cleaner>,
     pub groups: Rc<GroupHost>,
@@ -185,6 +186,7 @@ impl Parts {
             remover,
             strays,
             retention,
+            #[cfg(test)]
             evictor,
             cleaner,
             groups,

@@ -134,7 +134,8 @@ impl Uploader {
             let topic = self.description().ok_or(UploadError::Stale)?;
             let remember = |manifest: &Manifest| self.remember(manifest);
             commit(attempt, topic, &uploaded, remember).await?;
-            if attempt.log.is_commit_requested(attempt.sequence) {
+            // The commit has turned what failed uploads have left into garbage.
+            if result.is_err() || self.log.is_commit_requested(attempt.sequence) {
                 self.log.request_sweep();
             }
         }

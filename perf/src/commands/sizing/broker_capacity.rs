@@ -94,6 +94,8 @@ impl UnitCosts {
         let followers = u128::from(demand.copies.value - 1);
         let cold = u128::from(demand.cold_reader_groups.value);
         let keeping_up = u128::from(demand.reader_groups.value) - cold;
+        // An upload is assumed to cost as much as a consumer that reads from disk.
+        let cold = cold + u128::from(demand.upload_count());
         let ns_per_gb = ns(&self.lead_ns_per_gb)
             + followers * ns(&self.send_ns_per_gb)
             + keeping_up * ns(&self.fetch_ns_per_gb)

@@ -8,7 +8,6 @@ use super::broker_capacity::BrokerCapacity;
 use super::constraint::{Constraint, Resource};
 use super::demand::{Demand, INGEST_BYTES_PER_S_MAX, TIME_S_MAX};
 use super::plan::{Planner, Target, highest};
-use super::source::Source;
 use super::spread::Spread;
 
 /// More partitions spread more reliably, so they may cost this much of the highest ingest.
@@ -32,7 +31,7 @@ pub struct Carried {
     pub limited_by: Resource,
     /// The same if disk space were unlimited.
     pub throughput_bytes_per_s_max: u64,
-    /// At `--ingest`, or without that flag at the highest ingest. None without a disk size.
+    /// At `--ingest`, or without that flag at the highest ingest. With tiered storage it is the local retention. None without a disk size.
     pub retention_s_max: Option<u64>,
 }
 
@@ -89,9 +88,7 @@ impl<'a> Cluster<'a> {
 
     /// If neither the ingest nor the retention is set, the retention is a result instead of a limit.
     fn counts_space(&self) -> bool {
-        let is_retention_fixed =
-            self.demand.has_ingest() || self.demand.retention_s.source == Source::Flag;
-        self.broker.disk_bytes.is_some() && is_retention_fixed
+        self.broker.disk_bytes.is_some() && self.demand.has_fixed_retention()
     }
 
     fn constraints(&self, ingest_bytes_per_s: u64, counts_space: bool) -> Vec<Constraint> {
@@ -113,7 +110,7 @@ impl<'a> Cluster<'a> {
         Some(highest(TIME_S_MAX, |retention_s| {
             let mut demand = self.demand.clone();
             demand.ingest_bytes_per_s.value = ingest_bytes_per_s;
-            demand.retention_s.value = retention_s;
+            demand.set_local_retention(retention_s);
             target.is_met(&[Constraint::disk_space(&demand, disk_bytes)], self.spread)
         }))
     }

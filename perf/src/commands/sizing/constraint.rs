@@ -175,10 +175,12 @@ impl Constraint {
         };
         let peak = u128::from(demand.peak_bytes_per_s());
         let written = peak * wide(&broker.written_bytes_per_mb) / 1_000_000;
-        let read = peak * wide(&demand.cold_reader_groups);
+        let read = peak * u128::from(demand.disk_read_count());
+        let received = peak * u128::from(1 + demand.download_count());
         let shared_read = broker.disk_read_bytes_per_s.as_ref().map_or(read, |_| 0);
         let replicated = peak * wide(&broker.wire_bytes_per_mb) / 1_000_000;
-        let sent = peak * wide(&demand.reader_groups) + replicated * (wide(&demand.copies) - 1);
+        let sent = peak * u128::from(demand.reader_groups.value + demand.upload_count())
+            + replicated * (wide(&demand.copies) - 1);
         let cpu = [
             broker.cost.leader_cpu(demand),
             broker.cost.follower_cpu(demand),
@@ -198,7 +200,7 @@ impl Constraint {
             ),
             Some(of(
                 Resource::NetworkIn,
-                [peak, replicated],
+                [received, replicated],
                 &broker.nic_bytes_per_s,
             )),
             Some(of(Resource::NetworkOut, [sent, 0], &broker.nic_bytes_per_s)),

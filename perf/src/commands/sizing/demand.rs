@@ -3,6 +3,7 @@
 use serde::Serialize;
 
 use super::source::{Source, Sourced};
+use super::tiering::Tiering;
 
 pub const INGEST_BYTES_PER_S_MAX: u64 = 1_000_000_000_000_000;
 pub const TIME_S_MAX: u64 = 100 * 365 * 86_400;
@@ -43,6 +44,9 @@ pub struct Demand {
     pub segment_bytes: Sourced<u64>,
     /// How much of the newest is to be in memory, for readers and followers that keep up.
     pub cached_s: Sourced<u64>,
+    /// None: all that is retained is on the brokers' disks.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tiering: Option<Tiering>,
 }
 
 impl Demand {
@@ -70,15 +74,58 @@ impl Demand {
 
     /// One replica of everything on disk. Retention deletes whole segments, so each partition holds up to one segment more.
     pub fn disk_bytes(&self) -> u128 {
-        let average = u128::from(self.average_bytes_per_s());
-        let segments = u128::from(self.partitions.value) * u128::from(self.segment_bytes.value);
-        average * u128::from(self.retention_s.value)
-            + segments.min(average * u128::from(SEGMENT_S_MAX))
+        u128::from(self.average_bytes_per_s()) * u128::from(self.local_retention_s())
+            + self.unsealed_bytes()
     }
 
-    /// What one replica of an average partition retains.
+    /// One replica of all active segments, just before they roll.
+    pub fn unsealed_bytes(&self) -> u128 {
+        let segments = u128::from(self.partitions.value) * u128::from(self.segment_bytes.value);
+        segments.min(u128::from(self.average_bytes_per_s()) * u128::from(SEGMENT_S_MAX))
+    }
+
+    /// How long records stay on the brokers' disks.
+    pub fn local_retention_s(&self) -> u64 {
+        let tiering = self.tiering.as_ref();
+        tiering.map_or(self.retention_s.value, |tiering| {
+            tiering.local_retention_s.value
+        })
+    }
+
+    pub fn set_local_retention(&mut self, retention_s: u64) {
+        match &mut self.tiering {
+            Some(tiering) => tiering.local_retention_s.value = retention_s,
+            None => self.retention_s.value = retention_s,
+        }
+    }
+
+    /// False if the retention is a result: the longest that the disks of `--brokers` hold.
+    pub fn has_fixed_retention(&self) -> bool {
+        self.has_ingest() || self.retention_s.source == Source::Flag || self.tiering.is_some()
+    }
+
+    /// How often a leader sends each byte to the bucket.
+    pub fn upload_count(&self) -> u64 {
+        u64::from(self.tiering.is_some())
+    }
+
+    /// How often a leader receives each byte from the bucket.
+    pub fn download_count(&self) -> u64 {
+        let tiering = self.tiering.as_ref();
+        tiering.map_or(0, |tiering| tiering.remote_reader_groups.value)
+    }
+
+    /// How often a leader reads each byte from its disk. A segment that fills within the cached time is uploaded from memory.
+    pub fn disk_read_count(&self) -> u64 {
+        let cached_bytes = u128::from(self.average_bytes_per_s()) * u128::from(self.cached_s.value);
+        let upload_count = self.upload_count() * u64::from(self.unsealed_bytes() > cached_bytes);
+        self.cold_reader_groups.value - self.download_count() + upload_count
+    }
+
+    /// What one replica of an average partition retains on disk.
     pub fn partition_bytes(&self) -> f64 {
-        self.kept_bytes() as f64 / self.copies.value as f64 / self.partitions.value as f64
+        self.average_bytes_per_s() as f64 * self.local_retention_s() as f64
+            / self.partitions.value as f64
     }
 
     /// Size of a batch after compression. Without `--batch-bytes`, a request is one batch.

@@ -15,6 +15,7 @@ use super::plan::{Planner, Target};
 use super::remedy::{Obstacle, with_more_partitions};
 use super::source::{Source, Sourced};
 use super::spread::{BROKERS_MAX, Failure, Spread};
+use super::tiering::Bucket;
 use super::warnings;
 use crate::input::quantity::Percent;
 use crate::output::plural::counted;
@@ -45,6 +46,8 @@ pub struct Estimate {
     /// The number that all figures for each broker are for.
     pub chosen_brokers: Sourced<u64>,
     pub refill: Refill,
+    /// Only with `--local-retention`.
+    pub bucket: Option<Bucket>,
     pub cache: Cache,
     pub cross_rack: CrossRack,
     pub consumer_group: ConsumerGroup,
@@ -248,6 +251,7 @@ impl Estimate {
             binding,
             brokers: counts,
             refill: refill(&demand, &broker, &spread),
+            bucket: Bucket::of(&demand),
             cache: Cache::of(&demand, broker.memory_bytes.value, &spread),
             cross_rack: CrossRack::of(&demand, shape.brokers),
             consumer_group: ConsumerGroup::of(&demand, shape.brokers),
@@ -392,8 +396,14 @@ fn refill(demand: &Demand, broker: &BrokerCapacity, spread: &Spread) -> Refill {
         .into_iter()
         .chain(&broker.stored_bytes_per_s_max);
     let new_writes = (demand.average_bytes_per_s() as f64 * spread.held_max()).round();
+    let retained_bytes = new_writes * demand.retention_s.value as f64;
+    // A new replica does not copy what is in the bucket.
+    let copied_bytes = match demand.tiering {
+        Some(_) => retained_bytes.min((demand.unsealed_bytes() as f64 * spread.held_max()).round()),
+        None => retained_bytes,
+    };
     Refill::of(
-        new_writes * demand.retention_s.value as f64,
+        copied_bytes,
         rates.map(|rate| rate.value).fold(u64::MAX, u64::min),
         new_writes,
         demand.retention_s.value,

@@ -10,6 +10,7 @@ use super::demand::{Demand, INGEST_BYTES_PER_S_MAX, TIME_S_MAX, partitions_for};
 use super::machines::{MachinesError, TrafficPrice, traffic_price};
 use super::measured::{Measured, MeasuredError};
 use super::source::{Source, Sourced};
+use super::tiering::TieringArgs;
 use crate::input::quantity::{self, Bytes, Percent, QuantityError, Rate};
 
 pub const UTILISATION_MAX: Percent = Percent { hundredths: 7_000 };
@@ -61,6 +62,8 @@ pub struct SizeArgs {
     /// Also write an HTML report with a chart to this file
     #[arg(long, value_name = "FILE")]
     pub html: Option<PathBuf>,
+    #[command(flatten)]
+    pub tiering: TieringArgs,
 }
 
 impl SizeArgs {
@@ -264,6 +267,12 @@ pub enum SizeError {
         "--cold-readers {cold} must not exceed --readers {readers}, which includes the cold readers"
     )]
     ColdAboveReaders { cold: u64, readers: u64 },
+    #[error(
+        "--local-retention must not exceed --retention, which applies to the disks and the bucket together"
+    )]
+    LocalAboveRetention,
+    #[error("--remote-readers must not exceed --cold-readers, which includes them")]
+    RemoteAboveCold,
     #[error("--message-size must not exceed --segment-bytes")]
     MessageAboveSegment,
     #[error(
@@ -360,6 +369,7 @@ impl DemandArgs {
             partitions,
             segment_bytes,
             cached_s: Sourced::flag_or(seconds("cached", self.cached)?, CACHED_S),
+            tiering: None,
         })
     }
 
@@ -390,7 +400,7 @@ impl DemandArgs {
     }
 }
 
-fn seconds(flag: &'static str, time: Option<Duration>) -> Result<Option<u64>, SizeError> {
+pub fn seconds(flag: &'static str, time: Option<Duration>) -> Result<Option<u64>, SizeError> {
     match time.map(|time| time.as_secs()) {
         Some(0) => Err(SizeError::Zero { flag }),
         Some(seconds) if seconds > TIME_S_MAX => Err(SizeError::TooLarge {
@@ -409,7 +419,7 @@ impl BrokerArgs {
         demand: &Demand,
     ) -> Result<BrokerCapacity, SizeError> {
         let disk_bytes = known(self.disk_space.map(|size| size.0), &measured.disk_bytes);
-        let needs_space = demand.has_ingest() || demand.retention_s.source == Source::Flag;
+        let needs_space = demand.has_fixed_retention();
         let lacks_space = needs_space && disk_bytes.is_none();
         if measured.is_remote {
             self.check_remote(measured, lacks_space)?;

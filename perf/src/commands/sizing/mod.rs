@@ -27,6 +27,7 @@ mod spread;
 mod summary;
 #[cfg(test)]
 mod tests;
+mod tiering;
 mod unit_cost_report;
 mod walkthrough;
 mod warnings;
@@ -43,6 +44,7 @@ use self::machines::{MachineList, Ranking};
 use self::measured::Measured;
 use self::report_files::Found;
 use self::summary::Summary;
+use self::tiering::TieringArgs;
 use self::walkthrough::Walkthrough;
 use crate::input::quantity::Percent;
 use crate::output::columns::Columns;
@@ -131,7 +133,7 @@ pub fn size(arguments: &SizeArgs) -> Result<Sizing, SizeError> {
     }
     for_each_side(&arguments.from, arguments.case.as_deref(), |reports| {
         if arguments.walkthrough {
-            return reference(reports, arguments.utilisation_max());
+            return reference(reports, arguments.utilisation_max(), &arguments.tiering);
         }
         if let Some(list) = &list {
             let ranking = Ranking::of(list, arguments, |machine| {
@@ -147,7 +149,7 @@ pub fn size(arguments: &SizeArgs) -> Result<Sizing, SizeError> {
 /// What `size --reference --from REPORT` prints.
 pub fn reference_from(report: &Path) -> Result<Sizing, SizeError> {
     for_each_side(&[report.to_owned()], None, |reports| {
-        reference(reports, UTILISATION_MAX)
+        reference(reports, UTILISATION_MAX, &TieringArgs::default())
     })
 }
 
@@ -183,7 +185,8 @@ fn estimate(
     machine: &BrokerArgs,
     reports: &[StoredReport],
 ) -> Result<Estimate, SizeError> {
-    let demand = arguments.demand.demand(machine.brokers.is_some())?;
+    let mut demand = arguments.demand.demand(machine.brokers.is_some())?;
+    demand.tiering = arguments.tiering.tiering(&demand, None)?;
     check_copies(&demand, machine.brokers)?;
     // --write-factor overrides the factor that the batch size would select.
     let batch_bytes = demand
@@ -197,6 +200,11 @@ fn estimate(
         let remark = "TLS adds I*(1 + 2*(R-1) + F)*c_tls to the CPU formula.";
         measured.remarks.push(remark.to_owned());
     }
+    if demand.tiering.is_some() {
+        let remark = "With tiered storage, T is the local retention. Uploads add I to network out and I*c_cold to the CPU, and I to the \
+             disk reads unless a segment fills within --cached. Groups that read from the bucket use network in instead of the disk.";
+        measured.remarks.push(remark.to_owned());
+    }
     measured.warnings.splice(0..0, arguments.headroom_warning());
     let utilisation_max = arguments.utilisation_max();
     Ok(Estimate::of(
@@ -208,10 +216,15 @@ fn estimate(
     ))
 }
 
-fn reference(reports: &[StoredReport], utilisation_max: Percent) -> Result<Sizing, SizeError> {
+fn reference(
+    reports: &[StoredReport],
+    utilisation_max: Percent,
+    tiering: &TieringArgs,
+) -> Result<Sizing, SizeError> {
+    let tiering = walkthrough::tiering(tiering)?;
     let measured = Measured::of(reports, walkthrough::demand(1).sized_request_bytes(), None)?;
     let costs = BrokerArgs::default().unit_costs(&measured);
     let with_costs = (!reports.is_empty()).then_some((&measured, &costs));
-    let walkthrough = Walkthrough::of(utilisation_max, with_costs);
+    let walkthrough = Walkthrough::of(utilisation_max, &tiering, with_costs);
     Ok(Sizing::Walkthrough(Box::new(walkthrough)))
 }

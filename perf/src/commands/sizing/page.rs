@@ -64,6 +64,7 @@ fn estimate(estimate: &Estimate) -> Markup {
         (figure(demand.ingest_bytes_per_s.value, &estimate_curves(estimate)))
         (constraints(estimate))
         (rows(&format!("With {}", counted(&chosen, "broker")), &consequence_rows(estimate)))
+        @if let Some(bucket) = &estimate.bucket { (lines("Tiered storage", &bucket.lines)) }
         (rows("Load", &demand_rows(estimate)))
         (rows("One broker", &broker_rows(estimate)))
         (remarks(&estimate.remarks[estimate.answer.warnings.len()..]))
@@ -81,6 +82,7 @@ fn walkthrough(walkthrough: &Walkthrough) -> Markup {
     html! {
         (lines("Calculation", &part.in_the_text))
         (lines("Failures and headroom", &part.left_out))
+        (lines("With tiered storage", &part.tiered))
         (figure(ingest, &curves))
         @if let Some(measured) = &walkthrough.measured {
             h2 { "Measured inputs" }
@@ -93,6 +95,7 @@ fn walkthrough(walkthrough: &Walkthrough) -> Markup {
             (lines("Calculation with measured inputs", &measured.in_the_text))
             (lines("Failures and headroom, with measured inputs", &measured.left_out))
             (lines("CPU", &measured.cpu))
+            (lines("With tiered storage and measured inputs", &measured.tiered))
         }
     }
 }

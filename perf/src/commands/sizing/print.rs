@@ -33,7 +33,22 @@ pub fn demand_rows(estimate: &Estimate) -> Vec<Row> {
     let demand = &estimate.demand;
     let row = |name, value: String, source: &Source| (name, value, source.to_string());
     let rate = |value: u64| bytes_per_s(value as f64);
-    vec![
+    let tiering = demand.tiering.iter().flat_map(|tiering| {
+        let (local, remote) = (&tiering.local_retention_s, &tiering.remote_reader_groups);
+        [
+            row(
+                "local retention",
+                seconds(local.value as f64),
+                &local.source,
+            ),
+            row(
+                "groups that read from the bucket",
+                count(remote.value),
+                &remote.source,
+            ),
+        ]
+    });
+    let rows = [
         row(
             "average ingest",
             rate(demand.ingest_bytes_per_s.value),
@@ -113,7 +128,8 @@ pub fn demand_rows(estimate: &Estimate) -> Vec<Row> {
             seconds(demand.cached_s.value as f64),
             &demand.cached_s.source,
         ),
-    ]
+    ];
+    rows.into_iter().chain(tiering).collect()
 }
 
 /// What one broker gives.
@@ -327,7 +343,10 @@ pub fn consequence_rows(estimate: &Estimate) -> Vec<Row> {
         (
             "size of a partition",
             bytes(group.partition_bytes),
-            "a rebuild copies this much data".to_owned(),
+            match estimate.bucket {
+                Some(_) => "a rebuild copies only what is not in the bucket".to_owned(),
+                None => "a rebuild copies this much data".to_owned(),
+            },
         ),
         (
             "if sized like a database",
@@ -385,6 +404,10 @@ fn write_estimate(out: &mut String, estimate: &Estimate, columns: Columns) -> fm
     writeln!(out, "  {SYMBOLS}")?;
     writeln!(out, "\nWith {brokers}")?;
     write_rows(out, &consequence_rows(estimate), columns)?;
+    if let Some(bucket) = &estimate.bucket {
+        writeln!(out, "\nTiered storage")?;
+        write_lines(out, &bucket.lines, columns)?;
+    }
     writeln!(out, "\nLoad")?;
     write_rows(out, &demand_rows(estimate), columns)?;
     writeln!(out, "\nOne broker")?;
@@ -446,6 +469,8 @@ fn write_walkthrough(out: &mut String, walkthrough: &Walkthrough, columns: Colum
     write_lines(out, &walkthrough.text.in_the_text, columns)?;
     writeln!(out, "\nFailures and headroom")?;
     write_lines(out, &walkthrough.text.left_out, columns)?;
+    writeln!(out, "\nWith tiered storage")?;
+    write_lines(out, &walkthrough.text.tiered, columns)?;
     match &walkthrough.measured {
         Some(part) => write_measured(out, part, columns),
         None => Ok(()),
@@ -466,7 +491,9 @@ fn write_measured(out: &mut String, part: &Part, columns: Columns) -> fmt::Resul
     write_lines(out, &part.in_the_text, columns)?;
     writeln!(out, "\nFailures and headroom, with measured inputs")?;
     write_lines(out, &part.left_out, columns)?;
-    write_lines(out, &part.cpu, columns)
+    write_lines(out, &part.cpu, columns)?;
+    writeln!(out, "\nWith tiered storage and measured inputs")?;
+    write_lines(out, &part.tiered, columns)
 }
 
 fn write_lines(out: &mut String, lines: &[Line], columns: Columns) -> fmt::Result {

@@ -2,6 +2,7 @@
 
 use super::capacity::Capacity;
 use super::constraint::{Constraint, Resource};
+use super::demand::Demand;
 use super::notation::{bytes, count};
 use super::plan::{Planner, Target};
 use super::source::Source;
@@ -95,7 +96,7 @@ fn remedies(planner: &Planner<'_>, spread: &Spread, target: Target) -> Vec<Strin
     let carried = Capacity::of(demand, planner.broker, spread, target).planned;
     let is_only_space = matches!(exceeded[..], [only] if only.resource == Resource::DiskSpace);
     if let Some(retention_s) = carried.retention_s_max.filter(|_| is_only_space) {
-        remedies.extend(retention_flag(retention_s));
+        remedies.extend(retention_flag(demand, retention_s));
     }
     let used = |constraint: &Constraint| constraint.utilisation(spread, Failure::Rack);
     let percent = (exceeded.iter().map(used).fold(0.0, f64::max) * 100.0).ceil();
@@ -109,11 +110,12 @@ fn remedies(planner: &Planner<'_>, spread: &Spread, target: Target) -> Vec<Strin
     remedies
 }
 
-fn retention_flag(retention_s: u64) -> Option<String> {
+fn retention_flag(demand: &Demand, retention_s: u64) -> Option<String> {
     let units = [(86_400, "d"), (3_600, "h"), (60, "m"), (1, "s")];
     let is_fine_enough = |(unit_s, _): &(u64, &str)| retention_s >= 10 * unit_s;
     let (unit_s, unit) = units.into_iter().find(is_fine_enough)?;
-    Some(format!("--retention {}{unit}", retention_s / unit_s))
+    let local = demand.tiering.as_ref().map_or("", |_| "local-");
+    Some(format!("--{local}retention {}{unit}", retention_s / unit_s))
 }
 
 /// The smallest cluster that meets `target` if the plan may add partitions to those of `--partitions`. None without that flag.

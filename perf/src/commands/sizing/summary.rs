@@ -3,7 +3,7 @@
 use super::capacity::{Capacity, Carried};
 use super::constraint::Resource;
 use super::estimate::Estimate;
-use super::notation::{bytes_per_s, count, seconds, share};
+use super::notation::{bytes, bytes_per_s, count, number, seconds, share};
 use super::source::Source;
 use super::walkthrough::{Part, Walkthrough};
 use super::{Sides, Sizing};
@@ -57,6 +57,7 @@ impl Summary {
             details.push(limiting_resource(estimate));
             details.push(format!("Load: {}.", load(estimate)));
         }
+        details.extend(tiered(estimate));
         details.push(reserve(estimate));
         Self {
             headline: headline(estimate),
@@ -189,6 +190,7 @@ fn capacity_lines(estimate: &Estimate, capacity: &Capacity) -> Vec<String> {
             format!(" for {}", seconds(retention_s as f64))
         });
     let rate = bytes_per_s(estimate.demand.ingest_bytes_per_s.value as f64);
+    let local = estimate.bucket.as_ref().map_or("", |_| "local ");
     vec![
         format!("Highest ingest{retained}: {}.", ingest(planned)),
         format!(
@@ -197,7 +199,7 @@ fn capacity_lines(estimate: &Estimate, capacity: &Capacity) -> Vec<String> {
         ),
         match planned.retention_s_max {
             Some(retention_s) => format!(
-                "Longest retention at {rate}: {}.",
+                "Longest {local}retention at {rate}: {}.",
                 seconds(retention_s as f64)
             ),
             None => "Longest retention: unknown without --disk-space.".to_owned(),
@@ -245,6 +247,17 @@ fn load(estimate: &Estimate) -> String {
         seconds(demand.retention_s.value as f64),
         replicas_and_readers(estimate)
     )
+}
+
+fn tiered(estimate: &Estimate) -> Option<String> {
+    let bucket = estimate.bucket.as_ref()?;
+    Some(format!(
+        "Tiered storage: {} on disk, and {} in the bucket for {} per month. Rebuilding a broker takes {}.",
+        seconds(estimate.demand.local_retention_s() as f64),
+        bytes(bucket.bytes),
+        number(bucket.cost_per_month.total),
+        seconds(estimate.refill.seconds)
+    ))
 }
 
 fn replicas_and_readers(estimate: &Estimate) -> String {

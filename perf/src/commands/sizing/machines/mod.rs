@@ -15,5 +15,5 @@ mod show;
 mod yaml_sheet;
 
 pub use self::list::{MachineList, MachinesError};
-pub use self::price::{TrafficPrice, traffic_price};
+pub use self::price::{SECONDS_PER_MONTH, TrafficPrice, traffic_price};
 pub use self::ranking::Ranking;

@@ -5,6 +5,7 @@ use crate::input::quantity;
 
 /// A twelfth of a year, as cloud providers bill it.
 pub const HOURS_PER_MONTH: f64 = 730.0;
+pub const SECONDS_PER_MONTH: f64 = HOURS_PER_MONTH * 3600.0;
 
 const CURRENCY_SIGNS: [(&str, &[&str]); 5] = [
     ("$", &["usd", "us", "dollar", "dollars"]),

@@ -7,13 +7,12 @@ use super::super::estimate::Estimate;
 use super::super::flags::{BrokerArgs, SizeArgs, SizeError};
 use super::super::notation::{bytes, count};
 use super::super::source::Source;
+use super::super::tiering::Tiering;
 use super::field::Field;
 use super::list::{Machine, MachineList};
-use super::price::HOURS_PER_MONTH;
+use super::price::{HOURS_PER_MONTH, SECONDS_PER_MONTH};
 use crate::input::quantity::{Bytes, Percent};
 use crate::output::plural::counted;
-
-const SECONDS_PER_MONTH: f64 = HOURS_PER_MONTH * 3600.0;
 
 #[derive(Clone, Debug, Serialize)]
 pub struct Ranking {
@@ -49,7 +48,16 @@ pub struct Cost {
     pub storage: f64,
     /// None: there is traffic between racks, but no price for it.
     pub cross_rack: Option<f64>,
+    /// None without tiered storage.
+    pub bucket: Option<f64>,
     pub total: f64,
+}
+
+impl Cost {
+    /// The disks and the bucket together.
+    pub fn all_storage(self) -> f64 {
+        self.storage + self.bucket.unwrap_or(0.0)
+    }
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -138,6 +146,13 @@ impl Ranking {
             ));
         }
         if let Some(cheapest) = self.ranked.first() {
+            let tiering = cheapest.estimate.demand.tiering.as_ref();
+            if tiering.is_some_and(Tiering::has_default_price)
+                && self.currency.is_some_and(|currency| currency != "$")
+            {
+                let warning = "The bucket's default prices are in US dollars, unlike the list's. Set --bucket-price, --put-price and --get-price.";
+                self.warnings.push(warning.to_owned());
+            }
             self.warnings
                 .extend_from_slice(&cheapest.estimate.answer.warnings);
         }
@@ -161,6 +176,10 @@ impl Ranked {
             .cross_rack_price_per_gb
             .or((cross_rack_bytes == 0.0).then_some(0.0));
         let cross_rack = price_per_gb.map(|price| price * cross_rack_bytes / 1e9);
+        let bucket = estimate
+            .bucket
+            .as_ref()
+            .map(|bucket| bucket.cost_per_month.total);
         Self {
             name: machine.name.clone(),
             brokers,
@@ -169,7 +188,8 @@ impl Ranked {
                 machines,
                 storage,
                 cross_rack,
-                total: machines + storage + cross_rack.unwrap_or(0.0),
+                bucket,
+                total: machines + storage + cross_rack.unwrap_or(0.0) + bucket.unwrap_or(0.0),
             },
             cross_rack_bytes_per_month: cross_rack_bytes,
             estimate,

@@ -50,7 +50,7 @@ impl Ranking {
             let rows = self.ranked.iter().map(|ranked| {
                 let cost = ranked.cost_per_month;
                 let mut cells = vec![ranked.name.clone(), count(ranked.brokers)];
-                cells.extend([cost.total, cost.machines, cost.storage].map(whole));
+                cells.extend([cost.total, cost.machines, cost.all_storage()].map(whole));
                 cells.push(cost.cross_rack.map_or_else(|| "?".to_owned(), whole));
                 cells.push(ranked.limited_by.name().to_owned());
                 cells
@@ -107,7 +107,7 @@ impl Ranking {
             counted(count(ranked.brokers), "broker"),
             ranked.limited_by.name(),
             self.money(cost.machines),
-            self.money(cost.storage),
+            self.money(cost.all_storage()),
             cost.cross_rack
                 .map_or_else(|| "not priced".to_owned(), |cost| self.money(cost))
         )

@@ -12,6 +12,7 @@ mod pages;
 mod placement;
 mod reports;
 mod saturation;
+mod tiering;
 mod unit_costs;
 mod versus;
 mod walkthrough;

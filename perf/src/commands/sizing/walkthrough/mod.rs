@@ -6,6 +6,7 @@
 mod in_the_text;
 mod left_out;
 mod line;
+mod tiered;
 
 use serde::Serialize;
 
@@ -14,11 +15,12 @@ pub use self::line::Line;
 use super::broker_capacity::UnitCosts;
 use super::constraint::{BrokerCounts, Constraint, Resource};
 use super::demand::Demand;
-use super::flags::{DISK_BYTES_PER_S, NIC_BYTES_PER_S, REQUEST_BYTES};
+use super::flags::{DISK_BYTES_PER_S, NIC_BYTES_PER_S, REQUEST_BYTES, SizeError};
 use super::measured::Measured;
 use super::notation::bytes_per_s;
 use super::source::{Source, Sourced};
 use super::spread::BROKERS_MAX;
+use super::tiering::{Tiering, TieringArgs};
 use super::warnings::extrapolated_rate;
 use crate::input::quantity::Percent;
 
@@ -56,6 +58,7 @@ pub struct Part {
     pub brokers: BrokerCounts,
     pub in_the_text: Vec<Line>,
     pub left_out: Vec<Line>,
+    pub tiered: Vec<Line>,
     /// Only of measured costs: the text does not count CPU.
     pub cpu: Vec<Line>,
     pub warnings: Vec<String>,
@@ -64,7 +67,11 @@ pub struct Part {
 }
 
 impl Walkthrough {
-    pub fn of(headroom: Percent, measured: Option<(&Measured, &UnitCosts)>) -> Self {
+    pub fn of(
+        headroom: Percent,
+        tiering: &Tiering,
+        measured: Option<(&Measured, &UnitCosts)>,
+    ) -> Self {
         let assumed = Sourced::text(DISK_BYTES_PER_S);
         Self {
             schema: SCHEMA,
@@ -75,13 +82,13 @@ impl Walkthrough {
                     .stored_bytes_per_s_max
                     .as_ref()
                     .or(measured.disk_bytes_per_s.as_ref());
-                let mut part = Part::of(rate.unwrap_or(&assumed).clone(), headroom);
+                let mut part = Part::of(rate.unwrap_or(&assumed).clone(), headroom, tiering);
                 part.cpu = left_out::cpu(costs, part.brokers.at_full, measured.cores.as_ref());
                 part.warnings = part.warnings_from(measured);
                 part.remarks = [&part.warnings[..], &measured.remarks].concat();
                 part
             }),
-            text: Part::of(assumed, headroom),
+            text: Part::of(assumed, headroom, tiering),
         }
     }
 }
@@ -105,7 +112,14 @@ pub fn demand(day_s: u64) -> Demand {
         partitions: Sourced::text(TOPIC_BYTES_PER_S.div_ceil(CONSUMER_BYTES_PER_S)),
         segment_bytes: Sourced::text(SEGMENT_BYTES),
         cached_s: Sourced::text(1),
+        tiering: None,
     }
+}
+
+/// The flags' tiered storage for the text's load.
+pub fn tiering(flags: &TieringArgs) -> Result<Tiering, SizeError> {
+    let tiering = flags.tiering(&demand(DAY_S), Some(tiered::LOCAL_RETENTION_S))?;
+    Ok(tiering.expect("the local retention has a default"))
 }
 
 impl Part {
@@ -127,7 +141,7 @@ impl Part {
         warnings
     }
 
-    fn of(disk_bytes_per_s: Sourced<u64>, headroom: Percent) -> Self {
+    fn of(disk_bytes_per_s: Sourced<u64>, headroom: Percent, tiering: &Tiering) -> Self {
         let rounded = demand(ROUNDED_DAY_S);
         let exact = demand(DAY_S);
         let writes = writes(&rounded, disk_bytes_per_s.value);
@@ -135,6 +149,7 @@ impl Part {
         Self {
             in_the_text: in_the_text::lines(&rounded, &exact, &writes, &brokers),
             left_out: left_out::lines(&rounded, &exact, &writes, &brokers, headroom),
+            tiered: tiered::lines(tiering, &writes, brokers.at_full),
             cpu: Vec::new(),
             warnings: Vec::new(),
             remarks: Vec::new(),

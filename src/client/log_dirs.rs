@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use kafka_protocol::messages::{ApiKey, DescribeLogDirsRequest};
 
 use super::cluster::Cluster;
 use super::error::ClientError;
-use super::metadata::{Broker, TopicPartition};
-use corelog_base::protocol::own_tags::RESERVED_BYTES;
+use super::metadata::{Broker, TopicMetadata, TopicPartition, topic_name};
+use corelog_base::model::Offset;
+use corelog_base::protocol::own_tags::{REMOTE_BYTES, RESERVED_BYTES};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LogDirs {
@@ -24,7 +26,53 @@ pub struct DiskSpace {
     pub usable_bytes: u64,
 }
 
+/// What a replica of a topic with remote storage reports about both tiers.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Tiers {
+    pub local_bytes: u64,
+    pub remote_bytes: u64,
+    /// Of sealed segments that are not in the store yet.
+    pub upload_lag_bytes: u64,
+    pub local_start: Offset,
+}
+
+#[doc(hidden)]
+pub type ReplicaTiers = BTreeMap<TopicPartition, Tiers>;
+
+impl Tiers {
+    fn decode(local_bytes: u64, value: &[u8]) -> Option<Self> {
+        let [remote, lag, start, ..] = value.as_chunks::<8>().0 else {
+            return None;
+        };
+        Some(Self {
+            local_bytes,
+            remote_bytes: u64::from_be_bytes(*remote),
+            upload_lag_bytes: u64::from_be_bytes(*lag),
+            local_start: Offset(i64::from_be_bytes(*start)),
+        })
+    }
+}
+
 impl Cluster {
+    /// Like `describe_log_dirs`, for one topic or for all, with the tiers of the replicas that have remote storage.
+    #[doc(hidden)]
+    pub fn tiered_log_dirs(
+        &mut self,
+        broker: &Broker,
+        topic: Option<&TopicMetadata>,
+    ) -> Result<(LogDirs, ReplicaTiers), ClientError> {
+        let topics = topic.map(|topic| {
+            let indexes = topic.partitions.iter().map(|partition| partition.index);
+            let asked = DescribableLogDirTopic::default().with_topic(topic_name(&topic.name));
+            vec![asked.with_partitions(indexes.collect())]
+        });
+        let request = DescribeLogDirsRequest::default()
+            .with_topics(topics)
+            .with_unknown_tagged_field(REMOTE_BYTES, Default::default());
+        self.log_dirs_with_tiers(broker, &request)
+    }
+
     /// A directory that has failed counts as having no usable space.
     pub fn describe_log_dirs(&mut self, broker: &Broker) -> Result<LogDirs, ClientError> {
         self.log_dirs(broker, &DescribeLogDirsRequest::default().with_topics(None))
@@ -58,13 +106,21 @@ impl Cluster {
         broker: &Broker,
         request: &DescribeLogDirsRequest,
     ) -> Result<LogDirs, ClientError> {
+        Ok(self.log_dirs_with_tiers(broker, request)?.0)
+    }
+
+    fn log_dirs_with_tiers(
+        &mut self,
+        broker: &Broker,
+        request: &DescribeLogDirsRequest,
+    ) -> Result<(LogDirs, ReplicaTiers), ClientError> {
         let response = self.ask(&broker.address, |connection| {
             let response = connection.call(request)?;
             let about = format!("broker {}", broker.node);
             connection.refuse_error(ApiKey::DescribeLogDirs, &about, response.error_code, None)?;
             Ok(response)
         })?;
-        let mut dirs = LogDirs::default();
+        let (mut dirs, mut tiers) = (LogDirs::default(), ReplicaTiers::new());
         for dir in &response.results {
             let (total_bytes, usable_bytes) = match dir.error_code {
                 0 => (dir.total_bytes, dir.usable_bytes),
@@ -86,11 +142,15 @@ impl Cluster {
                 for replica in topic.partitions.iter().filter(|log| !log.is_future_key) {
                     let name = TopicPartition::new(&topic.name, replica.partition_index);
                     let size_bytes = replica.partition_size.max(0) as u64;
+                    let tagged = replica.unknown_tagged_fields.get(&REMOTE_BYTES);
+                    if let Some(found) = tagged.and_then(|value| Tiers::decode(size_bytes, value)) {
+                        tiers.insert(name.clone(), found);
+                    }
                     dirs.replica_sizes.insert(name, size_bytes);
                 }
             }
         }
-        Ok(dirs)
+        Ok((dirs, tiers))
     }
 }
 

@@ -332,7 +332,20 @@ pub type DeleteRecordsReply = Result<Offset, PartitionError>;
 #[derive(Clone, Copy, Debug)]
 pub struct LogSize {
     pub partition: TopicPartition,
+    /// On the local disk.
     pub size_bytes: u64,
+    /// `None` unless the topic has remote storage.
+    #[doc(hidden)]
+    pub tiers: Option<Tiers>,
+}
+
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Tiers {
+    pub remote_bytes: u64,
+    /// Of sealed segments that are not completely in the store.
+    pub upload_lag_bytes: u64,
+    pub local_start: Offset,
 }
 
 /// A shard's report that it has followed an update of the metadata.

@@ -14,8 +14,8 @@ use crate::admin_context::AdminContext;
 use crate::context::ApiContext;
 use crate::reply::{PendingReply, Reply, RequestId};
 use corelog_base::model::{PartitionIndex, TopicPartition};
-use corelog_base::protocol::own_tags::RESERVED_BYTES;
-use corelog_shard::command::Command;
+use corelog_base::protocol::own_tags::{REMOTE_BYTES, RESERVED_BYTES};
+use corelog_shard::command::{Command, LogSize, Tiers};
 
 pub fn dispatch(
     context: &ApiContext,
@@ -32,11 +32,7 @@ pub fn dispatch(
     Box::pin(async move {
         let mut sizes = BTreeMap::new();
         for call in calls {
-            sizes.extend(
-                call.await
-                    .into_iter()
-                    .map(|size| (size.partition, size.size_bytes)),
-            );
+            sizes.extend(call.await.into_iter().map(|size| (size.partition, size)));
         }
         let log_dir = context.shard.log_dir();
         let path =
@@ -70,12 +66,18 @@ pub fn dispatch(
 fn topics(
     context: &ApiContext,
     request: &DescribeLogDirsRequest,
-    sizes: &BTreeMap<TopicPartition, u64>,
+    sizes: &BTreeMap<TopicPartition, LogSize>,
 ) -> Vec<DescribeLogDirsTopic> {
+    let wants_tiers = request.unknown_tagged_fields.contains_key(&REMOTE_BYTES);
     let partition = |id: TopicPartition| {
-        let size_bytes = *sizes.get(&id)?;
-        let partition = DescribeLogDirsPartition::default().with_partition_index(id.partition.0);
-        Some(partition.with_partition_size(size_bytes as i64))
+        let size = sizes.get(&id)?;
+        let partition = DescribeLogDirsPartition::default()
+            .with_partition_index(id.partition.0)
+            .with_partition_size(size.size_bytes as i64);
+        Some(match size.tiers.filter(|_| wants_tiers) {
+            Some(tiers) => partition.with_unknown_tagged_field(REMOTE_BYTES, tagged(tiers).into()),
+            None => partition,
+        })
     };
     let row = |name: &str, partitions: Vec<DescribeLogDirsPartition>| {
         let name = WireTopicName(StrBytes::from_string(name.to_owned()));
@@ -109,4 +111,13 @@ fn topics(
     };
     topics.retain(|topic| !topic.partitions.is_empty());
     topics
+}
+
+fn tagged(tiers: Tiers) -> Vec<u8> {
+    let values = [
+        tiers.remote_bytes.to_be_bytes(),
+        tiers.upload_lag_bytes.to_be_bytes(),
+        tiers.local_start.0.to_be_bytes(),
+    ];
+    values.concat()
 }

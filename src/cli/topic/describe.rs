@@ -1,21 +1,23 @@
 //! `corelog topic describe`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use indicatif::DecimalBytes;
 use serde::{Serialize, Serializer};
 
 use crate::client::cluster::Cluster;
 use crate::client::configs::{ConfigSource, Resource};
 use crate::client::error::ClientError;
+use crate::client::log_dirs::{ReplicaTiers, Tiers};
 use crate::client::metadata::{PartitionMetadata, TopicMetadata, TopicPartition};
 use crate::client::offsets::OffsetAt;
 use crate::model::{NodeId, Offset, TopicId, counted};
 
 use super::super::escape::printable;
 use super::super::exit::{CliError, Outcome};
-use super::super::print_described;
 use super::super::table::{Align, Table};
+use super::super::{print_described, tell};
 use super::DescribeArguments;
 
 /// A topic, as `corelog topic describe --json` prints it.
@@ -42,6 +44,30 @@ struct DescribedPartition {
     /// `null`: there is no leader to ask.
     start_offset: Option<i64>,
     end_offset: Option<i64>,
+    /// Absent unless the topic has remote storage and the leader has answered.
+    #[serde(flatten)]
+    tiers: Option<DescribedTiers>,
+}
+
+/// As the leader reports them.
+#[derive(Clone, Copy, Debug, Serialize)]
+struct DescribedTiers {
+    local_start_offset: i64,
+    local_bytes: u64,
+    remote_bytes: u64,
+    /// Of sealed segments that are not in the store yet.
+    upload_lag_bytes: u64,
+}
+
+impl From<&Tiers> for DescribedTiers {
+    fn from(tiers: &Tiers) -> Self {
+        Self {
+            local_start_offset: tiers.local_start.0,
+            local_bytes: tiers.local_bytes,
+            remote_bytes: tiers.remote_bytes,
+            upload_lag_bytes: tiers.upload_lag_bytes,
+        }
+    }
 }
 
 fn hyphenated<S: Serializer>(id: &uuid::Uuid, serializer: S) -> Result<S::Ok, S::Error> {
@@ -61,7 +87,7 @@ pub(super) fn run(arguments: &DescribeArguments) -> Result<Outcome, CliError> {
 
 fn describe(cluster: &mut Cluster, name: &str) -> Result<Described, ClientError> {
     let topic = cluster.topic(name)?;
-    let settings = cluster
+    let settings: BTreeMap<_, _> = cluster
         .describe_configs(&Resource::Topic(name.to_owned()))?
         .into_iter()
         .filter(|entry| entry.source != ConfigSource::Default)
@@ -75,6 +101,16 @@ fn describe(cluster: &mut Cluster, name: &str) -> Result<Described, ClientError>
         .collect();
     let starts = cluster.offsets(&led, OffsetAt::Earliest)?;
     let ends = cluster.offsets(&led, OffsetAt::Latest)?;
+    let is_tiered = settings.get("remote.storage.enable").is_some_and(|value| {
+        value
+            .as_ref()
+            .is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
+    });
+    let tiers = if is_tiered {
+        leader_tiers(cluster, &topic)?
+    } else {
+        ReplicaTiers::new()
+    };
     let partitions = topic
         .partitions
         .iter()
@@ -83,10 +119,38 @@ fn describe(cluster: &mut Cluster, name: &str) -> Result<Described, ClientError>
             let offset = |offsets: &BTreeMap<_, Option<Offset>>| {
                 offsets.get(&at).copied().flatten().map(|offset| offset.0)
             };
-            DescribedPartition::of(partition, offset(&starts), offset(&ends))
+            DescribedPartition {
+                tiers: tiers.get(&at).map(DescribedTiers::from),
+                ..DescribedPartition::of(partition, offset(&starts), offset(&ends))
+            }
         })
         .collect();
     Ok(Described::of(&topic, settings, partitions))
+}
+
+/// A leader that does not answer, or a missing Describe right on the cluster, is reported on stderr.
+fn leader_tiers(cluster: &mut Cluster, topic: &TopicMetadata) -> Result<ReplicaTiers, ClientError> {
+    let mut tiers = ReplicaTiers::new();
+    for broker in cluster.brokers()? {
+        let partitions = topic.partitions.iter();
+        let led = partitions.filter(|partition| partition.leader == Some(broker.node));
+        let led: BTreeSet<i32> = led.map(|partition| partition.index).collect();
+        if led.is_empty() {
+            continue;
+        }
+        match cluster.tiered_log_dirs(&broker, Some(topic)) {
+            Ok((_, replicas)) => tiers.extend(
+                replicas
+                    .into_iter()
+                    .filter(|(at, _)| led.contains(&at.partition)),
+            ),
+            Err(error) => tell(&format!(
+                "the sizes leave out broker {}: {error}",
+                broker.node
+            )),
+        }
+    }
+    Ok(tiers)
 }
 
 impl Described {
@@ -116,6 +180,7 @@ impl DescribedPartition {
             in_sync: ids(&partition.in_sync),
             start_offset: start,
             end_offset: end,
+            tiers: None,
         }
     }
 }
@@ -158,7 +223,32 @@ impl fmt::Display for Described {
                 number(partition.end_offset),
             ]);
         }
-        write!(f, "{table}")
+        write!(f, "{table}")?;
+        self.tiers_table()
+            .map_or(Ok(()), |table| write!(f, "\n{table}"))
+    }
+}
+
+impl Described {
+    fn tiers_table(&self) -> Option<Table> {
+        let mut table = None;
+        let titles = ["PARTITION", "LOCAL START", "LOCAL", "REMOTE", "UPLOAD LAG"];
+        let size = |bytes| DecimalBytes(bytes).to_string();
+        for partition in &self.partitions {
+            let Some(tiers) = partition.tiers else {
+                continue;
+            };
+            let table =
+                table.get_or_insert_with(|| Table::new(&titles.map(|title| (title, Align::Right))));
+            table.push([
+                partition.partition.to_string(),
+                tiers.local_start_offset.to_string(),
+                size(tiers.local_bytes),
+                size(tiers.remote_bytes),
+                size(tiers.upload_lag_bytes),
+            ]);
+        }
+        table
     }
 }
 
@@ -175,8 +265,9 @@ mod tests {
             in_sync: vec![1],
             start_offset: leader.map(|_| 0),
             end_offset,
+            tiers: None,
         };
-        let described = Described {
+        let mut described = Described {
             name: "orders".to_owned(),
             id: uuid::Uuid::from_u128(0x6f1e_fbff_0000_4000_8000_0000_0000_0001),
             internal: false,
@@ -196,5 +287,19 @@ PARTITION  LEADER  REPLICAS  ISR  START    END
         assert_eq!(described.to_string(), expected);
         let json = serde_json::to_value(&described).unwrap();
         assert_eq!(json["id"], "6f1efbff-0000-4000-8000-000000000001");
+        assert!(json["partitions"][0].get("remote_bytes").is_none());
+
+        described.partitions[0].tiers = Some(DescribedTiers {
+            local_start_offset: 12_000,
+            local_bytes: 2_000_000,
+            remote_bytes: 70_000_000,
+            upload_lag_bytes: 0,
+        });
+        let tiers = "
+PARTITION  LOCAL START    LOCAL    REMOTE  UPLOAD LAG
+        0        12000  2.00 MB  70.00 MB         0 B";
+        assert_eq!(described.to_string(), [expected, tiers].concat());
+        let json = serde_json::to_value(&described).unwrap();
+        assert_eq!(json["partitions"][0]["remote_bytes"], 70_000_000);
     }
 }

@@ -10,6 +10,7 @@ use jiff::Timestamp;
 use crate::cluster::Cluster;
 use crate::configs::Resource;
 use crate::error::ClientError;
+use crate::log_dirs::ReplicaTiers;
 use crate::metadata::{Broker, TopicMetadata, TopicPartition};
 use crate::offsets::OffsetAt;
 use corelog_base::config::SHARD_COUNT;
@@ -61,6 +62,7 @@ struct Leader {
     shard_count: Option<u16>,
     shows_keys: bool,
     replica_sizes: BTreeMap<TopicPartition, u64>,
+    tiers: ReplicaTiers,
 }
 
 impl Leader {
@@ -74,11 +76,13 @@ impl Leader {
                 .as_deref()
         };
         let shard_count = value(SHARD_COUNT).and_then(|count| count.parse().ok());
+        let (dirs, tiers) = cluster.tiered_log_dirs(broker, None)?;
         Ok(Self {
             shard_count: shard_count.filter(|&count| count > 0),
             shows_keys: value(KEYS_VISIBLE_CONFIG)
                 .is_some_and(|value| value.trim().eq_ignore_ascii_case("true")),
-            replica_sizes: cluster.describe_log_dirs(broker)?.replica_sizes,
+            replica_sizes: dirs.replica_sizes,
+            tiers,
         })
     }
 }
@@ -201,7 +205,10 @@ fn loads(
         let (leader, extent) = (&leaders[node], &extents[name]);
         let records = length(&extent.in_period);
         let records_per_s = records as f64 / period.as_secs_f64();
-        let log_records = length(&(extent.log_start..extent.in_period.end)).max(1);
+        // The size is that of the local records.
+        let (tiers, end) = (leader.tiers.get(name), extent.in_period.end);
+        let local_start = tiers.map_or(extent.log_start, |tiers| tiers.local_start.min(end));
+        let log_records = length(&(local_start..end)).max(1);
         let size_bytes = leader.replica_sizes.get(name);
         let id = model::TopicPartition {
             topic: TopicId(topic.id),

@@ -50,9 +50,13 @@ pub(super) struct PartitionRow {
 /// The size and the produce rate of a partition or a topic. `null`: a broker did not report it.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub(super) struct Volume {
-    /// The largest replica of each partition.
+    /// The largest replica of each partition, on the local disk.
     pub(super) size_bytes: Option<u64>,
     pub(super) replicated_bytes: Option<u64>,
+    /// Also `null` without remote storage.
+    pub(super) remote_bytes: Option<u64>,
+    /// Of sealed segments that are not in the store yet.
+    pub(super) upload_lag_bytes: Option<u64>,
     pub(super) records_per_second: Option<f64>,
     /// The growth of the leader's log, or an estimate if records were deleted between the two surveys.
     pub(super) bytes_per_second: Option<f64>,
@@ -102,6 +106,12 @@ impl Volume {
         Self {
             size_bytes: size.map(|size| size.size_bytes),
             replicated_bytes: size.map(|size| size.replicated_bytes),
+            remote_bytes: names()
+                .map(|name| Some(logs.tiers(&name)?.remote_bytes))
+                .sum(),
+            upload_lag_bytes: names()
+                .map(|name| Some(logs.tiers(&name)?.upload_lag_bytes))
+                .sum(),
             records_per_second: names().map(|name| logs.records_per_second(&name)).sum(),
             bytes_per_second: names().map(|name| logs.bytes_per_second(&name)).sum(),
         }
@@ -120,7 +130,11 @@ impl Volume {
 
     pub(super) fn cells(&self) -> Markup {
         html! {
-            td.n { (known(self.size_bytes, size)) }
+            td.n {
+                (known(self.size_bytes, size))
+                @if let Some(bytes) = self.remote_bytes { br; small { (size(bytes)) " remote" } }
+                @if let Some(bytes @ 1..) = self.upload_lag_bytes { br; small { (size(bytes)) " upload lag" } }
+            }
             td.n { (known(self.records_per_second, rate)) }
             td.n { (known(self.bytes_per_second, byte_rate)) }
         }

@@ -103,8 +103,10 @@ impl Page for TopicPage {
             dl.tiles {
                 (fact("partitions", length(topic.partition_count)))
                 (fact("replication factor", topic.replication_factor))
-                (fact("size", known(volume.size_bytes, size)))
+                (fact(volume.remote_bytes.map_or("size", |_| "local size"), known(volume.size_bytes, size)))
                 (fact("all replicas", known(volume.replicated_bytes, size)))
+                @if let Some(bytes) = volume.remote_bytes { (fact("remote size", size(bytes))) }
+                @if let Some(bytes) = volume.upload_lag_bytes { (fact("upload lag", size(bytes))) }
                 (fact("records in", known(volume.records_per_second, rate)))
                 (fact("bytes in", known(volume.bytes_per_second, byte_rate)))
             }

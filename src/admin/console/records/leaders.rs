@@ -28,6 +28,9 @@ pub const FETCH_BYTES: usize = 64 * 1024;
 /// The records exist, so only a leader that cannot send them at once waits.
 const FETCH_WAIT_MS: i32 = 500;
 
+/// A leader answers without records while it downloads them from the remote store. The page's time limit applies too.
+const FETCH_ATTEMPTS_MAX: usize = 8;
+
 /// At this limit a connection is closed before the next one is opened.
 const CONNECTIONS_MAX: usize = 8;
 
@@ -166,6 +169,19 @@ impl Source for Leaders {
     }
 
     fn fetch(&mut self, partition: i32, offset: i64) -> Result<Fetched, String> {
+        let mut fetched = self.fetch_once(partition, offset)?;
+        for _ in 1..FETCH_ATTEMPTS_MAX {
+            if !fetched.batches.is_empty() {
+                break;
+            }
+            fetched = self.fetch_once(partition, offset)?;
+        }
+        Ok(fetched)
+    }
+}
+
+impl Leaders {
+    fn fetch_once(&mut self, partition: i32, offset: i64) -> Result<Fetched, String> {
         let wanted = FetchPartition::default()
             .with_partition(partition)
             .with_fetch_offset(offset)

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use super::brokers::Peers;
 use corelog_base::model::{NodeId, Offset};
+use corelog_client::log_dirs::{ReplicaTiers, Tiers};
 use corelog_client::metadata::TopicPartition;
 use corelog_client::offsets::OffsetAt;
 use corelog_client::sizes::ReplicaSizes;
@@ -21,6 +22,8 @@ pub struct Logs {
 /// What the brokers report at about one moment.
 struct Reading {
     sizes: ReplicaSizes,
+    /// Of the leaders.
+    tiers: ReplicaTiers,
     starts: BTreeMap<TopicPartition, Offset>,
     ends: BTreeMap<TopicPartition, Offset>,
     sizes_asked: Instant,
@@ -64,16 +67,20 @@ pub(super) fn survey(peers: &Peers, previous: Option<&Logs>) -> Logs {
 impl Reading {
     fn take(peers: &Peers, partitions: &[TopicPartition]) -> Self {
         let (mut sizes, sizes_asked) = (ReplicaSizes::default(), Instant::now());
-        for (node, dirs) in peers.ask(
+        let mut tiers = ReplicaTiers::new();
+        for (node, (dirs, mut replicas)) in peers.ask(
             |_| true,
-            |cluster, broker| cluster.describe_log_dirs(broker),
+            |cluster, broker| cluster.tiered_log_dirs(broker, None),
         ) {
             sizes.add(node, dirs);
+            replicas.retain(|name, _| peers.leader_of(name) == Some(node));
+            tiers.extend(replicas);
         }
         let starts = peers.offsets(partitions, OffsetAt::Earliest);
         let ends_asked = Instant::now();
         Self {
             sizes,
+            tiers,
             starts,
             ends: peers.offsets(partitions, OffsetAt::Latest),
             sizes_asked,
@@ -102,12 +109,18 @@ impl Reading {
         let size = |reading: &Self| reading.sizes.of_replica(name, leader);
         let grown = size(self)?.checked_sub(size(earlier)?)?;
         let seconds = (self.sizes_asked - earlier.sizes_asked).as_secs_f64();
-        (self.starts.get(name)? == earlier.starts.get(name)?).then(|| grown as f64 / seconds)
+        (self.local_start(name)? == earlier.local_start(name)?).then(|| grown as f64 / seconds)
+    }
+
+    /// The first offset that the leader's size includes.
+    fn local_start(&self, name: &TopicPartition) -> Option<Offset> {
+        let tiered = self.tiers.get(name).map(|tiers| tiers.local_start);
+        tiered.or_else(|| self.starts.get(name).copied())
     }
 
     /// Too high after DeleteRecords, whose records stay on disk until their whole segment is deleted. Too low after compaction.
     fn mean_record_bytes(&self, name: &TopicPartition, leader: NodeId) -> Option<f64> {
-        let records = self.ends.get(name)?.since(*self.starts.get(name)?);
+        let records = self.ends.get(name)?.since(self.local_start(name)?);
         let size = self.sizes.of_replica(name, leader)?;
         (records > 0).then(|| size as f64 / records as f64)
     }
@@ -116,6 +129,11 @@ impl Reading {
 impl Logs {
     pub fn sizes(&self) -> &ReplicaSizes {
         &self.reading.sizes
+    }
+
+    /// `None` unless the topic has remote storage and the leader has answered.
+    pub fn tiers(&self, name: &TopicPartition) -> Option<&Tiers> {
+        self.reading.tiers.get(name)
     }
 
     pub fn start(&self, name: &TopicPartition) -> Option<i64> {
@@ -152,6 +170,7 @@ mod tests {
             sizes.add(leader, dirs);
             Reading {
                 sizes,
+                tiers: ReplicaTiers::new(),
                 starts: [(name.clone(), Offset(start))].into(),
                 ends: [(name.clone(), Offset(end))].into(),
                 sizes_asked: asked,

@@ -252,6 +252,7 @@ pub fn of_partition(error: &PartitionError) -> ResponseError {
         | PartitionError::Shortage(_)
         | PartitionError::LogDirOffline(_)
         | PartitionError::Read(_)
+        | PartitionError::Remote(_)
         | PartitionError::Checkpoint(_) => ResponseError::KafkaStorageError,
         // The client looks for another leader, and finds this broker again once it is back.
         PartitionError::Stopping => ResponseError::NotLeaderOrFollower,

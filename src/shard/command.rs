@@ -29,6 +29,7 @@ use corelog_partition::replica::{NotLeader, ProducerRefusal};
 use corelog_storage::producers::producer_state::ActiveProducer;
 use corelog_storage::reading::reader::ReadError;
 use corelog_storage::transactions::aborted_index::AbortedTransaction;
+use corelog_tiering::StoreError;
 
 /// What travels over the mesh.
 #[derive(Debug)]
@@ -51,7 +52,12 @@ pub enum Command {
     AwaitData(Vec<ReadItem>, Weak<LongPoll>),
     /// Answers for each item whether the owner keeps its watch.
     Watch(Vec<WatchItem>, ReplyTo<Vec<bool>>),
-    ListOffsets(Vec<ListOffsetsItem>, ReplyTo<Vec<ListOffsetsReply>>),
+    /// With the request's own timeout for the remote store, if it has one.
+    ListOffsets(
+        Vec<ListOffsetsItem>,
+        Option<Duration>,
+        ReplyTo<Vec<ListOffsetsReply>>,
+    ),
     EpochEnds(Vec<EpochEndItem>, ReplyTo<Vec<EpochEndReply>>),
     DeleteRecords(
         Vec<(TopicPartition, DeleteBefore)>,
@@ -125,6 +131,9 @@ pub enum PartitionError {
     OnlyCompacted,
     #[error("{0}")]
     Read(Arc<ReadError>),
+    #[doc(hidden)]
+    #[error("{0}")]
+    Remote(Arc<StoreError>),
     #[error("cannot write the checkpoint: {0}")]
     Checkpoint(Arc<FileError>),
     #[error("the broker is shutting down")]
@@ -276,6 +285,9 @@ pub struct Unread {
     pub first_batch_bytes: usize,
     /// What one read gives of them at the most: the disk gives less at once than memory does.
     pub at_once_bytes: usize,
+    /// The records are in the remote store, and none has arrived yet.
+    #[doc(hidden)]
+    pub is_downloading: bool,
 }
 
 pub type ReadReply = Result<ReadDone, PartitionError>;
@@ -296,8 +308,12 @@ pub enum OffsetAt {
     Latest,
     MaxTimestamp,
     Timestamp(TimestampMs),
-    /// Where nothing is, such as in tiered storage.
-    Nowhere,
+    /// The local start offset.
+    EarliestLocal,
+    /// The last offset in the remote store.
+    LatestTiered,
+    /// The first offset that the remote store lacks.
+    EarliestPendingUpload,
 }
 
 #[derive(Clone, Copy, Debug)]

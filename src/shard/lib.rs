@@ -8,7 +8,7 @@
 //! with `write.caching`.
 //!
 //! `runtime` executes commands with the `parts`. The parts are grouped in folders, and each folder uses only those before it: `hosted`,
-//! `write`, `read`, `upkeep`, `coordinators`, `groups`, `transactions`, `lifecycle`, `replication`, `tiering`.
+//! `write`, `remote`, `read`, `upkeep`, `coordinators`, `groups`, `transactions`, `lifecycle`, `replication`, `tiering`.
 //!
 //! A borrow of a partition's replica is never held across an await.
 
@@ -36,6 +36,7 @@ mod paid_until;
 mod parts;
 mod pinned_buffers;
 mod read;
+mod remote;
 mod replication;
 mod reply_group;
 mod retention_clock;

@@ -9,6 +9,12 @@ pub(crate) const PRODUCER_BYTES: usize = 400;
 /// What a partition keeps to fence one transactional producer, with its part of the hash table's free slots.
 pub(crate) const TRANSACTIONAL_PRODUCER_BYTES: usize = 200;
 
+/// The indexes of more than 100 segments of 1 GiB.
+const REMOTE_INDEX_BYTES_MAX: usize = 32 * 1024 * 1024;
+
+/// The windows of two consumers at full speed.
+const DOWNLOAD_BYTES_MAX: usize = 256 * 1024 * 1024;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemoryShare {
     /// Disk reads in flight. At the limit nothing is prefetched.
@@ -50,6 +56,10 @@ pub(crate) struct CacheLoans {
     pub transactional_count: usize,
     /// Aborted-transaction indexes. At the limit new transactions are refused.
     pub aborted_bytes: usize,
+    /// Manifests, pages and indexes of the remote store. At the limit the least recently used are dropped.
+    pub remote_index_bytes: usize,
+    /// Downloads that no reader has taken yet. At the limit nothing is prefetched, and readers wait in order.
+    pub download_bytes: usize,
 }
 
 impl CacheLoans {
@@ -65,6 +75,8 @@ impl CacheLoans {
             transactional_count: (base_bytes / 8 / TRANSACTIONAL_PRODUCER_BYTES)
                 .max(2 * PRODUCERS_PER_PARTITION_MAX),
             aborted_bytes: base_bytes / 4,
+            remote_index_bytes: (base_bytes / 16).min(REMOTE_INDEX_BYTES_MAX),
+            download_bytes: (base_bytes / 4).min(DOWNLOAD_BYTES_MAX),
         }
     }
 }

@@ -16,6 +16,8 @@ use crate::lifecycle::truncator::Truncator;
 use crate::read::lookups::Lookups;
 use crate::read::polls::Polls;
 use crate::read::reader::Reader;
+use crate::read::remote_cursors::RemoteCursors;
+use crate::remote::objects::RemoteObjects;
 use crate::replication::follower::fetchers::ReplicaFetchers;
 use crate::replication::follower::truncations::Truncations;
 use crate::replication::isr::review::IsrReview;
@@ -121,9 +123,11 @@ impl Parts {
         let preparer = Preparer::new(&context, &replies, &sealer, &flusher, &preallocation);
         let intake = Intake::new(&context, &table, &replies, &preparer, &flusher);
 
-        let reader = Reader::new(&context, &table);
-        let polls = Polls::new(&context, &table, &replies);
-        let lookups = Lookups::new(&context, &table);
+        let remote = RemoteObjects::new(&context);
+        let cursors = RemoteCursors::new(&context, &replies, &remote);
+        let reader = Reader::new(&context, &table, &cursors);
+        let polls = Polls::new(&context, &table, &replies, &cursors);
+        let lookups = Lookups::new(&context, &table, &remote);
 
         let remover = Remover::new(&context);
         let strays = Strays::new(&context);

@@ -15,7 +15,6 @@ use crate::lifecycle::test_role::TestRole;
 use crate::log_dir::LogDir;
 use crate::memory_share::MemoryShare;
 use crate::parts::Parts;
-use crate::read::lookups::Lookups;
 use crate::replication::repair::scrubber::Scrubber;
 use crate::replication::resets::Resets;
 use crate::router::Router;
@@ -202,10 +201,13 @@ impl Shard {
                 parts.applier.preview(&image);
                 parts.context.router().answer(reply, ());
             }
-            Command::ListOffsets(items, reply) => {
-                self.answer_each(items, reply, async |parts, item| {
-                    parts.lookups.list_offset(item).await
+            Command::ListOffsets(items, timeout, reply) => {
+                let parts = parts.clone();
+                executor::spawn_local(async move {
+                    let replies = parts.lookups.list_offsets(items, timeout).await;
+                    parts.context.router().answer(reply, replies);
                 })
+                .detach();
             }
             Command::EpochEnds(items, reply) => {
                 self.answer_each(items, reply, async |parts, item| {
@@ -216,8 +218,8 @@ impl Shard {
                 parts.lookups.active_producers(id)
             }),
             Command::LogSizes(reply) => {
-                self.answer_each(parts.table.all(), reply, async |_, it| {
-                    Lookups::log_size(&it)
+                self.answer_each(parts.table.all(), reply, async |parts, partition| {
+                    parts.lookups.log_size(&partition)
                 })
             }
             Command::DeleteRecords(items, reply) => {

@@ -147,6 +147,7 @@ const SHARD_FOLDERS: [&str; 11] = [
     "hosted",
     "transaction_calls",
     "write",
+    "remote",
     "read",
     "upkeep",
     "coordinators",

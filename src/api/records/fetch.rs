@@ -6,7 +6,7 @@
 //! makes the selection, and extends it with the partitions that change during the wait.
 
 use std::future::Future;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -256,53 +256,72 @@ impl Fetch {
         first_round: Option<Round>,
         poll_ended: impl Future<Output = ()>,
     ) -> Result<Reply, response::ResponseError> {
-        let has_asked = first_round.is_some();
+        let mut poll_ended = pin!(poll_ended);
+        let mut has_asked = first_round.is_some();
         let mut answers = match first_round {
             Some(round) => round.await,
             None => Vec::new(),
         };
-        if !self.is_enough(&answers) {
-            self.context.is_tailing.set(true);
-            // It was only counted what there is: while it waits it holds nothing.
-            self.held.settle(0);
-            if !self.context.shard.is_stopping() {
-                self.wait_for_data(poll_ended).await;
-            }
-            self.select_changed(Weak::new());
-            // Others take no replies: this client may ask again, and then waits for room with everybody else.
-            if !self.take_room() {
-                // The next fetch reads first, with the room for which it was admitted.
-                self.context.is_tailing.set(false);
-                // The selection of a session may have grown since the first round.
-                if !has_asked || self.session.is_some() {
-                    self.max_bytes = 0;
-                    self.context.shard.router().ready().await;
-                    answers = self.ask(u64::MAX).await;
+        let mut must_wait = !self.is_enough(&answers);
+        let (mut waited, mut may_wait_for_download) = (Duration::ZERO, true);
+        loop {
+            if must_wait {
+                self.context.is_tailing.set(true);
+                // It was only counted what there is: while it waits it holds nothing.
+                self.held.settle(0);
+                if !self.context.shard.is_stopping() {
+                    let ended = async {
+                        poll_ended.as_mut().await;
+                        may_wait_for_download = false;
+                    };
+                    waited = self.wait_for_data(ended).await;
                 }
+                self.select_changed(Weak::new());
+                // Others take no replies: this client may ask again, and then waits for room with everybody else.
+                if !self.take_room() {
+                    // The next fetch reads first, with the room for which it was admitted.
+                    self.context.is_tailing.set(false);
+                    // The selection of a session may have grown since the first round.
+                    if !has_asked || self.session.is_some() {
+                        self.max_bytes = 0;
+                        self.context.shard.router().ready().await;
+                        answers = self.ask(u64::MAX).await;
+                    }
+                    return self.respond(answers);
+                }
+                self.context.shard.router().ready().await;
+                answers = self.ask(0).await;
+            }
+            if counted(&answers).next().is_some() {
+                self.context.shard.router().ready().await;
+                self.read_counted(&mut answers).await;
+            }
+            if !std::mem::take(&mut may_wait_for_download) || !self.awaits_download(&answers) {
                 return self.respond(answers);
             }
-            self.context.shard.router().ready().await;
-            answers = self.ask(0).await;
+            // The client's own wait was too short for the store. Any record of any partition ends this one.
+            let wait = Duration::from_millis(self.context.config().remote_log.fetch_max_wait_ms);
+            (self.min_bytes, self.max_wait) = (1, wait.saturating_sub(waited));
+            (must_wait, has_asked) = (!self.max_wait.is_zero(), true);
         }
-        if counted(&answers).next().is_some() {
-            self.context.shard.router().ready().await;
-            self.read_counted(&mut answers).await;
-        }
-        self.respond(answers)
+    }
+
+    /// Whether the response would be empty only because records are still on their way from the remote store.
+    fn awaits_download(&self, answers: &[Option<ReadReply>]) -> bool {
+        let done = || answers.iter().flatten().flatten();
+        done().any(|done| done.unread.is_downloading)
+            && done().all(|done| done.records_bytes == 0)
+            && !is_urgent(answers)
+            && !self.selection.has_refusal()
     }
 
     /// Enough to answer: what was asked for, or anything that the client should learn at once.
     fn is_enough(&self, answers: &[Option<ReadReply>]) -> bool {
-        let is_urgent = answers.iter().flatten().any(|answer| match answer {
-            Ok(done) => done.diverging_epoch.is_some() || done.preferred_replica.is_some(),
-            // The long poll waits for the high watermark of a new leader or of a follower.
-            Err(error) => !matches!(error, PartitionError::OffsetNotAvailable),
-        });
         // An owner reads only what is enough.
         let mut done = answers.iter().flatten().flatten();
         let has_records = done.any(|it| it.records_bytes > 0);
         let counted_bytes: u64 = counted(answers).map(|it| it.unread.bytes).sum();
-        is_urgent || has_records || counted_bytes >= self.enough_bytes()
+        is_urgent(answers) || has_records || counted_bytes >= self.enough_bytes()
     }
 
     /// What must be there before the answer goes out: not more than may be read.
@@ -311,8 +330,8 @@ impl Fetch {
     }
 
     /// Completes when all partitions together have enough, when one cannot be read from any more, when the client waits no longer,
-    /// or with `ended`.
-    async fn wait_for_data(&mut self, ended: impl Future<Output = ()>) {
+    /// or with `ended`. Returns how long it has waited.
+    async fn wait_for_data(&mut self, ended: impl Future<Output = ()>) -> Duration {
         let shard = self.context.shard.clone();
         let _waiting = WaitingFetch::new(shard.metrics().clone());
         let waiting_since = shard.clock().monotonic();
@@ -320,7 +339,7 @@ impl Fetch {
         let poll = Arc::new(LongPoll::new(self.enough_bytes(), reply));
         self.select_changed(Arc::downgrade(&poll));
         if self.selection.has_refusal() {
-            return;
+            return Duration::ZERO;
         }
         let mut owners: Vec<(ShardId, Vec<ReadItem>)> = Vec::new();
         for item in &self.selection.asked {
@@ -341,9 +360,10 @@ impl Fetch {
             executor::sleep(self.max_wait).await
         })
         .await;
-        let waited_ns = shard.clock().monotonic().since(waiting_since).as_nanos() as u64;
+        let waited = shard.clock().monotonic().since(waiting_since);
         let metrics = shard.metrics();
-        metrics.record_stage(self.id.key as i16, Stage::Wait, waited_ns);
+        metrics.record_stage(self.id.key as i16, Stage::Wait, waited.as_nanos() as u64);
+        waited
     }
 
     /// Reads what owners have only counted, in the order of the request and within what each takes from `max_bytes`. Only the first partition
@@ -430,6 +450,15 @@ impl Fetch {
 fn min_bytes(asked_min_bytes: i32, max_bytes: usize, room_bytes: u64) -> u64 {
     let min_bytes = u64::try_from(asked_min_bytes).unwrap_or(0);
     min_bytes.min(max_bytes.max(1) as u64).min(room_bytes)
+}
+
+/// Whether a partition has something to tell that the client should learn at once.
+fn is_urgent(answers: &[Option<ReadReply>]) -> bool {
+    answers.iter().flatten().any(|answer| match answer {
+        Ok(done) => done.diverging_epoch.is_some() || done.preferred_replica.is_some(),
+        // The long poll waits for the high watermark of a new leader or of a follower.
+        Err(error) => !matches!(error, PartitionError::OffsetNotAvailable),
+    })
 }
 
 /// The answers of partitions that have something which was counted and not read.

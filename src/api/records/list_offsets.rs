@@ -1,4 +1,7 @@
-//! ListOffsets (key 2), versions 1 to 10. KIP-79, KIP-734 (max timestamp, -3, from version 7 on).
+//! ListOffsets (key 2), versions 1 to 11. KIP-79, KIP-734 (max timestamp, -3, from version 7 on), KIP-1075 (a timeout for the remote store,
+//! from version 10 on).
+
+use std::time::Duration;
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::list_offsets_request::ListOffsetsRequest;
@@ -19,8 +22,10 @@ const EARLIEST: i64 = -2;
 const MAX_TIMESTAMP: i64 = -3;
 /// The earliest offset on local disk; the same as the earliest where nothing is kept elsewhere (KIP-405, from version 8 on).
 const EARLIEST_LOCAL: i64 = -4;
-/// The latest offset in tiered storage, of which there is none (KIP-1005, from version 9 on).
+/// The last offset in the remote store (KIP-1005, from version 9 on).
 const LATEST_TIERED: i64 = -5;
+/// The first offset that is not uploaded yet (KIP-1023, from version 11 on).
+const EARLIEST_PENDING_UPLOAD: i64 = -6;
 
 /// From this version on the answer names the leader epoch of the offset.
 const LEADER_EPOCH_FROM: i16 = 4;
@@ -53,10 +58,12 @@ pub fn dispatch(context: &ApiContext, id: RequestId, request: ListOffsetsRequest
         }
         topics.push((topic.name, topic.partitions));
     }
+    let timeout =
+        (request.timeout_ms > 0).then(|| Duration::from_millis(request.timeout_ms as u64));
     let answers = questions.ask(|owner, items| {
         context
             .shard
-            .call(owner, |reply| Command::ListOffsets(items, reply))
+            .call(owner, |reply| Command::ListOffsets(items, timeout, reply))
     });
     Box::pin(async move {
         let mut answers = answers.collect().await;
@@ -105,8 +112,9 @@ fn offset_at(timestamp: i64, version: i16) -> Result<OffsetAt, ResponseError> {
         LATEST => Ok(OffsetAt::Latest),
         EARLIEST => Ok(OffsetAt::Earliest),
         MAX_TIMESTAMP if version >= 7 => Ok(OffsetAt::MaxTimestamp),
-        EARLIEST_LOCAL if version >= 8 => Ok(OffsetAt::Earliest),
-        LATEST_TIERED if version >= 9 => Ok(OffsetAt::Nowhere),
+        EARLIEST_LOCAL if version >= 8 => Ok(OffsetAt::EarliestLocal),
+        LATEST_TIERED if version >= 9 => Ok(OffsetAt::LatestTiered),
+        EARLIEST_PENDING_UPLOAD if version >= 11 => Ok(OffsetAt::EarliestPendingUpload),
         0.. => Ok(OffsetAt::Timestamp(TimestampMs(timestamp))),
         _ => Err(ResponseError::UnsupportedVersion),
     }

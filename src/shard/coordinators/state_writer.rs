@@ -247,6 +247,7 @@ fn refusal(error: &PartitionError) -> WriteRefused {
         | PartitionError::TimedOut
         | PartitionError::OffsetNotAvailable
         | PartitionError::Read(_)
+        | PartitionError::Remote(_)
         | PartitionError::Checkpoint(_) => WriteRefused::Unavailable,
         PartitionError::Unknown(_)
         | PartitionError::NotLeader

@@ -15,6 +15,7 @@ use crate::command::{PartitionError, ReadClient, ReadItem};
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::table::check_epoch;
+use crate::read::position::is_in_no_tier;
 use corelog_io::planted::Planted;
 use corelog_metadata::LogEnd;
 
@@ -44,7 +45,10 @@ pub fn check(
     let may_wait = item.client == ReadClient::Debugging
         || role.is_subscribed() && state.isr.contains(&context.me());
     let has_nothing = offset >= replica.visible_end(item.isolation).offset;
-    if offset < replica.log().start() || has_nothing && !may_wait {
+    if offset < replica.log().start()
+        || is_in_no_tier(&replica, item, context)
+        || has_nothing && !may_wait
+    {
         return Err(PartitionError::NotLeader);
     }
     if offset > high_watermark {

@@ -1,19 +1,26 @@
 //! Answers queries about a partition's log: offsets by timestamp, end offsets of leader epochs, log sizes and active producers.
 
+use std::collections::VecDeque;
+use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::command::{
     EpochEndItem, EpochEndReply, ListOffsetsItem, ListOffsetsReply, ListedOffset, LogSize,
-    OffsetAt, PartitionError, ProducersReply, ReadClient,
+    OffsetAt, PartitionError, ProducersReply, ReadClient, Tiers,
 };
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::table::{PartitionTable, check_epoch};
+use crate::read::remote_lookups::RemoteLookups;
+use crate::remote::objects::RemoteObjects;
 use crate::slots::Slots;
 use corelog_base::model::limits::SLOW_CHECKS_PER_SHARD_MAX;
 use corelog_base::model::{IsolationLevel, LeaderEpoch, Offset, TimestampMs, TopicPartition};
 use corelog_base::record::InflateBounds;
+use corelog_io::clock::Monotonic;
+use corelog_io::executor::{self, Task};
 use corelog_storage::log::SegmentKey;
 use corelog_storage::reading::newest_record::{NewestOf, newest_timestamp};
 use corelog_storage::reading::reader::{FoundByTime, ReadError, TimestampedOffset, find_by_time};
@@ -21,6 +28,9 @@ use corelog_storage::reading::reader::{FoundByTime, ReadError, TimestampedOffset
 /// Batches whose header promises a later time than any record of theirs that reads, which a question for the newest record meets before it is
 /// answered with none.
 const MISLEADING_BATCHES_MAX: usize = 8;
+
+/// The lookups of one request that wait for the remote store at the same time.
+const REMOTE_LOOKUPS_MAX: usize = 64;
 
 /// Why a lookup gave no answer.
 enum LookUpError {
@@ -40,23 +50,90 @@ pub struct Lookups {
     table: Rc<PartitionTable>,
     /// Lookups by time inflate batches; each holds its largest record beside the window.
     slots: Slots,
+    objects: Rc<RemoteObjects>,
+    remote: RemoteLookups,
 }
 
 impl Lookups {
-    pub fn new(context: &Rc<ShardContext>, table: &Rc<PartitionTable>) -> Rc<Self> {
+    pub fn new(
+        context: &Rc<ShardContext>,
+        table: &Rc<PartitionTable>,
+        objects: &Rc<RemoteObjects>,
+    ) -> Rc<Self> {
+        let slots = Slots::new(SLOW_CHECKS_PER_SHARD_MAX);
         Rc::new(Self {
             context: context.clone(),
             table: table.clone(),
-            slots: Slots::new(SLOW_CHECKS_PER_SHARD_MAX),
+            objects: objects.clone(),
+            remote: RemoteLookups::new(context, objects, slots.clone()),
+            slots,
         })
     }
 
+    /// Lookups that may need the remote store run concurrently, and together wait for it for at most `timeout`.
+    pub async fn list_offsets(
+        self: &Rc<Self>,
+        items: Vec<ListOffsetsItem>,
+        timeout: Option<Duration>,
+    ) -> Vec<ListOffsetsReply> {
+        let mut replies = Vec::with_capacity(items.len());
+        let mut running: VecDeque<(usize, Task<ListOffsetsReply>)> = VecDeque::new();
+        let mut deadline = None;
+        for item in items {
+            if self.may_need_store(&item) {
+                if running.len() == REMOTE_LOOKUPS_MAX
+                    && let Some((index, task)) = running.pop_front()
+                {
+                    replies[index] = task.await;
+                }
+                let (lookups, deadline) = (
+                    self.clone(),
+                    *deadline.get_or_insert_with(|| self.deadline_after(timeout)),
+                );
+                let task = executor::spawn_local(async move {
+                    lookups.list_offset_until(item, Some(deadline)).await
+                });
+                running.push_back((replies.len(), task));
+                replies.push(Ok(None));
+            } else {
+                replies.push(self.list_offset(item).await);
+            }
+            executor::yield_if_needed().await;
+        }
+        for (index, task) in running {
+            replies[index] = task.await;
+        }
+        replies
+    }
+
+    fn may_need_store(&self, item: &ListOffsetsItem) -> bool {
+        matches!(item.at, OffsetAt::Timestamp(_) | OffsetAt::MaxTimestamp)
+            && self
+                .table
+                .get(item.partition)
+                .is_some_and(|partition| !evicted(&partition).is_empty())
+    }
+
+    fn deadline_after(&self, timeout: Option<Duration>) -> Monotonic {
+        let default =
+            || Duration::from_millis(self.context.config().remote_log.list_offsets_timeout_ms);
+        self.context.clock().monotonic() + timeout.unwrap_or_else(default)
+    }
+
     pub async fn list_offset(&self, item: ListOffsetsItem) -> ListOffsetsReply {
+        self.list_offset_until(item, None).await
+    }
+
+    async fn list_offset_until(
+        &self,
+        item: ListOffsetsItem,
+        deadline: Option<Monotonic>,
+    ) -> ListOffsetsReply {
         loop {
             let partition = self
                 .table
                 .readable(item.partition, item.current_epoch, item.client)?;
-            match self.look_up(&partition, item).await {
+            match self.look_up(&partition, item, deadline).await {
                 Err(LookUpError::SegmentReplaced(key)) => partition.segment_replaced(key).await?,
                 Err(LookUpError::Refused(why)) => return Err(why),
                 Ok(found) => return Ok(found),
@@ -68,10 +145,14 @@ impl Lookups {
         &self,
         partition: &Rc<HostedPartition>,
         item: ListOffsetsItem,
+        deadline: Option<Monotonic>,
     ) -> Result<Option<ListedOffset>, LookUpError> {
         let is_debugging = item.client == ReadClient::Debugging;
         let knows_end = match item.at {
-            OffsetAt::Nowhere | OffsetAt::Earliest => Ok(()),
+            OffsetAt::Earliest
+            | OffsetAt::EarliestLocal
+            | OffsetAt::LatestTiered
+            | OffsetAt::EarliestPendingUpload => Ok(()),
             _ if is_debugging => Ok(()),
             _ => partition.check_knows_end(&self.context).await,
         };
@@ -95,27 +176,39 @@ impl Lookups {
         let stable = (item.isolation == IsolationLevel::ReadCommitted && !is_debugging)
             .then(|| partition.replica.borrow().last_stable_offset());
         let found = match item.at {
-            OffsetAt::Nowhere => None,
-            // Its log may end below the log start offset.
-            OffsetAt::Earliest if partition.is_unverified_leader() => {
-                let image = self.context.newest_image();
-                let agreed = image.partition(item.partition).map(|state| state.log_start);
-                let own = partition.replica.borrow().log().start();
-                agreed.max(Some(own)).map(without_time)
+            OffsetAt::Earliest => Some(without_time(self.log_start(partition))),
+            OffsetAt::EarliestLocal => Some(without_time(
+                evicted(partition).end.max(self.log_start(partition)),
+            )),
+            OffsetAt::LatestTiered => {
+                return Ok(self
+                    .objects
+                    .pointer(item.partition)
+                    .map(|pointer| ListedOffset {
+                        timestamp: TimestampMs::NONE,
+                        offset: pointer.end.plus(-1),
+                        leader_epoch: pointer.last_epoch,
+                    }));
             }
-            OffsetAt::Earliest => Some(without_time(partition.replica.borrow().log().start())),
+            OffsetAt::EarliestPendingUpload => {
+                let is_tiered = partition.config.get().tiering.is_enabled;
+                is_tiered.then(|| without_time(self.pending_upload_start(partition)))
+            }
             OffsetAt::Latest => Some(without_time(
                 settled.clone().map(|end| stable.unwrap_or(end))?,
             )),
             OffsetAt::Timestamp(timestamp) => {
-                match self.first_at(partition, timestamp).await?.record {
+                match self
+                    .first_in_both_tiers(partition, timestamp, deadline)
+                    .await?
+                {
                     None => settled.clone().map(|_| None)?,
                     found => found,
                 }
             }
             OffsetAt::MaxTimestamp => {
                 settled.clone()?;
-                self.newest(partition).await?
+                self.newest_in_both_tiers(partition, deadline).await?
             }
         };
         let replica = partition.replica.borrow();
@@ -139,7 +232,85 @@ impl Lookups {
         }))
     }
 
-    /// The first record that consumers may see whose timestamp is `timestamp` or later.
+    fn log_start(&self, partition: &HostedPartition) -> Offset {
+        let own = partition.replica.borrow().log().start();
+        if !partition.is_unverified_leader() {
+            return own;
+        }
+        // Its log may end below the log start offset.
+        let image = self.context.newest_image();
+        image
+            .partition(partition.partition)
+            .map_or(own, |state| state.log_start.max(own))
+    }
+
+    fn pending_upload_start(&self, partition: &HostedPartition) -> Offset {
+        let start = self.log_start(partition);
+        self.objects
+            .pointer(partition.partition)
+            .map_or(start, |pointer| pointer.end.max(start))
+    }
+
+    /// Searches the remote store first. If segments are evicted meanwhile, the search continues there.
+    async fn first_in_both_tiers(
+        &self,
+        partition: &HostedPartition,
+        timestamp: TimestampMs,
+        deadline: Option<Monotonic>,
+    ) -> Result<Option<TimestampedOffset>, LookUpError> {
+        let mut searched = Offset::ZERO;
+        loop {
+            let Range { start, end } = evicted(partition);
+            if start.max(searched) < end {
+                let search =
+                    self.remote
+                        .first_at(partition.partition, timestamp, start.max(searched)..end);
+                if let Some(found) = self.until(deadline, search).await? {
+                    return Ok(Some(found));
+                }
+            }
+            searched = end;
+            let found = self.first_at(partition, timestamp).await?.record;
+            let now = evicted(partition);
+            if now.start.max(searched) >= now.end {
+                return Ok(found);
+            }
+        }
+    }
+
+    /// Searches the local log first. Whatever is evicted meanwhile is in the remote store by then.
+    async fn newest_in_both_tiers(
+        &self,
+        partition: &HostedPartition,
+        deadline: Option<Monotonic>,
+    ) -> Result<Option<TimestampedOffset>, LookUpError> {
+        let (local, evicted) = (self.newest(partition).await?, evicted(partition));
+        if evicted.is_empty() {
+            return Ok(local);
+        }
+        let least = local.map_or(TimestampMs(0), |local| local.timestamp);
+        let search = self
+            .remote
+            .newest(partition.partition, evicted.start, least);
+        Ok(self.until(deadline, search).await?.or(local))
+    }
+
+    async fn until<T>(
+        &self,
+        deadline: Option<Monotonic>,
+        search: impl Future<Output = Result<T, PartitionError>>,
+    ) -> Result<T, PartitionError> {
+        let deadline = deadline.unwrap_or_else(|| self.deadline_after(None));
+        // Boxed, so that lookups in the local log do not pay for its size.
+        let result = executor::timeout(
+            deadline.since(self.context.clock().monotonic()),
+            Box::pin(search),
+        )
+        .await;
+        result.unwrap_or(Err(PartitionError::TimedOut))
+    }
+
+    /// The first local record that consumers may see whose timestamp is `timestamp` or later.
     async fn first_at(
         &self,
         partition: &HostedPartition,
@@ -272,10 +443,28 @@ impl Lookups {
         }))
     }
 
-    pub fn log_size(partition: &HostedPartition) -> LogSize {
+    pub fn log_size(&self, partition: &HostedPartition) -> LogSize {
+        let replica = partition.replica.borrow();
+        let (log, tiering) = (replica.log(), partition.config.get().tiering);
+        let tiers = tiering.is_enabled.then(|| {
+            let start = self.pending_upload_start(partition);
+            let pending = log
+                .sealed()
+                .iter()
+                .filter(|segment| segment.next_offset() > start && !tiering.is_copy_disabled);
+            Tiers {
+                remote_bytes: self
+                    .objects
+                    .pointer(partition.partition)
+                    .map_or(0, |pointer| pointer.size_bytes),
+                upload_lag_bytes: pending.map(|segment| segment.size().0).sum(),
+                local_start: log.local_start(),
+            }
+        });
         LogSize {
             partition: partition.partition,
-            size_bytes: partition.replica.borrow().log().size_bytes(),
+            size_bytes: log.size_bytes(),
+            tiers,
         }
     }
 
@@ -294,6 +483,12 @@ impl Lookups {
         });
         Ok(active)
     }
+}
+
+/// The offsets that only the remote store has.
+fn evicted(partition: &HostedPartition) -> Range<Offset> {
+    let replica = partition.replica.borrow();
+    replica.log().start()..replica.log().local_start()
 }
 
 #[cfg(test)]

@@ -12,5 +12,7 @@ pub(super) mod lookups;
 pub(super) mod polls;
 mod position;
 pub(super) mod reader;
+pub(super) mod remote_cursors;
+mod remote_lookups;
 mod replica_selector;
 mod reply;

@@ -11,6 +11,7 @@ use crate::hosted::table::PartitionTable;
 use crate::long_poll::{DataWaiter, LongPoll};
 use crate::read::count::counted_bytes;
 use crate::read::position::check_position;
+use crate::read::remote_cursors::{RemoteCursors, Supply};
 use corelog_io::executor;
 use corelog_partition::fetch_waiters::WaitsForBytes;
 
@@ -21,6 +22,7 @@ pub struct Polls {
     context: Rc<ShardContext>,
     table: Rc<PartitionTable>,
     replies: Rc<Replies>,
+    cursors: Rc<RemoteCursors>,
     has_had_watches: Cell<bool>,
 }
 
@@ -29,11 +31,13 @@ impl Polls {
         context: &Rc<ShardContext>,
         table: &Rc<PartitionTable>,
         replies: &Rc<Replies>,
+        cursors: &Rc<RemoteCursors>,
     ) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
             table: table.clone(),
             replies: replies.clone(),
+            cursors: cursors.clone(),
             has_had_watches: Cell::new(false),
         })
     }
@@ -98,10 +102,25 @@ impl Polls {
             };
             let position = check_position(&partition, item, &self.context);
             let mut replica = partition.replica.borrow_mut();
+            let mut room_bytes = item.max_bytes.max(1) as u64;
             let bytes = match position {
-                Ok(None) => {
-                    counted_bytes(replica.ahead(item.offset, item.isolation), item.max_bytes)
-                }
+                Ok(None) => match self.cursors.supply(&replica, item) {
+                    Supply::Local(offset) => {
+                        counted_bytes(replica.ahead(offset, item.isolation), item.max_bytes)
+                    }
+                    Supply::Ready(unread) => unread.bytes,
+                    // The download counts for the whole partition. The replica only ends the poll when its role ends.
+                    Supply::Downloading => {
+                        self.cursors.wait(
+                            &replica,
+                            item,
+                            waiter.clone(),
+                            std::mem::take(&mut room_bytes),
+                        );
+                        0
+                    }
+                    Supply::Failed => return self.replies.wake(waiter),
+                },
                 Err(PartitionError::OffsetNotAvailable) => 0,
                 Ok(Some(_)) | Err(_) => return self.replies.wake(waiter),
             };
@@ -109,7 +128,7 @@ impl Polls {
                 self.replies.wake(waiter);
                 return;
             }
-            let room_bytes = (item.max_bytes.max(1) as u64).saturating_sub(bytes);
+            let room_bytes = room_bytes.saturating_sub(bytes);
             replica.wait_for_data(waiter.clone(), room_bytes, item.isolation);
         }
     }

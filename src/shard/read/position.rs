@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use crate::command::{PartitionError, ReadClient, ReadItem, ReadReply};
 use crate::context::ShardContext;
-use crate::hosted::partition::HostedPartition;
+use crate::hosted::partition::{HostedPartition, HostedReplica};
+use crate::hosted::remote_end::remote_log;
 use crate::hosted::table::{PartitionTable, check_epoch};
 use crate::read::follower_position;
 use crate::read::replica_selector::preferred_replica;
@@ -57,7 +58,9 @@ pub fn check_position(
     if offset >= replica.visible_end(item.isolation).offset && !context.is_unrivalled() {
         partition.check_in_contact(context)?;
     }
-    if !replica.can_answer_fetch(offset, context.clock().monotonic()) {
+    if !replica.can_answer_fetch(offset, context.clock().monotonic())
+        || is_in_no_tier(&replica, item, context)
+    {
         return Err(PartitionError::OffsetNotAvailable);
     }
     Ok(match (diverging, item.client) {
@@ -68,6 +71,14 @@ pub fn check_position(
         }
         (None, _) => None,
     })
+}
+
+/// Whether the replica has evicted the position and the store lacks it too. That lasts until the log start offset follows the store's, after
+/// tiered storage is switched off or a new leader finds that retention has gone further.
+pub fn is_in_no_tier(replica: &HostedReplica, item: &ReadItem, context: &ShardContext) -> bool {
+    item.offset < replica.log().local_start()
+        && remote_log(&context.newest_image(), item.partition)
+            .is_none_or(|pointer| !(pointer.start..pointer.end).contains(&item.offset))
 }
 
 /// Whether [`await_new_leaders`] or [`confirm_rejections`] may change this reply.

@@ -16,6 +16,7 @@ use crate::read::empty_batches::{hide, skip_to};
 use crate::read::position::{
     await_new_leaders, check_position, confirm_rejections, needs_second_look,
 };
+use crate::read::remote_cursors::{RemoteCursors, Supply};
 use crate::read::reply::{aborted_removal_count, detoured, done, nothing, with_records};
 use corelog_base::metrics::{Counter, Stage};
 use corelog_base::model::IsolationLevel;
@@ -87,13 +88,19 @@ struct PendingRead {
 pub struct Reader {
     context: Rc<ShardContext>,
     table: Rc<PartitionTable>,
+    cursors: Rc<RemoteCursors>,
 }
 
 impl Reader {
-    pub fn new(context: &Rc<ShardContext>, table: &Rc<PartitionTable>) -> Rc<Self> {
+    pub fn new(
+        context: &Rc<ShardContext>,
+        table: &Rc<PartitionTable>,
+        cursors: &Rc<RemoteCursors>,
+    ) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
             table: table.clone(),
+            cursors: cursors.clone(),
         })
     }
 
@@ -208,11 +215,17 @@ impl Reader {
             Err(PartitionError::OffsetNotAvailable) => return,
             Ok(Some(_)) | Err(_) => return count.add_refusal(),
         }
-        let at_most = replica.ahead_at_most(item.offset, item.isolation);
+        let offset = match self.cursors.supply(&replica, item) {
+            Supply::Local(offset) => offset,
+            Supply::Downloading => return,
+            Supply::Ready(_) => return count.add(Ahead::OlderSegment, item.max_bytes),
+            Supply::Failed => return count.add_refusal(),
+        };
+        let at_most = replica.ahead_at_most(offset, item.isolation);
         let is_exact = count.takes_estimates() || at_most == Ahead::Bytes(0);
         let ahead = match is_exact {
             true => at_most,
-            false => replica.ahead(item.offset, item.isolation),
+            false => replica.ahead(offset, item.isolation),
         };
         count.add(ahead, item.max_bytes);
     }
@@ -226,26 +239,36 @@ impl Reader {
         if let Some(detour) = check_position(&partition, item, &self.context)? {
             return Ok(detoured(&partition, detour));
         }
-        let bytes = counted_bytes(replica.ahead(item.offset, item.isolation), item.max_bytes);
+        let offering = |unread| {
+            Ok(ReadDone {
+                unread,
+                ..done(&partition, nothing())
+            })
+        };
+        let offset = match self.cursors.supply(&replica, item) {
+            Supply::Local(offset) => offset,
+            Supply::Ready(unread) => return offering(unread),
+            Supply::Downloading | Supply::Failed => {
+                return self.cursors.without_records(&partition, item);
+            }
+        };
+        let bytes = counted_bytes(replica.ahead(offset, item.isolation), item.max_bytes);
         let first_batch = match bytes {
             0 => None,
             _ => replica
                 .log()
-                .batch_in_memory(item.offset, replica.high_watermark()),
+                .batch_in_memory(offset, replica.high_watermark()),
         };
         let at_once_bytes = match first_batch {
             Some(_) => item.max_bytes,
             // A batch may be larger than a block, and is then read whole.
             None => READ_BLOCK_BYTES.max(partition.config.get().max_message_bytes),
         };
-        let unread = Unread {
+        offering(Unread {
             bytes,
             first_batch_bytes: first_batch.map_or(0, |it| (it.end.0 - it.start.0) as usize),
             at_once_bytes,
-        };
-        Ok(ReadDone {
-            unread,
-            ..done(&partition, nothing())
+            is_downloading: false,
         })
     }
 
@@ -271,7 +294,7 @@ impl Reader {
             return None;
         }
         let is_full = progress.left_pieces == 0;
-        let wanted = Wanted {
+        let mut wanted = Wanted {
             offset: item.offset,
             max_bytes: match is_full {
                 true => 0,
@@ -284,7 +307,25 @@ impl Reader {
                 replica.visible_end(item.isolation).offset
             },
         };
-        let is_at_end = item.offset >= wanted.below || wanted.max_bytes == 0 && !wanted.first_whole;
+        match self.cursors.supply(&replica, &item) {
+            Supply::Local(offset) => wanted.offset = offset,
+            Supply::Ready(_) => {
+                let done = self.cursors.read(
+                    &partition,
+                    &item,
+                    wanted,
+                    (progress.left_pieces, &mut progress.steps),
+                );
+                progress.add(Ok(done));
+                return None;
+            }
+            Supply::Downloading | Supply::Failed => {
+                progress.add(self.cursors.without_records(&partition, &item));
+                return None;
+            }
+        }
+        let is_at_end =
+            wanted.offset >= wanted.below || wanted.max_bytes == 0 && !wanted.first_whole;
         let plan = if is_at_end {
             ReadPlan::Nothing
         } else {
@@ -465,7 +506,7 @@ impl Reader {
     }
 }
 
-/// Plans a read that has waited: meanwhile the partition may have gone, or retention may have passed the offset.
+/// Plans a read that has waited: meanwhile the partition may have gone, or retention or eviction may have passed the offset.
 fn plan_again(
     partition: &HostedPartition,
     wanted: Wanted,
@@ -483,6 +524,10 @@ fn plan_again(
             start,
             end: replica.high_watermark(),
         });
+    }
+    // The consumer's next fetch goes to the remote store.
+    if wanted.offset < replica.log().local_start() {
+        return Ok(ReadPlan::Nothing);
     }
     Ok(replica.log().plan_read(wanted, place, steps))
 }
@@ -538,63 +583,4 @@ impl ReadProgress {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::test_shard::TestShard;
-    use corelog_base::model::Offset;
-    use corelog_storage::log::SegmentKey;
-    use corelog_storage::reading::retired_files::Retired;
-    use futures_lite::future;
-
-    #[test]
-    fn what_is_not_confirmed_is_in_range_and_not_shown() {
-        TestShard::run(async |shard| {
-            let partition = shard.create("t", &[]).await;
-            shard.produce(&partition, 10).await.unwrap();
-            shard.add_silent_follower(&partition).await;
-            let _unconfirmed = shard.produce(&partition, 10);
-            shard.pass(1).await;
-            assert_eq!(shard.offsets(&partition, 0).await.unwrap(), [0]);
-            assert!(shard.offsets(&partition, 2).await.unwrap().is_empty());
-            assert!(matches!(
-                shard.offsets(&partition, 3).await,
-                Err(PartitionError::OffsetOutOfRange { .. })
-            ));
-        });
-    }
-
-    #[test]
-    fn a_read_takes_no_turn_and_sleeps_on_a_retired_segment_until_it_is_told() {
-        TestShard::run(async |shard| {
-            let partition = shard.create("t", &[]).await;
-            shard.fill_segments(&partition, 6).await;
-            let key = SegmentKey::appended(partition.log_id(), Offset(0));
-            let _turn = partition.directory.turn().await;
-            assert_eq!(shard.offsets(&partition, 1).await.unwrap(), [1, 2, 3, 4, 5]);
-            shard
-                .parts
-                .context
-                .files()
-                .retire(Retired::Segment(key))
-                .await;
-            let swap_fails = async {
-                shard.pass(5).await;
-                assert_eq!(partition.changes.waiter_count(), 1);
-                shard.parts.replies.fail(&partition, &"broken");
-            };
-            let (read, ()) = future::zip(shard.offsets(&partition, 0), swap_fails).await;
-            assert!(matches!(read, Err(PartitionError::LogDirOffline(_))));
-        });
-    }
-
-    #[test]
-    fn a_read_that_outlasts_its_leader_is_sent_to_the_next() {
-        TestShard::run(async |shard| {
-            let partition = shard.create("t", &[]).await;
-            shard.fill_segments(&partition, 6).await;
-            let resigns = async { drop(partition.replica.borrow_mut().resign()) };
-            let (read, ()) = future::zip(shard.offsets(&partition, 0), resigns).await;
-            assert!(matches!(read, Err(PartitionError::NotLeader)));
-        });
-    }
-}
+mod tests;

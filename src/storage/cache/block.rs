@@ -1,4 +1,4 @@
-//! A block of a segment that was read from disk, or is being read.
+//! A block of a segment that was read from disk or from the remote store, or is being read.
 
 use std::cell::RefCell;
 use std::ops::Range;
@@ -6,8 +6,8 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use crate::log::SegmentKey;
-use corelog_base::model::FilePosition;
 use corelog_base::model::limits::READ_BLOCK_BYTES;
+use corelog_base::model::{FilePosition, Offset, TopicPartition};
 use corelog_io::event::Event;
 
 /// Block `number` covers the file from `number * READ_BLOCK_BYTES` on.
@@ -15,6 +15,24 @@ use corelog_io::event::Event;
 pub struct BlockKey {
     pub segment: SegmentKey,
     pub number: u64,
+}
+
+/// Names a data object in the remote store.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct RemoteSegmentKey {
+    pub partition: TopicPartition,
+    pub start: Offset,
+    /// The random part of the object's id.
+    pub nonce: u64,
+}
+
+/// A block and its source.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum CacheKey {
+    Local(BlockKey),
+    /// A remote block has any position and size. The key has its end.
+    Remote(RemoteSegmentKey, FilePosition),
 }
 
 /// Whether a block is worth keeping once its reader has passed it.
@@ -31,7 +49,7 @@ enum Content {
 }
 
 pub struct Block {
-    key: BlockKey,
+    key: CacheKey,
     /// All of the block that was readable, or a part of that if memory is short.
     range: Range<FilePosition>,
     retention: Retention,
@@ -60,6 +78,16 @@ impl Block {
             !range.is_empty() && key.part_of(&range) == range,
             "{range:?} is not in {key:?}"
         );
+        Self::new(CacheKey::Local(key), range, retention)
+    }
+
+    #[doc(hidden)]
+    pub fn downloading(segment: RemoteSegmentKey, range: Range<FilePosition>) -> Self {
+        assert!(!range.is_empty(), "{range:?} of {segment:?} is empty");
+        Self::new(CacheKey::Remote(segment, range.end), range, Retention::Kept)
+    }
+
+    fn new(key: CacheKey, range: Range<FilePosition>, retention: Retention) -> Self {
         Self {
             key,
             verified: RefCell::new(range.start..range.start),
@@ -70,7 +98,15 @@ impl Block {
         }
     }
 
+    /// Panics for a block of the remote store.
     pub fn key(&self) -> BlockKey {
+        match self.key {
+            CacheKey::Local(key) => key,
+            CacheKey::Remote(segment, _) => panic!("{segment:?} is not on the disk"),
+        }
+    }
+
+    pub(super) fn cache_key(&self) -> CacheKey {
         self.key
     }
 

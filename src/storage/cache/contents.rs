@@ -17,8 +17,9 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::rc::Rc;
 
+use super::block::CacheKey;
 use super::packer::Packer;
-use super::{Block, BlockKey, CacheShare, Retention, TailCache};
+use super::{Block, BlockKey, CacheShare, RemoteSegmentKey, Retention, TailCache};
 use crate::log::{LogId, SegmentKey};
 use corelog_base::metrics::{Counter, Gauge, ShardMetrics};
 use corelog_base::model::{FilePosition, Offset};
@@ -37,7 +38,7 @@ const CONSUMED_GROWTH_PART: usize = 8;
 /// Reads beyond this do not slow the growth, so that it resumes soon after the consumers stop.
 const CONSUMED_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// More than the largest entry.
+/// About the largest entry.
 const HEADROOM_BYTES_MAX: usize = 4 * 1024 * 1024;
 
 /// The heap memory that describes a block.
@@ -72,7 +73,7 @@ struct Contents {
     /// What the last eviction freed beyond its need. Without it, entries of mixed sizes would shrink a cache that only stops growing.
     headroom_bytes: usize,
     packer: Packer,
-    blocks: BTreeMap<BlockKey, Entry>,
+    blocks: BTreeMap<CacheKey, Entry>,
     /// Indexed by [`Kind`].
     queues: [Queue; 3],
 }
@@ -85,7 +86,7 @@ struct Entry {
 
 #[derive(Default)]
 struct Queue {
-    order: BTreeMap<Stamp, BlockKey>,
+    order: BTreeMap<Stamp, CacheKey>,
     bytes: usize,
 }
 
@@ -161,7 +162,7 @@ impl Cache {
     /// Replaces any block with the same key.
     pub fn admit_block(&self, block: Rc<Block>) {
         let contents = &mut *self.0.borrow_mut();
-        contents.remove_block(block.key());
+        contents.remove_block(block.cache_key());
         let bytes = cost_bytes(&block);
         if block.retention() != Retention::Transient {
             contents.lagging_bytes = contents.share.fair_bytes();
@@ -172,7 +173,22 @@ impl Cache {
 
     pub fn block(&self, key: BlockKey) -> Option<Rc<Block>> {
         let contents = self.0.borrow();
-        contents.blocks.get(&key).map(|entry| entry.block.clone())
+        let entry = contents.blocks.get(&CacheKey::Local(key));
+        entry.map(|entry| entry.block.clone())
+    }
+
+    /// The segment's first block that ends after `position`. Remote blocks do not overlap.
+    #[doc(hidden)]
+    pub fn remote_block_from(
+        &self,
+        segment: RemoteSegmentKey,
+        position: FilePosition,
+    ) -> Option<Rc<Block>> {
+        let ending_at = |end| CacheKey::Remote(segment, end);
+        let keys = ending_at(position.plus(1))..ending_at(FilePosition(u64::MAX));
+        let contents = self.0.borrow();
+        let first = contents.blocks.range(keys).next();
+        first.map(|(_, entry)| entry.block.clone())
     }
 
     /// Notes that a reader took `batches`, which overlap the block and have the right CRCs.
@@ -189,7 +205,7 @@ impl Cache {
             Kind::Ahead if block.is_read_to_its_end() => Kind::Passed,
             kind => kind,
         };
-        contents.dequeue(block.key());
+        contents.dequeue(block.cache_key());
         contents.enqueue(block.clone(), kind);
     }
 
@@ -210,13 +226,13 @@ impl Cache {
     pub fn forget_block(&self, block: &Rc<Block>) {
         let contents = &mut *self.0.borrow_mut();
         if contents.entry_of(block).is_some() {
-            contents.remove_block(block.key());
+            contents.remove_block(block.cache_key());
         }
     }
 
     /// Drops the block if it is transient and only one reader has used it.
     pub fn forget_if_transient(&self, key: BlockKey) {
-        let contents = &mut *self.0.borrow_mut();
+        let (contents, key) = (&mut *self.0.borrow_mut(), CacheKey::Local(key));
         let is_spent = |entry: &Entry| {
             entry.kind == Kind::Passed && entry.block.retention() == Retention::Transient
         };
@@ -283,7 +299,7 @@ impl Contents {
     }
 
     fn entry_of(&self, block: &Rc<Block>) -> Option<&Entry> {
-        let entry = self.blocks.get(&block.key());
+        let entry = self.blocks.get(&block.cache_key());
         entry.filter(|entry| Rc::ptr_eq(&entry.block, block))
     }
 
@@ -359,14 +375,14 @@ impl Contents {
 
     fn enqueue(&mut self, block: Rc<Block>, kind: Kind) {
         let (stamp, queue) = (self.last_stamp.advance(), &mut self.queues[kind as usize]);
-        queue.order.insert(stamp, block.key());
+        queue.order.insert(stamp, block.cache_key());
         queue.bytes += cost_bytes(&block);
         self.blocks
-            .insert(block.key(), Entry { block, kind, stamp });
+            .insert(block.cache_key(), Entry { block, kind, stamp });
     }
 
     /// Returns the block's cost, which the share still counts.
-    fn dequeue(&mut self, key: BlockKey) -> usize {
+    fn dequeue(&mut self, key: CacheKey) -> usize {
         let Some(entry) = self.blocks.remove(&key) else {
             return 0;
         };
@@ -379,14 +395,14 @@ impl Contents {
         bytes
     }
 
-    fn remove_block(&mut self, key: BlockKey) {
+    fn remove_block(&mut self, key: CacheKey) {
         let bytes = self.dequeue(key);
         self.share.subtract(bytes);
     }
 
     fn remove_blocks(&mut self, first: BlockKey, is_included: impl Fn(&BlockKey) -> bool) {
-        while let Some((&key, _)) = self.blocks.range(first..).next()
-            && is_included(&key)
+        while let Some((&key, _)) = self.blocks.range(CacheKey::Local(first)..).next()
+            && matches!(key, CacheKey::Local(block) if is_included(&block))
         {
             self.remove_block(key);
         }

@@ -1,4 +1,4 @@
-//! A shard's cache: the newest chunks of its logs, and the blocks that it has read from disk.
+//! A shard's cache: the newest chunks of its logs, and the blocks that it has read from disk or from the remote store.
 //!
 //! Owns: what stays in memory and what is evicted, and the budget that all shards share.
 //! Must never know: how bytes are read or written. Bytes that are not in their segment yet belong to the appender, so they are never evicted.
@@ -13,7 +13,7 @@ mod tail;
 #[cfg(test)]
 mod tests;
 
-pub use block::{Block, BlockKey, Retention};
+pub use block::{Block, BlockKey, RemoteSegmentKey, Retention};
 pub use budget::{CacheBudget, CacheShare};
 pub use contents::Cache;
 pub use tail::{TailCache, gather};

@@ -58,7 +58,8 @@ pub fn select(
 
 /// The same as [`select`]. With `order`, a batch with damaged offsets is never selected, and is reported if it may hold the wanted offset.
 /// All calls for one read share one `order`.
-pub(super) fn select_in_order(
+#[doc(hidden)]
+pub fn select_in_order(
     run: &ByteRun,
     wanted: Wanted,
     segment_end: FilePosition,

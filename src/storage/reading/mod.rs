@@ -10,7 +10,8 @@ pub mod byte_run;
 mod descriptor_queue;
 mod loaded_indexes;
 pub mod newest_record;
-mod offset_order;
+#[doc(hidden)]
+pub mod offset_order;
 pub mod open_files;
 pub mod read_ahead;
 pub mod read_steps;

@@ -61,6 +61,12 @@ struct Shared {
 #[derive(Default)]
 pub struct SourceBlocks(SmallVec<[Rc<Block>; 2]>);
 
+impl FromIterator<Rc<Block>> for SourceBlocks {
+    fn from_iter<I: IntoIterator<Item = Rc<Block>>>(blocks: I) -> Self {
+        Self(blocks.into_iter().collect())
+    }
+}
+
 impl SourceBlocks {
     /// Whether the CRCs of these batches were checked since their blocks came from disk.
     pub fn is_verified(&self, batches: &Range<FilePosition>) -> bool {

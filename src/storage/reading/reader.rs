@@ -121,7 +121,8 @@ pub async fn read_batches(read: SegmentRead, ahead: &ReadAhead) -> Result<ByteRu
 
 /// The end of those of the batches from `start` to `end` that fit their checksums, up to the first that does not: bytes from a disk are not
 /// trusted. A batch is checked once for as long as its blocks stay in the cache. Yields to other tasks meanwhile.
-async fn intact_end(
+#[doc(hidden)]
+pub async fn intact_end(
     run: &ByteRun,
     blocks: &SourceBlocks,
     start: FilePosition,

@@ -2,7 +2,7 @@
 
 use bytes::{Buf, BufMut, TryGetError};
 
-use corelog_base::model::{LeaderEpoch, Offset};
+use corelog_base::model::{FilePosition, LeaderEpoch, Offset};
 use corelog_io::checksum_frame::FrameDamage;
 use corelog_storage::leader_epochs::LeaderEpochs;
 
@@ -19,6 +19,8 @@ pub enum Damage {
     Order,
     #[error("it ends before byte {expected_bytes}")]
     TooShort { expected_bytes: u64 },
+    #[error("the batch at position {position} has a wrong length, offset or CRC")]
+    Batch { position: FilePosition },
 }
 
 impl From<TryGetError> for Damage {

@@ -1,0 +1,58 @@
+use super::*;
+use crate::test_shard::TestShard;
+use corelog_base::model::Offset;
+use corelog_storage::log::SegmentKey;
+use corelog_storage::reading::retired_files::Retired;
+use futures_lite::future;
+
+#[test]
+fn what_is_not_confirmed_is_in_range_and_not_shown() {
+    TestShard::run(async |shard| {
+        let partition = shard.create("t", &[]).await;
+        shard.produce(&partition, 10).await.unwrap();
+        shard.add_silent_follower(&partition).await;
+        let _unconfirmed = shard.produce(&partition, 10);
+        shard.pass(1).await;
+        assert_eq!(shard.offsets(&partition, 0).await.unwrap(), [0]);
+        assert!(shard.offsets(&partition, 2).await.unwrap().is_empty());
+        assert!(matches!(
+            shard.offsets(&partition, 3).await,
+            Err(PartitionError::OffsetOutOfRange { .. })
+        ));
+    });
+}
+
+#[test]
+fn a_read_takes_no_turn_and_sleeps_on_a_retired_segment_until_it_is_told() {
+    TestShard::run(async |shard| {
+        let partition = shard.create("t", &[]).await;
+        shard.fill_segments(&partition, 6).await;
+        let key = SegmentKey::appended(partition.log_id(), Offset(0));
+        let _turn = partition.directory.turn().await;
+        assert_eq!(shard.offsets(&partition, 1).await.unwrap(), [1, 2, 3, 4, 5]);
+        shard
+            .parts
+            .context
+            .files()
+            .retire(Retired::Segment(key))
+            .await;
+        let swap_fails = async {
+            shard.pass(5).await;
+            assert_eq!(partition.changes.waiter_count(), 1);
+            shard.parts.replies.fail(&partition, &"broken");
+        };
+        let (read, ()) = future::zip(shard.offsets(&partition, 0), swap_fails).await;
+        assert!(matches!(read, Err(PartitionError::LogDirOffline(_))));
+    });
+}
+
+#[test]
+fn a_read_that_outlasts_its_leader_is_sent_to_the_next() {
+    TestShard::run(async |shard| {
+        let partition = shard.create("t", &[]).await;
+        shard.fill_segments(&partition, 6).await;
+        let resigns = async { drop(partition.replica.borrow_mut().resign()) };
+        let (read, ()) = future::zip(shard.offsets(&partition, 0), resigns).await;
+        assert!(matches!(read, Err(PartitionError::NotLeader)));
+    });
+}

@@ -1,0 +1,376 @@
+//! Serves fetches below the local start offset. A fetch never waits for the store here: it takes what the cursor at its position has ready.
+//! The cursor's own task downloads and checks the batches, and wakes the long polls.
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, VecDeque};
+use std::rc::{Rc, Weak};
+use std::time::Duration;
+
+use crate::command::{PartitionError, ReadDone, ReadItem, ReadReply, Unread};
+use crate::context::ShardContext;
+use crate::hosted::partition::{HostedPartition, HostedReplica};
+use crate::hosted::replies::Replies;
+use crate::long_poll::DataWaiter;
+use crate::read::empty_batches::{hide, skip_to};
+use crate::read::reply::{done, nothing};
+use crate::remote::download_budget::DownloadBudget;
+use crate::remote::objects::RemoteObjects;
+use crate::remote::scan::{Batches, Scan, Window};
+use corelog_base::metrics::Counter;
+use corelog_base::model::{IsolationLevel, Offset};
+use corelog_io::clock::Monotonic;
+use corelog_io::event::Signal;
+use corelog_io::executor::{self, Task};
+use corelog_partition::fetch_waiters::WaitsForBytes;
+use corelog_storage::log::LogId;
+use corelog_storage::reading::batch_selection::{Selection, Wanted, select};
+use corelog_storage::reading::read_steps::ReadSteps;
+
+/// At the limit, further positions get no records until a cursor has ended.
+const CURSORS_MAX: usize = 16 * 1024;
+
+/// A cursor that no fetch has used for this long is dropped.
+const IDLE_MAX: Duration = Duration::from_secs(30);
+
+/// The same while fetches wait for the budget or for a cursor.
+const IDLE_UNDER_PRESSURE_MAX: Duration = Duration::from_secs(3);
+
+const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
+
+/// After a fetch has taken an error. Many clients fetch again at once.
+const RETRY_DELAY: Duration = Duration::from_millis(500);
+
+/// The log, whether the consumer is `read_committed`, and the offset of its next fetch.
+type Position = (LogId, bool, Offset);
+
+/// What there is for a fetch.
+pub enum Supply {
+    /// The local log answers, from this offset on.
+    Local(Offset),
+    Downloading,
+    Ready(Unread),
+    /// [`RemoteCursors::without_records`] returns the error.
+    Failed,
+}
+
+pub struct RemoteCursors {
+    context: Rc<ShardContext>,
+    replies: Rc<Replies>,
+    objects: Rc<RemoteObjects>,
+    budget: DownloadBudget,
+    /// Dropping a task cancels it.
+    cursors: RefCell<BTreeMap<Position, (Rc<Cursor>, Task<()>)>>,
+    /// An upper bound of the cursors that were used recently. They share the budget.
+    active_count: Cell<usize>,
+    is_sweeping: Cell<bool>,
+}
+
+struct Cursor {
+    ready: RefCell<VecDeque<Batches>>,
+    ready_bytes: Cell<usize>,
+    /// The offset at which the batches after `ready` begin.
+    scanned: Cell<Offset>,
+    /// Follows `ready`. The first fetch that reaches it takes it.
+    failure: RefCell<Option<PartitionError>>,
+    /// Each with the bytes that this partition counts for.
+    polls: RefCell<Vec<(DataWaiter, u64)>>,
+    /// As the last fetch saw it.
+    local_start: Cell<Offset>,
+    used_at: Cell<Monotonic>,
+    asked_bytes: usize,
+    taken_bytes: Cell<usize>,
+    /// Tells the task that a fetch has changed one of the fields.
+    used: Signal,
+}
+
+impl RemoteCursors {
+    pub fn new(
+        context: &Rc<ShardContext>,
+        replies: &Rc<Replies>,
+        objects: &Rc<RemoteObjects>,
+    ) -> Rc<Self> {
+        Rc::new(Self {
+            context: context.clone(),
+            replies: replies.clone(),
+            objects: objects.clone(),
+            budget: DownloadBudget::new(context.cache_loans().download_bytes),
+            cursors: RefCell::default(),
+            active_count: Cell::new(0),
+            is_sweeping: Cell::new(false),
+        })
+    }
+
+    /// Starts the downloads that a valid fetch position needs.
+    #[inline]
+    pub fn supply(self: &Rc<Self>, replica: &HostedReplica, item: &ReadItem) -> Supply {
+        if item.offset >= replica.log().local_start()
+            || item.offset >= replica.visible_end(item.isolation).offset
+        {
+            return Supply::Local(item.offset);
+        }
+        self.use_cursor(replica, item)
+            .map_or(Supply::Downloading, |cursor| cursor.supply(item))
+    }
+
+    /// Counts `bytes` for `poll` when the position stops being [`Supply::Downloading`].
+    pub fn wait(&self, replica: &HostedReplica, item: &ReadItem, poll: DataWaiter, bytes: u64) {
+        if let Some((cursor, _)) = self.cursors.borrow().get(&position(replica, item)) {
+            let mut polls = cursor.polls.borrow_mut();
+            polls.retain(|(poll, _)| !poll.is_over());
+            polls.push((poll, bytes));
+        }
+    }
+
+    /// The reply for [`Supply::Downloading`] and [`Supply::Failed`].
+    pub fn without_records(&self, partition: &HostedPartition, item: &ReadItem) -> ReadReply {
+        if let Some((cursor, _)) = self
+            .cursors
+            .borrow()
+            .get(&position(&partition.replica.borrow(), item))
+            && let Some(error) = cursor.failure.take()
+        {
+            return Err(error);
+        }
+        let mut done = done(partition, nothing());
+        done.unread.is_downloading = true;
+        Ok(done)
+    }
+
+    /// For [`Supply::Ready`]: takes batches, and moves the cursor to the consumer's next position.
+    pub fn read(
+        &self,
+        partition: &HostedPartition,
+        item: &ReadItem,
+        mut wanted: Wanted,
+        (pieces_max, steps): (usize, &mut ReadSteps),
+    ) -> ReadDone {
+        let from = position(&partition.replica.borrow(), item);
+        let cursor = self.cursors.borrow()[&from].0.clone();
+        let mut ready = cursor.ready.borrow_mut();
+        let first_segment = ready[0].segment;
+        // The producer ids of a restored topic may repeat in later segments, so aborted transactions must not reach into those.
+        let may_add = |batches: &&mut Batches| {
+            batches.segment == first_segment || item.isolation != IsolationLevel::ReadCommitted
+        };
+        let (mut run, mut aborted) = (nothing(), Vec::new());
+        while let Some(batches) = ready.front_mut().filter(may_add)
+            && let Selection::Batches { end, next, .. } =
+                select(&batches.run, wanted, batches.run.end(), steps)
+        {
+            let taken = batches
+                .run
+                .split_to((end.0 - batches.run.start().0) as usize);
+            let overlapping = batches.aborted.iter();
+            aborted.extend(
+                overlapping
+                    .filter(|aborted| {
+                        aborted.first_offset < next && aborted.marker_offset >= wanted.offset
+                    })
+                    .copied(),
+            );
+            (wanted.offset, wanted.first_whole) = (next, false);
+            wanted.max_bytes = wanted.max_bytes.saturating_sub(taken.len());
+            run.append(taken);
+            if !batches.run.is_empty() {
+                break;
+            }
+            ready.pop_front();
+            if steps.is_used_up() || run.piece_count() >= pieces_max {
+                break;
+            }
+        }
+        drop(ready);
+        aborted.sort_by_key(|aborted| aborted.marker_offset);
+        aborted.dedup();
+        cursor.ready_bytes.update(|bytes| bytes - run.len());
+        cursor
+            .taken_bytes
+            .update(|bytes| bytes.saturating_add(run.len()));
+        self.move_cursor(from, wanted.offset);
+        self.context
+            .metrics()
+            .count(Counter::RemoteFetchBytes, run.len() as u64);
+        ReadDone {
+            aborted,
+            ..done(partition, self.context.pinned().lend(run))
+        }
+    }
+
+    /// The cursor ends at the local log, and where another consumer's cursor already is.
+    fn move_cursor(&self, from: Position, offset: Offset) {
+        let mut cursors = self.cursors.borrow_mut();
+        if let Some((cursor, task)) = cursors.remove(&from)
+            && offset < cursor.local_start.get()
+        {
+            cursors
+                .entry((from.0, from.1, offset))
+                .or_insert((cursor, task));
+        }
+    }
+
+    fn use_cursor(self: &Rc<Self>, replica: &HostedReplica, item: &ReadItem) -> Option<Rc<Cursor>> {
+        let (position, local_start) = (position(replica, item), replica.log().local_start());
+        let now = self.context.clock().monotonic();
+        if let Some((cursor, _)) = self.cursors.borrow().get(&position) {
+            cursor.local_start.set(local_start);
+            cursor.used_at.set(now);
+            cursor.used.raise();
+            return Some(cursor.clone());
+        }
+        if self.cursors.borrow().len() >= CURSORS_MAX {
+            return None;
+        }
+        let cursor = Rc::new(Cursor {
+            ready: RefCell::default(),
+            ready_bytes: Cell::new(0),
+            scanned: Cell::new(item.offset),
+            failure: RefCell::new(None),
+            polls: RefCell::default(),
+            local_start: Cell::new(local_start),
+            used_at: Cell::new(now),
+            asked_bytes: item.max_bytes,
+            taken_bytes: Cell::new(0),
+            used: Signal::new(),
+        });
+        self.active_count.update(|count| count + 1);
+        let scan = Scan::new(
+            &self.objects,
+            &self.budget,
+            item.partition,
+            item.offset,
+            item.isolation,
+        );
+        let task = executor::spawn_local(fill(Rc::downgrade(self), cursor.clone(), scan));
+        self.cursors
+            .borrow_mut()
+            .insert(position, (cursor.clone(), task));
+        if !self.is_sweeping.replace(true) {
+            executor::spawn_local(self.clone().sweep_while_used()).detach();
+        }
+        Some(cursor)
+    }
+
+    /// Half of the budget is for the scans' windows, and the rest for the ready batches and for new cursors.
+    fn window_of(&self, cursor: &Cursor) -> Window {
+        let active_count = self.active_count.get().min(self.cursors.borrow().len());
+        let share_bytes = self.budget.limit_bytes() / 2 / active_count.max(1);
+        Window::new(cursor.asked_bytes, cursor.taken_bytes.get(), share_bytes)
+    }
+
+    fn wake_polls(&self, cursor: &Cursor) {
+        let has_failed = cursor.ready_bytes.get() == 0 && cursor.failure.borrow().is_some();
+        for (mut poll, bytes) in cursor.polls.take() {
+            if has_failed || poll.count(bytes) {
+                self.replies.wake(&poll);
+            }
+        }
+    }
+
+    async fn sweep_while_used(self: Rc<Self>) {
+        while !self.cursors.borrow().is_empty() {
+            executor::sleep(SWEEP_INTERVAL).await;
+            self.sweep();
+        }
+        self.is_sweeping.set(false);
+    }
+
+    /// A slow consumer whose own partitions wait for each other causes no pressure, so it keeps what was downloaded for it.
+    fn sweep(&self) {
+        let (now, mut cursors) = (self.context.clock().monotonic(), self.cursors.borrow_mut());
+        let idle = |cursor: &Cursor| {
+            let is_polled = cursor
+                .polls
+                .borrow()
+                .iter()
+                .any(|(poll, _)| !poll.is_over());
+            if is_polled {
+                Duration::ZERO
+            } else {
+                now.since(cursor.used_at.get())
+            }
+        };
+        let is_starving = |cursor: &Cursor| !cursor.has_result() && idle(cursor) <= SWEEP_INTERVAL;
+        let has_pressure = cursors.len() >= CURSORS_MAX
+            || self.budget.has_waiters() && cursors.values().any(|(cursor, _)| is_starving(cursor));
+        let idle_max = if has_pressure {
+            IDLE_UNDER_PRESSURE_MAX
+        } else {
+            IDLE_MAX
+        };
+        cursors.retain(|_, (cursor, _)| idle(cursor) < idle_max);
+        let active = cursors
+            .values()
+            .filter(|(cursor, _)| idle(cursor) < IDLE_UNDER_PRESSURE_MAX);
+        self.active_count.set(active.count());
+    }
+
+    #[cfg(test)]
+    pub fn held_bytes(&self) -> usize {
+        self.budget.used_bytes()
+    }
+}
+
+impl Cursor {
+    fn has_reached_local_log(&self) -> bool {
+        self.scanned.get() >= self.local_start.get()
+    }
+
+    fn has_result(&self) -> bool {
+        self.ready_bytes.get() > 0
+            || self.failure.borrow().is_some()
+            || self.has_reached_local_log()
+    }
+
+    fn supply(&self, item: &ReadItem) -> Supply {
+        match self.ready.borrow().front() {
+            Some(batches) => Supply::Ready(Unread {
+                bytes: item.max_bytes.max(1) as u64,
+                first_batch_bytes: batches.first_batch_bytes(),
+                at_once_bytes: self.ready_bytes.get(),
+                is_downloading: false,
+            }),
+            // The rest of the remote log had only empty batches.
+            None if self.has_reached_local_log() => Supply::Local(self.scanned.get()),
+            None if self.failure.borrow().is_some() => Supply::Failed,
+            None => Supply::Downloading,
+        }
+    }
+}
+
+fn position(replica: &HostedReplica, item: &ReadItem) -> Position {
+    (
+        replica.log().id(),
+        item.isolation == IsolationLevel::ReadCommitted,
+        item.offset,
+    )
+}
+
+/// A cursor's task. It keeps half a window of batches ready.
+async fn fill(owner: Weak<RemoteCursors>, cursor: Rc<Cursor>, mut scan: Scan) {
+    while let Some(window) = owner.upgrade().map(|owner| owner.window_of(&cursor)) {
+        if cursor.has_reached_local_log() || cursor.ready_bytes.get() >= window.bytes() / 2 {
+            cursor.used.wait().await;
+            continue;
+        }
+        match scan.next(window, cursor.local_start.get()).await {
+            Ok(Some(mut batches)) if skip_to(&batches.run, Offset(i64::MAX)).is_none() => {
+                batches.run = hide(batches.run);
+                cursor.ready_bytes.update(|bytes| bytes + batches.run.len());
+                cursor.ready.borrow_mut().push_back(batches);
+            }
+            Ok(_) => {}
+            Err(error) => drop(cursor.failure.replace(Some(error))),
+        }
+        cursor.scanned.set(scan.offset());
+        if let Some(owner) = owner.upgrade().filter(|_| cursor.has_result()) {
+            owner.wake_polls(&cursor);
+        }
+        if cursor.failure.borrow().is_some() {
+            while cursor.failure.borrow().is_some() {
+                cursor.used.wait().await;
+            }
+            executor::sleep(RETRY_DELAY).await;
+        }
+        executor::yield_if_needed().await;
+    }
+}

@@ -1,0 +1,461 @@
+//! Reads a partition's remote log forward from an offset. A scan downloads ahead of its position, also across segments, and returns only
+//! batches whose offsets and CRCs it has checked.
+
+use std::collections::VecDeque;
+use std::rc::Rc;
+
+use futures_lite::future::poll_once;
+
+use super::download_budget::DownloadBudget;
+use super::extent::Extent;
+use super::objects::RemoteObjects;
+use crate::command::PartitionError;
+use corelog_base::model::limits::{READ_BLOCK_BYTES, RECORD_BATCH_HEADER_BYTES};
+use corelog_base::model::{FilePosition, IsolationLevel, Offset, TopicPartition};
+use corelog_base::record::RecordBatchHeader;
+use corelog_storage::reading::batch_selection::{Selection, Wanted, select, select_in_order};
+use corelog_storage::reading::byte_run::ByteRun;
+use corelog_storage::reading::offset_order::OffsetOrder;
+use corelog_storage::reading::read_ahead::SourceBlocks;
+use corelog_storage::reading::read_steps::ReadSteps;
+use corelog_storage::reading::reader::intact_end;
+use corelog_storage::transactions::aborted_index::AbortedTransaction;
+use corelog_tiering::{Damage, IndexPoint, SegmentEntry, StoreError};
+
+/// The sizes of one download.
+const EXTENT_BYTES_MIN: usize = 64 * 1024;
+const EXTENT_BYTES_MAX: usize = 4 << 20;
+
+/// What one scan holds ahead of its position. With 30 ms for each request, that is enough for about 2 GB/s.
+const WINDOW_BYTES_MAX: usize = 64 << 20;
+const WINDOW_EXTENTS_MAX: usize = 32;
+
+/// The window is this multiple of what the reader has taken, so a reader that seeks wastes little.
+const WINDOW_GROWTH: usize = 4;
+
+/// How many bytes a scan may hold ahead of its position.
+#[derive(Clone, Copy, Debug)]
+pub struct Window(usize);
+
+impl Window {
+    /// For a reader that asks for `asked_bytes` at once, has taken `taken_bytes`, and has `share_bytes` of the budget.
+    pub fn new(asked_bytes: usize, taken_bytes: usize, share_bytes: usize) -> Self {
+        let wanted_bytes = asked_bytes
+            .min(READ_BLOCK_BYTES)
+            .max(taken_bytes.saturating_mul(WINDOW_GROWTH));
+        Self(
+            wanted_bytes
+                .min(share_bytes)
+                .clamp(EXTENT_BYTES_MIN, WINDOW_BYTES_MAX),
+        )
+    }
+
+    pub fn bytes(self) -> usize {
+        self.0
+    }
+
+    /// A power of two, which is how the cache counts a block.
+    fn extent_bytes(self) -> usize {
+        let size_bytes = (self.0 / 4).clamp(self.0.min(READ_BLOCK_BYTES), EXTENT_BYTES_MAX);
+        1 << size_bytes.ilog2()
+    }
+}
+
+/// Whole, checked batches. They count against the budget until this is dropped.
+pub struct Batches {
+    pub run: ByteRun,
+    /// The start offset of their segment.
+    pub segment: Offset,
+    /// For a `read_committed` scan: the aborted transactions that overlap `run`.
+    pub aborted: Vec<AbortedTransaction>,
+    _extents: Vec<Rc<Extent>>,
+}
+
+impl Batches {
+    pub fn first_batch_bytes(&self) -> usize {
+        let mut header = [0; RECORD_BATCH_HEADER_BYTES];
+        self.run.cursor().copy_at(self.run.start(), &mut header);
+        RecordBatchHeader::from_array(&header).map_or(0, |header| header.size_bytes())
+    }
+}
+
+pub struct Scan {
+    objects: Rc<RemoteObjects>,
+    budget: DownloadBudget,
+    partition: TopicPartition,
+    isolation: IsolationLevel,
+    /// All batches below it were returned.
+    offset: Offset,
+    /// The segment of `offset`, and those that are being prefetched. Only the last one may have bytes left to download.
+    open: VecDeque<OpenSegment>,
+    /// A part of the manifest, so that a new commit does not interrupt the prefetching.
+    listed: Vec<SegmentEntry>,
+}
+
+struct OpenSegment {
+    entry: SegmentEntry,
+    /// A batch boundary.
+    position: FilePosition,
+    order: OffsetOrder,
+    /// They cover the bytes from `position` on without a gap.
+    extents: VecDeque<Rc<Extent>>,
+    /// False once the index has shown that there is nothing to look up in it.
+    may_have_aborted: bool,
+}
+
+impl Scan {
+    pub fn new(
+        objects: &Rc<RemoteObjects>,
+        budget: &DownloadBudget,
+        partition: TopicPartition,
+        offset: Offset,
+        isolation: IsolationLevel,
+    ) -> Self {
+        Self {
+            objects: objects.clone(),
+            budget: budget.clone(),
+            partition,
+            isolation,
+            offset,
+            open: VecDeque::new(),
+            listed: Vec::new(),
+        }
+    }
+
+    pub fn offset(&self) -> Offset {
+        self.offset
+    }
+
+    /// The next batches, about a block of them. `None`: the scan has passed offsets without batches. Segments from `until` on are not
+    /// prefetched. After an error the scan holds nothing, and the next call tries again.
+    pub async fn next(
+        &mut self,
+        window: Window,
+        until: Offset,
+    ) -> Result<Option<Batches>, PartitionError> {
+        let result = match self.open_current().await {
+            Ok(true) => self.read(window, until).await,
+            Ok(false) => return Err(PartitionError::OffsetNotAvailable),
+            Err(error) => Err(error),
+        };
+        result.map_err(|error| {
+            self.open.clear();
+            self.listed.clear();
+            self.objects.report(self.partition, self.offset, error)
+        })
+    }
+
+    /// Returns whether the store has the offset.
+    async fn open_current(&mut self) -> Result<bool, StoreError> {
+        if !self.open.is_empty() {
+            return Ok(true);
+        }
+        let Some(entry) = self.segment_at(self.offset).await? else {
+            return Ok(false);
+        };
+        let point = if self.offset == entry.span.start {
+            first_point(&entry)
+        } else {
+            self.objects
+                .index(self.partition, &entry)
+                .await?
+                .floor(self.offset)
+        };
+        self.open_at(entry, point).await;
+        Ok(true)
+    }
+
+    async fn open_at(&mut self, entry: SegmentEntry, point: IndexPoint) {
+        let may_have_aborted = self.isolation == IsolationLevel::ReadCommitted;
+        if may_have_aborted {
+            // The load continues beside the download.
+            poll_once(self.objects.index(self.partition, &entry)).await;
+        }
+        self.open.push_back(OpenSegment {
+            entry,
+            position: point.position,
+            order: OffsetOrder::new(point.offset, point.offset..entry.span.end),
+            extents: VecDeque::new(),
+            may_have_aborted,
+        });
+    }
+
+    async fn segment_at(&mut self, offset: Offset) -> Result<Option<SegmentEntry>, StoreError> {
+        let has_offset =
+            |entry: &&SegmentEntry| (entry.span.start..entry.span.end).contains(&offset);
+        if !self.listed.iter().any(|entry| has_offset(&entry)) {
+            self.listed = self.objects.segments_from(self.partition, offset).await?;
+        }
+        Ok(self.listed.iter().find(has_offset).copied())
+    }
+
+    async fn read(&mut self, window: Window, until: Offset) -> Result<Option<Batches>, StoreError> {
+        let mut needed_end = self.open[0].position.plus(RECORD_BATCH_HEADER_BYTES as u64);
+        while self.open[0].position < self.open[0].size() {
+            needed_end = needed_end.min(self.open[0].size());
+            self.download_up_to(needed_end, window).await?;
+            self.prefetch(window, until).await;
+            let Some((run, extents)) = self.open[0].downloaded(needed_end).await? else {
+                // Another reader's download has failed. This scan gets its error from a download of its own.
+                self.release_extents();
+                continue;
+            };
+            let (wanted, current) = (wanted(self.offset, READ_BLOCK_BYTES), &mut self.open[0]);
+            let steps = &mut ReadSteps::unbounded();
+            match select_in_order(
+                &run,
+                wanted,
+                current.size(),
+                steps,
+                Some(&mut current.order),
+            ) {
+                Selection::Batches {
+                    start, end, next, ..
+                } => {
+                    return self
+                        .check(run.cut(start, end), next, extents)
+                        .await
+                        .map(Some);
+                }
+                Selection::Needs { start, end } => {
+                    current.advance(start);
+                    self.check_length(end).await?;
+                    needed_end = end;
+                }
+                Selection::Nothing => break,
+                Selection::Corrupt { position } => return Err(self.damaged(position)),
+                Selection::Paused { .. } => unreachable!("the steps are unbounded"),
+            }
+        }
+        self.pass_segment();
+        Ok(None)
+    }
+
+    /// Returns the batches of `run` up to the first with a wrong CRC, and moves the scan past them.
+    async fn check(
+        &mut self,
+        mut run: ByteRun,
+        mut next: Offset,
+        extents: Vec<Rc<Extent>>,
+    ) -> Result<Batches, StoreError> {
+        let blocks: SourceBlocks = extents.iter().map(|extent| extent.block.clone()).collect();
+        let start = run.start();
+        let end = intact_end(&run, &blocks, start, run.end()).await;
+        if end < run.end() {
+            run = run.cut(start, end);
+            match select(
+                &run,
+                wanted(self.offset, usize::MAX),
+                end,
+                &mut ReadSteps::unbounded(),
+            ) {
+                Selection::Batches {
+                    next: intact_next, ..
+                } => next = intact_next,
+                _ => return Err(self.damaged(start)),
+            }
+        }
+        self.objects
+            .context()
+            .read_ahead()
+            .on_intact(&blocks, &(start..end), end);
+        let current = &mut self.open[0];
+        let (span, mut aborted) = (current.entry.span, Vec::new());
+        if current.may_have_aborted {
+            let index = self.objects.index(self.partition, &current.entry).await?;
+            aborted = index.aborted(self.offset..next);
+            current.may_have_aborted =
+                !aborted.is_empty() || !index.aborted(next..span.end).is_empty();
+        }
+        current.advance(end);
+        current.order = OffsetOrder::new(next, next..span.end);
+        self.offset = next;
+        if end == current.size() {
+            self.pass_segment();
+        }
+        Ok(Batches {
+            run,
+            segment: span.start,
+            aborted,
+            _extents: extents,
+        })
+    }
+
+    /// A damaged length must not cause a huge download. The index knows where the batch ends at the latest.
+    async fn check_length(&self, needed_end: FilePosition) -> Result<(), StoreError> {
+        let current = &self.open[0];
+        if needed_end <= current.position.plus(EXTENT_BYTES_MAX as u64) {
+            return Ok(());
+        }
+        let index = self.objects.index(self.partition, &current.entry).await?;
+        // After a gap from compaction, the check of the offsets also needs the following header.
+        let end_max = index
+            .ceiling(self.offset)
+            .position
+            .plus(RECORD_BATCH_HEADER_BYTES as u64);
+        if needed_end > end_max {
+            return Err(self.damaged(current.position));
+        }
+        Ok(())
+    }
+
+    /// Also drops the segment's blocks from the cache, so that the next attempt sees an object that was restored.
+    fn damaged(&self, position: FilePosition) -> StoreError {
+        let (current, context) = (&self.open[0], self.objects.context());
+        for extent in &current.extents {
+            context.cache().forget_block(&extent.block);
+        }
+        match self.objects.store_for(self.partition, current.entry.data()) {
+            Ok((store, location)) => StoreError {
+                operation: "read",
+                object: store.url_of(&location.key(current.entry.data())),
+                failure: Damage::Batch { position }.into(),
+            },
+            Err(error) => error,
+        }
+    }
+
+    /// Compaction may have left the last offsets of a segment without a batch.
+    fn pass_segment(&mut self) {
+        let passed = self.open.pop_front().expect("a segment is open");
+        self.offset = passed.entry.span.end;
+    }
+
+    fn release_extents(&mut self) {
+        self.open.truncate(1);
+        self.open[0].extents.clear();
+    }
+
+    /// Starts the downloads that the next batch needs. Scans that waited for the budget with a part of a batch could block each other, so a
+    /// scan gives up that part first.
+    async fn download_up_to(
+        &mut self,
+        needed_end: FilePosition,
+        window: Window,
+    ) -> Result<(), StoreError> {
+        let missing_bytes = |current: &OpenSegment| {
+            let size_bytes = needed_end.0.saturating_sub(current.covered_end().0) as usize;
+            size_bytes.next_power_of_two().max(window.extent_bytes())
+        };
+        if self.open[0].covered_end() >= needed_end {
+            return Ok(());
+        }
+        let _permit = match self.budget.try_take(missing_bytes(&self.open[0])) {
+            Some(permit) => permit,
+            None => {
+                self.release_extents();
+                self.budget.take(missing_bytes(&self.open[0])).await
+            }
+        };
+        while self.open[0].covered_end() < needed_end {
+            self.extend(0, missing_bytes(&self.open[0]).min(EXTENT_BYTES_MAX))?;
+        }
+        Ok(())
+    }
+
+    /// Fills the window as far as the budget allows. It never waits, and leaves errors to the read that needs the bytes.
+    async fn prefetch(&mut self, window: Window, until: Offset) {
+        let extent_bytes = window.extent_bytes();
+        while self.has_room_in(window) {
+            let last_index = self.open.len() - 1;
+            let last = &self.open[last_index];
+            if last.covered_end() < last.size() {
+                let permit = self.budget.try_take(extent_bytes);
+                if permit.is_none() || self.extend(last_index, extent_bytes).is_err() {
+                    return;
+                }
+                continue;
+            }
+            let next = last.entry.span.end;
+            if next >= until {
+                return;
+            }
+            let Some(Ok(Some(entry))) = poll_once(self.segment_at(next)).await else {
+                return;
+            };
+            self.open_at(entry, first_point(&entry)).await;
+        }
+    }
+
+    fn has_room_in(&self, window: Window) -> bool {
+        let ahead_bytes: u64 = self
+            .open
+            .iter()
+            .map(|segment| segment.covered_end().0 - segment.position.0)
+            .sum();
+        let extent_count: usize = self
+            .open
+            .iter()
+            .map(|segment| segment.extents.len().max(1))
+            .sum();
+        ahead_bytes as usize + window.extent_bytes() <= window.bytes()
+            && extent_count < WINDOW_EXTENTS_MAX
+    }
+
+    fn extend(&mut self, index: usize, size_bytes: usize) -> Result<(), StoreError> {
+        let segment = &mut self.open[index];
+        let start = segment.covered_end();
+        let wanted = start..start.plus(size_bytes as u64).min(segment.size());
+        let extent = Extent::containing(
+            &self.objects,
+            &self.budget,
+            (self.partition, &segment.entry),
+            wanted,
+        )?;
+        segment.extents.push_back(extent);
+        Ok(())
+    }
+}
+
+impl OpenSegment {
+    fn size(&self) -> FilePosition {
+        FilePosition(self.entry.span.size_bytes)
+    }
+
+    fn covered_end(&self) -> FilePosition {
+        self.extents
+            .back()
+            .map_or(self.position, |extent| extent.end())
+    }
+
+    fn advance(&mut self, position: FilePosition) {
+        self.position = position;
+        self.extents.retain(|extent| extent.end() > position);
+    }
+
+    /// Waits for the bytes from `position` to `needed_end`, and returns all that their extents have from there on. `None`: a download failed
+    /// that another reader had started.
+    async fn downloaded(
+        &self,
+        needed_end: FilePosition,
+    ) -> Result<Option<(ByteRun, Vec<Rc<Extent>>)>, StoreError> {
+        let (mut run, mut extents) = (ByteRun::starting_at(self.position), Vec::new());
+        for extent in &self.extents {
+            if run.end() >= needed_end {
+                break;
+            }
+            let Some(bytes) = extent.block.bytes(&(run.end()..extent.end())).await else {
+                return extent.failure.get().cloned().map_or(Ok(None), Err);
+            };
+            run.push_part(bytes, extent.block.len_bytes());
+            extents.push(extent.clone());
+        }
+        Ok(Some((run, extents)))
+    }
+}
+
+fn first_point(entry: &SegmentEntry) -> IndexPoint {
+    IndexPoint {
+        offset: entry.span.start,
+        position: FilePosition::ZERO,
+    }
+}
+
+fn wanted(offset: Offset, max_bytes: usize) -> Wanted {
+    Wanted {
+        offset,
+        max_bytes,
+        first_whole: true,
+        below: Offset(i64::MAX),
+    }
+}

@@ -94,7 +94,7 @@ impl LocalStart {
         Ok(Self::read(dir, files)?.and_then(Result::ok))
     }
 
-    fn decode(file: &[u8]) -> Result<Self, FrameDamage> {
+    pub fn decode(file: &[u8]) -> Result<Self, FrameDamage> {
         let body: Body = archive::decode(&FRAME.unwrap(file)?).map_err(|_| FrameDamage::Body)?;
         producer_snapshot::decode(&body.producers, body.offset, 0)
             .map_err(|_| FrameDamage::Body)?;

@@ -21,9 +21,11 @@ use corelog::model::{PartitionIndex, TopicId, TopicPartition};
 use corelog::shard::memory_share::MemoryShare;
 use corelog::storage::cache::CacheBudget;
 use corelog::storage::recovery::recover::Recovered;
+use corelog_tiering::SimulatedStore;
 use rand::RngExt;
 use rand::rngs::StdRng;
 
+use crate::counts::Counts;
 use crate::ledger::Place;
 use crate::memory_pressure::MemoryPressure;
 use crate::topic_traffic::TrafficWatch;
@@ -121,6 +123,8 @@ impl Setup {
 
 /// The broker of a node.
 pub struct Broker {
+    /// The remote store of its next lives.
+    pub store: Option<SimulatedStore>,
     node: NodeId,
     stage: Stage,
     metrics: MetricsRegistry,
@@ -159,6 +163,7 @@ pub enum Started {
 impl Broker {
     pub fn new(node: NodeId) -> Self {
         Self {
+            store: None,
             node,
             stage: Stage::Off,
             cluster: ClusterWatch::default(),
@@ -210,11 +215,21 @@ impl Broker {
 
     /// In its last life.
     pub fn truncation_count(&self) -> u64 {
-        self.metrics
-            .shards()
-            .iter()
-            .map(|it| it.counter(Counter::LogTruncations))
-            .sum()
+        self.total(Counter::LogTruncations)
+    }
+
+    /// Adds what its last life has counted.
+    pub fn add_counts(&self, counts: &mut Counts) {
+        counts.truncations += self.truncation_count();
+        counts.tiering.uploads += self.total(Counter::RemoteSegmentsUploaded);
+        counts.tiering.resets += self.total(Counter::RemoteResets);
+        counts.tiering.fetched_bytes += self.total(Counter::RemoteFetchBytes);
+        counts.tiering.deletions += self.total(Counter::RemoteObjectsDeleted);
+    }
+
+    fn total(&self, counter: Counter) -> u64 {
+        let shards = self.metrics.shards().iter();
+        shards.map(|shard| shard.counter(counter)).sum()
     }
 
     /// Asks its controller for a new leader epoch; whether there is one does not matter to any client.
@@ -267,9 +282,11 @@ impl Broker {
         self.pressure = Some(MemoryPressure::on(parts.cache.clone()));
         self.traffic = TrafficWatch::default();
         (self.metrics, self.cluster) = (parts.metrics.clone(), parts.cluster.clone());
+        let store = self.store.clone();
         self.enter(world, || {
             dir::create_dir_all(Path::new(DATA))?;
-            Ok(Stage::Joining(Box::new(JoiningNode::start(parts)?)))
+            let node = JoiningNode::start(parts)?.with_store(store.map(|store| store.connect()));
+            Ok(Stage::Joining(Box::new(node)))
         })
     }
 

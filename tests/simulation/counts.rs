@@ -41,12 +41,47 @@ pub struct Counts {
     pub transactions_committed: u64,
     pub transactions_aborted: u64,
     pub admin: u64,
+    pub tiering: TieringCounts,
     pub virtual_seconds: u64,
     pub events: u64,
     /// The most calls of io in one turn of a task.
     pub turn_steps_max: u64,
     /// In the order of [`Reached::ALL`].
     pub reached: [u64; Reached::ALL.len()],
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+pub struct TieringCounts {
+    pub store_faults: u64,
+    pub uploads: u64,
+    pub evictions: u64,
+    pub resets: u64,
+    /// Partitions of which every replica lost its directory.
+    pub lost_partitions: u64,
+    pub deposed_objects: u64,
+    pub deletions: u64,
+    pub fetched_bytes: u64,
+    pub lookups: u64,
+}
+
+impl TieringCounts {
+    fn each(&mut self) -> [(&'static str, &mut u64); 9] {
+        [
+            ("fault of the store", &mut self.store_faults),
+            ("upload", &mut self.uploads),
+            ("eviction", &mut self.evictions),
+            ("reset from the store", &mut self.resets),
+            ("loss of all replicas", &mut self.lost_partitions),
+            ("upload by a deposed leader", &mut self.deposed_objects),
+            ("deletion of an object", &mut self.deletions),
+            ("byte fetched from the store", &mut self.fetched_bytes),
+            ("lookup by time", &mut self.lookups),
+        ]
+    }
+
+    fn named(mut self) -> [(&'static str, u64); 9] {
+        self.each().map(|(what, count)| (what, *count))
+    }
 }
 
 impl Counts {
@@ -89,6 +124,7 @@ impl Counts {
         let work: &[_] = match kind {
             Kind::Single | Kind::Copies => &work,
             Kind::Cluster => &of_cluster,
+            Kind::Tiered => &[&of_transactions[..], &self.tiering.named()].concat(),
             Kind::Transactions => &[&of_transactions[..], &of_replicas].concat(),
             Kind::SingleBrokerTransactions => &of_transactions,
         };
@@ -128,6 +164,9 @@ impl Counts {
         self.transactions_committed += other.transactions_committed;
         self.transactions_aborted += other.transactions_aborted;
         self.admin += other.admin;
+        for ((_, count), (_, more)) in self.tiering.each().into_iter().zip(other.tiering.named()) {
+            *count += more;
+        }
         self.virtual_seconds += other.virtual_seconds;
         self.events += other.events;
         self.turn_steps_max = self.turn_steps_max.max(other.turn_steps_max);
@@ -180,6 +219,13 @@ impl fmt::Display for Counts {
             self.events,
             self.turn_steps_max,
         )?;
+        if self.tiering.store_faults > 0 {
+            let tiering = self
+                .tiering
+                .named()
+                .map(|(what, count)| format!("{what} {count}"));
+            write!(f, "\ntiered storage: {}", tiering.join(", "))?;
+        }
         let reached = Reached::ALL.map(|path| format!("{path:?} {}", self.reached[path as usize]));
         write!(f, "\nreached: {}", reached.join(", "))
     }

@@ -46,6 +46,9 @@ pub struct Options {
     /// Runs the transactional clients against one broker instead of a cluster
     #[arg(long, requires = "transactions")]
     pub single_broker: bool,
+    /// Such clusters with tiered topics and a faulty remote store; odd seeds use transactions
+    #[arg(long, conflicts_with_all = ["cluster", "copies", "transactions"])]
+    pub tiered: bool,
     /// Checks replication throttles and the delay of reads from followers, on a cluster without faults
     #[arg(long)]
     pub replication_timing: bool,
@@ -82,15 +85,17 @@ pub enum Kind {
     Copies,
     Transactions,
     SingleBrokerTransactions,
+    Tiered,
 }
 
 impl Kind {
-    pub const ALL: [Self; 5] = [
+    pub const ALL: [Self; 6] = [
         Self::Single,
         Self::Cluster,
         Self::Copies,
         Self::Transactions,
         Self::SingleBrokerTransactions,
+        Self::Tiered,
     ];
 
     pub fn flag(self) -> &'static str {
@@ -100,6 +105,7 @@ impl Kind {
             Self::Copies => "--copies ",
             Self::Transactions => "--transactions ",
             Self::SingleBrokerTransactions => "--transactions --single-broker ",
+            Self::Tiered => "--tiered ",
         }
     }
 }
@@ -113,6 +119,7 @@ impl Options {
 
     pub fn kind(&self) -> Kind {
         match (self.cluster, self.copies, self.transactions) {
+            _ if self.tiered => Kind::Tiered,
             (true, _, _) => Kind::Cluster,
             (_, true, _) => Kind::Copies,
             (_, _, true) if self.single_broker => Kind::SingleBrokerTransactions,

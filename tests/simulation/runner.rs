@@ -84,6 +84,7 @@ fn play(
             keeps_trace,
             planted,
         ),
+        Kind::Tiered => copies::run(Workload::Tiered, seed, keeps_trace, planted),
         Kind::Cluster => cluster::run(seed, keeps_trace, planted),
         Kind::Single => scenario::run(seed, keeps_trace, planted, clients),
     }
@@ -303,6 +304,7 @@ fn run_pinned(options: &Options) -> bool {
         copies: kind == Kind::Copies,
         transactions: matches!(kind, Kind::Transactions | Kind::SingleBrokerTransactions),
         single_broker: kind == Kind::SingleBrokerTransactions,
+        tiered: kind == Kind::Tiered,
         ..options.clone()
     };
     let once_failed = pass_again(pinned::ONCE_FAILED, &of(Kind::Single))

@@ -7,6 +7,7 @@ use corelog::controller::ClusterView;
 use corelog::io::planted::Planted;
 use corelog::io::simulation::{DiskCopy, DiskFaults, NetworkFaults, NodeId, PowerLoss, World};
 use corelog::metadata::Seat;
+use corelog_tiering::{SimulatedStore, StoreFaults};
 use rand::RngExt;
 use rand::rngs::StdRng;
 
@@ -18,6 +19,7 @@ use crate::scenario::Report;
 use crate::struck::Struck;
 
 const DISK_BYTES: u64 = 1 << 30;
+const STORE_DELAY_MAX: Duration = Duration::from_millis(10);
 const LOOKED_AT_EACH: Duration = Duration::from_millis(2);
 
 /// Once faults have ended, within this time the cluster is whole again.
@@ -35,6 +37,7 @@ pub struct Stage {
     pub first_broker: usize,
     pub client_host: NodeId,
     pub empty_disk: DiskCopy,
+    pub store: Option<SimulatedStore>,
     pub watcher: Watcher,
     pub on_step: Option<Box<StepCheck>>,
     pub counts: Counts,
@@ -96,6 +99,7 @@ impl Stage {
             first_broker: 0,
             client_host,
             empty_disk,
+            store: None,
             watcher: Watcher::default(),
             on_step: None,
             counts: Counts::default(),
@@ -119,10 +123,9 @@ impl Stage {
         counts.add(of_clients);
         counts.reached = world.reached_counts();
         counts.elections += watcher.term_count();
-        counts.truncations += machines
-            .iter()
-            .map(|it| it.broker.truncation_count())
-            .sum::<u64>();
+        for machine in &machines {
+            machine.broker.add_counts(&mut counts);
+        }
         (counts.virtual_seconds, counts.events, counts.turn_steps_max) = (
             world.now().as_secs(),
             world.event_count(),
@@ -140,6 +143,12 @@ impl Stage {
     pub fn end_faults(&self) {
         self.set_links(|_, _| true);
         self.world.set_network_faults(NetworkFaults::default());
+        if let Some(store) = &self.store {
+            store.set_faults(StoreFaults {
+                delay_max: STORE_DELAY_MAX,
+                ..StoreFaults::default()
+            });
+        }
         for machine in &self.machines {
             self.world
                 .set_disk_faults(machine.host, DiskFaults::default());
@@ -155,7 +164,7 @@ impl Stage {
     pub fn start(&mut self, at: usize) {
         if !self.world.is_alive(self.machines[at].host) {
             self.counts.lives += 1;
-            self.counts.truncations += self.machines[at].broker.truncation_count();
+            self.machines[at].broker.add_counts(&mut self.counts);
             self.machines[at].begin(&self.world, &mut self.rng);
         }
     }

@@ -83,12 +83,22 @@ pub async fn set_config(
     name: &'static str,
     value: &'static str,
 ) -> Option<i16> {
+    set_config_of(load, topic.map(Topic::name), name, value).await
+}
+
+/// The same for a topic of any name.
+pub async fn set_config_of(
+    load: &Load,
+    topic: Option<&str>,
+    name: &str,
+    value: &str,
+) -> Option<i16> {
     let config = AlterableConfig::default()
         .with_name(text(name))
         .with_value(Some(text(value)));
     let resource = AlterConfigsResource::default()
         .with_resource_type(if topic.is_some() { 2 } else { 4 })
-        .with_resource_name(text(topic.map_or("", Topic::name)))
+        .with_resource_name(text(topic.unwrap_or_default()))
         .with_configs(vec![config]);
     let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
     Some(load.any_broker().ask(1, &request).await?.responses[0].error_code)

@@ -122,6 +122,65 @@ impl Consumer {
         }
     }
 
+    /// Reads from acknowledged offsets all over the log, most of which only the remote store has.
+    pub async fn read_old_offsets(mut self) {
+        while !self.load.is_over.get() {
+            think(800).await;
+            if self.era != self.load.era.get() {
+                self = Self::new(self.load, self.topic);
+            }
+            if let Some((offset, _)) = self.some_known_batch() {
+                self.position = offset;
+            }
+            if self.fetch().await.is_none() {
+                self.find_way().await;
+            }
+        }
+    }
+
+    /// A lookup by time must not pass an acknowledged batch that has this time or a later one. The log must start at 0.
+    pub async fn look_up_times(mut self) {
+        let load = self.load.clone();
+        while !load.is_over.get() {
+            think(1_500).await;
+            self.era = load.era.get();
+            let Some(way) = load.find_leader(self.topic.name()).await else {
+                continue;
+            };
+            (self.way, self.epoch) = way;
+            let Some(latest) = self.offset_at(LATEST).await else {
+                continue;
+            };
+            self.high_watermark = latest;
+            let Some((_, timestamp)) = self.some_known_batch() else {
+                continue;
+            };
+            let Some(found) = self.offset_at(timestamp).await else {
+                continue;
+            };
+            let history = load.history(self.topic).borrow();
+            let first = history
+                .from(0)
+                .find(|(_, known)| known.id.max_timestamp() >= timestamp);
+            let at_found = history.from(found).next().filter(|(at, _)| *at == found);
+            assert!(
+                first.is_none_or(|(first, _)| (0..=first).contains(&found))
+                    && at_found.is_none_or(|(_, known)| known.id.max_timestamp() >= timestamp),
+                "a lookup of time {timestamp} gives offset {found} instead of {first:?}"
+            );
+            load.counts.borrow_mut().tiering.lookups += 1;
+        }
+    }
+
+    /// The offset and the time of an acknowledged batch between the marks that this consumer was told.
+    fn some_known_batch(&self) -> Option<(i64, i64)> {
+        let history = self.load.history(self.topic).borrow();
+        let from =
+            self.log_start + up_to((self.high_watermark - self.log_start).max(0) as u64) as i64;
+        let (offset, known) = history.from(from).next()?;
+        (offset < self.high_watermark).then_some((offset, known.id.max_timestamp()))
+    }
+
     /// Of a log at rest: reads all of it.
     pub async fn inspect(mut self) {
         while self.find_way().await.is_none() {}

@@ -1,7 +1,7 @@
 //! What the segments and journals hold, read past their brokers. Every copy that may be elected has every batch that was confirmed
 //! or shown: so logs are equal below the high watermark, and nothing unconfirmed is shown; and there are `min.insync.replicas` such copies,
 //! or such as were until they lost power. A compacted log is left to its consumers. With `write.caching`, a running broker has
-//! `flush.ms` to write a batch, unless the batch or a later one is transactional.
+//! `flush.ms` to write a batch, unless the batch or a later one is transactional. `remote_logs` checks what a replica has evicted.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -9,14 +9,16 @@ use std::time::Duration;
 
 use corelog::io::simulation::{Files, NodeId as Host, World};
 use corelog::metadata::Partition;
-use corelog::model::NodeId;
 use corelog::model::limits::RECORD_BATCH_HEADER_BYTES;
+use corelog::model::{NodeId, Offset};
 use corelog::record::RecordBatchHeader;
 use corelog::storage::checkpoint::{CHECKPOINT_FILE, PartitionCheckpoint};
+use corelog::storage::local_start::{LOCAL_START_FILE, LocalStart};
 
 use super::history::BatchId;
 use super::journal::Journaled;
 use super::load::{Load, Topic};
+use super::remote_logs::RemoteLogs;
 use crate::committed::SYNCED_AFTER;
 
 pub const WHOLE_TOPICS: [Topic; 2] = [Topic::Kept, Topic::Deleting];
@@ -39,6 +41,7 @@ pub struct Disks {
     seen: [(i64, i32); 2],
     /// The least `min.insync.replicas` that each topic has had: a leader may not know of a later one yet.
     min_in_sync_counts: [Option<usize>; 2],
+    remote_logs: RemoteLogs,
 }
 
 impl Disks {
@@ -89,7 +92,8 @@ impl Disks {
                 }
             }
         }
-        Ok(())
+        let store = load.store.get();
+        store.map_or(Ok(()), |store| self.remote_logs.check(world, load, store))
     }
 
     /// The next check reads all of every log.
@@ -113,6 +117,13 @@ fn note_own_start(world: &World, load: &Load, topic: Topic, state: &Partition) {
 fn checkpoint(files: &Files<'_>, topic: Topic) -> Option<PartitionCheckpoint> {
     let file = files.read_all(&segment_path(topic, 0).with_file_name(CHECKPOINT_FILE))?;
     PartitionCheckpoint::decode(&file).ok()
+}
+
+/// 0 unless the replica has evicted records.
+pub fn local_start(files: &Files<'_>, topic: Topic) -> Offset {
+    let file = files.read_all(&segment_path(topic, 0).with_file_name(LOCAL_START_FILE));
+    let start = file.and_then(|file| LocalStart::decode(&file).ok());
+    start.map_or(Offset::ZERO, |start| start.offset)
 }
 
 pub fn min_in_sync_count(topic: &corelog::metadata::Topic) -> usize {
@@ -141,11 +152,15 @@ fn compare_from(
     electable_since: Duration,
     from: Option<Stored>,
 ) -> Result<Option<Stored>, i64> {
+    let host = Host(node.0 as u16);
+    let local_start = world.with_files(host, |files| local_start(&files, topic));
+    let from = from.filter(|found| found.header.base_offset >= local_start);
     let start = from
         .as_ref()
-        .map_or(load.state(topic).log_start, |it| it.header.base_offset)
+        .map_or(load.state(topic).log_start.max(local_start), |it| {
+            it.header.base_offset
+        })
         .0;
-    let host = Host(node.0 as u16);
     let boot = (host.0, world.boot_count(host));
     let stored = world.with_files(host, |files| {
         let mut journals = load.journals.borrow_mut();
@@ -188,6 +203,7 @@ pub fn batches(
     start: i64,
     from: Option<Stored>,
 ) -> Vec<Stored> {
+    let start = start.max(local_start(files, topic).0);
     let (mut segment, mut position) = from.map_or_else(
         || (segment_of(files, journaled, topic, start), 0),
         |it| (it.segment, it.position),

@@ -13,6 +13,10 @@ impl BatchId {
     pub fn of(header: &RecordBatchHeader) -> Self {
         Self(header.crc, header.max_timestamp.0)
     }
+
+    pub fn max_timestamp(self) -> i64 {
+        self.1
+    }
 }
 
 #[derive(Clone, Copy, Debug)]

@@ -1,6 +1,6 @@
 //! What the clients of a seed share.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::net::SocketAddr;
@@ -14,6 +14,7 @@ use corelog::io::random::up_to;
 use corelog::io::simulation::NodeId;
 use corelog::metadata::{MetadataImage, Partition};
 use corelog::model::{Offset, PartitionIndex, TopicId, TopicPartition};
+use corelog_tiering::SimulatedStore;
 use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::MetadataRequest;
 use kafka_protocol::messages::fetch_response::PartitionData;
@@ -88,6 +89,8 @@ pub struct Load {
     pub own_starts: [Cell<Offset>; 3],
     pub uses_transactions: Cell<bool>,
     pub transactions: RefCell<Ledger>,
+    /// Only with `--tiered`.
+    pub store: OnceCell<SimulatedStore>,
     pub is_over: Cell<bool>,
     pub counts: RefCell<Counts>,
 }
@@ -121,6 +124,7 @@ impl Load {
             own_starts: Default::default(),
             uses_transactions: Cell::new(false),
             transactions: RefCell::default(),
+            store: OnceCell::new(),
             is_over: Cell::new(false),
             counts: RefCell::default(),
         }

@@ -2,7 +2,7 @@
 //!
 //! Owns: what happens to the nodes (`scenario`), the clients (`producer`, `consumer`, `group`, `offsets`, `admin`, `mover`, `transactions`), what they were told (`history`), and
 //! what the disks must hold by that (`disks`, `journal`,
-//! `disk_rules`, `move_rules`). Must never know: more of a node than its clients, its image and its files tell. Runs on: one
+//! `disk_rules`, `move_rules`, `remote_logs`). Must never know: more of a node than its clients, its image and its files tell. Runs on: one
 //! thread for each seed. After a crash: the seed is all it takes.
 
 mod admin;
@@ -17,6 +17,7 @@ mod move_rules;
 mod mover;
 mod offsets;
 mod producer;
+mod remote_logs;
 mod scenario;
 mod transactions;
 

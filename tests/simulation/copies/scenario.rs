@@ -18,7 +18,7 @@ use rand::RngExt;
 use super::admin;
 use super::consumer::Consumer;
 use super::disk_rules;
-use super::disks::{self, Disks, WHOLE_TOPICS};
+use super::disks::{Disks, WHOLE_TOPICS};
 use super::group::Member;
 use super::load::{Load, Topic};
 use super::producer::Producer;
@@ -31,18 +31,23 @@ use crate::struck;
 
 mod caching;
 mod compaction;
+mod health;
 mod journal_faults;
 mod lasting_faults;
 mod losses;
 mod majority_loss;
 mod moves;
 mod only_replica;
+mod resets;
 mod self_healing;
 mod side_topic;
 mod silent_damage;
 mod single_broker;
+mod tiered;
 mod tombstones;
 mod transactions;
+
+use health::{batches_missing_on_new_replicas, is_healthy, is_moving_to};
 
 /// Small ones, so that things happen.
 const SETTINGS: [(&str, &str); 9] = [
@@ -76,6 +81,8 @@ pub enum Workload {
     Plain,
     Transactions,
     SingleBrokerTransactions,
+    /// Odd seeds use transactions.
+    Tiered,
 }
 
 struct Scenario {
@@ -98,7 +105,8 @@ struct Scenario {
 }
 
 pub fn run(workload: Workload, seed: u64, keeps_trace: bool, planted: Option<Planted>) -> Report {
-    let uses_transactions = workload != Workload::Plain;
+    let uses_transactions =
+        workload != Workload::Plain && (workload != Workload::Tiered || seed % 2 == 1);
     let is_single = workload == Workload::SingleBrokerTransactions;
     let mut stage = if is_single {
         Stage::single_broker(seed, keeps_trace, planted)
@@ -115,6 +123,9 @@ pub fn run(workload: Workload, seed: u64, keeps_trace: bool, planted: Option<Pla
             "log.flush.interval.messages",
             if is_synced { "1" } else { "1000000" },
         );
+    }
+    if workload == Workload::Tiered {
+        tiered::add_store(&mut stage, seed);
     }
     stage.start_all();
     let formed = stage.expect("the cluster forms", RECOVERS_WITHIN_MS, |it| it.is_whole());
@@ -153,6 +164,7 @@ pub fn run(workload: Workload, seed: u64, keeps_trace: bool, planted: Option<Pla
         Workload::Plain => scenario.play(seed, planted),
         Workload::Transactions => scenario.play_transactions(seed, planted, mixes_flows),
         Workload::SingleBrokerTransactions => scenario.play_single_broker(mixes_flows),
+        Workload::Tiered => scenario.play_tiered(seed % 4 == 1),
     };
     scenario
         .stage
@@ -556,36 +568,4 @@ impl Scenario {
             clients.iter().all(Running::is_finished)
         })
     }
-}
-
-fn is_healthy(stage: &mut Stage, load: &Load) -> bool {
-    load.image()
-        .topics()
-        .flat_map(|it| &it.partitions)
-        .all(|it| it.isr.len() == it.replicas.len() && !it.is_reassigning())
-        && load.moves.in_flight_count.get() == 0
-        && stage.is_whole()
-        && WHOLE_TOPICS.into_iter().all(|topic| {
-            let has_all = |node: &NodeId| disks::compare(&stage.world, load, topic, *node).is_ok();
-            load.state(topic).replicas.iter().all(has_all)
-        })
-}
-
-fn is_moving_to(load: &Load, is_meant: impl Fn(NodeId) -> bool) -> bool {
-    load.image()
-        .topics()
-        .flat_map(|it| &it.partitions)
-        .any(|it| it.is_reassigning() && it.target_replicas().iter().copied().all(&is_meant))
-}
-
-fn batches_missing_on_new_replicas(stage: &Stage, load: &Load) -> usize {
-    let mut count = 0;
-    for topic in WHOLE_TOPICS {
-        for &node in &load.state(topic).adding {
-            if let Err(offset) = disks::compare(&stage.world, load, topic, node) {
-                count += load.history(topic).borrow().from(offset).count();
-            }
-        }
-    }
-    count
 }

@@ -104,16 +104,16 @@ impl Scenario {
         let stage = &mut self.stage;
         stage.counts.disk_faults += 1;
         stage.kill(at);
-        let first = disks::segment_path(Topic::Kept, 0);
-        let directory = first.parent().expect("a segment is in a directory");
         stage
             .world
             .with_files(stage.machines[at].host, |mut files| {
                 let batches = disks::batches(&files, &[], Topic::Kept, 0, None);
-                if batches.iter().any(|it| it.segment > 0) && stage.rng.random_bool(0.6) {
+                let base = batches.first().map_or(0, |first| first.segment);
+                let first = disks::segment_path(Topic::Kept, base);
+                if batches.iter().any(|it| it.segment > base) && stage.rng.random_bool(0.6) {
                     files.remove(&first);
                 } else {
-                    files.remove(directory);
+                    files.remove(first.parent().expect("a segment is in a directory"));
                 }
             });
     }

@@ -143,7 +143,7 @@ fn upper_modules(source: Source<'_>) -> Vec<Violation> {
 }
 
 /// The folders of the shard; each uses only those before it.
-const SHARD_FOLDERS: [&str; 11] = [
+const SHARD_FOLDERS: [&str; 12] = [
     "hosted",
     "transaction_calls",
     "write",

@@ -7,6 +7,7 @@ use corelog_base::config::BrokerConfig;
 use corelog_base::model::NodeId;
 use corelog_controller::ControllerClient;
 use corelog_metadata::MetadataImage;
+use corelog_tiering::Store;
 
 /// What the admin APIs see and ask: the metadata as this shard has it, and the controller. A trait, so that they are tested
 /// against a controller without shards.
@@ -26,4 +27,10 @@ pub trait AdminContext: Gate {
     fn listener(&self) -> &str;
 
     fn controller(&self) -> &ControllerClient;
+
+    /// The object store of tiered storage.
+    #[doc(hidden)]
+    fn store(&self) -> Option<Store> {
+        None
+    }
 }

@@ -70,4 +70,8 @@ impl AdminContext for ApiContext {
     fn controller(&self) -> &ControllerClient {
         &self.controller
     }
+
+    fn store(&self) -> Option<corelog_tiering::Store> {
+        self.shard.store().cloned()
+    }
 }

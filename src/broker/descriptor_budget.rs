@@ -12,6 +12,7 @@ use corelog_base::config::BrokerConfig;
 use corelog_base::metrics::BudgetPart;
 use corelog_base::model::limits::{ADMIN_CONNECTIONS_MAX, BLOCKING_THREADS_PER_EXECUTOR};
 use corelog_io::descriptors::{self, OpenDescriptors};
+use corelog_tiering::StoreResources;
 
 /// The part of the descriptors that are to be divided that client connections may have at most, in percent; segment files have the rest.
 const CONNECTION_DESCRIPTORS_PERCENT_MAX: u64 = 40;
@@ -85,8 +86,13 @@ impl Demand {
         } else {
             (2 * config.cluster.peer_connections_max() + STREAMS_PER_SHARD * shard_count) as u64
         };
+        let of_store = if config.remote_log.is_system_enabled {
+            StoreResources::descriptor_count(shard_count)
+        } else {
+            0
+        };
         Self {
-            already_open: already_open + of_peers,
+            already_open: already_open + of_peers + of_store,
             shard_count,
             listener_count: config.listeners.len(),
             connections_max: u64::from(config.connections_max),

@@ -25,6 +25,7 @@ use corelog_base::model::limits::{
 use corelog_io::memory_limit::MemoryLimit;
 use corelog_io::net::TLS_BYTES_PER_CONNECTION;
 use corelog_shard::memory_share::MemoryShare;
+use corelog_tiering::StoreResources;
 
 /// Free chunks that one shard keeps at hand; more goes back to the allocator.
 const CHUNK_POOL_FREE_BYTES_MAX: usize = 32 * 1024 * 1024;
@@ -166,13 +167,20 @@ impl MemoryBudget {
         connections_max: usize,
     ) -> Result<Self, TooLittleMemory> {
         let demand = Self::demand(config, shard_count, connections_max);
-        Self::divide(MemoryLimit::in_force(), demand)
+        let limit = MemoryLimit::in_force();
+        let store_bytes = store_bytes(config, shard_count, limit.bytes);
+        let mut budget = Self::divide_beside(limit, demand, store_bytes)?;
+        budget
+            .parts
+            .extend((store_bytes > 0).then_some(("remote_store", store_bytes)));
+        Ok(budget)
     }
 
     /// The part of `limit_bytes` that a broker takes if every component has its minimum size.
     pub(crate) fn needed_bytes(config: &BrokerConfig, shard_count: usize, limit_bytes: u64) -> u64 {
         let demand = Self::demand(config, shard_count, config.connections_max as usize);
         Wishes::of(limit_bytes, demand).needed_bytes()
+            + store_bytes(config, shard_count, limit_bytes)
     }
 
     pub(crate) fn demand(
@@ -197,11 +205,22 @@ impl MemoryBudget {
     }
 
     pub fn divide(limit: MemoryLimit, demand: Demand) -> Result<Self, TooLittleMemory> {
+        Self::divide_beside(limit, demand, 0)
+    }
+
+    fn divide_beside(
+        limit: MemoryLimit,
+        demand: Demand,
+        reserved_bytes: u64,
+    ) -> Result<Self, TooLittleMemory> {
         let wishes = Wishes::of(limit.bytes, demand);
-        let Some(above_least) = limit.bytes.checked_sub(wishes.needed_bytes()) else {
+        let Some(above_least) = limit
+            .bytes
+            .checked_sub(wishes.needed_bytes() + reserved_bytes)
+        else {
             return Err(TooLittleMemory {
                 limit,
-                needed_bytes: Wishes::needed_at_all(demand),
+                needed_bytes: Wishes::needed_at_all(demand) + reserved_bytes,
                 shard_count: demand.shard_count,
             });
         };
@@ -422,6 +441,12 @@ impl Elastic {
         let given_above = own_above * u128::from(above_least) / u128::from(wanted_above);
         self.least_bytes + u64::try_from(given_above).expect("a share is no larger than the total")
     }
+}
+
+/// The client of the remote store has a fixed part.
+fn store_bytes(config: &BrokerConfig, shard_count: usize, limit_bytes: u64) -> u64 {
+    let resources = StoreResources::of_broker(shard_count, limit_bytes);
+    u64::from(config.remote_log.is_system_enabled) * resources.memory_bytes()
 }
 
 fn to_usize(bytes: u64) -> usize {

@@ -20,8 +20,6 @@ use super::transaction::TransactionCommand;
 use super::user::UserCommand;
 
 /// Where a broker keeps its data if nothing else is said (`log.dirs`).
-const DATA_DEFAULT: &str = "./corelog-data";
-
 const EXIT_CODES: &str = "Exit codes:
   0    success; for a broker, a clean shutdown with everything flushed
   1    failure: the broker could not start or hit an error, or the cluster rejected the request or is unreachable
@@ -45,11 +43,10 @@ pub(super) struct Arguments {
 pub(super) enum Command {
     /// Run a broker until SIGTERM or SIGINT; a second signal exits immediately.
     Broker(BrokerArguments),
-    /// Check whether a broker can run on this machine, and suggest fixes.
+    /// Check whether a broker can run on this machine and use its remote store, and suggest fixes.
     Preflight {
-        /// The data directory to check; it need not exist yet.
-        #[arg(long, value_name = "DIR", default_value = DATA_DEFAULT)]
-        data: PathBuf,
+        #[command(flatten)]
+        configs: StaticConfigArguments,
         /// Print JSON.
         #[arg(long)]
         json: bool,
@@ -163,7 +160,7 @@ pub(super) enum LogCommand {
 }
 
 #[derive(Args, Debug)]
-pub(super) struct BrokerArguments {
+pub(super) struct StaticConfigArguments {
     /// A properties file with broker configs, such as Kafka's server.properties.
     #[arg(long, value_name = "FILE.properties")]
     pub(super) config: Option<PathBuf>,
@@ -177,6 +174,12 @@ pub(super) struct BrokerArguments {
     /// The data directory; sets log.dirs [default: ./corelog-data]
     #[arg(long, value_name = "DIR")]
     pub(super) data: Option<PathBuf>,
+}
+
+#[derive(Args, Debug)]
+pub(super) struct BrokerArguments {
+    #[command(flatten)]
+    pub(super) configs: StaticConfigArguments,
     /// Format of the broker's log output; sets log.format.
     #[arg(long, value_enum)]
     pub(super) log_format: Option<LogFormatArgument>,
@@ -201,16 +204,14 @@ impl BrokerArguments {
             LogFormatArgument::Human => "log.format=human".to_owned(),
             LogFormatArgument::Json => "log.format=json".to_owned(),
         });
-        self.set.iter().cloned().chain(format).collect()
+        self.configs.set.iter().cloned().chain(format).collect()
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::BrokerConfig;
     use clap::CommandFactory;
-    use std::path::Path;
 
     #[test]
     fn the_definition_is_consistent() {
@@ -230,11 +231,6 @@ mod tests {
                 command.has_subcommands() || ["completions", "man-pages", "script"].contains(&name);
             assert!(has_json || is_exempt, "{name}");
         }
-    }
-
-    #[test]
-    fn preflight_looks_where_a_broker_would_put_its_data() {
-        assert_eq!(Path::new(DATA_DEFAULT), BrokerConfig::default().log_dir);
     }
 
     #[test]

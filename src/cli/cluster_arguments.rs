@@ -60,6 +60,14 @@ impl ClusterArguments {
         self.timeout.unwrap_or(default)
     }
 
+    /// For a request that may take longer than most.
+    pub(super) fn with_default_timeout(&self, default: Duration) -> Self {
+        Self {
+            timeout: Some(self.timeout_or(default)),
+            ..self.clone()
+        }
+    }
+
     /// For a command that polls: a silent broker must not use up a long `--timeout` in one request.
     pub(super) fn for_polling(&self) -> Self {
         Self {

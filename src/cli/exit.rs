@@ -57,6 +57,8 @@ pub(super) enum CliError {
     Dump(#[from] DumpError),
     #[error(transparent)]
     Client(#[from] ClientError),
+    #[error(transparent)]
+    Store(#[from] corelog_tiering::StoreError),
     #[error("{}", _0.iter().map(|error| printable(&error.to_string())).collect::<Vec<_>>().join("\ncorelog: "))]
     Refused(Vec<ClientError>),
     #[error("{0}")]
@@ -92,6 +94,7 @@ impl CliError {
             | Self::LogFiles(_)
             | Self::Dump(_)
             | Self::Client(_)
+            | Self::Store(_)
             | Self::Refused(_)
             | Self::Input(_)
             | Self::Output(_) => ExitCode::FAILURE,

@@ -81,6 +81,13 @@ pub(super) const DELETE_RECORDS: &str = "\
 The command refuses the whole request for an internal topic, a topic whose cleanup.policy is only compact, an offset beyond a partition's end, or \
 a time in the future. In JSON, each partition's state is planned, deleted, unchanged or failed. After a failure, it is safe to repeat the same offset.";
 
+pub(super) const RESTORE: &str = "\
+The command copies the topic's objects into the cluster's own store and then creates the topic. It never changes the source. After an interruption, \
+run it again: it continues with the objects that are not copied yet.
+
+It needs the store's credentials in its environment. With file://, run it as the brokers' user on a machine that has the directory. With ACLs, it needs \
+Create on the topic, and Alter and DescribeConfigs on the cluster.";
+
 pub(super) const HOT: &str = "\
 Keys are hidden unless every leader of the topic has hot.keys.visible=true, so they are always hidden on Apache Kafka. The config controls only this \
 display: a client that may fetch a topic can read its keys.

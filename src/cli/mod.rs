@@ -53,7 +53,6 @@ use exit::{CliError, Outcome};
 use log_dump::{DumpError, DumpOptions};
 
 use crate::client::time;
-use crate::config::BrokerConfig;
 
 /// The whole program: reads the arguments, does what they say, and tells errors on stderr.
 pub fn main() -> ExitCode {
@@ -86,8 +85,9 @@ fn refuse_arguments(error: &clap::Error) -> ExitCode {
 fn run(command: Command) -> Result<Outcome, CliError> {
     match command {
         Command::Broker(broker) => run_broker::run(broker),
-        Command::Preflight { data, json } => {
-            let report = preflight::run(&data, &BrokerConfig::default());
+        Command::Preflight { configs, json } => {
+            let config = run_broker::load(&configs, &configs.set)?.config;
+            let report = preflight::run_with_store(&config);
             print(&if json {
                 to_json(&report)
             } else {

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use super::args::BrokerArguments;
+use super::args::{BrokerArguments, StaticConfigArguments};
 use super::exit::{CliError, Outcome};
 use super::preflight::{self, Status};
 use super::recovery_bar::RecoveryBar;
@@ -18,7 +18,7 @@ pub(super) fn run(arguments: BrokerArguments) -> Result<Outcome, CliError> {
         config,
         without_effect,
         warnings,
-    } = load(&arguments)?;
+    } = load(&arguments.configs, &arguments.assignments())?;
     logging::start(config.log_format);
     let (version, commit) = (env!("CARGO_PKG_VERSION"), env!("CORELOG_BUILD_COMMIT"));
     tracing::info!(%version, %commit, "starting Corelog");
@@ -70,7 +70,10 @@ pub(super) fn run(arguments: BrokerArguments) -> Result<Outcome, CliError> {
     Ok(Outcome::Done)
 }
 
-fn load(arguments: &BrokerArguments) -> Result<Loaded, LoadError> {
+pub(super) fn load(
+    arguments: &StaticConfigArguments,
+    assignments: &[String],
+) -> Result<Loaded, LoadError> {
     let text = |raw: std::ffi::OsString| raw.to_string_lossy().into_owned();
     let variables =
         config_variables(std::env::vars_os().map(|(name, value)| (text(name), text(value))));
@@ -81,7 +84,7 @@ fn load(arguments: &BrokerArguments) -> Result<Loaded, LoadError> {
         } else {
             &[]
         },
-        assignments: &arguments.assignments(),
+        assignments,
         data: arguments.data.as_deref(),
         host_name: HostName(net::host_name),
     })?;

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use kafka_protocol::messages::add_raft_voter_request::Listener;
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use kafka_protocol::messages::{
-    AddRaftVoterRequest, ApiKey, DescribeClusterRequest, DescribeQuorumRequest,
-    DescribeQuorumResponse, RemoveRaftVoterRequest, UnregisterBrokerRequest,
+    AddRaftVoterRequest, ApiKey, DescribeClusterRequest, DescribeClusterResponse,
+    DescribeQuorumRequest, DescribeQuorumResponse, RemoveRaftVoterRequest, UnregisterBrokerRequest,
 };
 use serde::Serialize;
 use uuid::Uuid;
@@ -54,11 +54,13 @@ impl Cluster {
         self.describe_with(&quorum)
     }
 
-    pub(super) fn describe_with(
-        &mut self,
-        quorum: &DescribeQuorumResponse,
-    ) -> Result<DescribedCluster, ClientError> {
-        let cluster = self.ask(&self.contact(), |broker| {
+    #[doc(hidden)]
+    pub fn cluster_id(&mut self) -> Result<String, ClientError> {
+        Ok(self.describe_brokers()?.cluster_id.to_string())
+    }
+
+    fn describe_brokers(&mut self) -> Result<DescribeClusterResponse, ClientError> {
+        self.ask(&self.contact(), |broker| {
             let response = broker
                 .call(&DescribeClusterRequest::default().with_include_fenced_brokers(true))?;
             broker.refuse_error(
@@ -68,7 +70,14 @@ impl Cluster {
                 response.error_message.as_deref(),
             )?;
             Ok(response)
-        })?;
+        })
+    }
+
+    pub(super) fn describe_with(
+        &mut self,
+        quorum: &DescribeQuorumResponse,
+    ) -> Result<DescribedCluster, ClientError> {
+        let cluster = self.describe_brokers()?;
         let mut described = DescribedCluster {
             cluster_id: cluster.cluster_id.to_string(),
             ..DescribedCluster::default()

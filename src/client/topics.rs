@@ -1,5 +1,8 @@
 //! Creates and deletes topics, and adds partitions to them.
 
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::{
@@ -9,6 +12,7 @@ use kafka_protocol::messages::{
 use super::cluster::Cluster;
 use super::error::ClientError;
 use super::metadata::{text, topic_name};
+use corelog_base::protocol::own_tags::RESTORED_MANIFESTS;
 
 /// A topic as it is to be made.
 #[derive(Clone, Debug, Default)]
@@ -23,6 +27,30 @@ pub struct NewTopic {
 
 impl Cluster {
     pub fn create_topic(&mut self, topic: &NewTopic) -> Result<(), ClientError> {
+        self.send_creation(topic, BTreeMap::new(), false)
+    }
+
+    /// Creates a topic from manifests that are in the remote store. Only a Corelog broker with a remote store understands `manifests`.
+    #[doc(hidden)]
+    pub fn restore_topic(
+        &mut self,
+        topic: &NewTopic,
+        manifests: Bytes,
+        validate_only: bool,
+    ) -> Result<(), ClientError> {
+        self.send_creation(
+            topic,
+            [(RESTORED_MANIFESTS, manifests)].into(),
+            validate_only,
+        )
+    }
+
+    fn send_creation(
+        &mut self,
+        topic: &NewTopic,
+        tagged_fields: BTreeMap<i32, Bytes>,
+        validate_only: bool,
+    ) -> Result<(), ClientError> {
         let setting = |(name, value): &(String, String)| {
             CreatableTopicConfig::default()
                 .with_name(text(name))
@@ -32,8 +60,10 @@ impl Cluster {
             .with_name(topic_name(&topic.name))
             .with_num_partitions(topic.partitions.unwrap_or(-1))
             .with_replication_factor(topic.replication.unwrap_or(-1))
-            .with_configs(topic.settings.iter().map(setting).collect());
+            .with_configs(topic.settings.iter().map(setting).collect())
+            .with_unknown_tagged_fields(tagged_fields);
         let request = CreateTopicsRequest::default()
+            .with_validate_only(validate_only)
             .with_topics(vec![wanted])
             .with_timeout_ms(self.change_timeout_ms());
         let about = format!("topic '{}'", topic.name);

@@ -13,7 +13,8 @@ use corelog_base::model::{
     TopicPartition,
 };
 use corelog_metadata::{
-    Acl, AclFilter, DirectoryId, Petition, QuotaEntity, Registration, RemoteRequest, Topic,
+    Acl, AclFilter, DirectoryId, Petition, QuotaEntity, Registration, RemotePointer, RemoteRequest,
+    Topic,
 };
 
 /// A callback that delivers a result to the requester, on any core.
@@ -27,6 +28,12 @@ pub enum ControllerCommand {
         topics: Vec<NewTopic>,
         validate_only: bool,
         reply: Reply<Vec<Result<Arc<Topic>, CreateTopicError>>>,
+    },
+    #[doc(hidden)]
+    RestoreTopic {
+        topic: Box<RestoredTopic>,
+        validate_only: bool,
+        reply: Reply<Result<Arc<Topic>, CreateTopicError>>,
     },
     DeleteTopics {
         topics: Vec<TopicSelector>,
@@ -120,6 +127,7 @@ impl ControllerCommand {
             Self::AlterClientQuotas { changes, .. } => changes.len(),
             // Partitions are cheap to plan, and the cluster's partition count bounds their number.
             Self::ElectLeaders { .. }
+            | Self::RestoreTopic { .. }
             | Self::Reassign { .. }
             | Self::Petitions { .. }
             | Self::ChangeRemoteLogs { .. }
@@ -135,6 +143,7 @@ impl ControllerCommand {
         let count = self.item_count();
         let reply = move |_| match self {
             Self::CreateTopics { reply, .. } => reply(vec![Err(why.into()); count]),
+            Self::RestoreTopic { reply, .. } => reply(Err(why.into())),
             Self::DeleteTopics { reply, .. } => reply(vec![Err(why.into()); count]),
             Self::CreatePartitions { reply, .. } => reply(vec![Err(why.into()); count]),
             Self::AlterConfigs { reply, .. } => reply(vec![Err(why.into()); count]),
@@ -166,6 +175,9 @@ impl ControllerCommand {
         matches!(
             self,
             Self::CreateTopics {
+                validate_only: true,
+                ..
+            } | Self::RestoreTopic {
                 validate_only: true,
                 ..
             } | Self::CreatePartitions {
@@ -224,6 +236,16 @@ pub struct NewTopic {
     pub layout: NewTopicLayout,
     /// Config names and values as the client sent them. A null value is rejected.
     pub settings: Vec<(String, Option<String>)>,
+}
+
+/// A new topic whose remote logs are already in the store, under its id.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RestoredTopic {
+    pub topic: NewTopic,
+    pub id: TopicId,
+    /// Each partition must be below the topic's partition count.
+    pub pointers: Vec<(PartitionIndex, RemotePointer)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -36,6 +36,8 @@ mod witnesses;
 
 pub use action::Action;
 pub use client::{ControllerClient, ControllerGone};
+#[doc(hidden)]
+pub use command::RestoredTopic;
 pub use command::{
     ConfigChange, ConfigResource, ControllerCommand, Election, Execution, MemberChange,
     NewPartitions, NewTopic, NewTopicLayout, QuotaChange, Reassignment, Reply, ScramChange,

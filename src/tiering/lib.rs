@@ -8,6 +8,7 @@
 mod error;
 mod format;
 mod key;
+pub mod restore;
 mod store;
 
 pub use error::{Failure, OpenError, StoreError};

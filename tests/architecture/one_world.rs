@@ -43,11 +43,18 @@ const OUTSIDE_THE_WORLD: &[&str] = &[
 ];
 
 /// Who may name what of the real world, and why.
-pub const REAL_WORLD_EXCEPTIONS: &[(&str, &str, &str)] = &[(
-    "src/base/metrics/shard.rs",
-    "std::thread",
-    "compares the ids of threads and starts none; on one thread it has nothing to say",
-)];
+pub const REAL_WORLD_EXCEPTIONS: &[(&str, &str, &str)] = &[
+    (
+        "src/base/metrics/shard.rs",
+        "std::thread",
+        "compares the ids of threads and starts none; on one thread it has nothing to say",
+    ),
+    (
+        "src/tiering/store/threads.rs",
+        "std::thread",
+        "runs the client of a real object store; the simulation has a store without threads",
+    ),
+];
 
 /// Something of the real world that a file names.
 pub struct RealWorldUse {

@@ -8,12 +8,14 @@ use kafka_protocol::messages::create_topics_response::{
     CreatableTopicConfigs, CreatableTopicResult, CreateTopicsResponse,
 };
 
+use super::restore_topic::restore;
 use crate::admin_context::AdminContext;
 use crate::error_code;
 use crate::gate::{DENIED, Operation, Resource};
 use crate::text::{message, text};
 use corelog_base::config::BrokerConfig;
 use corelog_base::model::{NodeId, PartitionIndex, TopicId};
+use corelog_base::protocol::own_tags::RESTORED_MANIFESTS;
 use corelog_controller::{ControllerCommand, NewTopic, NewTopicLayout};
 use corelog_metadata::Topic;
 
@@ -32,13 +34,30 @@ pub async fn handle(
     version: i16,
 ) -> CreateTopicsResponse {
     let validate_only = request.validate_only;
+    let checked_layout = |topic: &CreatableTopic| {
+        context
+            .authorize_or_cluster(Operation::Create, Resource::Topic(&topic.name))
+            .map_err(|error| (error, DENIED))
+            .and_then(|()| layout(topic).map_err(|reason| (ResponseError::InvalidRequest, reason)))
+    };
+    if let [topic] = &request.topics[..]
+        && let Some(field) = topic.unknown_tagged_fields.get(&RESTORED_MANIFESTS)
+    {
+        let restored = match checked_layout(topic) {
+            Ok(layout) => restore(&context, new_topic(topic, layout), field, validate_only).await,
+            Err((error, reason)) => Err((error, reason.to_owned())),
+        };
+        let name = topic.name.clone();
+        let result = match restored {
+            Ok(created) => describe(name, &created, None, validate_only, version),
+            Err((error, reason)) => refused(name, error, reason),
+        };
+        return CreateTopicsResponse::default().with_topics(vec![result]);
+    }
     let mut refusals = Vec::with_capacity(request.topics.len());
     let mut wanted = Vec::with_capacity(request.topics.len());
     for topic in &request.topics {
-        let layout = context
-            .authorize_or_cluster(Operation::Create, Resource::Topic(&topic.name))
-            .map_err(|error| (error, DENIED))
-            .and_then(|()| layout(topic).map_err(|reason| (ResponseError::InvalidRequest, reason)));
+        let layout = checked_layout(topic);
         refusals.push(layout.as_ref().err().copied());
         wanted.extend(layout.ok().map(|layout| new_topic(topic, layout)));
     }

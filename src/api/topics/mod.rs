@@ -7,3 +7,4 @@ pub mod delete_topics;
 pub mod describe_topic_partitions;
 pub(crate) mod elect_leaders;
 pub(crate) mod list_partition_reassignments;
+mod restore_topic;

@@ -8,6 +8,7 @@ mod discard;
 mod io_uring;
 mod log_file;
 mod machine;
+mod remote_store;
 mod report;
 mod resource_limits;
 
@@ -20,6 +21,17 @@ pub use report::{Finding, Report, Status};
 /// Runs every check for a broker with these settings. It raises this process's soft limits to the hard ones on its way, since a broker
 /// wants them so.
 pub fn run(data: &Path, config: &BrokerConfig) -> Report {
+    Report::new(data, check_machine(data, config))
+}
+
+/// Also checks the remote store. A starting broker does not, because it must start while the store is down.
+pub(super) fn run_with_store(config: &BrokerConfig) -> Report {
+    let mut findings = check_machine(&config.log_dir, config);
+    findings.extend(config.remote_store().as_ref().map(remote_store::check));
+    Report::new(&config.log_dir, findings)
+}
+
+fn check_machine(data: &Path, config: &BrokerConfig) -> Vec<Finding> {
     // First, because they raise the limits that the other checks run under.
     let locked_memory = resource_limits::locked_memory();
     let open_files = resource_limits::open_files(config);
@@ -47,7 +59,7 @@ pub fn run(data: &Path, config: &BrokerConfig) -> Report {
         resource_limits::cores(config),
         machine::congestion_control(),
     ]);
-    Report::new(data, findings)
+    findings
 }
 
 #[cfg(test)]

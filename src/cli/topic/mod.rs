@@ -1,4 +1,4 @@
-//! `corelog topic`: creates, lists, describes, alters and deletes topics, deletes their oldest records, and finds hot keys.
+//! `corelog topic`: creates, lists, describes, alters, deletes and restores topics, deletes their oldest records, and finds hot keys.
 
 mod alter;
 mod create;
@@ -7,6 +7,7 @@ mod delete_records;
 mod describe;
 mod hot;
 mod list;
+mod restore;
 
 use clap::{Args, Subcommand};
 
@@ -17,6 +18,7 @@ use super::help;
 use super::reassign::{MOVE_HELP, MoveOptions};
 use delete_records::DeleteRecordsArguments;
 use hot::HotArguments;
+use restore::RestoreArguments;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum TopicCommand {
@@ -38,6 +40,9 @@ pub(super) enum TopicCommand {
     /// Show the hottest partitions, shards and keys of a topic.
     #[command(after_long_help = help::HOT)]
     Hot(HotArguments),
+    /// Restore a tiered topic, with its offsets and configs, from the objects that any cluster has left in a remote store.
+    #[command(after_long_help = help::RESTORE)]
+    Restore(RestoreArguments),
 }
 
 #[derive(Args, Debug)]
@@ -129,5 +134,6 @@ pub(super) fn run(command: TopicCommand) -> Result<Outcome, CliError> {
         TopicCommand::Delete(arguments) => delete::run(&arguments),
         TopicCommand::DeleteRecords(arguments) => delete_records::run(&arguments),
         TopicCommand::Hot(arguments) => hot::run(&arguments),
+        TopicCommand::Restore(arguments) => restore::run(&arguments),
     }
 }

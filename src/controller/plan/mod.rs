@@ -19,6 +19,7 @@ mod offsets_copies;
 mod placement;
 mod planner;
 mod reassign;
+mod restore_topic;
 mod security;
 mod shard_spread;
 mod upgrade_gate;

@@ -9,7 +9,7 @@ use super::reassign::plan_reassignments;
 use super::security::SecurityPlan;
 use super::{
     alter_configs, change_member, create_partitions, create_topics, delete_topics, elect_leaders,
-    security,
+    restore_topic, security,
 };
 use crate::command::{ControllerCommand, Execution, Reply};
 use crate::error::{NotStored, ProducerIdError, SecurityChangeError};
@@ -58,6 +58,9 @@ impl Planner {
         match command {
             ControllerCommand::CreateTopics { topics, .. } => {
                 feasible(create_topics::plan(image, config, topics)).collect()
+            }
+            ControllerCommand::RestoreTopic { topic, .. } => {
+                restore_topic::plan(image, config, topic).unwrap_or_default()
             }
             ControllerCommand::DeleteTopics { topics, .. } => {
                 feasible(delete_topics::plan(image, config, topics))
@@ -171,6 +174,13 @@ impl Planner {
                         .map(|(plan, it)| topic_after(plan, outcome, &it.name))
                         .collect(),
                     reply,
+                )
+            }
+            ControllerCommand::RestoreTopic { topic, reply, .. } => {
+                let plan = restore_topic::plan(image, config, &topic);
+                when_in_effect(
+                    vec![topic_after(plan, outcome, &topic.topic.name)],
+                    Box::new(|mut results| reply(results.remove(0))),
                 )
             }
             ControllerCommand::DeleteTopics { topics, reply } => {

@@ -11,6 +11,7 @@ mod search;
 pub(crate) mod tests;
 
 pub use fields::Damage;
+pub(crate) use fields::{put_id, take_id};
 pub use index::{IndexPoint, SegmentIndex, SegmentIndexBuilder};
 pub use manifest::{Dropped, Manifest, TopicDescription};
 pub use page::{Page, PageEntry, SegmentEntry, Span};

@@ -58,9 +58,14 @@ impl StoreResources {
         upload_bytes: 128 * MIB,
     };
 
-    /// The most file descriptors that the store uses.
-    pub fn descriptor_count(self) -> u64 {
-        threads::descriptor_count(self.thread_count)
+    /// The file descriptors that a broker's store uses with all queues full.
+    pub fn descriptor_count(shard_count: usize) -> u64 {
+        threads::descriptor_count(Self::of_broker(shard_count, 0).thread_count)
+    }
+
+    /// The upload buffers, and each thread's client and connections. The shards account for what they download.
+    pub fn memory_bytes(self) -> u64 {
+        self.upload_bytes + self.thread_count as u64 * 8 * MIB
     }
 
     pub fn of_broker(shard_count: usize, memory_limit_bytes: u64) -> Self {
@@ -278,7 +283,7 @@ impl Store {
         }
     }
 
-    fn error(&self, operation: &'static str, key: &Key, failure: Failure) -> StoreError {
+    pub(crate) fn error(&self, operation: &'static str, key: &Key, failure: Failure) -> StoreError {
         StoreError {
             operation,
             object: self.url_of(key),

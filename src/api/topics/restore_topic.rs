@@ -1,0 +1,109 @@
+//! A CreateTopics request of `corelog topic restore`: its only topic has the field `RESTORED_MANIFESTS`.
+
+use std::sync::Arc;
+
+use kafka_protocol::ResponseError;
+
+use crate::admin_context::AdminContext;
+use crate::error_code;
+use crate::gate::{Operation, Resource};
+use corelog_base::model::{PartitionIndex, TopicPartition};
+use corelog_controller::{ControllerCommand, NewTopic, NewTopicLayout, RestoredTopic};
+use corelog_io::executor::spawn_local;
+use corelog_metadata::{ClusterId, RemotePointer, Topic};
+use corelog_tiering::restore::RestoreRequest;
+use corelog_tiering::{Location, Store};
+
+/// The manifests that are read together.
+const READS_MAX: usize = 32;
+
+/// Leaves room for the elections of the restored topic.
+const LEADER_EPOCH_MAX: i32 = i32::MAX / 2;
+
+type Refusal = (ResponseError, String);
+
+/// The client must already be authorized to create `topic`.
+pub(super) async fn restore(
+    context: &impl AdminContext,
+    topic: NewTopic,
+    field: &[u8],
+    validate_only: bool,
+) -> Result<Arc<Topic>, Refusal> {
+    // The request chooses a topic id, and with it records that no ACL of this cluster covers.
+    let authorized = context.authorize(Operation::Alter, Resource::Cluster);
+    authorized.map_err(|error| {
+        (
+            error,
+            "a restore needs the operation Alter on the cluster".to_owned(),
+        )
+    })?;
+    let NewTopicLayout::Counts {
+        partition_count, ..
+    } = topic.layout
+    else {
+        return Err(invalid("a restored topic cannot have a replica assignment"));
+    };
+    let request = RestoreRequest::decode(field, partition_count)
+        .map_err(|_| invalid("the list of restored manifests is malformed"))?;
+    let is_tiered = |(name, value): &(String, Option<String>)| {
+        name == "remote.storage.enable" && value.as_deref() == Some("true")
+    };
+    let store = context
+        .store()
+        .filter(|_| topic.settings.iter().any(is_tiered));
+    let store = store.ok_or_else(|| {
+        invalid(
+            "a restore needs remote.log.storage.system.enable=true and remote.storage.enable=true",
+        )
+    })?;
+    let topic = Box::new(RestoredTopic {
+        topic,
+        id: request.topic,
+        pointers: read_pointers(&store, context.image().cluster_id(), &request).await?,
+    });
+    let command = |reply| ControllerCommand::RestoreTopic {
+        topic,
+        validate_only,
+        reply,
+    };
+    let result = context.controller().ask(command).await;
+    let result = result.map_err(|gone| (error_code::CONTROLLER_GONE, gone.to_string()))?;
+    result.map_err(|error| (error_code::of_create_topic(&error), error.to_string()))
+}
+
+/// Reading the manifests also proves that the tool has written to the store that this broker sees.
+async fn read_pointers(
+    store: &Store,
+    cluster: ClusterId,
+    request: &RestoreRequest,
+) -> Result<Vec<(PartitionIndex, RemotePointer)>, Refusal> {
+    let mut pointers = Vec::with_capacity(request.manifests.len());
+    for manifests in request.manifests.chunks(READS_MAX) {
+        let reads = manifests.iter().map(|&(index, id)| {
+            let partition = TopicPartition {
+                topic: request.topic,
+                partition: index,
+            };
+            let (store, location) = (store.clone(), Location { cluster, partition });
+            (
+                index,
+                spawn_local(async move { store.read_manifest(location, id).await }),
+            )
+        });
+        for (index, read) in reads.collect::<Vec<_>>() {
+            let manifest = read
+                .await
+                .map_err(|error| (ResponseError::KafkaStorageError, error.to_string()))?;
+            let pointer = manifest.pointer();
+            if !(0..LEADER_EPOCH_MAX).contains(&pointer.manifest.epoch.max(pointer.last_epoch).0) {
+                return Err(invalid("a restored manifest has an invalid leader epoch"));
+            }
+            pointers.push((index, pointer));
+        }
+    }
+    Ok(pointers)
+}
+
+fn invalid(reason: &str) -> Refusal {
+    (ResponseError::InvalidRequest, reason.to_owned())
+}

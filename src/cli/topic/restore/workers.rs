@@ -1,0 +1,62 @@
+//! Makes many calls to the store at once.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::thread;
+use std::time::Duration;
+
+use futures_lite::future::block_on;
+
+use corelog_tiering::{Failure, StoreError};
+
+const WORKER_COUNT: usize = 16;
+
+/// A restore may make millions of calls, so one that fails is repeated.
+const ATTEMPTS_MAX: usize = 3;
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// The results in the order of `items`. After an error, no further item is begun.
+pub(super) fn map_all<I: Sync, T: Send>(
+    items: &[I],
+    call: impl AsyncFn(&I) -> Result<T, StoreError> + Sync,
+) -> Result<Vec<T>, StoreError> {
+    let next = AtomicUsize::new(0);
+    let work = || {
+        let mut results = Vec::new();
+        loop {
+            let index = next.fetch_add(1, Ordering::Relaxed);
+            let Some(item) = items.get(index) else {
+                return Ok(results);
+            };
+            let result = with_retries(async || call(item).await);
+            results.push((
+                index,
+                result.inspect_err(|_| next.store(items.len(), Ordering::Relaxed))?,
+            ));
+        }
+    };
+    let of_workers: Result<Vec<_>, StoreError> = thread::scope(|scope| {
+        let workers: Vec<_> = (0..WORKER_COUNT.min(items.len()))
+            .map(|_| scope.spawn(work))
+            .collect();
+        workers
+            .into_iter()
+            .map(|worker| worker.join().expect("a worker does not panic"))
+            .collect()
+    });
+    let mut results: Vec<_> = of_workers?.into_iter().flatten().collect();
+    results.sort_unstable_by_key(|(index, _)| *index);
+    Ok(results.into_iter().map(|(_, result)| result).collect())
+}
+
+fn with_retries<T>(call: impl AsyncFn() -> Result<T, StoreError>) -> Result<T, StoreError> {
+    for _ in 1..ATTEMPTS_MAX {
+        match block_on(call()) {
+            Err(StoreError {
+                failure: Failure::TimedOut { .. } | Failure::Busy | Failure::Other(_),
+                ..
+            }) => thread::sleep(RETRY_PAUSE),
+            result => return result,
+        }
+    }
+    block_on(call())
+}

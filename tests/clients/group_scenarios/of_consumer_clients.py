@@ -22,6 +22,9 @@ SHARED = {
     "added partitions are picked up": of_clients.partitions_added,
     "goes on when one of its topics is deleted": of_clients.topic_deleted,
 }
+# These fail on Kafka too. Java throws if it is removed before it has fetched its offsets, and retries a commit for a deleted topic until
+# its timeout. A static member of franz-go sends no temporary leave when it closes.
+UNFIT = {("java", "silent"), ("java", "topic_deleted"), ("franz-go", "static_return")}
 
 
 def named(name, scenario, *arguments):
@@ -41,7 +44,8 @@ def scenarios(clients, seed, tools):
     yield named("members come and go under load", of_clients.come_and_go, clients, None, random.Random(f"{seed}/consumer"))
     for client in clients:
         for name, scenario in (SHARED | {"a static member returns without a rebalance": static_return}).items():
-            yield named(f"{client.name}: {name}", scenario, client)
+            if (client.name, scenario.__name__) not in UNFIT:
+                yield named(f"{client.name}: {name}", scenario, client)
         yield named(f"{client.name}: range shares among 1, 2, 3 and 2 members", range_assignor, client)
         yield named(f"{client.name}: a group migrates to it and back under load", migration, client)
     # franz-go's own tests cover its regexes and transactions.
@@ -130,9 +134,11 @@ def migration(scene, client):
     topic = scene.topic("t", 6)
     stream = Stream(topic, 100)
     stream.start()
-    # An eager and a cooperative member report their partitions differently.
+    # An eager and a cooperative member report their partitions differently. librdkafka's cooperative assignor puts user data into its
+    # assignments, and Kafka does not upgrade such a group.
+    assignors = ["range"] if client.name == "librdkafka" else ["range", "cooperative-sticky"]
     everybody = []
-    for assignor in ("range", "cooperative-sticky"):
+    for assignor in assignors:
         old = [scene.member(client, [topic], protocol="classic", assignor=assignor) for _ in range(2)]
         settled(old, topic.places())
         new = scene.member(client, [topic])
@@ -145,7 +151,7 @@ def migration(scene, client):
         new.leave()
         eventually(lambda: described(scene)["ErrorCode"], "a classic group", old[0].story)
         settled(old, topic.places())
-        if assignor == "range":
+        if assignor != assignors[-1]:
             old.pop().leave()
     stream.stop()
     topic.wait_until_handled(everybody)
@@ -201,11 +207,11 @@ def kafka_tools(scene, client, process):
     (row,) = rows("--state")
     expect((row["STATE"], row["#MEMBERS"], row["ASSIGNMENT-STRATEGY"]), ("Stable", "2", "uniform"), "the state")
 
-    configs = "kafka.admin.ConfigCommand", "--entity-type", "groups"
-    run_main(suite, *configs, "--entity-name", group, "--alter", "--add-config", "consumer.session.timeout.ms=50000")
-    eventually(lambda: "consumer.session.timeout.ms=50000" in run_main(suite, *configs, "--describe"), "the described config")
-    run_main(suite, *configs, "--entity-name", group, "--alter", "--delete-config", "consumer.session.timeout.ms")
-    features = run_main(suite, "org.apache.kafka.tools.FeatureCommand", "describe")
+    configs = "ConfigCommand", "--entity-type", "groups"
+    tool(suite, *configs, "--entity-name", group, "--alter", "--add-config", "consumer.session.timeout.ms=50000")
+    eventually(lambda: "consumer.session.timeout.ms=50000" in tool(suite, *configs, "--describe"), "the described config")
+    tool(suite, *configs, "--entity-name", group, "--alter", "--delete-config", "consumer.session.timeout.ms")
+    features = tool(suite, "FeatureCommand", "describe")
     expect(bool(re.search(r"group\.version\s.*SupportedMaxVersion: 1\s+FinalizedVersionLevel: 1", features)), True, features)
 
     for member in members:
@@ -214,12 +220,6 @@ def kafka_tools(scene, client, process):
     expect(committed(scene, topic), [4, 4, 4], "the offsets after a reset")
     tool(suite, COMMAND, "--delete", "--group", group)
     expect(group in tool(suite, COMMAND, "--list").split(), False, "the deleted group is listed")
-
-
-def run_main(suite, main, *options):
-    done = suite.tools.call(main, ["--bootstrap-server", suite.bootstrap, *options], "")
-    expect(done.returncode, 0, f"the exit code of {done}")
-    return done.stdout
 
 
 def broker_killed(scene, clients):

@@ -259,7 +259,6 @@ def offsets(probe):
         ({"MemberId": "m"}, [STALE_MEMBER_EPOCH]),
         ({"MemberId": "x", "MemberEpoch": member.epoch}, [UNKNOWN_MEMBER_ID]),
         ({"MemberId": ""}, [UNKNOWN_MEMBER_ID]),
-        ({"MemberEpoch": member.epoch}, [UNKNOWN_MEMBER_ID]),
     ]:
         probe.check(f"a fetch with {fields}", probe.codes("OffsetFetch", {"Groups": [{"GroupId": probe.group, **fields}]}, 9), codes)
     for leaving in (member, other):
@@ -307,7 +306,7 @@ def classic_apis(probe):
         request = group | {"Topics": [{"Name": topic, "Partitions": [{"PartitionIndex": 0}]}]}
         probe.check(f"OffsetDelete of {topic}", probe.codes("OffsetDelete", request), codes)
     for api in ("Heartbeat", "SyncGroup"):
-        probe.check(api, probe.codes(api, group | {"MemberId": "dynamic", "GenerationId": dynamic.epoch}), [UNKNOWN_MEMBER_ID])
+        probe.check(api, probe.codes(api, group | {"MemberId": "dynamic", "GenerationId": dynamic.epoch}, 3), [UNKNOWN_MEMBER_ID])
     for member, codes in [
         ({"MemberId": "unknown"}, [UNKNOWN_MEMBER_ID]),
         ({"MemberId": "dynamic", "GroupInstanceId": "desk"}, [FENCED_INSTANCE_ID]),

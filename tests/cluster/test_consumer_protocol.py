@@ -109,7 +109,8 @@ def test_a_group_keeps_its_members_and_partitions_when_its_coordinator_is_killed
 def test_franz_go_passes_its_own_test(name, start_cluster, optimized_binary, folder):
     program = CACHE / "bin/franz-go-tests"
     assert program.exists(), "run scripts/install-test-peers --transactions"
-    cluster = start_cluster(1, [*SETTINGS, "group.consumer.max.size=100", "group.consumer.session.timeout.ms=45000"], binary=optimized_binary)
+    settings = [*SETTINGS, "group.consumer.max.size=100", "group.consumer.session.timeout.ms=45000"]
+    cluster = start_cluster(1, settings, binary=optimized_binary)
     environment = {**os.environ, "KGO_SEEDS": cluster.bootstrap, "KGO_TEST_RF": "1", "KGO_TEST_RECORDS": "5000"}
     selection = f"^{name}$" if "848" in name else f"^{name}$/.*/848"
     command = [program, "-test.v", f"-test.run={selection}", "-test.timeout=10m"]

@@ -17,3 +17,32 @@ pub enum SchemaError {
     #[error("{0}")]
     Unavailable(String),
 }
+
+/// Messages quote their input, which can be as long as a whole schema.
+const MESSAGE_CHARS_MAX: usize = 1_000;
+
+impl SchemaError {
+    pub(crate) fn invalid(reason: impl ToString) -> Self {
+        Self::Invalid(shortened(reason.to_string()))
+    }
+
+    pub(crate) fn bad_record(reason: impl ToString) -> Self {
+        Self::BadRecord(shortened(reason.to_string()))
+    }
+
+    /// Says which import is invalid.
+    pub(crate) fn in_import(self, name: &str) -> Self {
+        match self {
+            Self::Invalid(reason) => Self::invalid(format!("in the reference {name}: {reason}")),
+            other => other,
+        }
+    }
+}
+
+pub(crate) fn shortened(mut message: String) -> String {
+    if let Some((end, _)) = message.char_indices().nth(MESSAGE_CHARS_MAX) {
+        message.truncate(end);
+        message.push('…');
+    }
+    message
+}

@@ -10,7 +10,7 @@ pub struct Limit {
 }
 
 impl Limit {
-    const fn new(max: usize, unit: &'static str) -> Self {
+    pub(crate) const fn new(max: usize, unit: &'static str) -> Self {
         Self { max, unit }
     }
 
@@ -37,4 +37,12 @@ pub const REFERENCE_COUNT: Limit = Limit::new(500, "direct and indirect referenc
 pub const COMPARISON_STEPS: Limit = Limit::new(500_000, "steps in a compatibility check");
 /// Types that one compatibility check may be inside at a time, counting named types and `$ref`.
 pub const COMPARISON_DEPTH: Limit = Limit::new(1_000, "nested types in a compatibility check");
-pub const RECORD_JSON_BYTES: Limit = Limit::new(64_000_000, "bytes of JSON for a record");
+/// The JSON of one decoded Avro record. An array of nulls can claim any length in a few bytes.
+pub const RECORD_JSON_BYTES: Limit = Limit::new(32_000_000, "bytes of JSON for a record");
+/// Values that the encoder may try for one Avro record, or for all defaults of a schema. Unions make it backtrack.
+pub const ENCODING_STEPS: Limit = Limit::new(2_000_000, "values to encode");
+/// Unions count as a level.
+pub const AVRO_VALUE_DEPTH: Limit = Limit::new(400, "nested Avro values");
+pub const WORKER_CPU_SECONDS: Limit = Limit::new(5, "CPU-seconds for a request");
+/// The heap and the stack of the worker process.
+pub const WORKER_MEMORY_BYTES: Limit = Limit::new(192 << 20, "bytes of memory for a request");

@@ -1,41 +1,119 @@
 //! The broker's only way to parse a schema: blocking calls into a child process.
+//!
+//! The parsers can panic, overflow the stack, or need exponential time or memory. In a child process with limits, that fails one request.
+
+mod child;
+mod messages;
+mod process;
+
+use std::sync::{Mutex, PoisonError};
+
+use serde::de::DeserializeOwned;
 
 use crate::error::SchemaError;
-use crate::model::{Direction, Policy, Schema};
+use crate::model::{Direction, Format, Policy, Schema};
+pub use child::serve_parent;
+pub use messages::{Body, Decoded};
+use messages::Request;
+use process::{Failure, Process};
 
-/// Starts its process at the first call. Calls from several threads run one at a time.
+/// The hidden subcommand with which the executable must call [`serve_parent`].
+pub const WORKER_COMMAND: &str = "schema-worker";
+
+/// Starts its process at the first call, and again after the process has ended. Calls from several threads run one at a time, so the
+/// callers must limit how many threads wait. The process inherits the CPU affinity and the priority of the thread that starts it.
 #[derive(Debug)]
-pub struct Worker {}
+pub struct Worker(Place);
+
+#[derive(Debug)]
+enum Place {
+    Child(Mutex<Option<Process>>),
+    ThisProcess,
+}
 
 impl Worker {
-    /// Runs each call in a child process, which is this executable with a hidden subcommand.
+    /// Runs each call in a child process, which is this executable with [`WORKER_COMMAND`].
     pub fn child_process() -> Self {
-        Self {}
+        Self(Place::Child(Mutex::new(None)))
     }
 
-    /// Runs each call in this process, for tests whose executable is not `corelog`.
+    /// Runs each call in this process, without limits on time and memory. For tests whose executable is not `corelog`.
     pub fn in_process() -> Self {
-        Self {}
+        Self(Place::ThisProcess)
     }
 
     /// Validates the schema and returns the text to store. Equal schemas get the same text.
-    pub fn stored_text(&self, schema: &Schema, _normalize: bool) -> Result<String, SchemaError> {
-        Ok(schema.text.clone())
+    pub fn stored_text(&self, schema: &Schema, normalize: bool) -> Result<String, SchemaError> {
+        schema.check_size()?;
+        self.call(&Request::StoredText {
+            schema: schema.clone(),
+            normalize,
+        })
     }
 
     /// The reasons why `new` may not follow `old`. Each names a field and a rule.
     pub fn incompatibilities(
         &self,
-        _new: &Schema,
-        _old: &Schema,
-        _direction: Direction,
-        _policy: Policy,
+        new: &Schema,
+        old: &Schema,
+        direction: Direction,
+        policy: Policy,
     ) -> Result<Vec<String>, SchemaError> {
-        Ok(Vec::new())
+        self.call(&Request::Compare {
+            new: new.clone(),
+            old: old.clone(),
+            direction,
+            policy,
+        })
     }
 
     /// The text for `?format=serialized`: a base64 `FileDescriptorProto` for Protobuf, and the unchanged text otherwise.
     pub fn serialized(&self, schema: &Schema) -> Result<String, SchemaError> {
-        Ok(schema.text.clone())
+        if schema.format != Format::Protobuf {
+            return Ok(schema.text.clone());
+        }
+        self.call(&Request::Serialize(schema.clone()))
     }
+
+    /// Returns one result for each body, in order.
+    pub fn decode(&self, schema: &Schema, bodies: Vec<Body>) -> Result<Vec<Result<Decoded, SchemaError>>, SchemaError> {
+        self.call(&Request::Decode {
+            schema: schema.clone(),
+            bodies,
+        })
+    }
+
+    fn call<T: DeserializeOwned>(&self, request: &Request) -> Result<T, SchemaError> {
+        let request = serde_json::to_vec(request).expect("a request has only string keys");
+        messages::FRAME_BYTES.check(request.len())?;
+        let response = match &self.0 {
+            Place::ThisProcess => child::answer_on_own_thread(&request),
+            Place::Child(slot) => exchange(&mut slot.lock().unwrap_or_else(PoisonError::into_inner), &request)?,
+        };
+        serde_json::from_slice(&response).map_err(|error| unavailable(&error))?
+    }
+}
+
+fn exchange(slot: &mut Option<Process>, request: &[u8]) -> Result<Vec<u8>, SchemaError> {
+    loop {
+        let is_new = slot.is_none();
+        let mut process = match slot.take() {
+            Some(process) => process,
+            None => Process::start().map_err(|error| unavailable(&error))?,
+        };
+        match process.exchange(request) {
+            Ok(response) => {
+                *slot = Some(process);
+                return Ok(response);
+            }
+            // The process ended while it was idle.
+            Err(Failure::NotReceived(_)) if !is_new => {}
+            Err(Failure::NotReceived(error)) => return Err(unavailable(&error)),
+            Err(Failure::NotAnswered(error)) => return Err(error),
+        }
+    }
+}
+
+fn unavailable(cause: &dyn std::fmt::Display) -> SchemaError {
+    SchemaError::Unavailable(format!("the process that parses schemas is unavailable: {cause}"))
 }

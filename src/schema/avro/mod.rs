@@ -1,0 +1,155 @@
+//! Avro. `apache-avro` parses and validates the structure of a schema, and `README.md` says why it does not do more.
+
+mod compatibility;
+mod decimal;
+mod decode;
+mod encode;
+mod names;
+mod reprint;
+#[cfg(test)]
+mod tests;
+
+use std::collections::HashMap;
+
+use apache_avro::Schema as Type;
+use apache_avro::schema::{DecimalSchema, InnerDecimalSchema, Name};
+use serde_json::{Value, json};
+
+use crate::error::SchemaError;
+use crate::json::Json;
+use crate::model::Schema;
+pub(crate) use compatibility::check;
+pub(crate) use decode::decode;
+pub(crate) use encode::encode;
+use reprint::Reprinter;
+
+/// Every named type is a [`Type::Ref`] to an entry of `definitions`. The only logical type is `decimal`.
+pub(crate) struct AvroSchema {
+    root: Type,
+    definitions: HashMap<Name, Definition>,
+}
+
+/// A record, an enum or a fixed type.
+struct Definition {
+    name: Name,
+    body: Type,
+    /// Full names.
+    aliases: Vec<String>,
+    /// One for each field of a record.
+    defaults: Vec<Option<Json>>,
+}
+
+/// Only a new schema must have valid defaults. Other registries have accepted invalid ones, and their schemas must stay usable.
+pub(crate) fn stored_text(schema: &Schema, normalize: bool) -> Result<String, SchemaError> {
+    let (parsed, stored) = AvroSchema::parse_and_reprint(schema, normalize)?;
+    encode::check_defaults(&parsed)?;
+    Ok(stored.to_string())
+}
+
+impl AvroSchema {
+    pub(crate) fn parse(schema: &Schema) -> Result<Self, SchemaError> {
+        Ok(Self::parse_and_reprint(schema, false)?.0)
+    }
+
+    fn parse_and_reprint(schema: &Schema, normalize: bool) -> Result<(Self, Json), SchemaError> {
+        names::install_rules();
+        let mut reprinter = Reprinter::new(normalize);
+        for import in &schema.imports {
+            let read = reprinter.document(&import.text);
+            read.map_err(|error| error.in_import(&import.name))?;
+        }
+        let root = reprinter.document(&schema.text)?;
+        let outlines = reprinter.into_outlines();
+
+        // The library needs each name before its first use. A placeholder for each name lets it read the definitions without recursion.
+        let placeholders = (outlines.keys()).map(|name| json!({"type": "fixed", "name": name, "size": 0}));
+        let bodies = outlines.values().map(|outline| outline.body.clone());
+        let mut types = parse_all(placeholders.chain(bodies).chain([root.outline]))?;
+        let root_type = types.pop().expect("the root was added last");
+        let mut definitions = HashMap::new();
+        for (body, (name, outline)) in types.drain(outlines.len()..).zip(outlines) {
+            let name = Name::new(name).map_err(SchemaError::invalid)?;
+            let definition = Definition {
+                name: name.clone(),
+                body,
+                aliases: outline.aliases,
+                defaults: outline.defaults,
+            };
+            definitions.insert(name, definition);
+        }
+        let parsed = Self {
+            root: root_type,
+            definitions,
+        };
+        Ok((parsed, root.stored))
+    }
+
+    fn definition(&self, of: &Type) -> Option<&Definition> {
+        match of {
+            Type::Ref { name } => self.definitions.get(name),
+            _ => None,
+        }
+    }
+
+    /// Follows a name.
+    fn body<'a>(&'a self, of: &'a Type) -> &'a Type {
+        self.definition(of).map_or(of, |named| &named.body)
+    }
+
+    /// Whether the JSON of a value alone could belong to two of these union branches. Numbers do not count.
+    fn is_ambiguous(&self, branches: &[Type]) -> bool {
+        let (mut string_count, mut object_count) = (0, 0);
+        for branch in branches {
+            match self.body(branch) {
+                Type::Record(_) | Type::Map(_) => object_count += 1,
+                Type::String | Type::Bytes | Type::Enum(_) | Type::Fixed(_) | Type::Decimal(_) => string_count += 1,
+                _ => {}
+            }
+            if string_count > 1 || object_count > 1 {
+                return true;
+            }
+        }
+        false
+    }
+}
+
+/// Parses the types in order, as the fields of one record.
+fn parse_all(types: impl Iterator<Item = Value>) -> Result<Vec<Type>, SchemaError> {
+    let field = |(index, of): (usize, Value)| json!({"name": format!("f{index}"), "type": of});
+    let mut all = json!({"type": "record", "name": "all"});
+    all["fields"] = types.enumerate().map(field).collect();
+    match Type::parse(all).map_err(SchemaError::invalid)? {
+        Type::Record(all) => Ok(all.fields.into_iter().map(|field| field.schema).collect()),
+        _ => unreachable!("a record parses as a record"),
+    }
+}
+
+/// The name of a type in messages, and of a union branch in Avro's JSON encoding.
+fn type_name(of: &Type) -> &str {
+    match of {
+        Type::Ref { name } => name.as_ref(),
+        Type::Null => "null",
+        Type::Boolean => "boolean",
+        Type::Int => "int",
+        Type::Long => "long",
+        Type::Float => "float",
+        Type::Double => "double",
+        Type::String => "string",
+        Type::Array(_) => "array",
+        Type::Map(_) => "map",
+        Type::Union(_) => "union",
+        _ => "bytes",
+    }
+}
+
+/// The size of a fixed type, with or without the logical type `decimal`.
+fn fixed_size(body: &Type) -> Option<usize> {
+    match body {
+        Type::Fixed(fixed)
+        | Type::Decimal(DecimalSchema {
+            inner: InnerDecimalSchema::Fixed(fixed),
+            ..
+        }) => Some(fixed.size),
+        _ => None,
+    }
+}

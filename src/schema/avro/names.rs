@@ -1,0 +1,92 @@
+//! Full names, and which names are valid.
+
+use std::sync::Once;
+
+use apache_avro::AvroResult;
+use apache_avro::error::Details;
+use apache_avro::validator::{
+    EnumSymbolNameValidator, RecordFieldNameValidator, SchemaNameValidator,
+    SchemaNamespaceValidator, set_enum_symbol_name_validator, set_record_field_name_validator,
+    set_schema_name_validator, set_schema_namespace_validator,
+};
+
+/// Wider than the specification, as in Avro's Java library: letters need not be ASCII, and a namespace may have hyphens.
+struct JavaRules;
+
+pub(super) fn install_rules() {
+    static INSTALLED: Once = Once::new();
+    INSTALLED.call_once(|| {
+        // These fail only if the process has used the library before. Its stricter rules then stay.
+        let _ = set_schema_name_validator(Box::new(JavaRules));
+        let _ = set_schema_namespace_validator(Box::new(JavaRules));
+        let _ = set_record_field_name_validator(Box::new(JavaRules));
+        let _ = set_enum_symbol_name_validator(Box::new(JavaRules));
+    });
+}
+
+fn is_name(name: &str) -> bool {
+    name.starts_with(|letter: char| letter.is_alphabetic() || letter == '_')
+        && name.chars().all(|letter| letter.is_alphanumeric() || letter == '_')
+}
+
+fn is_namespace(namespace: &str) -> bool {
+    let is_allowed = |letter: char| letter.is_alphanumeric() || matches!(letter, '_' | '-');
+    let is_part = |part: &str| !part.is_empty() && part.chars().all(is_allowed);
+    namespace.is_empty() || namespace.split('.').all(is_part)
+}
+
+impl SchemaNameValidator for JavaRules {
+    fn validate(&self, full_name: &str) -> AvroResult<usize> {
+        let (namespace, name) = split(full_name);
+        if !is_namespace(namespace) || !is_name(name) {
+            return Err(Details::InvalidSchemaName(full_name.to_owned(), "[A-Za-z_][A-Za-z0-9_]*").into());
+        }
+        Ok(full_name.len() - name.len())
+    }
+}
+
+impl SchemaNamespaceValidator for JavaRules {
+    /// A namespace is checked as part of its full name.
+    fn validate(&self, _: &str) -> AvroResult<()> {
+        Ok(())
+    }
+}
+
+impl RecordFieldNameValidator for JavaRules {
+    fn validate(&self, name: &str) -> AvroResult<()> {
+        if !is_name(name) {
+            return Err(Details::FieldName(name.to_owned()).into());
+        }
+        Ok(())
+    }
+}
+
+impl EnumSymbolNameValidator for JavaRules {
+    fn validate(&self, symbol: &str) -> AvroResult<()> {
+        if !is_name(symbol) {
+            return Err(Details::EnumSymbolName(symbol.to_owned()).into());
+        }
+        Ok(())
+    }
+}
+
+/// The namespace and the name.
+pub(super) fn split(full_name: &str) -> (&str, &str) {
+    full_name.rsplit_once('.').unwrap_or(("", full_name))
+}
+
+/// The full name that `name` has inside `namespace`.
+pub(super) fn qualify(name: &str, namespace: &str) -> String {
+    match name.rsplit_once('.').unwrap_or((namespace, name)) {
+        ("", name) => name.to_owned(),
+        (namespace, name) => format!("{namespace}.{name}"),
+    }
+}
+
+/// The shortest spelling that [`qualify`] turns back into `full_name`.
+pub(super) fn abbreviate(full_name: &str, namespace: &str) -> String {
+    match split(full_name) {
+        (own, name) if own == namespace => name.to_owned(),
+        (own, name) => format!("{own}.{name}"),
+    }
+}

@@ -1,0 +1,77 @@
+//! Converts between JSON and the body of a record, which is what follows the id or GUID.
+
+use prost_reflect::{FileDescriptor, MessageDescriptor};
+
+use crate::avro::{self, AvroSchema};
+use crate::error::SchemaError;
+use crate::json::Json;
+use crate::json_schema::{Documents, Validator};
+use crate::model::{Format, Schema};
+use crate::protobuf;
+
+/// Parses on the calling thread, so a broker must use [`Worker::decode`](crate::Worker::decode) instead.
+pub struct Decoder(Reader);
+
+enum Reader {
+    Avro(Box<AvroSchema>),
+    Json,
+    Protobuf(FileDescriptor),
+}
+
+impl Decoder {
+    pub fn new(schema: &Schema) -> Result<Self, SchemaError> {
+        schema.check_size()?;
+        Ok(Self(match schema.format {
+            Format::Avro => Reader::Avro(Box::new(AvroSchema::parse(schema)?)),
+            Format::Json => Reader::Json,
+            Format::Protobuf => Reader::Protobuf(protobuf::parse(schema)?),
+        }))
+    }
+
+    /// Returns JSON on one line. A JSON record is not validated against its schema.
+    pub fn decode(&self, body: &[u8]) -> Result<String, SchemaError> {
+        match &self.0 {
+            Reader::Avro(schema) => avro::decode(schema, body),
+            Reader::Json => Ok(Json::parse_record(body)?.to_string()),
+            Reader::Protobuf(file) => protobuf::decode(file, body),
+        }
+    }
+}
+
+pub struct Encoder(Writer);
+
+enum Writer {
+    Avro(Box<AvroSchema>),
+    Json(Validator),
+    Protobuf(MessageDescriptor),
+}
+
+impl Encoder {
+    /// `message` names a Protobuf message, with or without its package. The default is the schema's first message.
+    pub fn new(schema: &Schema, message: Option<&str>) -> Result<Self, SchemaError> {
+        schema.check_size()?;
+        if message.is_some() && schema.format != Format::Protobuf {
+            let reason = format!("only Protobuf has messages, and the schema is {}", schema.format);
+            return Err(SchemaError::Invalid(reason));
+        }
+        Ok(Self(match schema.format {
+            Format::Avro => Writer::Avro(Box::new(AvroSchema::parse(schema)?)),
+            Format::Json => Writer::Json(Validator::new(&Documents::parse(schema)?)?),
+            Format::Protobuf => {
+                Writer::Protobuf(protobuf::find_message(&protobuf::parse(schema)?, message)?)
+            }
+        }))
+    }
+
+    pub fn encode(&self, json: &[u8]) -> Result<Vec<u8>, SchemaError> {
+        let json = Json::parse_record(json)?;
+        match &self.0 {
+            Writer::Avro(schema) => avro::encode(schema, &json),
+            Writer::Json(validator) => {
+                validator.validate(&json.to_value())?;
+                Ok(json.to_string().into_bytes())
+            }
+            Writer::Protobuf(message) => protobuf::encode(message, json.to_value()),
+        }
+    }
+}

@@ -1,0 +1,25 @@
+//! JSON Schema, drafts 4 to 2020-12. `boon` validates schemas and records.
+
+mod compatibility;
+mod documents;
+mod keywords;
+mod node;
+#[cfg(test)]
+mod tests;
+mod validator;
+
+use crate::error::SchemaError;
+use crate::json::Json;
+use crate::model::Schema;
+pub(crate) use compatibility::check;
+pub(crate) use documents::Documents;
+pub(crate) use validator::Validator;
+
+pub(crate) fn stored_text(schema: &Schema, normalize: bool) -> Result<String, SchemaError> {
+    validator::check_schema(&Documents::parse(schema)?)?;
+    let mut json = Json::parse_schema(&schema.text)?;
+    if normalize {
+        json.sort_keys();
+    }
+    Ok(json.to_string())
+}

@@ -125,6 +125,9 @@ pub(super) enum Command {
         #[arg(value_name = "DIR")]
         directory: PathBuf,
     },
+    /// Parse schemas for the broker that started this process.
+    #[command(name = corelog_schema::WORKER_COMMAND, hide = true)]
+    SchemaWorker,
 }
 
 #[derive(Debug, Subcommand)]
@@ -227,8 +230,9 @@ mod tests {
                 .get_arguments()
                 .any(|flag| flag.get_long() == Some("json"));
             let name = command.get_name();
-            let is_exempt =
-                command.has_subcommands() || ["completions", "man-pages", "script"].contains(&name);
+            let is_exempt = command.has_subcommands()
+                || command.is_hide_set()
+                || ["completions", "man-pages", "script"].contains(&name);
             assert!(has_json || is_exempt, "{name}");
         }
     }

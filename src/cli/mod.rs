@@ -113,6 +113,12 @@ fn run(command: Command) -> Result<Outcome, CliError> {
         Command::Migrate { command } => migrate::run(command),
         Command::Completions { shell } => completions::run(shell),
         Command::ManPages { directory } => man_pages::run(&directory),
+        Command::SchemaWorker => match corelog_schema::serve_parent() {
+            Ok(()) => Ok(Outcome::Done),
+            Err(error) => Err(CliError::Input(format!(
+                "only a broker can run this command: {error}"
+            ))),
+        },
     }
 }
 

@@ -51,7 +51,10 @@ impl Encoder {
     pub fn new(schema: &Schema, message: Option<&str>) -> Result<Self, SchemaError> {
         schema.check_size()?;
         if message.is_some() && schema.format != Format::Protobuf {
-            let reason = format!("only Protobuf has messages, and the schema is {}", schema.format);
+            let reason = format!(
+                "only Protobuf has messages, and the schema is {}",
+                schema.format
+            );
             return Err(SchemaError::Invalid(reason));
         }
         Ok(Self(match schema.format {

@@ -128,7 +128,11 @@ impl Findings {
     pub(crate) fn into_messages(self) -> Vec<String> {
         let mut messages = Vec::new();
         for finding in self.found {
-            let place = if finding.path.is_empty() { "the top level" } else { &finding.path };
+            let place = if finding.path.is_empty() {
+                "the top level"
+            } else {
+                &finding.path
+            };
             let message = format!("{} at {place}: {}", finding.rule, finding.explanation);
             if !messages.contains(&message) {
                 messages.push(message);

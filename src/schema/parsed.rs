@@ -35,9 +35,12 @@ pub(crate) fn incompatibilities(
     match new.format {
         Format::Avro => compare(schemas, direction, AvroSchema::parse, avro::check),
         Format::Protobuf => compare(schemas, direction, protobuf::parse, protobuf::check),
-        Format::Json => compare(schemas, direction, Documents::parse, |reader, writer, findings| {
-            json_schema::check(reader, writer, policy, findings)
-        }),
+        Format::Json => compare(
+            schemas,
+            direction,
+            Documents::parse,
+            |reader, writer, findings| json_schema::check(reader, writer, policy, findings),
+        ),
     }
 }
 
@@ -54,10 +57,15 @@ fn compare<T>(
         return Ok(Vec::new());
     }
     let parsed_old = parse(old).map_err(|error| match error {
-        SchemaError::Invalid(reason) => SchemaError::invalid(format!("in the old schema: {reason}")),
+        SchemaError::Invalid(reason) => {
+            SchemaError::invalid(format!("in the old schema: {reason}"))
+        }
         other => other,
     })?;
-    let (new, old) = ((&parsed_new, "the new schema"), (&parsed_old, "the old schema"));
+    let (new, old) = (
+        (&parsed_new, "the new schema"),
+        (&parsed_old, "the old schema"),
+    );
     let pairs = match direction {
         Direction::Backward => vec![(new, old)],
         Direction::Forward => vec![(old, new)],

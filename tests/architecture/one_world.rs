@@ -40,6 +40,7 @@ const OUTSIDE_THE_WORLD: &[&str] = &[
     "src/cli/",
     "src/client/",
     "src/main.rs",
+    "src/schema/",
 ];
 
 /// Who may name what of the real world, and why.

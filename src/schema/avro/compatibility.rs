@@ -37,7 +37,13 @@ pub(crate) fn check(reader: &AvroSchema, writer: &AvroSchema, findings: &mut Fin
 
 impl<'a> Resolution<'a> {
     /// `is_in_record`: the path already starts with the name of a record.
-    fn types(&mut self, reader: &'a Type, writer: &'a Type, segment: &str, is_in_record: bool) -> Checked {
+    fn types(
+        &mut self,
+        reader: &'a Type,
+        writer: &'a Type,
+        segment: &str,
+        is_in_record: bool,
+    ) -> Checked {
         if self.findings.is_full() {
             return Ok(());
         }
@@ -50,7 +56,8 @@ impl<'a> Resolution<'a> {
                 }
             }
             (Type::Union(union), _) => {
-                let fitting = (union.variants().iter()).filter_map(|branch| Some((self.fit(branch, writer)?, branch)));
+                let fitting = (union.variants().iter())
+                    .filter_map(|branch| Some((self.fit(branch, writer)?, branch)));
                 match fitting.min_by_key(|(fit, _)| *fit) {
                     Some((_, branch)) => self.types(branch, writer, "", is_in_record)?,
                     None => self.findings.report(
@@ -59,15 +66,23 @@ impl<'a> Resolution<'a> {
                     ),
                 }
             }
-            (Type::Array(reader), Type::Array(writer)) => self.types(&reader.items, &writer.items, "[]", is_in_record)?,
-            (Type::Map(reader), Type::Map(writer)) => self.types(&reader.types, &writer.types, "{}", is_in_record)?,
+            (Type::Array(reader), Type::Array(writer)) => {
+                self.types(&reader.items, &writer.items, "[]", is_in_record)?
+            }
+            (Type::Map(reader), Type::Map(writer)) => {
+                self.types(&reader.types, &writer.types, "{}", is_in_record)?
+            }
             _ if self.fit(reader, writer).is_none() => self.report_mismatch(reader, writer),
             _ => {
                 self.decimals(self.reader.body(reader), self.writer.body(writer));
-                if let (Some(reader), Some(writer)) = (self.reader.definition(reader), self.writer.definition(writer))
-                    && self.compared.insert((&reader.name, &writer.name))
+                if let (Some(reader), Some(writer)) = (
+                    self.reader.definition(reader),
+                    self.writer.definition(writer),
+                ) && self.compared.insert((&reader.name, &writer.name))
                 {
-                    let outer = self.findings.enter(if is_in_record { "" } else { reader.name.name() })?;
+                    let outer =
+                        self.findings
+                            .enter(if is_in_record { "" } else { reader.name.name() })?;
                     self.definitions(reader, writer)?;
                     self.findings.leave(outer);
                 }
@@ -78,7 +93,10 @@ impl<'a> Resolution<'a> {
     }
 
     fn fit(&self, reader: &Type, writer: &Type) -> Option<Fit> {
-        match (self.reader.definition(reader), self.writer.definition(writer)) {
+        match (
+            self.reader.definition(reader),
+            self.writer.definition(writer),
+        ) {
             (Some(reader), Some(writer)) if !are_same_kind(reader, writer) => None,
             (Some(reader), Some(writer)) if reader.name == writer.name => Some(Fit::Same),
             (Some(reader), Some(writer)) => {
@@ -121,7 +139,12 @@ impl<'a> Resolution<'a> {
         {
             let explanation = format!(
                 "precision and scale are {} and {} in {}, but {} and {} in {}",
-                reader.precision, reader.scale, self.findings.reader, writer.precision, writer.scale, self.findings.writer
+                reader.precision,
+                reader.scale,
+                self.findings.reader,
+                writer.precision,
+                writer.scale,
+                self.findings.writer
             );
             self.findings.report("DECIMAL_MISMATCH", explanation);
         }
@@ -129,13 +152,18 @@ impl<'a> Resolution<'a> {
 
     fn definitions(&mut self, reader: &'a Definition, writer: &'a Definition) -> Checked {
         match (&reader.body, &writer.body) {
-            (Type::Record(record), Type::Record(written)) => return self.records(reader, record, written),
+            (Type::Record(record), Type::Record(written)) => {
+                return self.records(reader, record, written);
+            }
             (Type::Enum(reader), Type::Enum(writer)) => self.enums(reader, writer),
             (reader, writer) => {
                 if let (Some(to), Some(from)) = (fixed_size(reader), fixed_size(writer))
                     && to != from
                 {
-                    let explanation = format!("the size is {to} in {}, but {from} in {}", self.findings.reader, self.findings.writer);
+                    let explanation = format!(
+                        "the size is {to} in {}, but {from} in {}",
+                        self.findings.reader, self.findings.writer
+                    );
                     self.findings.report("FIXED_SIZE_MISMATCH", explanation);
                 }
             }
@@ -143,8 +171,17 @@ impl<'a> Resolution<'a> {
         Ok(())
     }
 
-    fn records(&mut self, definition: &'a Definition, reader: &'a RecordSchema, writer: &'a RecordSchema) -> Checked {
-        let written: HashMap<&String, &Type> = writer.fields.iter().map(|field| (&field.name, &field.schema)).collect();
+    fn records(
+        &mut self,
+        definition: &'a Definition,
+        reader: &'a RecordSchema,
+        writer: &'a RecordSchema,
+    ) -> Checked {
+        let written: HashMap<&String, &Type> = writer
+            .fields
+            .iter()
+            .map(|field| (&field.name, &field.schema))
+            .collect();
         for (field, default) in reader.fields.iter().zip(&definition.defaults) {
             let segment = format!(".{}", field.name);
             let mut names = [&field.name].into_iter().chain(&field.aliases);
@@ -152,8 +189,15 @@ impl<'a> Resolution<'a> {
                 Some(written) => self.types(&field.schema, written, &segment, true)?,
                 None if default.is_some() => {}
                 None => {
-                    let explanation = format!("the field has no default in {}, and is missing in {}", self.findings.reader, self.findings.writer);
-                    self.findings.report_at(&segment, "READER_FIELD_MISSING_DEFAULT_VALUE", explanation);
+                    let explanation = format!(
+                        "the field has no default in {}, and is missing in {}",
+                        self.findings.reader, self.findings.writer
+                    );
+                    self.findings.report_at(
+                        &segment,
+                        "READER_FIELD_MISSING_DEFAULT_VALUE",
+                        explanation,
+                    );
                 }
             }
         }
@@ -167,7 +211,10 @@ impl<'a> Resolution<'a> {
         if reader.default.is_none() && !missing.is_empty() {
             let explanation = format!(
                 "the enum {} in {} has no default, and lacks these symbols of {}: {}",
-                reader.name, self.findings.reader, self.findings.writer, missing.join(", ")
+                reader.name,
+                self.findings.reader,
+                self.findings.writer,
+                missing.join(", ")
             );
             self.findings.report("MISSING_ENUM_SYMBOLS", explanation);
         }

@@ -30,14 +30,23 @@ pub(super) fn to_text(bytes: &[u8], scale: usize) -> Option<String> {
 }
 
 /// `None` unless `text` is a plain decimal number that fits without rounding. `size_bytes` is the size of a fixed type.
-pub(super) fn from_text(text: &str, precision: usize, scale: usize, size_bytes: Option<usize>) -> Option<Vec<u8>> {
+pub(super) fn from_text(
+    text: &str,
+    precision: usize,
+    scale: usize,
+    size_bytes: Option<usize>,
+) -> Option<Vec<u8>> {
     let unsigned = text.strip_prefix('-').unwrap_or(text);
     let (whole, fraction) = unsigned.split_once('.').unwrap_or((unsigned, ""));
     let fraction = fraction.trim_end_matches('0');
     let digits = format!("{whole}{fraction:0<scale$}");
     let is_number = !whole.is_empty() && digits.bytes().all(|digit| digit.is_ascii_digit());
     let digits = digits.trim_start_matches('0');
-    if !is_number || fraction.len() > scale || digits.len() > precision || size_bytes > Some(PRECISION_MAX) {
+    if !is_number
+        || fraction.len() > scale
+        || digits.len() > precision
+        || size_bytes > Some(PRECISION_MAX)
+    {
         return None;
     }
     let mut bytes = vec![0_u8; (digits.len() / 2 + 2).max(size_bytes.unwrap_or(0))];

@@ -115,7 +115,10 @@ impl<'a> Decoding<'a> {
     }
 
     /// The items of an array or a map.
-    fn blocks(&mut self, mut item: impl FnMut(&mut Self) -> Result<(), SchemaError>) -> Result<(), SchemaError> {
+    fn blocks(
+        &mut self,
+        mut item: impl FnMut(&mut Self) -> Result<(), SchemaError>,
+    ) -> Result<(), SchemaError> {
         loop {
             let count = self.long()?;
             if count == 0 {
@@ -142,7 +145,9 @@ impl<'a> Decoding<'a> {
 
     fn choice<'b, T>(&mut self, choices: &'b [T], what: &str) -> Result<&'b T, SchemaError> {
         let index = self.long()?;
-        let chosen = usize::try_from(index).ok().and_then(|index| choices.get(index));
+        let chosen = usize::try_from(index)
+            .ok()
+            .and_then(|index| choices.get(index));
         chosen.ok_or_else(|| self.error(&format!("there is no {what} {index}")))
     }
 
@@ -156,7 +161,9 @@ impl<'a> Decoding<'a> {
     fn bytes(&mut self, body: &Type) -> Result<&'a [u8], SchemaError> {
         let size_bytes = match fixed_size(body) {
             Some(size_bytes) => size_bytes,
-            None => usize::try_from(self.long()?).map_err(|_| self.error("a length is negative"))?,
+            None => {
+                usize::try_from(self.long()?).map_err(|_| self.error("a length is negative"))?
+            }
         };
         self.take(size_bytes)
     }

@@ -23,7 +23,10 @@ struct Position {
 
 enum Failure {
     /// `path` starts with the innermost field.
-    Mismatch { path: Vec<String>, reason: String },
+    Mismatch {
+        path: Vec<String>,
+        reason: String,
+    },
     OverLimit(SchemaError),
 }
 
@@ -33,7 +36,10 @@ pub(crate) fn encode(schema: &AvroSchema, json: &Json) -> Result<Vec<u8>, Schema
         return Ok(bytes);
     }
     let mut encoding = Encoding::new(schema);
-    let top = Position { depth: 0, is_in_default: false };
+    let top = Position {
+        depth: 0,
+        is_in_default: false,
+    };
     let encoded = encoding.value(&schema.root, json, top);
     encoded.map_err(|failure| failure.into_error(SchemaError::bad_record))?;
     Ok(encoding.bytes)
@@ -50,9 +56,15 @@ pub(super) fn check_defaults(schema: &AvroSchema) -> Result<(), SchemaError> {
         for (field, default) in record.fields.iter().zip(&definition.defaults) {
             let Some(default) = default else { continue };
             let refuse = |reason| {
-                SchemaError::invalid(format!("the default of {}.{} is invalid: {reason}", definition.name, field.name))
+                SchemaError::invalid(format!(
+                    "the default of {}.{} is invalid: {reason}",
+                    definition.name, field.name
+                ))
             };
-            let top = Position { depth: 0, is_in_default: true };
+            let top = Position {
+                depth: 0,
+                is_in_default: true,
+            };
             let encoded = encoding.value(&field.schema, default, top);
             encoded.map_err(|failure| failure.into_error(refuse))?;
             encoding.bytes.clear();
@@ -75,12 +87,17 @@ impl<'a> Encoding<'a> {
         (limits::ENCODING_STEPS.check(self.step_count))
             .and(limits::AVRO_VALUE_DEPTH.check(at.depth))
             .map_err(Failure::OverLimit)?;
-        let inside = Position { depth: at.depth + 1, ..at };
+        let inside = Position {
+            depth: at.depth + 1,
+            ..at
+        };
         let schema = self.schema;
         match (schema.body(of), json) {
             (Type::Union(union), _) => self.union(union.variants(), json, inside),
             (Type::Record(record), Json::Object(object)) => {
-                let defaults = schema.definition(of).map_or(&[][..], |named| &named.defaults);
+                let defaults = schema
+                    .definition(of)
+                    .map_or(&[][..], |named| &named.defaults);
                 self.record(record, defaults, object, inside)
             }
             (Type::Array(array), Json::Array(items)) => {
@@ -102,7 +119,8 @@ impl<'a> Encoding<'a> {
                 self.long(0);
                 Ok(())
             }
-            (body, _) => (self.scalar(body, json, at)).ok_or_else(|| Failure::expected(&description(of, body), json)),
+            (body, _) => (self.scalar(body, json, at))
+                .ok_or_else(|| Failure::expected(&description(of, body), json)),
         }
     }
 
@@ -115,42 +133,71 @@ impl<'a> Encoding<'a> {
             (Type::Long, Json::Number(text)) => self.long(text.parse().ok()?),
             (Type::Float, _) => {
                 let number: f32 = float_text(json, at)?.parse().ok()?;
-                (number.is_finite() || json.as_str().is_some()).then(|| self.bytes.extend(number.to_le_bytes()))?;
+                (number.is_finite() || json.as_str().is_some())
+                    .then(|| self.bytes.extend(number.to_le_bytes()))?;
             }
             (Type::Double, _) => {
                 let number: f64 = float_text(json, at)?.parse().ok()?;
-                (number.is_finite() || json.as_str().is_some()).then(|| self.bytes.extend(number.to_le_bytes()))?;
+                (number.is_finite() || json.as_str().is_some())
+                    .then(|| self.bytes.extend(number.to_le_bytes()))?;
             }
             (Type::String, Json::String(text)) => self.sized(text.as_bytes()),
             (Type::Enum(symbols), Json::String(text)) => {
                 self.long(symbols.symbols.iter().position(|symbol| symbol == text)? as i64);
             }
             (Type::Decimal(of), Json::Number(text) | Json::String(text)) if !at.is_in_default => {
-                let bytes = decimal::from_text(text, of.precision.get(), of.scale, fixed_size(body))?;
+                let bytes =
+                    decimal::from_text(text, of.precision.get(), of.scale, fixed_size(body))?;
                 self.binary(body, &bytes)?;
             }
             // Avro's Java library accepts any string as such a default, so many schemas have one of the wrong size.
-            (Type::Fixed(_) | Type::Decimal(_), Json::String(text)) if at.is_in_default && at.depth == 0 => {
+            (Type::Fixed(_) | Type::Decimal(_), Json::String(text))
+                if at.is_in_default && at.depth == 0 =>
+            {
                 latin1(text)?;
             }
-            (Type::Bytes | Type::Fixed(_) | Type::Decimal(_), Json::String(text)) => self.binary(body, &latin1(text)?)?,
+            (Type::Bytes | Type::Fixed(_) | Type::Decimal(_), Json::String(text)) => {
+                self.binary(body, &latin1(text)?)?
+            }
             _ => return None,
         }
         Some(())
     }
 
-    fn record(&mut self, record: &RecordSchema, defaults: &[Option<Json>], object: &Object, at: Position) -> Result<(), Failure> {
-        let known_count = record.fields.iter().filter(|field| object.contains_key(&field.name)).count();
+    fn record(
+        &mut self,
+        record: &RecordSchema,
+        defaults: &[Option<Json>],
+        object: &Object,
+        at: Position,
+    ) -> Result<(), Failure> {
+        let known_count = record
+            .fields
+            .iter()
+            .filter(|field| object.contains_key(&field.name))
+            .count();
         if known_count < object.len() && !at.is_in_default {
             let is_unknown = |key: &&String| record.fields.iter().all(|field| field.name != **key);
             let unknown = object.keys().find(is_unknown).map_or("", String::as_str);
-            return Err(Failure::new(format!("{} has no field \"{unknown}\"", record.name)));
+            return Err(Failure::new(format!(
+                "{} has no field \"{unknown}\"",
+                record.name
+            )));
         }
         for (field, default) in record.fields.iter().zip(defaults) {
             let encoded = match (object.get(&field.name), default) {
                 (Some(value), _) => self.value(&field.schema, value, at),
-                (None, Some(default)) => self.value(&field.schema, default, Position { is_in_default: true, ..at }),
-                (None, None) => Err(Failure::new("the field is missing, and has no default".to_owned())),
+                (None, Some(default)) => self.value(
+                    &field.schema,
+                    default,
+                    Position {
+                        is_in_default: true,
+                        ..at
+                    },
+                ),
+                (None, None) => Err(Failure::new(
+                    "the field is missing, and has no default".to_owned(),
+                )),
             };
             encoded.map_err(|failure| failure.inside(&field.name))?;
         }
@@ -159,7 +206,8 @@ impl<'a> Encoding<'a> {
 
     /// Accepts a plain value, and Avro's own form `{"type name": value}`. It prefers the form that the decoder prints.
     fn union(&mut self, branches: &[Type], json: &Json, at: Position) -> Result<(), Failure> {
-        let mut attempts: Vec<(usize, &Json)> = (0..branches.len()).map(|index| (index, json)).collect();
+        let mut attempts: Vec<(usize, &Json)> =
+            (0..branches.len()).map(|index| (index, json)).collect();
         if !at.is_in_default {
             // The branch that keeps the most digits comes first.
             attempts.sort_by_key(|(index, _)| match branches[*index] {
@@ -187,11 +235,17 @@ impl<'a> Encoding<'a> {
                 return Ok(());
             };
             self.bytes.truncate(start);
-            let is_record = matches!((self.schema.body(&branches[index]), value), (Type::Record(_), Json::Object(_)));
+            let is_record = matches!(
+                (self.schema.body(&branches[index]), value),
+                (Type::Record(_), Json::Object(_))
+            );
             match &failure {
                 Failure::OverLimit(_) => return Err(failure),
                 Failure::Mismatch { path, .. } if is_record || !path.is_empty() => {
-                    if nearest.as_ref().is_none_or(|(depth, _)| path.len() > *depth) {
+                    if nearest
+                        .as_ref()
+                        .is_none_or(|(depth, _)| path.len() > *depth)
+                    {
                         nearest = Some((path.len(), failure));
                     }
                 }
@@ -200,7 +254,9 @@ impl<'a> Encoding<'a> {
         }
         Err(nearest.map_or_else(
             || {
-                let described = branches.iter().map(|branch| description(branch, self.schema.body(branch)));
+                let described = branches
+                    .iter()
+                    .map(|branch| description(branch, self.schema.body(branch)));
                 Failure::expected(&described.collect::<Vec<_>>().join(" or "), json)
             },
             |(_, failure)| failure,
@@ -234,7 +290,10 @@ impl<'a> Encoding<'a> {
 
 impl Failure {
     fn new(reason: String) -> Self {
-        Self::Mismatch { path: Vec::new(), reason }
+        Self::Mismatch {
+            path: Vec::new(),
+            reason,
+        }
     }
 
     fn expected(what: &str, json: &Json) -> Self {
@@ -267,7 +326,10 @@ impl Failure {
 
 fn description(of: &Type, body: &Type) -> String {
     match body {
-        Type::Decimal(decimal) => format!("a decimal with precision {} and scale {}", decimal.precision, decimal.scale),
+        Type::Decimal(decimal) => format!(
+            "a decimal with precision {} and scale {}",
+            decimal.precision, decimal.scale
+        ),
         Type::Fixed(fixed) => format!("a string of {} bytes", fixed.size),
         Type::Enum(_) => format!("a symbol of {}", type_name(of)),
         _ => type_name(of).to_owned(),
@@ -277,12 +339,18 @@ fn description(of: &Type, body: &Type) -> String {
 fn float_text(json: &Json, at: Position) -> Option<&str> {
     match json {
         Json::Number(text) => Some(text),
-        Json::String(text) if at.is_in_default || ["NaN", "Infinity", "-Infinity"].contains(&text.as_str()) => Some(text),
+        Json::String(text)
+            if at.is_in_default || ["NaN", "Infinity", "-Infinity"].contains(&text.as_str()) =>
+        {
+            Some(text)
+        }
         _ => None,
     }
 }
 
 /// One byte for each character, as in Avro's JSON encoding.
 fn latin1(text: &str) -> Option<Vec<u8>> {
-    text.chars().map(|letter| u8::try_from(letter).ok()).collect()
+    text.chars()
+        .map(|letter| u8::try_from(letter).ok())
+        .collect()
 }

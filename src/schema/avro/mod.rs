@@ -62,7 +62,8 @@ impl AvroSchema {
         let outlines = reprinter.into_outlines();
 
         // The library needs each name before its first use. A placeholder for each name lets it read the definitions without recursion.
-        let placeholders = (outlines.keys()).map(|name| json!({"type": "fixed", "name": name, "size": 0}));
+        let placeholders =
+            (outlines.keys()).map(|name| json!({"type": "fixed", "name": name, "size": 0}));
         let bodies = outlines.values().map(|outline| outline.body.clone());
         let mut types = parse_all(placeholders.chain(bodies).chain([root.outline]))?;
         let root_type = types.pop().expect("the root was added last");
@@ -102,7 +103,9 @@ impl AvroSchema {
         for branch in branches {
             match self.body(branch) {
                 Type::Record(_) | Type::Map(_) => object_count += 1,
-                Type::String | Type::Bytes | Type::Enum(_) | Type::Fixed(_) | Type::Decimal(_) => string_count += 1,
+                Type::String | Type::Bytes | Type::Enum(_) | Type::Fixed(_) | Type::Decimal(_) => {
+                    string_count += 1
+                }
                 _ => {}
             }
             if string_count > 1 || object_count > 1 {

@@ -26,7 +26,9 @@ pub(super) fn install_rules() {
 
 fn is_name(name: &str) -> bool {
     name.starts_with(|letter: char| letter.is_alphabetic() || letter == '_')
-        && name.chars().all(|letter| letter.is_alphanumeric() || letter == '_')
+        && name
+            .chars()
+            .all(|letter| letter.is_alphanumeric() || letter == '_')
 }
 
 fn is_namespace(namespace: &str) -> bool {
@@ -39,7 +41,9 @@ impl SchemaNameValidator for JavaRules {
     fn validate(&self, full_name: &str) -> AvroResult<usize> {
         let (namespace, name) = split(full_name);
         if !is_namespace(namespace) || !is_name(name) {
-            return Err(Details::InvalidSchemaName(full_name.to_owned(), "[A-Za-z_][A-Za-z0-9_]*").into());
+            return Err(
+                Details::InvalidSchemaName(full_name.to_owned(), "[A-Za-z_][A-Za-z0-9_]*").into(),
+            );
         }
         Ok(full_name.len() - name.len())
     }

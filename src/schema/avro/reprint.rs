@@ -11,7 +11,9 @@ use super::names::{abbreviate, qualify, split};
 use crate::error::SchemaError;
 use crate::json::{Json, Object};
 
-const PRIMITIVES: [&str; 8] = ["null", "boolean", "int", "long", "float", "double", "bytes", "string"];
+const PRIMITIVES: [&str; 8] = [
+    "null", "boolean", "int", "long", "float", "double", "bytes", "string",
+];
 
 /// One type in both forms.
 pub(super) struct Reprinted {
@@ -85,14 +87,19 @@ impl Reprinter {
         }
         let find = |name: &str| {
             let candidates = [qualify(name, namespace), qualify(name, "")];
-            candidates.into_iter().find(|full_name| self.outlines.contains_key(full_name))
+            candidates
+                .into_iter()
+                .find(|full_name| self.outlines.contains_key(full_name))
         };
         let Some(full_name) = find(name) else {
-            let reason = format!("the type \"{name}\" is not defined before its use, or in a reference");
+            let reason =
+                format!("the type \"{name}\" is not defined before its use, or in a reference");
             return Err(SchemaError::invalid(reason));
         };
         let (own_namespace, short_name) = split(&full_name);
-        let stored = if find(short_name).as_ref() == Some(&full_name) && ["", namespace].contains(&own_namespace) {
+        let stored = if find(short_name).as_ref() == Some(&full_name)
+            && ["", namespace].contains(&own_namespace)
+        {
             short_name.to_owned()
         } else {
             abbreviate(&full_name, namespace)
@@ -103,12 +110,18 @@ impl Reprinter {
         })
     }
 
-    fn complex_type(&mut self, mut rest: Object, namespace: &str) -> Result<Reprinted, SchemaError> {
+    fn complex_type(
+        &mut self,
+        mut rest: Object,
+        namespace: &str,
+    ) -> Result<Reprinted, SchemaError> {
         let kind = required_text(&mut rest, "type", "a type")?;
         let mut stored = Object::from([("type".to_owned(), kind.as_str().into())]);
         let mut outline = json!({"type": kind});
         match kind.as_str() {
-            "record" | "error" | "enum" | "fixed" => return self.named_type(&kind, rest, namespace),
+            "record" | "error" | "enum" | "fixed" => {
+                return self.named_type(&kind, rest, namespace);
+            }
             "array" | "map" => {
                 let key = if kind == "array" { "items" } else { "values" };
                 let inner = required(&mut rest, key, &format!("the {kind}"))?;
@@ -116,7 +129,9 @@ impl Reprinter {
                 stored.insert(key.to_owned(), inner.stored);
                 outline[key] = inner.outline;
             }
-            name if rest.is_empty() || !PRIMITIVES.contains(&name) => return self.type_by_name(name, namespace),
+            name if rest.is_empty() || !PRIMITIVES.contains(&name) => {
+                return self.type_by_name(name, namespace);
+            }
             "bytes" => copy_decimal(&rest, &mut outline),
             _ => {}
         }
@@ -127,18 +142,28 @@ impl Reprinter {
         })
     }
 
-    fn named_type(&mut self, kind: &str, mut rest: Object, enclosing: &str) -> Result<Reprinted, SchemaError> {
+    fn named_type(
+        &mut self,
+        kind: &str,
+        mut rest: Object,
+        enclosing: &str,
+    ) -> Result<Reprinted, SchemaError> {
         let name = required_text(&mut rest, "name", &format!("the {kind}"))?;
         let declared_namespace = optional_text(&mut rest, "namespace", &name)?;
         let full_name = qualify(&name, declared_namespace.as_deref().unwrap_or(enclosing));
         let (namespace, name) = split(&full_name);
         if PRIMITIVES.contains(&name) || !self.names_in_document.insert(full_name.clone()) {
-            return Err(SchemaError::invalid(format!("the type \"{full_name}\" is already defined")));
+            return Err(SchemaError::invalid(format!(
+                "the type \"{full_name}\" is already defined"
+            )));
         }
         // A record's fields can use its name.
         self.outlines.insert(full_name.clone(), Outline::default());
 
-        let mut stored = Object::from([("type".to_owned(), kind.into()), ("name".to_owned(), name.into())]);
+        let mut stored = Object::from([
+            ("type".to_owned(), kind.into()),
+            ("name".to_owned(), name.into()),
+        ]);
         if namespace != enclosing {
             stored.insert("namespace".to_owned(), namespace.into());
         }
@@ -150,7 +175,8 @@ impl Reprinter {
         match kind {
             "enum" => {
                 for key in ["symbols", "default"] {
-                    if let Some(value) = rest.shift_remove(key).filter(|value| *value != Json::Null) {
+                    if let Some(value) = rest.shift_remove(key).filter(|value| *value != Json::Null)
+                    {
                         outline.body[key] = value.to_value();
                         stored.insert(key.to_owned(), value);
                     }
@@ -164,7 +190,9 @@ impl Reprinter {
             }
             _ => {
                 let Json::Array(fields) = required(&mut rest, "fields", &full_name)? else {
-                    return Err(SchemaError::invalid(format!("\"fields\" of {full_name} must be an array")));
+                    return Err(SchemaError::invalid(format!(
+                        "\"fields\" of {full_name} must be an array"
+                    )));
                 };
                 outline.body["type"] = "record".into();
                 let fields = self.fields(fields, &full_name, &mut outline)?;
@@ -172,9 +200,15 @@ impl Reprinter {
             }
         }
         let aliases = aliases(&mut rest, &full_name)?;
-        outline.aliases = aliases.iter().map(|alias| qualify(alias, namespace)).collect();
+        outline.aliases = aliases
+            .iter()
+            .map(|alias| qualify(alias, namespace))
+            .collect();
         stored.extend(rest);
-        let aliases = outline.aliases.iter().map(|alias| abbreviate(alias, namespace));
+        let aliases = outline
+            .aliases
+            .iter()
+            .map(|alias| abbreviate(alias, namespace));
         self.store_aliases(aliases.collect(), &mut stored);
         self.outlines.insert(full_name.clone(), outline);
         Ok(Reprinted {
@@ -183,26 +217,46 @@ impl Reprinter {
         })
     }
 
-    fn fields(&mut self, fields: Vec<Json>, record: &str, outline: &mut Outline) -> Result<Json, SchemaError> {
+    fn fields(
+        &mut self,
+        fields: Vec<Json>,
+        record: &str,
+        outline: &mut Outline,
+    ) -> Result<Json, SchemaError> {
         let (mut all_stored, mut all_outlines) = (Vec::new(), Vec::new());
         for field in fields {
             let Json::Object(mut rest) = field else {
-                return Err(SchemaError::invalid(format!("a field of {record} is not an object")));
+                return Err(SchemaError::invalid(format!(
+                    "a field of {record} is not an object"
+                )));
             };
             let name = required_text(&mut rest, "name", &format!("a field of {record}"))?;
             let owner = format!("{record}.{name}");
             let of = self.any_type(required(&mut rest, "type", &owner)?, split(record).0)?;
-            let default = rest.shift_remove("default").map(|default| respell_default(default, &of.stored));
-            let mut stored = Object::from([("name".to_owned(), name.as_str().into()), ("type".to_owned(), of.stored)]);
+            let default = rest
+                .shift_remove("default")
+                .map(|default| respell_default(default, &of.stored));
+            let mut stored = Object::from([
+                ("name".to_owned(), name.as_str().into()),
+                ("type".to_owned(), of.stored),
+            ]);
             move_doc(&mut rest, &mut stored);
-            stored.extend(default.clone().map(|default| ("default".to_owned(), default)));
+            stored.extend(
+                default
+                    .clone()
+                    .map(|default| ("default".to_owned(), default)),
+            );
             let order = optional_text(&mut rest, "order", &owner)?;
             match order.map(|order| order.to_ascii_lowercase()).as_deref() {
                 None | Some("ascending") => {}
                 Some(order @ ("descending" | "ignore")) => {
                     stored.insert("order".to_owned(), order.into());
                 }
-                Some(order) => return Err(SchemaError::invalid(format!("{owner} has the unknown order \"{order}\""))),
+                Some(order) => {
+                    return Err(SchemaError::invalid(format!(
+                        "{owner} has the unknown order \"{order}\""
+                    )));
+                }
             }
             let aliases = aliases(&mut rest, &owner)?;
             all_outlines.push(json!({"name": name, "type": of.outline, "aliases": aliases}));
@@ -244,7 +298,9 @@ fn respell_default(default: Json, of: &Json) -> Json {
 }
 
 fn copy_decimal(properties: &Object, outline: &mut Value) {
-    let precision = properties.get("precision").and_then(|precision| precision.to_value().as_u64());
+    let precision = properties
+        .get("precision")
+        .and_then(|precision| precision.to_value().as_u64());
     if properties.get("logicalType").and_then(Json::as_str) == Some("decimal")
         && precision.is_some_and(|precision| precision <= PRECISION_MAX as u64)
     {
@@ -257,7 +313,10 @@ fn copy_decimal(properties: &Object, outline: &mut Value) {
 }
 
 fn move_doc(rest: &mut Object, stored: &mut Object) {
-    stored.extend(rest.shift_remove_entry("doc").filter(|(_, doc)| *doc != Json::Null));
+    stored.extend(
+        rest.shift_remove_entry("doc")
+            .filter(|(_, doc)| *doc != Json::Null),
+    );
 }
 
 fn required(object: &mut Object, key: &str, owner: &str) -> Result<Json, SchemaError> {
@@ -270,19 +329,32 @@ fn required_text(object: &mut Object, key: &str, owner: &str) -> Result<String, 
     text.ok_or_else(|| SchemaError::invalid(format!("{owner} has no \"{key}\"")))
 }
 
-fn optional_text(object: &mut Object, key: &str, owner: &str) -> Result<Option<String>, SchemaError> {
+fn optional_text(
+    object: &mut Object,
+    key: &str,
+    owner: &str,
+) -> Result<Option<String>, SchemaError> {
     match object.shift_remove(key) {
         None | Some(Json::Null) => Ok(None),
         Some(Json::String(text)) => Ok(Some(text)),
-        Some(_) => Err(SchemaError::invalid(format!("\"{key}\" of {owner} must be a string"))),
+        Some(_) => Err(SchemaError::invalid(format!(
+            "\"{key}\" of {owner} must be a string"
+        ))),
     }
 }
 
 fn aliases(object: &mut Object, owner: &str) -> Result<Vec<String>, SchemaError> {
     let aliases = match object.shift_remove("aliases") {
         None | Some(Json::Null) => Some(Vec::new()),
-        Some(Json::Array(aliases)) => aliases.iter().map(|alias| alias.as_str().map(str::to_owned)).collect(),
+        Some(Json::Array(aliases)) => aliases
+            .iter()
+            .map(|alias| alias.as_str().map(str::to_owned))
+            .collect(),
         Some(_) => None,
     };
-    aliases.ok_or_else(|| SchemaError::invalid(format!("\"aliases\" of {owner} must be an array of strings")))
+    aliases.ok_or_else(|| {
+        SchemaError::invalid(format!(
+            "\"aliases\" of {owner} must be an array of strings"
+        ))
+    })
 }

@@ -31,14 +31,22 @@ enum Argument<'a> {
     /// These keywords of the writer are at least as strict.
     Keywords(Node<'a>, Types),
     /// Each branch of this union of the writer implies the condition.
-    EachBranch { branches: Node<'a>, is_exclusive: bool },
+    EachBranch {
+        branches: Node<'a>,
+        is_exclusive: bool,
+    },
     /// The writer implies this branch of the reader's union.
     ReaderBranch(Node<'a>),
     /// The writer's keywords allow several types, and each type alone implies the reader's union.
     EachType(Node<'a>, Types),
 }
 
-pub(crate) fn check(reader: &Documents, writer: &Documents, policy: Policy, findings: &mut Findings) -> Checked {
+pub(crate) fn check(
+    reader: &Documents,
+    writer: &Documents,
+    policy: Policy,
+    findings: &mut Findings,
+) -> Checked {
     let mut comparison = Comparison {
         findings,
         policy,
@@ -51,7 +59,12 @@ pub(crate) fn check(reader: &Documents, writer: &Documents, policy: Policy, find
 
 impl Comparison<'_> {
     /// Reports unless a value that meets all of `writer` also meets all of `reader`.
-    pub(super) fn schemas(&mut self, segment: &str, reader: &[Node<'_>], writer: &[Node<'_>]) -> Checked {
+    pub(super) fn schemas(
+        &mut self,
+        segment: &str,
+        reader: &[Node<'_>],
+        writer: &[Node<'_>],
+    ) -> Checked {
         if self.findings.is_full() {
             return Ok(());
         }
@@ -65,15 +78,25 @@ impl Comparison<'_> {
     }
 
     /// Like [`Self::schemas`], but only returns the verdict.
-    pub(super) fn accepts(&mut self, reader: &[Node<'_>], writer: &[Node<'_>]) -> Result<bool, SchemaError> {
+    pub(super) fn accepts(
+        &mut self,
+        reader: &[Node<'_>],
+        writer: &[Node<'_>],
+    ) -> Result<bool, SchemaError> {
         let trial = self.findings.begin_trial();
         self.schemas("", reader, writer)?;
         Ok(self.findings.end_trial(trial).is_none())
     }
 
     /// `position` is where the counterpart probably is, if the order has not changed.
-    fn implies(&mut self, written: &[Condition<'_>], condition: Condition<'_>, position: usize) -> Checked {
-        let is_impossible = |written: &Condition<'_>| matches!(written, Condition::Keywords(_, Types::NONE));
+    fn implies(
+        &mut self,
+        written: &[Condition<'_>],
+        condition: Condition<'_>,
+        position: usize,
+    ) -> Checked {
+        let is_impossible =
+            |written: &Condition<'_>| matches!(written, Condition::Keywords(_, Types::NONE));
         if self.findings.is_full() || written.iter().any(is_impossible) {
             return Ok(());
         }
@@ -89,7 +112,12 @@ impl Comparison<'_> {
     }
 
     /// If every argument fails, reports the failure that got furthest into the schema.
-    fn argue_any(&mut self, written: &[Condition<'_>], condition: Condition<'_>, arguments: &[Argument<'_>]) -> Checked {
+    fn argue_any(
+        &mut self,
+        written: &[Condition<'_>],
+        condition: Condition<'_>,
+        arguments: &[Argument<'_>],
+    ) -> Checked {
         let is_union = matches!(condition, Condition::Union { .. });
         let mut nearest: Option<Finding> = None;
         for &argument in arguments {
@@ -98,8 +126,16 @@ impl Comparison<'_> {
             let Some(finding) = self.findings.end_trial(trial) else {
                 return Ok(());
             };
-            let rank = |finding: &Finding| (finding.path.matches('/').count(), finding.rule != "TYPE_CHANGED");
-            if nearest.as_ref().is_none_or(|nearest| rank(&finding) > rank(nearest)) {
+            let rank = |finding: &Finding| {
+                (
+                    finding.path.matches('/').count(),
+                    finding.rule != "TYPE_CHANGED",
+                )
+            };
+            if nearest
+                .as_ref()
+                .is_none_or(|nearest| rank(&finding) > rank(nearest))
+            {
                 nearest = Some(finding);
             }
             if is_union && matches!(argument, Argument::EachBranch { .. }) && written.len() == 1 {
@@ -107,7 +143,9 @@ impl Comparison<'_> {
                 break;
             }
         }
-        let is_other_branch = |finding: &Finding| is_union && finding.rule == "TYPE_CHANGED" && self.findings.is_at(&finding.path);
+        let is_other_branch = |finding: &Finding| {
+            is_union && finding.rule == "TYPE_CHANGED" && self.findings.is_at(&finding.path)
+        };
         match nearest.filter(|finding| !is_other_branch(finding)) {
             Some(finding) => self.findings.push(finding),
             None => {
@@ -127,30 +165,50 @@ impl Comparison<'_> {
         Ok(())
     }
 
-    fn argue(&mut self, written: &[Condition<'_>], condition: Condition<'_>, argument: Argument<'_>) -> Checked {
+    fn argue(
+        &mut self,
+        written: &[Condition<'_>],
+        condition: Condition<'_>,
+        argument: Argument<'_>,
+    ) -> Checked {
         match argument {
             Argument::Keywords(writer, types) => {
                 if let Condition::Keywords(reader, _) = condition {
                     self.pair(reader, writer, types)?;
                 }
             }
-            Argument::EachBranch { branches, is_exclusive } => {
+            Argument::EachBranch {
+                branches,
+                is_exclusive,
+            } => {
                 let branches = branches.items();
-                if let Condition::Union { is_exclusive: true, .. } = condition
+                if let Condition::Union {
+                    is_exclusive: true, ..
+                } = condition
                     && !is_exclusive
                     && branches.len() > 1
                 {
-                    let explanation = format!("{} has oneOf where {} has anyOf", self.findings.reader, self.findings.writer);
+                    let explanation = format!(
+                        "{} has oneOf where {} has anyOf",
+                        self.findings.reader, self.findings.writer
+                    );
                     self.findings.report("COMBINED_TYPE_CHANGED", explanation);
                 }
                 for (index, branch) in branches.into_iter().enumerate() {
                     let mut narrowed = conditions(&[branch], self.findings)?;
-                    narrowed.extend(written.iter().filter(|written| matches!(written, Condition::Keywords(..))));
+                    narrowed.extend(
+                        written
+                            .iter()
+                            .filter(|written| matches!(written, Condition::Keywords(..))),
+                    );
                     self.implies(&narrowed, condition, index)?;
                 }
             }
             Argument::ReaderBranch(branch) => {
-                for (index, condition) in conditions(&[branch], self.findings)?.into_iter().enumerate() {
+                for (index, condition) in conditions(&[branch], self.findings)?
+                    .into_iter()
+                    .enumerate()
+                {
                     self.implies(written, condition, index)?;
                 }
             }
@@ -186,15 +244,28 @@ impl Comparison<'_> {
 }
 
 /// The likeliest argument comes first.
-fn arguments<'a>(written: &[Condition<'a>], condition: Condition<'a>, position: usize) -> Vec<Argument<'a>> {
+fn arguments<'a>(
+    written: &[Condition<'a>],
+    condition: Condition<'a>,
+    position: usize,
+) -> Vec<Argument<'a>> {
     let (mut keywords, mut unions) = (Vec::new(), Vec::new());
     for written in written {
         match *written {
             Condition::Keywords(node, types) => keywords.push((node, types)),
-            Condition::Union { branches, is_exclusive } => unions.push(Argument::EachBranch { branches, is_exclusive }),
+            Condition::Union {
+                branches,
+                is_exclusive,
+            } => unions.push(Argument::EachBranch {
+                branches,
+                is_exclusive,
+            }),
         }
     }
-    let (Condition::Keywords(reader, _) | Condition::Union { branches: reader, .. }) = condition;
+    let (Condition::Keywords(reader, _)
+    | Condition::Union {
+        branches: reader, ..
+    }) = condition;
     if written.is_empty() {
         keywords.push((reader.anything(), Types::ALL));
     }
@@ -204,10 +275,27 @@ fn arguments<'a>(written: &[Condition<'a>], condition: Condition<'a>, position: 
         arguments
     };
     if let Condition::Keywords(..) = condition {
-        let own = keywords.into_iter().map(|(node, types)| Argument::Keywords(node, types));
+        let own = keywords
+            .into_iter()
+            .map(|(node, types)| Argument::Keywords(node, types));
         return [rotated(own.collect()), unions].concat();
     }
-    let branches = rotated(reader.items().into_iter().map(Argument::ReaderBranch).collect());
-    let mixed = keywords.into_iter().filter(|(_, types)| types.each().len() > 1);
-    [unions, mixed.map(|(node, types)| Argument::EachType(node, types)).collect(), branches].concat()
+    let branches = rotated(
+        reader
+            .items()
+            .into_iter()
+            .map(Argument::ReaderBranch)
+            .collect(),
+    );
+    let mixed = keywords
+        .into_iter()
+        .filter(|(_, types)| types.each().len() > 1);
+    [
+        unions,
+        mixed
+            .map(|(node, types)| Argument::EachType(node, types))
+            .collect(),
+        branches,
+    ]
+    .concat()
 }

@@ -14,12 +14,32 @@ use crate::model::Schema;
 
 /// Keywords whose value is a schema or an array of schemas.
 const APPLICATORS: [&str; 15] = [
-    "additionalItems", "additionalProperties", "allOf", "anyOf", "contains", "else", "if", "items", "not", "oneOf", "prefixItems",
-    "propertyNames", "then", "unevaluatedItems", "unevaluatedProperties",
+    "additionalItems",
+    "additionalProperties",
+    "allOf",
+    "anyOf",
+    "contains",
+    "else",
+    "if",
+    "items",
+    "not",
+    "oneOf",
+    "prefixItems",
+    "propertyNames",
+    "then",
+    "unevaluatedItems",
+    "unevaluatedProperties",
 ];
 
 /// Keywords whose value maps names to schemas.
-const MAPS: [&str; 6] = ["$defs", "definitions", "dependencies", "dependentSchemas", "patternProperties", "properties"];
+const MAPS: [&str; 6] = [
+    "$defs",
+    "definitions",
+    "dependencies",
+    "dependentSchemas",
+    "patternProperties",
+    "properties",
+];
 
 const POINTER_ESCAPES: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'~');
 
@@ -60,21 +80,30 @@ impl Documents {
     pub(crate) fn parse(schema: &Schema) -> Result<Self, SchemaError> {
         let mut values = vec![Json::parse_schema(&schema.text)?.to_value()];
         for import in &schema.imports {
-            let json = Json::parse_schema(&import.text).map_err(|error| error.in_import(&import.name))?;
+            let json =
+                Json::parse_schema(&import.text).map_err(|error| error.in_import(&import.name))?;
             values.push(json.to_value());
         }
         let mut index = Index::default();
         let base = Url::parse("schema:///").expect("the URL is valid");
-        let names = [""].into_iter().chain(schema.imports.iter().map(|import| import.name.as_str()));
+        let names = [""]
+            .into_iter()
+            .chain(schema.imports.iter().map(|import| import.name.as_str()));
         for (document, (name, value)) in names.zip(&values).enumerate() {
-            let root = Place { document, pointer: String::new() };
+            let root = Place {
+                document,
+                pointer: String::new(),
+            };
             let resource = Rc::new(Resource {
                 url: without_fragment(&base, name).unwrap_or_else(|| base.clone()),
                 root: root.clone(),
                 draft: draft_of(value),
             });
             for key in [name.trim_end_matches('#'), resource.url.as_str()] {
-                index.resources.entry(key.to_owned()).or_insert_with(|| resource.clone());
+                index
+                    .resources
+                    .entry(key.to_owned())
+                    .or_insert_with(|| resource.clone());
             }
             index.visit(value, root, &resource);
         }
@@ -87,7 +116,12 @@ impl Documents {
             }
             targets.insert(target.url(), target);
         }
-        Ok(Self { values, draft, places: index.places, targets })
+        Ok(Self {
+            values,
+            draft,
+            places: index.places,
+            targets,
+        })
     }
 
     pub(super) fn target(&self, reference: &str) -> Option<&Value> {
@@ -102,25 +136,49 @@ impl Index {
             return;
         }
         let text = |keyword: &str| object.get(keyword).and_then(Value::as_str);
-        let id = text(if outer.draft == Draft::V4 { "id" } else { "$id" }).unwrap_or_default();
+        let id = text(if outer.draft == Draft::V4 {
+            "id"
+        } else {
+            "$id"
+        })
+        .unwrap_or_default();
         let (address, fragment) = id.split_once('#').unwrap_or((id, ""));
         let mut resource = outer.clone();
         if let Some(url) = without_fragment(&outer.url, address).filter(|_| !address.is_empty()) {
-            resource = Rc::new(Resource { url, root: place.clone(), draft: outer.draft });
-            self.resources.entry(resource.url.to_string()).or_insert_with(|| resource.clone());
+            resource = Rc::new(Resource {
+                url,
+                root: place.clone(),
+                draft: outer.draft,
+            });
+            self.resources
+                .entry(resource.url.to_string())
+                .or_insert_with(|| resource.clone());
         }
-        for anchor in [Some(fragment), text("$anchor"), text("$dynamicAnchor")].into_iter().flatten() {
-            self.anchors.entry((resource.root.clone(), anchor.to_owned())).or_insert_with(|| place.clone());
+        for anchor in [Some(fragment), text("$anchor"), text("$dynamicAnchor")]
+            .into_iter()
+            .flatten()
+        {
+            self.anchors
+                .entry((resource.root.clone(), anchor.to_owned()))
+                .or_insert_with(|| place.clone());
         }
         if let Some(reference) = text("$ref") {
-            self.unresolved.push((place.clone(), resource.clone(), reference.to_owned()));
+            self.unresolved
+                .push((place.clone(), resource.clone(), reference.to_owned()));
         }
         for (keyword, value) in object {
-            let (is_applicator, is_map) = (APPLICATORS.contains(&keyword.as_str()), MAPS.contains(&keyword.as_str()));
+            let (is_applicator, is_map) = (
+                APPLICATORS.contains(&keyword.as_str()),
+                MAPS.contains(&keyword.as_str()),
+            );
             match value {
                 Value::Array(schemas) if is_applicator => {
                     for (index, schema) in schemas.iter().enumerate() {
-                        self.visit(schema, place.child(keyword).child(&index.to_string()), &resource);
+                        self.visit(
+                            schema,
+                            place.child(keyword).child(&index.to_string()),
+                            &resource,
+                        );
                     }
                 }
                 Value::Object(schemas) if is_map => {
@@ -138,17 +196,22 @@ impl Index {
     fn resolve_all(&mut self, values: &[Value]) -> Result<Vec<(Place, Place)>, SchemaError> {
         let mut resolved = Vec::new();
         while let Some((place, resource, reference)) = self.unresolved.pop() {
-            let found = self.resolve(&resource, &reference).and_then(|(target, resource)| {
-                let value = target.find(values).filter(|value| value.is_object() || value.is_boolean())?;
-                Some((value, target, resource))
-            });
+            let found = self
+                .resolve(&resource, &reference)
+                .and_then(|(target, resource)| {
+                    let value = target
+                        .find(values)
+                        .filter(|value| value.is_object() || value.is_boolean())?;
+                    Some((value, target, resource))
+                });
             match found {
                 Some((value, target, resource)) => {
                     // The target can be under a keyword that holds no schemas by itself.
                     self.visit(value, target.clone(), &resource);
                     resolved.push((place, target));
                 }
-                None if Draft::from_url(reference.split('#').next().unwrap_or_default()).is_some() => {}
+                None if Draft::from_url(reference.split('#').next().unwrap_or_default())
+                    .is_some() => {}
                 None => {
                     return Err(SchemaError::invalid(format!(
                         "the $ref \"{reference}\" at #{} is neither in the schema nor in its references; URLs and files are never opened",
@@ -165,7 +228,8 @@ impl Index {
         let resource = if address.is_empty() {
             from
         } else {
-            let by_url = without_fragment(&from.url, address).and_then(|url| self.resources.get(url.as_str()));
+            let by_url = without_fragment(&from.url, address)
+                .and_then(|url| self.resources.get(url.as_str()));
             by_url.or_else(|| self.resources.get(address))?
         };
         let fragment = percent_decode_str(fragment).decode_utf8().ok()?;
@@ -175,7 +239,9 @@ impl Index {
                 pointer: format!("{}{fragment}", resource.root.pointer),
             }
         } else {
-            self.anchors.get(&(resource.root.clone(), fragment.into_owned()))?.clone()
+            self.anchors
+                .get(&(resource.root.clone(), fragment.into_owned()))?
+                .clone()
         };
         Some((target, resource.clone()))
     }
@@ -187,13 +253,21 @@ impl Place {
     }
 
     fn url(&self) -> String {
-        format!("{}#{}", Self::document_url(self.document), utf8_percent_encode(&self.pointer, POINTER_ESCAPES))
+        format!(
+            "{}#{}",
+            Self::document_url(self.document),
+            utf8_percent_encode(&self.pointer, POINTER_ESCAPES)
+        )
     }
 
     fn child(&self, name: &str) -> Self {
         Self {
             document: self.document,
-            pointer: format!("{}/{}", self.pointer, name.replace('~', "~0").replace('/', "~1")),
+            pointer: format!(
+                "{}/{}",
+                self.pointer,
+                name.replace('~', "~0").replace('/', "~1")
+            ),
         }
     }
 
@@ -214,5 +288,8 @@ fn without_fragment(base: &Url, address: &str) -> Option<Url> {
 
 /// Draft 7 if `$schema` is missing or unknown.
 pub(super) fn draft_of(schema: &Value) -> Draft {
-    schema["$schema"].as_str().and_then(Draft::from_url).unwrap_or(Draft::V7)
+    schema["$schema"]
+        .as_str()
+        .and_then(Draft::from_url)
+        .unwrap_or(Draft::V7)
 }

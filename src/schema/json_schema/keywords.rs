@@ -13,20 +13,84 @@ use crate::model::Policy;
 
 /// A keyword that limits a count, the type that it applies to, and the rules for adding and for tightening it.
 const COUNTS: [(&str, Types, &str, &str); 8] = [
-    ("maxLength", Types::STRING, "MAX_LENGTH_ADDED", "MAX_LENGTH_DECREASED"),
-    ("minLength", Types::STRING, "MIN_LENGTH_ADDED", "MIN_LENGTH_INCREASED"),
-    ("maxItems", Types::ARRAY, "MAX_ITEMS_ADDED", "MAX_ITEMS_DECREASED"),
-    ("minItems", Types::ARRAY, "MIN_ITEMS_ADDED", "MIN_ITEMS_INCREASED"),
-    ("maxContains", Types::ARRAY, "MAX_CONTAINS_ADDED", "MAX_CONTAINS_DECREASED"),
-    ("minContains", Types::ARRAY, "MIN_CONTAINS_ADDED", "MIN_CONTAINS_INCREASED"),
-    ("maxProperties", Types::OBJECT, "MAX_PROPERTIES_ADDED", "MAX_PROPERTIES_DECREASED"),
-    ("minProperties", Types::OBJECT, "MIN_PROPERTIES_ADDED", "MIN_PROPERTIES_INCREASED"),
+    (
+        "maxLength",
+        Types::STRING,
+        "MAX_LENGTH_ADDED",
+        "MAX_LENGTH_DECREASED",
+    ),
+    (
+        "minLength",
+        Types::STRING,
+        "MIN_LENGTH_ADDED",
+        "MIN_LENGTH_INCREASED",
+    ),
+    (
+        "maxItems",
+        Types::ARRAY,
+        "MAX_ITEMS_ADDED",
+        "MAX_ITEMS_DECREASED",
+    ),
+    (
+        "minItems",
+        Types::ARRAY,
+        "MIN_ITEMS_ADDED",
+        "MIN_ITEMS_INCREASED",
+    ),
+    (
+        "maxContains",
+        Types::ARRAY,
+        "MAX_CONTAINS_ADDED",
+        "MAX_CONTAINS_DECREASED",
+    ),
+    (
+        "minContains",
+        Types::ARRAY,
+        "MIN_CONTAINS_ADDED",
+        "MIN_CONTAINS_INCREASED",
+    ),
+    (
+        "maxProperties",
+        Types::OBJECT,
+        "MAX_PROPERTIES_ADDED",
+        "MAX_PROPERTIES_DECREASED",
+    ),
+    (
+        "minProperties",
+        Types::OBJECT,
+        "MIN_PROPERTIES_ADDED",
+        "MIN_PROPERTIES_INCREASED",
+    ),
 ];
 
 const OTHER_CONSTRAINTS: [&str; 28] = [
-    "$dynamicRef", "$recursiveRef", "additionalItems", "additionalProperties", "const", "contains", "dependencies", "dependentRequired",
-    "dependentSchemas", "enum", "exclusiveMaximum", "exclusiveMinimum", "if", "items", "maximum", "minimum", "multipleOf", "not", "pattern",
-    "patternProperties", "prefixItems", "properties", "propertyNames", "required", "type", "unevaluatedItems", "unevaluatedProperties",
+    "$dynamicRef",
+    "$recursiveRef",
+    "additionalItems",
+    "additionalProperties",
+    "const",
+    "contains",
+    "dependencies",
+    "dependentRequired",
+    "dependentSchemas",
+    "enum",
+    "exclusiveMaximum",
+    "exclusiveMinimum",
+    "if",
+    "items",
+    "maximum",
+    "minimum",
+    "multipleOf",
+    "not",
+    "pattern",
+    "patternProperties",
+    "prefixItems",
+    "properties",
+    "propertyNames",
+    "required",
+    "type",
+    "unevaluatedItems",
+    "unevaluatedProperties",
     "uniqueItems",
 ];
 
@@ -67,10 +131,17 @@ impl Comparison<'_> {
     pub(super) fn keywords(&mut self, reader: Node<'_>, writer: Node<'_>, types: Types) -> Checked {
         let accepted = Types::declared(reader);
         if !accepted.contains(types) {
-            let rule = if accepted.overlaps(types) { "TYPE_NARROWED" } else { "TYPE_CHANGED" };
+            let rule = if accepted.overlaps(types) {
+                "TYPE_NARROWED"
+            } else {
+                "TYPE_CHANGED"
+            };
             let explanation = format!(
                 "{} allows {}, but {} allows {}",
-                self.findings.reader, accepted.describe(), self.findings.writer, types.describe()
+                self.findings.reader,
+                accepted.describe(),
+                self.findings.writer,
+                types.describe()
             );
             self.findings.report(rule, explanation);
             return Ok(());
@@ -78,7 +149,12 @@ impl Comparison<'_> {
         self.allowed_values(reader, writer, types);
         self.counts(reader, writer, types);
         if types.overlaps(Types::STRING) {
-            self.unchanged("pattern", reader, writer, ["PATTERN_ADDED", "PATTERN_CHANGED"]);
+            self.unchanged(
+                "pattern",
+                reader,
+                writer,
+                ["PATTERN_ADDED", "PATTERN_CHANGED"],
+            );
         }
         if types.overlaps(Types::NUMBER) {
             self.numbers(reader, writer, types);
@@ -92,51 +168,104 @@ impl Comparison<'_> {
             self.dependencies(reader, writer)?;
         }
         let unresolved = reader.target().is_none().then_some("$ref");
-        for keyword in ["$dynamicRef", "$recursiveRef"].into_iter().chain(unresolved) {
-            self.unchanged(keyword, reader, writer, ["REFERENCE_ADDED", "REFERENCE_CHANGED"]);
+        for keyword in ["$dynamicRef", "$recursiveRef"]
+            .into_iter()
+            .chain(unresolved)
+        {
+            self.unchanged(
+                keyword,
+                reader,
+                writer,
+                ["REFERENCE_ADDED", "REFERENCE_CHANGED"],
+            );
         }
         self.logic(reader, writer)
     }
 
     /// Reports that the reader's value of `keyword` is too strict.
-    fn report_keyword(&mut self, keyword: &str, reader: Node<'_>, writer: Node<'_>, [added, changed]: [&'static str; 2]) {
+    fn report_keyword(
+        &mut self,
+        keyword: &str,
+        reader: Node<'_>,
+        writer: Node<'_>,
+        [added, changed]: [&'static str; 2],
+    ) {
         let (reader_schema, writer_schema) = (self.findings.reader, self.findings.writer);
         let to = &reader.value[keyword];
         match writer.value.get(keyword) {
-            None => self.findings.report(added, format!("{keyword} is {to} in {reader_schema}, and missing in {writer_schema}")),
-            Some(from) => self.findings.report(changed, format!("{keyword} is {to} in {reader_schema}, but {from} in {writer_schema}")),
+            None => self.findings.report(
+                added,
+                format!("{keyword} is {to} in {reader_schema}, and missing in {writer_schema}"),
+            ),
+            Some(from) => self.findings.report(
+                changed,
+                format!("{keyword} is {to} in {reader_schema}, but {from} in {writer_schema}"),
+            ),
         }
     }
 
-    fn unchanged(&mut self, keyword: &str, reader: Node<'_>, writer: Node<'_>, rules: [&'static str; 2]) {
-        if reader.value.get(keyword).is_some_and(|value| *value != writer.value[keyword]) {
+    fn unchanged(
+        &mut self,
+        keyword: &str,
+        reader: Node<'_>,
+        writer: Node<'_>,
+        rules: [&'static str; 2],
+    ) {
+        if reader
+            .value
+            .get(keyword)
+            .is_some_and(|value| *value != writer.value[keyword])
+        {
             self.report_keyword(keyword, reader, writer, rules);
         }
     }
 
     fn allowed_values(&mut self, reader: Node<'_>, writer: Node<'_>, types: Types) {
-        let Some(accepted) = reader.allowed_values() else { return };
+        let Some(accepted) = reader.allowed_values() else {
+            return;
+        };
         let Some(written) = writer.allowed_values() else {
-            let keyword = if reader.get("const").is_some() { "const" } else { "enum" };
+            let keyword = if reader.get("const").is_some() {
+                "const"
+            } else {
+                "enum"
+            };
             return self.report_keyword(keyword, reader, writer, ["ENUM_ADDED"; 2]);
         };
         // 1 and 1.0 are the same value.
         let spelling = |value: &Value| value.to_string().trim_end_matches(".0").to_owned();
         let accepted: HashSet<String> = accepted.iter().map(spelling).collect();
-        let written = written.iter().filter(|value| types.overlaps(Types::of_value(value)));
-        let missing: Vec<String> = written.map(spelling).filter(|value| !accepted.contains(value)).collect();
+        let written = written
+            .iter()
+            .filter(|value| types.overlaps(Types::of_value(value)));
+        let missing: Vec<String> = written
+            .map(spelling)
+            .filter(|value| !accepted.contains(value))
+            .collect();
         if !missing.is_empty() {
-            let explanation = format!("{} lacks these values of {}: {}", self.findings.reader, self.findings.writer, missing.join(", "));
+            let explanation = format!(
+                "{} lacks these values of {}: {}",
+                self.findings.reader,
+                self.findings.writer,
+                missing.join(", ")
+            );
             self.findings.report("ENUM_ARRAY_NARROWED", explanation);
         }
     }
 
     fn counts(&mut self, reader: Node<'_>, writer: Node<'_>, types: Types) {
         for (keyword, of, added, tightened) in COUNTS {
-            let (Some(to), from) = (reader.value[keyword].as_f64(), writer.value[keyword].as_f64()) else {
+            let (Some(to), from) = (
+                reader.value[keyword].as_f64(),
+                writer.value[keyword].as_f64(),
+            ) else {
                 continue;
             };
-            let is_looser = if keyword.starts_with("max") { to >= from.unwrap_or(f64::INFINITY) } else { to <= from.unwrap_or(0.0) };
+            let is_looser = if keyword.starts_with("max") {
+                to >= from.unwrap_or(f64::INFINITY)
+            } else {
+                to <= from.unwrap_or(0.0)
+            };
             if types.overlaps(of) && !is_looser {
                 self.report_keyword(keyword, reader, writer, [added, tightened]);
             }
@@ -145,15 +274,37 @@ impl Comparison<'_> {
 
     fn numbers(&mut self, reader: Node<'_>, writer: Node<'_>, types: Types) {
         for (keywords, sign, rules) in [
-            (["maximum", "exclusiveMaximum"], 1.0, ["MAXIMUM_ADDED", "MAXIMUM_DECREASED"]),
-            (["minimum", "exclusiveMinimum"], -1.0, ["MINIMUM_ADDED", "MINIMUM_INCREASED"]),
+            (
+                ["maximum", "exclusiveMaximum"],
+                1.0,
+                ["MAXIMUM_ADDED", "MAXIMUM_DECREASED"],
+            ),
+            (
+                ["minimum", "exclusiveMinimum"],
+                -1.0,
+                ["MINIMUM_ADDED", "MINIMUM_INCREASED"],
+            ),
         ] {
-            let Some(to) = Bound::of(reader, keywords, sign) else { continue };
+            let Some(to) = Bound::of(reader, keywords, sign) else {
+                continue;
+            };
             let (reader_schema, writer_schema) = (self.findings.reader, self.findings.writer);
             match Bound::of(writer, keywords, sign) {
-                None => self.findings.report(rules[0], format!("{reader_schema} has {}, and {writer_schema} has no such bound", to.text)),
+                None => self.findings.report(
+                    rules[0],
+                    format!(
+                        "{reader_schema} has {}, and {writer_schema} has no such bound",
+                        to.text
+                    ),
+                ),
                 Some(from) if to.reach < from.reach => {
-                    self.findings.report(rules[1], format!("{reader_schema} has {}, but {writer_schema} has {}", to.text, from.text));
+                    self.findings.report(
+                        rules[1],
+                        format!(
+                            "{reader_schema} has {}, but {writer_schema} has {}",
+                            to.text, from.text
+                        ),
+                    );
                 }
                 Some(_) => {}
             }
@@ -161,9 +312,21 @@ impl Comparison<'_> {
         if let Some(divisor) = reader.value["multipleOf"].as_f64() {
             let implied = (!types.contains(Types::NUMBER)).then_some(1.0);
             // The tolerance allows for decimal fractions, such as 0.3 / 0.1.
-            let is_multiple = |step: f64| ((step / divisor).round() * divisor - step).abs() <= step * 4.0 * f64::EPSILON;
-            if !writer.value["multipleOf"].as_f64().into_iter().chain(implied).any(is_multiple) {
-                self.report_keyword("multipleOf", reader, writer, ["MULTIPLE_OF_ADDED", "MULTIPLE_OF_CHANGED"]);
+            let is_multiple = |step: f64| {
+                ((step / divisor).round() * divisor - step).abs() <= step * 4.0 * f64::EPSILON
+            };
+            if !writer.value["multipleOf"]
+                .as_f64()
+                .into_iter()
+                .chain(implied)
+                .any(is_multiple)
+            {
+                self.report_keyword(
+                    "multipleOf",
+                    reader,
+                    writer,
+                    ["MULTIPLE_OF_ADDED", "MULTIPLE_OF_CHANGED"],
+                );
             }
         }
     }
@@ -172,59 +335,138 @@ impl Comparison<'_> {
         if reader.value["uniqueItems"] == true {
             self.unchanged("uniqueItems", reader, writer, ["UNIQUE_ITEMS_ADDED"; 2]);
         }
-        let ((reader_tuple, reader_rest), (writer_tuple, writer_rest)) = (tuple(reader), tuple(writer));
+        let ((reader_tuple, reader_rest), (writer_tuple, writer_rest)) =
+            (tuple(reader), tuple(writer));
         for index in 0..reader_tuple.len().max(writer_tuple.len()) {
-            let (read, written) = (Applying::at(&reader_tuple, index, reader_rest), Applying::at(&writer_tuple, index, writer_rest));
+            let (read, written) = (
+                Applying::at(&reader_tuple, index, reader_rest),
+                Applying::at(&writer_tuple, index, writer_rest),
+            );
             self.member(&format!("/items/{index}"), &ITEM, &read, &written)?;
         }
-        let segment = if reader_tuple.is_empty() { "/items" } else { "/additionalItems" };
-        self.remainder(segment, "ADDITIONAL_ITEMS_REMOVED", reader_rest, writer_rest)?;
+        let segment = if reader_tuple.is_empty() {
+            "/items"
+        } else {
+            "/additionalItems"
+        };
+        self.remainder(
+            segment,
+            "ADDITIONAL_ITEMS_REMOVED",
+            reader_rest,
+            writer_rest,
+        )?;
         match (reader.get("contains"), writer.get("contains")) {
             (Some(reader), Some(writer)) => self.schemas("/contains", &[reader], &[writer])?,
-            (Some(_), None) => self.report_keyword("contains", reader, writer, ["CONTAINS_ADDED"; 2]),
+            (Some(_), None) => {
+                self.report_keyword("contains", reader, writer, ["CONTAINS_ADDED"; 2])
+            }
             (None, _) => {}
         }
         Ok(())
     }
 
     fn properties(&mut self, reader: Node<'_>, writer: Node<'_>) -> Checked {
-        let names = |keyword| BTreeSet::from_iter([reader.entries(keyword), writer.entries(keyword)].concat().into_iter().map(|(name, _)| name));
+        let names = |keyword| {
+            BTreeSet::from_iter(
+                [reader.entries(keyword), writer.entries(keyword)]
+                    .concat()
+                    .into_iter()
+                    .map(|(name, _)| name),
+            )
+        };
         for name in names("properties") {
             let (read, written) = (self.applying(reader, name), self.applying(writer, name));
             self.member(&format!("/properties/{name}"), &PROPERTY, &read, &written)?;
         }
         for pattern in names("patternProperties") {
-            let (read, written) = (Applying::to_pattern(reader, pattern), Applying::to_pattern(writer, pattern));
-            self.member(&format!("/patternProperties/{pattern}"), &PROPERTY, &read, &written)?;
+            let (read, written) = (
+                Applying::to_pattern(reader, pattern),
+                Applying::to_pattern(writer, pattern),
+            );
+            self.member(
+                &format!("/patternProperties/{pattern}"),
+                &PROPERTY,
+                &read,
+                &written,
+            )?;
         }
-        let (read, written) = (reader.schema(&UNDECLARED_PROPERTIES), writer.schema(&UNDECLARED_PROPERTIES));
-        self.remainder("/additionalProperties", "ADDITIONAL_PROPERTIES_REMOVED", read, written)?;
-        self.schemas("/propertyNames", &[reader.schema(&["propertyNames"])], &[writer.schema(&["propertyNames"])])
+        let (read, written) = (
+            reader.schema(&UNDECLARED_PROPERTIES),
+            writer.schema(&UNDECLARED_PROPERTIES),
+        );
+        self.remainder(
+            "/additionalProperties",
+            "ADDITIONAL_PROPERTIES_REMOVED",
+            read,
+            written,
+        )?;
+        self.schemas(
+            "/propertyNames",
+            &[reader.schema(&["propertyNames"])],
+            &[writer.schema(&["propertyNames"])],
+        )
     }
 
     fn applying<'a>(&mut self, object: Node<'a>, name: &str) -> Applying<'a> {
-        let declared = object.get("properties").and_then(|properties| properties.get(name));
+        let declared = object
+            .get("properties")
+            .and_then(|properties| properties.get(name));
         let mut schemas = Vec::from_iter(declared);
         for (pattern, schema) in object.entries("patternProperties") {
-            let regex = self.patterns.entry(pattern.to_owned()).or_insert_with(|| Regex::new(pattern).ok());
-            schemas.extend(regex.as_ref().is_some_and(|regex| regex.is_match(name)).then_some(schema));
+            let regex = self
+                .patterns
+                .entry(pattern.to_owned())
+                .or_insert_with(|| Regex::new(pattern).ok());
+            schemas.extend(
+                regex
+                    .as_ref()
+                    .is_some_and(|regex| regex.is_match(name))
+                    .then_some(schema),
+            );
         }
         if schemas.is_empty() {
             schemas.push(object.schema(&UNDECLARED_PROPERTIES));
         }
-        Applying { schemas, is_declared: declared.is_some() }
+        Applying {
+            schemas,
+            is_declared: declared.is_some(),
+        }
     }
 
-    fn member(&mut self, segment: &str, member: &Member, reader: &Applying<'_>, writer: &Applying<'_>) -> Checked {
+    fn member(
+        &mut self,
+        segment: &str,
+        member: &Member,
+        reader: &Applying<'_>,
+        writer: &Applying<'_>,
+    ) -> Checked {
         if self.findings.is_full() {
             return Ok(());
         }
-        let (reader_schema, writer_schema, noun) = (self.findings.reader, self.findings.writer, member.noun);
-        let is_open = |schema: &Node<'_>| *schema.value == true || schema.value.as_object().is_some_and(|keywords| keywords.is_empty());
+        let (reader_schema, writer_schema, noun) =
+            (self.findings.reader, self.findings.writer, member.noun);
+        let is_open = |schema: &Node<'_>| {
+            *schema.value == true
+                || schema
+                    .value
+                    .as_object()
+                    .is_some_and(|keywords| keywords.is_empty())
+        };
         let (rule, explanation) = if !writer.is_declared && writer.schemas.iter().all(is_open) {
-            (member.added_to_open, format!("{reader_schema} restricts this {noun}, but {writer_schema} allows any value for an undeclared {noun}"))
-        } else if !reader.is_declared && reader.schemas.iter().any(|schema| *schema.value == false) {
-            (member.removed_from_closed, format!("{writer_schema} has this {noun}, but {reader_schema} allows no undeclared {noun}"))
+            (
+                member.added_to_open,
+                format!(
+                    "{reader_schema} restricts this {noun}, but {writer_schema} allows any value for an undeclared {noun}"
+                ),
+            )
+        } else if !reader.is_declared && reader.schemas.iter().any(|schema| *schema.value == false)
+        {
+            (
+                member.removed_from_closed,
+                format!(
+                    "{writer_schema} has this {noun}, but {reader_schema} allows no undeclared {noun}"
+                ),
+            )
         } else {
             return self.schemas(segment, &reader.schemas, &writer.schemas);
         };
@@ -235,9 +477,18 @@ impl Comparison<'_> {
     }
 
     /// The schemas of the properties or items that neither side declares.
-    fn remainder(&mut self, segment: &str, closed_rule: &'static str, reader: Node<'_>, writer: Node<'_>) -> Checked {
+    fn remainder(
+        &mut self,
+        segment: &str,
+        closed_rule: &'static str,
+        reader: Node<'_>,
+        writer: Node<'_>,
+    ) -> Checked {
         if *reader.value == false && !self.accepts(&[reader], &[writer])? {
-            let explanation = format!("{} allows only what it declares, but {} allows more", self.findings.reader, self.findings.writer);
+            let explanation = format!(
+                "{} allows only what it declares, but {} allows more",
+                self.findings.reader, self.findings.writer
+            );
             self.findings.report_at(segment, closed_rule, explanation);
             return Ok(());
         }
@@ -247,11 +498,21 @@ impl Comparison<'_> {
     fn required(&mut self, reader: Node<'_>, writer: Node<'_>) {
         let written = strings(&writer.value["required"]);
         for name in strings(&reader.value["required"]).difference(&written) {
-            let property = reader.get("properties").and_then(|properties| properties.get(name));
-            let mut definitions = std::iter::successors(property, |schema| schema.target()).take(limits::REFERENCE_DEPTH.max);
+            let property = reader
+                .get("properties")
+                .and_then(|properties| properties.get(name));
+            let mut definitions = std::iter::successors(property, |schema| schema.target())
+                .take(limits::REFERENCE_DEPTH.max);
             if !definitions.any(|schema| schema.get("default").is_some()) {
-                let explanation = format!("the property is required without a default in {}, but not in {}", self.findings.reader, self.findings.writer);
-                self.findings.report_at(&format!("/properties/{name}"), "REQUIRED_ATTRIBUTE_ADDED", explanation);
+                let explanation = format!(
+                    "the property is required without a default in {}, but not in {}",
+                    self.findings.reader, self.findings.writer
+                );
+                self.findings.report_at(
+                    &format!("/properties/{name}"),
+                    "REQUIRED_ATTRIBUTE_ADDED",
+                    explanation,
+                );
             }
         }
     }
@@ -261,18 +522,30 @@ impl Comparison<'_> {
         for keyword in KEYWORDS {
             for (name, dependency) in reader.entries(keyword) {
                 let segment = format!("/{keyword}/{name}");
-                let written = KEYWORDS.iter().filter_map(|keyword| writer.get(keyword)?.get(name));
-                let (lists, schemas): (Vec<_>, Vec<_>) = written.partition(|written| written.value.is_array());
+                let written = KEYWORDS
+                    .iter()
+                    .filter_map(|keyword| writer.get(keyword)?.get(name));
+                let (lists, schemas): (Vec<_>, Vec<_>) =
+                    written.partition(|written| written.value.is_array());
                 if !dependency.value.is_array() {
                     self.schemas(&segment, &[dependency], &schemas)?;
                     continue;
                 }
                 let mut present = strings(&writer.value["required"]);
                 present.extend(lists.iter().flat_map(|list| strings(list.value)));
-                let added: Vec<&str> = strings(dependency.value).difference(&present).copied().collect();
+                let added: Vec<&str> = strings(dependency.value)
+                    .difference(&present)
+                    .copied()
+                    .collect();
                 if !added.is_empty() {
-                    let explanation = format!("{name} needs {} in {}, but not in {}", added.join(", "), self.findings.reader, self.findings.writer);
-                    self.findings.report_at(&segment, "DEPENDENCY_ARRAY_EXTENDED", explanation);
+                    let explanation = format!(
+                        "{name} needs {} in {}, but not in {}",
+                        added.join(", "),
+                        self.findings.reader,
+                        self.findings.writer
+                    );
+                    self.findings
+                        .report_at(&segment, "DEPENDENCY_ARRAY_EXTENDED", explanation);
                 }
             }
         }
@@ -288,20 +561,36 @@ impl Comparison<'_> {
                 None => false,
             };
             if !is_narrower {
-                self.findings.report_at("/not", "NOT_TYPE_EXTENDED", format!("{reader_schema} excludes values that {writer_schema} does not"));
+                self.findings.report_at(
+                    "/not",
+                    "NOT_TYPE_EXTENDED",
+                    format!("{reader_schema} excludes values that {writer_schema} does not"),
+                );
             }
         }
-        let Some(test) = reader.get("if") else { return Ok(()) };
+        let Some(test) = reader.get("if") else {
+            return Ok(());
+        };
         let is_same_test = match writer.get("if") {
-            Some(written) => self.accepts(&[test], &[written])? && self.accepts(&[written], &[test])?,
+            Some(written) => {
+                self.accepts(&[test], &[written])? && self.accepts(&[written], &[test])?
+            }
             None => false,
         };
         for keyword in ["then", "else"] {
             let branch = [reader.schema(&[keyword])];
             if is_same_test {
-                self.schemas(&format!("/{keyword}"), &branch, &[writer.schema(&[keyword])])?;
+                self.schemas(
+                    &format!("/{keyword}"),
+                    &branch,
+                    &[writer.schema(&[keyword])],
+                )?;
             } else if !self.accepts(&branch, &[])? {
-                self.findings.report_at("/if", "CONDITION_CHANGED", format!("{reader_schema} has a condition that {writer_schema} lacks"));
+                self.findings.report_at(
+                    "/if",
+                    "CONDITION_CHANGED",
+                    format!("{reader_schema} has a condition that {writer_schema} lacks"),
+                );
             }
         }
         Ok(())
@@ -318,7 +607,9 @@ impl<'a> Applying<'a> {
 
     /// Different patterns are assumed to match different names.
     fn to_pattern(object: Node<'a>, pattern: &str) -> Self {
-        let declared = object.get("patternProperties").and_then(|patterns| patterns.get(pattern));
+        let declared = object
+            .get("patternProperties")
+            .and_then(|patterns| patterns.get(pattern));
         Self {
             schemas: vec![declared.unwrap_or(object.schema(&UNDECLARED_PROPERTIES))],
             is_declared: declared.is_some(),
@@ -339,13 +630,22 @@ impl Bound {
         let bound = |keyword: &str, is_inclusive: bool| {
             let number = schema.value[keyword].as_number()?;
             let float = number.as_f64()?;
-            let exact = number.as_i128().unwrap_or(float as i128).saturating_mul(sign as i128);
+            let exact = number
+                .as_i128()
+                .unwrap_or(float as i128)
+                .saturating_mul(sign as i128);
             Some(Self {
                 reach: (float * sign, exact, is_inclusive),
-                text: format!("{} {number}", if is_inclusive { inclusive } else { exclusive }),
+                text: format!(
+                    "{} {number}",
+                    if is_inclusive { inclusive } else { exclusive }
+                ),
             })
         };
-        match (bound(inclusive, schema.value[exclusive] != true), bound(exclusive, false)) {
+        match (
+            bound(inclusive, schema.value[exclusive] != true),
+            bound(exclusive, false),
+        ) {
             (Some(one), Some(other)) => Some(if one.reach < other.reach { one } else { other }),
             (one, other) => one.or(other),
         }
@@ -355,11 +655,24 @@ impl Bound {
 /// The schemas of an array's first items, and the schema of all further items.
 fn tuple(array: Node<'_>) -> (Vec<Node<'_>>, Node<'_>) {
     match array.get("items").filter(|items| items.value.is_array()) {
-        Some(items) => (items.items(), array.schema(&["additionalItems", "unevaluatedItems"])),
-        None => (array.get("prefixItems").map(Node::items).unwrap_or_default(), array.schema(&["items", "unevaluatedItems"])),
+        Some(items) => (
+            items.items(),
+            array.schema(&["additionalItems", "unevaluatedItems"]),
+        ),
+        None => (
+            array
+                .get("prefixItems")
+                .map(Node::items)
+                .unwrap_or_default(),
+            array.schema(&["items", "unevaluatedItems"]),
+        ),
     }
 }
 
 fn strings(list: &Value) -> BTreeSet<&str> {
-    list.as_array().into_iter().flatten().filter_map(Value::as_str).collect()
+    list.as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(Value::as_str)
+        .collect()
 }

@@ -25,7 +25,10 @@ pub(super) enum Condition<'a> {
     /// The schema's own keywords, for values of these types. `false` has no types.
     Keywords(Node<'a>, Types),
     /// The array of an `anyOf` or a `oneOf`.
-    Union { branches: Node<'a>, is_exclusive: bool },
+    Union {
+        branches: Node<'a>,
+        is_exclusive: bool,
+    },
 }
 
 /// A set of JSON types. A `number` is an integer or a fraction.
@@ -34,7 +37,10 @@ pub(super) struct Types(u8);
 
 impl<'a> Node<'a> {
     pub(super) fn root(documents: &'a Documents) -> Self {
-        Self { value: &documents.values[0], documents }
+        Self {
+            value: &documents.values[0],
+            documents,
+        }
     }
 
     fn with(self, value: &'a Value) -> Self {
@@ -53,17 +59,26 @@ impl<'a> Node<'a> {
     /// The schema under the first of these keywords that has one, or `true`.
     pub(super) fn schema(self, keywords: &[&str]) -> Self {
         let mut found = keywords.iter().filter_map(|keyword| self.get(keyword));
-        found.find(|node| !node.value.is_array()).unwrap_or(self.anything())
+        found
+            .find(|node| !node.value.is_array())
+            .unwrap_or(self.anything())
     }
 
     pub(super) fn items(self) -> Vec<Self> {
-        self.value.as_array().into_iter().flatten().map(|item| self.with(item)).collect()
+        self.value
+            .as_array()
+            .into_iter()
+            .flatten()
+            .map(|item| self.with(item))
+            .collect()
     }
 
     /// The entries of the object under `keyword`.
     pub(super) fn entries(self, keyword: &str) -> Vec<(&'a str, Self)> {
         let entries = self.value[keyword].as_object().into_iter().flatten();
-        entries.map(|(name, value)| (name.as_str(), self.with(value))).collect()
+        entries
+            .map(|(name, value)| (name.as_str(), self.with(value)))
+            .collect()
     }
 
     pub(super) fn target(self) -> Option<Self> {
@@ -82,7 +97,10 @@ impl<'a> Node<'a> {
 }
 
 /// The conditions of all `schemas` together. An empty list accepts everything.
-pub(super) fn conditions<'a>(schemas: &[Node<'a>], findings: &mut Findings) -> Result<Vec<Condition<'a>>, SchemaError> {
+pub(super) fn conditions<'a>(
+    schemas: &[Node<'a>],
+    findings: &mut Findings,
+) -> Result<Vec<Condition<'a>>, SchemaError> {
     let (mut conditions, mut seen) = (Vec::new(), HashSet::new());
     let mut stack: Vec<Node<'a>> = schemas.iter().rev().copied().collect();
     while let Some(node) = stack.pop() {
@@ -98,7 +116,8 @@ pub(super) fn conditions<'a>(schemas: &[Node<'a>], findings: &mut Findings) -> R
         }
         let has_constraint = match node.value {
             Value::Object(keywords) => {
-                keywords.keys().any(|keyword| is_constraint(keyword)) || (target.is_none() && keywords.contains_key("$ref"))
+                keywords.keys().any(|keyword| is_constraint(keyword))
+                    || (target.is_none() && keywords.contains_key("$ref"))
             }
             other => *other == false,
         };
@@ -106,9 +125,18 @@ pub(super) fn conditions<'a>(schemas: &[Node<'a>], findings: &mut Findings) -> R
             conditions.push(Condition::Keywords(node, Types::of_schema(node)));
         }
         for (keyword, is_exclusive) in [("anyOf", false), ("oneOf", true)] {
-            conditions.extend(node.get(keyword).map(|branches| Condition::Union { branches, is_exclusive }));
+            conditions.extend(node.get(keyword).map(|branches| Condition::Union {
+                branches,
+                is_exclusive,
+            }));
         }
-        stack.extend(node.get("allOf").map(Node::items).unwrap_or_default().into_iter().rev());
+        stack.extend(
+            node.get("allOf")
+                .map(Node::items)
+                .unwrap_or_default()
+                .into_iter()
+                .rev(),
+        );
     }
     Ok(conditions)
 }
@@ -139,7 +167,9 @@ impl Types {
 
     fn of_schema(schema: Node<'_>) -> Self {
         let declared = Self::declared(schema);
-        let listed = schema.allowed_values().map(|values| Self::union(values.iter().map(Self::of_value)));
+        let listed = schema
+            .allowed_values()
+            .map(|values| Self::union(values.iter().map(Self::of_value)));
         declared.and(listed.unwrap_or(Self::ALL))
     }
 
@@ -148,7 +178,9 @@ impl Types {
         match &schema.value["type"] {
             _ if *schema.value == false => Self::NONE,
             Value::String(name) => Self::named(name),
-            Value::Array(names) => Self::union(names.iter().filter_map(Value::as_str).map(Self::named)),
+            Value::Array(names) => {
+                Self::union(names.iter().filter_map(Value::as_str).map(Self::named))
+            }
             _ => Self::ALL,
         }
     }
@@ -157,7 +189,11 @@ impl Types {
         Self::named(match value {
             Value::Null => "null",
             Value::Bool(_) => "boolean",
-            Value::Number(number) if number.as_f64().is_some_and(|number| number.fract() == 0.0) => "integer",
+            Value::Number(number)
+                if number.as_f64().is_some_and(|number| number.fract() == 0.0) =>
+            {
+                "integer"
+            }
             Value::Number(_) => "number",
             Value::String(_) => "string",
             Value::Array(_) => "array",
@@ -183,8 +219,13 @@ impl Types {
 
     /// Each type with its name. Integers are listed only without `number`.
     pub(super) fn each(self) -> Vec<(&'static str, Self)> {
-        let is_listed = |types: Self| self.contains(types) && !(types == Self::INTEGER && self.contains(Self::NUMBER));
-        Self::NAMES.into_iter().filter(|(_, types)| is_listed(*types)).collect()
+        let is_listed = |types: Self| {
+            self.contains(types) && !(types == Self::INTEGER && self.contains(Self::NUMBER))
+        };
+        Self::NAMES
+            .into_iter()
+            .filter(|(_, types)| is_listed(*types))
+            .collect()
     }
 
     pub(super) fn describe(self) -> String {

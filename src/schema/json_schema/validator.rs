@@ -13,8 +13,14 @@ const METASCHEMAS: [(Draft, &str); 5] = [
     (Draft::V4, "http://json-schema.org/draft-04/schema"),
     (Draft::V6, "http://json-schema.org/draft-06/schema"),
     (Draft::V7, "http://json-schema.org/draft-07/schema"),
-    (Draft::V2019_09, "https://json-schema.org/draft/2019-09/schema"),
-    (Draft::V2020_12, "https://json-schema.org/draft/2020-12/schema"),
+    (
+        Draft::V2019_09,
+        "https://json-schema.org/draft/2019-09/schema",
+    ),
+    (
+        Draft::V2020_12,
+        "https://json-schema.org/draft/2020-12/schema",
+    ),
 ];
 
 /// An error names this many violations.
@@ -36,11 +42,18 @@ impl UrlLoader for NoLoader {
 
 /// Does not compile the schema, because `boon` needs quadratic time for that.
 pub(super) fn check_schema(documents: &Documents) -> Result<(), SchemaError> {
-    static COMPILED: [OnceLock<Validator>; METASCHEMAS.len()] = [const { OnceLock::new() }; METASCHEMAS.len()];
-    let index = METASCHEMAS.iter().position(|(draft, _)| *draft == documents.draft);
+    static COMPILED: [OnceLock<Validator>; METASCHEMAS.len()] =
+        [const { OnceLock::new() }; METASCHEMAS.len()];
+    let index = METASCHEMAS
+        .iter()
+        .position(|(draft, _)| *draft == documents.draft);
     let index = index.ok_or_else(|| SchemaError::invalid("the draft is not supported"))?;
-    let metaschema = COMPILED[index].get_or_init(|| Validator::compile(Vec::new(), METASCHEMAS[index].1).expect("a metaschema compiles"));
-    metaschema.violations(&adapted(documents)?[0]).map_err(SchemaError::invalid)
+    let metaschema = COMPILED[index].get_or_init(|| {
+        Validator::compile(Vec::new(), METASCHEMAS[index].1).expect("a metaschema compiles")
+    });
+    metaschema
+        .violations(&adapted(documents)?[0])
+        .map_err(SchemaError::invalid)
 }
 
 impl Validator {
@@ -54,7 +67,9 @@ impl Validator {
         compiler.use_loader(Box::new(NoLoader));
         compiler.set_default_draft(Draft::V7);
         for (document, value) in values.into_iter().enumerate() {
-            compiler.add_resource(&Place::document_url(document), value).map_err(refuse)?;
+            compiler
+                .add_resource(&Place::document_url(document), value)
+                .map_err(refuse)?;
         }
         let mut schemas = Schemas::new();
         let root = compiler.compile(root_url, &mut schemas).map_err(refuse)?;
@@ -78,7 +93,10 @@ fn collect_leaves(error: &ValidationError<'_, '_>, shown: &mut Vec<String>) {
     if error.causes.is_empty() && shown.len() < VIOLATIONS_SHOWN_MAX {
         shown.push(format!("at #{}: {}", error.instance_location, error.kind));
     }
-    error.causes.iter().for_each(|cause| collect_leaves(cause, shown));
+    error
+        .causes
+        .iter()
+        .for_each(|cause| collect_leaves(cause, shown));
 }
 
 /// A copy of the documents without what `boon` would refuse although other validators accept it.
@@ -97,7 +115,8 @@ fn adapted(documents: &Documents) -> Result<Vec<Value>, SchemaError> {
             ("$id" | "id", Some(_)) => draft >= Draft::V2019_09,
             _ => true,
         });
-        drop_unsupported_patterns(schema).map_err(|reason| SchemaError::invalid(format!("at #{}: {reason}", place.pointer)))?;
+        drop_unsupported_patterns(schema)
+            .map_err(|reason| SchemaError::invalid(format!("at #{}: {reason}", place.pointer)))?;
     }
     Ok(values)
 }
@@ -124,12 +143,18 @@ fn drop_unsupported_patterns(schema: &mut Map<String, Value>) -> Result<(), Stri
 fn is_supported(pattern: &str) -> Result<bool, String> {
     static SYNTAX: OnceLock<Validator> = OnceLock::new();
     let syntax = SYNTAX.get_or_init(|| {
-        Validator::compile(vec![json!({"format": "regex"})], &Place::document_url(0)).expect("the schema is valid")
+        Validator::compile(vec![json!({"format": "regex"})], &Place::document_url(0))
+            .expect("the schema is valid")
     });
     let Err(reason) = syntax.violations(&pattern.into()) else {
         return Ok(true);
     };
-    let mut faults = ["unclosed group", "unopened group", "unclosed character class"].into_iter();
+    let mut faults = [
+        "unclosed group",
+        "unopened group",
+        "unclosed character class",
+    ]
+    .into_iter();
     match faults.find(|fault| reason.ends_with(fault)) {
         Some(fault) => Err(format!("the pattern \"{pattern}\" has an {fault}")),
         None => Ok(false),

@@ -86,7 +86,9 @@ pub(super) const FILES: [(&str, &str); 21] = [
 pub(super) fn source(name: &str) -> Option<String> {
     let (_, declarations) = FILES.iter().find(|(known, _)| *known == name)?;
     let package = name.rsplit_once('/')?.0.replace('/', ".");
-    Some(format!("syntax = \"proto3\"; package {package}; {declarations}"))
+    Some(format!(
+        "syntax = \"proto3\"; package {package}; {declarations}"
+    ))
 }
 
 /// Confluent's registry accepts its own options without their import, so schemas from there may lack it.
@@ -94,5 +96,7 @@ pub(super) fn lacks_meta_import(text: &str, file: &FileDescriptorProto) -> bool 
     let uses = |level: &&str| text.contains(&format!("confluent.{level}_meta)"));
     file.package() != "confluent"
         && !file.dependency.iter().any(|import| import == META)
-        && ["file", "message", "field", "enum", "enum_value"].iter().any(uses)
+        && ["file", "message", "field", "enum", "enum_value"]
+            .iter()
+            .any(uses)
 }

@@ -2,7 +2,9 @@
 
 use std::collections::HashSet;
 
-use prost_reflect::{FieldDescriptor, FileDescriptor, Kind, MessageDescriptor, OneofDescriptor, Syntax};
+use prost_reflect::{
+    FieldDescriptor, FileDescriptor, Kind, MessageDescriptor, OneofDescriptor, Syntax,
+};
 
 use super::printer::type_name;
 use super::records::all_messages;
@@ -30,11 +32,20 @@ enum Class {
     Map,
 }
 
-pub(crate) fn check(reader: &FileDescriptor, writer: &FileDescriptor, findings: &mut Findings) -> Checked {
+pub(crate) fn check(
+    reader: &FileDescriptor,
+    writer: &FileDescriptor,
+    findings: &mut Findings,
+) -> Checked {
     let (reader_schema, writer_schema) = (findings.reader, findings.writer);
     let (to, from) = (reader.package_name(), writer.package_name());
     if to != from {
-        findings.report("PACKAGE_CHANGED", format!("the package is \"{to}\" in {reader_schema}, but \"{from}\" in {writer_schema}"));
+        findings.report(
+            "PACKAGE_CHANGED",
+            format!(
+                "the package is \"{to}\" in {reader_schema}, but \"{from}\" in {writer_schema}"
+            ),
+        );
         return Ok(());
     }
     let mut comparison = Comparison {
@@ -42,15 +53,25 @@ pub(crate) fn check(reader: &FileDescriptor, writer: &FileDescriptor, findings: 
         queued_names: HashSet::new(),
         findings,
     };
-    let exported = |file: &FileDescriptor| [file.clone()].into_iter().chain(file.public_dependencies()).collect::<Vec<_>>();
+    let exported = |file: &FileDescriptor| {
+        [file.clone()]
+            .into_iter()
+            .chain(file.public_dependencies())
+            .collect::<Vec<_>>()
+    };
     let reader_files = exported(reader);
     for written in exported(writer).iter().flat_map(all_messages) {
-        let found = reader.parent_pool().get_message_by_name(written.full_name());
+        let found = reader
+            .parent_pool()
+            .get_message_by_name(written.full_name());
         match found.filter(|message| reader_files.contains(&message.parent_file())) {
             Some(message) => comparison.enqueue(message, written),
             None => {
-                let explanation = format!("the message is in {writer_schema}, but not in {reader_schema}");
-                comparison.findings.report_at(written.full_name(), "MESSAGE_REMOVED", explanation);
+                let explanation =
+                    format!("the message is in {writer_schema}, but not in {reader_schema}");
+                comparison
+                    .findings
+                    .report_at(written.full_name(), "MESSAGE_REMOVED", explanation);
             }
         }
     }
@@ -76,33 +97,61 @@ impl Comparison<'_> {
             self.findings.step()?;
             let written = writer.get_field(field.number());
             if field.is_required() && !written.as_ref().is_some_and(FieldDescriptor::is_required) {
-                self.report(&field, "REQUIRED_FIELD_ADDED", format!("is required in {reader_schema}, but not in {writer_schema}"));
+                self.report(
+                    &field,
+                    "REQUIRED_FIELD_ADDED",
+                    format!("is required in {reader_schema}, but not in {writer_schema}"),
+                );
             }
             let Some(written) = written else { continue };
             self.types(&field, &field, &written);
-            let is_number = !matches!(class(&field), Class::Bytes | Class::Message | Class::Group | Class::Map);
+            let is_number = !matches!(
+                class(&field),
+                Class::Bytes | Class::Message | Class::Group | Class::Map
+            );
             if let (Some(to), Some(from)) = (explicit_label(&field), explicit_label(&written))
                 && to != from
                 && is_number
             {
-                self.report(&field, "FIELD_NUMERIC_LABEL_CHANGED", format!("is {to} in {reader_schema}, but {from} in {writer_schema}"));
+                self.report(
+                    &field,
+                    "FIELD_NUMERIC_LABEL_CHANGED",
+                    format!("is {to} in {reader_schema}, but {from} in {writer_schema}"),
+                );
             }
         }
         for written in writer.fields().filter(FieldDescriptor::is_required) {
             if reader.get_field(written.number()).is_none() {
-                self.report(&written, "REQUIRED_FIELD_REMOVED", format!("is required in {writer_schema}, and missing in {reader_schema}"));
+                self.report(
+                    &written,
+                    "REQUIRED_FIELD_REMOVED",
+                    format!("is required in {writer_schema}, and missing in {reader_schema}"),
+                );
             }
         }
         Ok(())
     }
 
     /// `reader` and `writer` are `field` and its counterpart, or the keys or values of their maps.
-    fn types(&mut self, field: &FieldDescriptor, reader: &FieldDescriptor, writer: &FieldDescriptor) {
+    fn types(
+        &mut self,
+        field: &FieldDescriptor,
+        reader: &FieldDescriptor,
+        writer: &FieldDescriptor,
+    ) {
         let rule = match (reader.kind(), writer.kind()) {
             (Kind::Message(to), Kind::Message(from)) if class(reader) == class(writer) => {
                 if reader.is_map() && reader == field {
-                    self.types(field, &to.map_entry_key_field(), &from.map_entry_key_field());
-                    return self.types(field, &to.map_entry_value_field(), &from.map_entry_value_field());
+                    self.types(
+                        field,
+                        &to.map_entry_key_field(),
+                        &from.map_entry_key_field(),
+                    );
+                    return self.types(
+                        field,
+                        &to.map_entry_value_field(),
+                        &from.map_entry_value_field(),
+                    );
                 }
                 if to.full_name() == from.full_name() {
                     return self.enqueue(to, from);
@@ -113,9 +162,16 @@ impl Comparison<'_> {
             _ if class(reader) == class(writer) => return,
             _ => "FIELD_SCALAR_KIND_CHANGED",
         };
-        let part = if reader == field { "type".to_owned() } else { format!("{} type", reader.name()) };
+        let part = if reader == field {
+            "type".to_owned()
+        } else {
+            format!("{} type", reader.name())
+        };
         let (to, from) = (description(reader), description(writer));
-        let explanation = format!("has the {part} {to} in {}, but {from} in {}", self.findings.reader, self.findings.writer);
+        let explanation = format!(
+            "has the {part} {to} in {}, but {from} in {}",
+            self.findings.reader, self.findings.writer
+        );
         self.report(field, rule, explanation);
     }
 
@@ -124,15 +180,32 @@ impl Comparison<'_> {
         let (reader_schema, writer_schema) = (self.findings.reader, self.findings.writer);
         for oneof in reader.oneofs().filter(|oneof| !oneof.is_synthetic()) {
             let name = oneof.name();
-            let is_inside = |field: &FieldDescriptor| real_oneof(field).is_some_and(|own| own.name() == name);
-            let written_fields = oneof.fields().filter_map(|field| writer.get_field(field.number()));
-            let moved: Vec<_> = written_fields.filter(|written| !is_inside(written)).collect();
-            let Some(existing) = writer.oneofs().find(|written| written.name() == name && !written.is_synthetic()) else {
-                let is_renamed = moved.windows(2).all(|pair| real_oneof(&pair[0]).is_some_and(|one| Some(one) == real_oneof(&pair[1])));
+            let is_inside =
+                |field: &FieldDescriptor| real_oneof(field).is_some_and(|own| own.name() == name);
+            let written_fields = oneof
+                .fields()
+                .filter_map(|field| writer.get_field(field.number()));
+            let moved: Vec<_> = written_fields
+                .filter(|written| !is_inside(written))
+                .collect();
+            let Some(existing) = writer
+                .oneofs()
+                .find(|written| written.name() == name && !written.is_synthetic())
+            else {
+                let is_renamed = moved.windows(2).all(|pair| {
+                    real_oneof(&pair[0]).is_some_and(|one| Some(one) == real_oneof(&pair[1]))
+                });
                 if !is_renamed {
                     let names: Vec<_> = moved.iter().map(FieldDescriptor::name).collect();
-                    let explanation = format!("the oneof in {reader_schema} has fields that {writer_schema} can set together: {}", names.join(", "));
-                    self.findings.report_at(oneof.full_name(), "MULTIPLE_FIELDS_MOVED_TO_ONEOF", explanation);
+                    let explanation = format!(
+                        "the oneof in {reader_schema} has fields that {writer_schema} can set together: {}",
+                        names.join(", ")
+                    );
+                    self.findings.report_at(
+                        oneof.full_name(),
+                        "MULTIPLE_FIELDS_MOVED_TO_ONEOF",
+                        explanation,
+                    );
                 }
                 continue;
             };
@@ -140,8 +213,18 @@ impl Comparison<'_> {
                 self.report(field, "FIELD_MOVED_TO_EXISTING_ONEOF", format!("is in the oneof {name} in {reader_schema}, but outside it in {writer_schema}"));
             }
             for written in existing.fields() {
-                if !reader.get_field(written.number()).as_ref().is_some_and(is_inside) {
-                    self.report(&written, "ONEOF_FIELD_REMOVED", format!("is in the oneof {name} in {writer_schema}, but not in {reader_schema}"));
+                if !reader
+                    .get_field(written.number())
+                    .as_ref()
+                    .is_some_and(is_inside)
+                {
+                    self.report(
+                        &written,
+                        "ONEOF_FIELD_REMOVED",
+                        format!(
+                            "is in the oneof {name} in {writer_schema}, but not in {reader_schema}"
+                        ),
+                    );
                 }
             }
         }
@@ -149,13 +232,19 @@ impl Comparison<'_> {
 
     /// `predicate` completes "field N ...".
     fn report(&mut self, field: &FieldDescriptor, rule: &'static str, predicate: String) {
-        self.findings.report_at(field.full_name(), rule, format!("field {} {predicate}", field.number()));
+        self.findings.report_at(
+            field.full_name(),
+            rule,
+            format!("field {} {predicate}", field.number()),
+        );
     }
 }
 
 fn class(field: &FieldDescriptor) -> Class {
     match field.kind() {
-        Kind::Int32 | Kind::Int64 | Kind::Uint32 | Kind::Uint64 | Kind::Bool | Kind::Enum(_) => Class::Varint,
+        Kind::Int32 | Kind::Int64 | Kind::Uint32 | Kind::Uint64 | Kind::Bool | Kind::Enum(_) => {
+            Class::Varint
+        }
         Kind::Sint32 | Kind::Sint64 => Class::Zigzag,
         Kind::Fixed32 | Kind::Sfixed32 => Class::Fixed32,
         Kind::Fixed64 | Kind::Sfixed64 => Class::Fixed64,
@@ -182,7 +271,9 @@ fn explicit_label(field: &FieldDescriptor) -> Option<&'static str> {
         Some("repeated")
     } else if field.is_required() {
         Some("required")
-    } else if field.field_descriptor_proto().proto3_optional() || (is_proto2 && field.containing_oneof().is_none()) {
+    } else if field.field_descriptor_proto().proto3_optional()
+        || (is_proto2 && field.containing_oneof().is_none())
+    {
         Some("optional")
     } else {
         None
@@ -191,5 +282,7 @@ fn explicit_label(field: &FieldDescriptor) -> Option<&'static str> {
 
 /// An `optional` field of proto3 has a synthetic oneof.
 fn real_oneof(field: &FieldDescriptor) -> Option<OneofDescriptor> {
-    field.containing_oneof().filter(|oneof| !oneof.is_synthetic())
+    field
+        .containing_oneof()
+        .filter(|oneof| !oneof.is_synthetic())
 }

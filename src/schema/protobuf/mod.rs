@@ -48,19 +48,33 @@ pub(crate) fn parse(schema: &Schema) -> Result<FileDescriptor, SchemaError> {
         // Only the debug format has the line and the column.
         let reason = format!("{error:?}");
         let reason = match reason.strip_prefix(&format!("{FILE_NAME}:")) {
-            Some(rest) if rest.starts_with(|letter: char| letter.is_ascii_digit()) => format!("line {rest}"),
+            Some(rest) if rest.starts_with(|letter: char| letter.is_ascii_digit()) => {
+                format!("line {rest}")
+            }
             Some(rest) => rest.trim_start().to_owned(),
             None => reason,
         };
-        let hint = if error.is_file_not_found() { "; an import needs a reference with the same name" } else { "" };
+        let hint = if error.is_file_not_found() {
+            "; an import needs a reference with the same name"
+        } else {
+            ""
+        };
         SchemaError::invalid(reason + hint)
     })
 }
 
 fn compile(schema: &Schema, keeps_positions: bool) -> Result<FileDescriptor, protox::Error> {
-    let imports = schema.imports.iter().map(|import| (import.name.clone(), import.text.clone()));
-    let texts = imports.chain([(FILE_NAME.to_owned(), schema.text.clone())]).collect();
-    let mut compiler = Compiler::with_file_resolver(Sources { texts, keeps_positions });
+    let imports = schema
+        .imports
+        .iter()
+        .map(|import| (import.name.clone(), import.text.clone()));
+    let texts = imports
+        .chain([(FILE_NAME.to_owned(), schema.text.clone())])
+        .collect();
+    let mut compiler = Compiler::with_file_resolver(Sources {
+        texts,
+        keeps_positions,
+    });
     compiler.open_file(FILE_NAME)?;
     let file = compiler.descriptor_pool().get_file_by_name(FILE_NAME);
     Ok(file.expect("the file has just been compiled"))
@@ -81,7 +95,9 @@ pub(crate) fn stored_text(schema: &Schema, normalize: bool) -> Result<String, Sc
             return Ok(printer::print(&reparsed, is_sorted));
         }
     }
-    Err(SchemaError::invalid("the schema cannot be printed without changing the order of its messages"))
+    Err(SchemaError::invalid(
+        "the schema cannot be printed without changing the order of its messages",
+    ))
 }
 
 pub(crate) fn serialized(schema: &Schema) -> Result<String, SchemaError> {
@@ -91,7 +107,9 @@ pub(crate) fn serialized(schema: &Schema) -> Result<String, SchemaError> {
 /// Records name their message by its position.
 fn message_positions(file: &FileDescriptor) -> Vec<(Vec<i32>, String)> {
     let messages = records::all_messages(file).into_iter();
-    messages.map(|message| (message.path().to_vec(), message.full_name().to_owned())).collect()
+    messages
+        .map(|message| (message.path().to_vec(), message.full_name().to_owned()))
+        .collect()
 }
 
 impl FileResolver for Sources {
@@ -99,7 +117,12 @@ impl FileResolver for Sources {
         if let Ok(file) = GoogleFileResolver::new().open_file(name) {
             return Ok(file);
         }
-        let Some(text) = self.texts.get(name).cloned().or_else(|| builtin::source(name)) else {
+        let Some(text) = self
+            .texts
+            .get(name)
+            .cloned()
+            .or_else(|| builtin::source(name))
+        else {
             return Err(protox::Error::file_not_found(name));
         };
         // Text has spaces or semicolons, so it is never valid base64.
@@ -108,8 +131,11 @@ impl FileResolver for Sources {
         {
             // The last value of a field wins, so this renames the file.
             prost::encoding::string::encode(1, &name.to_owned(), &mut descriptor);
-            return File::decode_file_descriptor_proto(descriptor.as_slice())
-                .map_err(|error| protox::Error::new(std::io::Error::other(format!("neither Protobuf text nor a descriptor: {error}"))));
+            return File::decode_file_descriptor_proto(descriptor.as_slice()).map_err(|error| {
+                protox::Error::new(std::io::Error::other(format!(
+                    "neither Protobuf text nor a descriptor: {error}"
+                )))
+            });
         }
         let file = File::from_source(name, &text)?;
         let lacks_meta = builtin::lacks_meta_import(&text, file.file_descriptor_proto());
@@ -118,7 +144,9 @@ impl FileResolver for Sources {
         }
         let mut descriptor = FileDescriptorProto::from(file);
         descriptor.source_code_info = None;
-        descriptor.dependency.extend(lacks_meta.then(|| builtin::META.to_owned()));
+        descriptor
+            .dependency
+            .extend(lacks_meta.then(|| builtin::META.to_owned()));
         Ok(descriptor.into())
     }
 }
@@ -131,7 +159,10 @@ fn depth(text: &str) -> usize {
         rest = after;
         let skipped_bytes = match (byte, after.first()) {
             (b'/', Some(b'/')) | (b'#', _) => after.iter().position(|byte| *byte == b'\n'),
-            (b'/', Some(b'*')) => after[1..].windows(2).position(|pair| pair == b"*/").map(|at| at + 3),
+            (b'/', Some(b'*')) => after[1..]
+                .windows(2)
+                .position(|pair| pair == b"*/")
+                .map(|at| at + 3),
             (b'"' | b'\'', _) => {
                 let mut is_escaped = false;
                 let end = after.iter().position(|&next| {

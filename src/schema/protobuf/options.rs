@@ -7,7 +7,9 @@ use prost_reflect::{DynamicMessage, Kind, Value};
 /// Each option as `name = value`: the standard options and then the custom options, both by field number.
 pub(super) fn assignments(options: &DynamicMessage) -> Vec<String> {
     let entries = entries(options, ['(', ')']).into_iter();
-    entries.map(|(name, value)| format!("{name} = {value}")).collect()
+    entries
+        .map(|(name, value)| format!("{name} = {value}"))
+        .collect()
 }
 
 /// A repeated field gives one entry for each element. The name of an extension stands between `brackets`.
@@ -22,8 +24,16 @@ fn entries(message: &DynamicMessage, [open, close]: [char; 2]) -> Vec<(String, S
     });
     let extensions = message.extensions().map(|(extension, value)| {
         // Without the leading dot, an option's name is looked up from the innermost scope.
-        let dot = if is_nested || !is_shadowed(&extension) { "" } else { "." };
-        (format!("{open}{dot}{}{close}", extension.full_name()), extension.kind(), value)
+        let dot = if is_nested || !is_shadowed(&extension) {
+            ""
+        } else {
+            "."
+        };
+        (
+            format!("{open}{dot}{}{close}", extension.full_name()),
+            extension.kind(),
+            value,
+        )
     });
     let mut entries = Vec::new();
     for (name, kind, value) in fields.chain(extensions) {
@@ -43,8 +53,16 @@ fn entries(message: &DynamicMessage, [open, close]: [char; 2]) -> Vec<(String, S
         };
         for value in values {
             // `protox` takes `inf` only inside a message.
-            let is_infinite = !is_nested && matches!(kind, Kind::Float | Kind::Double) && value.ends_with("inf");
-            entries.push((name.clone(), if is_infinite { value.replace("inf", "1e999") } else { value }));
+            let is_infinite =
+                !is_nested && matches!(kind, Kind::Float | Kind::Double) && value.ends_with("inf");
+            entries.push((
+                name.clone(),
+                if is_infinite {
+                    value.replace("inf", "1e999")
+                } else {
+                    value
+                },
+            ));
         }
     }
     entries
@@ -69,12 +87,16 @@ pub(super) fn constant(value: &Value, kind: &Kind) -> String {
         Value::String(text) => quoted(text),
         Value::Bytes(bytes) => format!("\"{}\"", escaped(bytes)),
         Value::EnumNumber(number) => {
-            let named = kind.as_enum().and_then(|symbols| symbols.get_value(*number));
+            let named = kind
+                .as_enum()
+                .and_then(|symbols| symbols.get_value(*number));
             named.map_or_else(|| number.to_string(), |symbol| symbol.name().to_owned())
         }
         Value::Message(message) => {
             let entries = entries(message, ['[', ']']).into_iter();
-            let fields: String = entries.map(|(name, value)| [&name, ": ", &value, " "].concat()).collect();
+            let fields: String = entries
+                .map(|(name, value)| [&name, ": ", &value, " "].concat())
+                .collect();
             format!("{{ {fields}}}")
         }
         Value::List(_) | Value::Map(_) => unreachable!("a repeated field is printed by element"),

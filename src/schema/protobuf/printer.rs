@@ -83,9 +83,16 @@ impl Printer {
     }
 
     /// What a file and a message have in common.
-    fn declarations(&mut self, pending: &mut Pending, enums: impl Iterator<Item = EnumDescriptor>, extensions: Vec<Field>) {
+    fn declarations(
+        &mut self,
+        pending: &mut Pending,
+        enums: impl Iterator<Item = EnumDescriptor>,
+        extensions: Vec<Field>,
+    ) {
         for block in extensions.chunk_by(|one, next| {
-            one.declared.extendee == next.declared.extendee && one.own_message.is_none() && next.own_message.is_none()
+            one.declared.extendee == next.declared.extendee
+                && one.own_message.is_none()
+                && next.own_message.is_none()
         }) {
             self.make_way(pending, block);
             self.open(format!("extend {}", block[0].declared.extendee()));
@@ -116,12 +123,19 @@ impl Printer {
     fn message_body(&mut self, message: &MessageDescriptor) {
         let declared = message.descriptor_proto();
         self.options(&message.options());
-        let ranges = (declared.reserved_range.iter()).map(|range| (range.start(), range.end().saturating_sub(1)));
+        let ranges = (declared.reserved_range.iter())
+            .map(|range| (range.start(), range.end().saturating_sub(1)));
         self.reserved(ranges, &declared.reserved_name, FIELD_NUMBER_MAX);
 
-        let fields = declared.field.iter().filter_map(|field| message.get_field(field.number() as u32));
+        let fields = declared
+            .field
+            .iter()
+            .filter_map(|field| message.get_field(field.number() as u32));
         let fields = self.sorted(fields.map(Field::of), |field| field.declared.number());
-        let extensions: Vec<_> = message.child_extensions().map(Field::of_extension).collect();
+        let extensions: Vec<_> = message
+            .child_extensions()
+            .map(Field::of_extension)
+            .collect();
         let mut pending = Pending::new(message.child_messages(), fields.iter().chain(&extensions));
         for block in blocks(fields) {
             self.make_way(&mut pending, &block);
@@ -136,9 +150,16 @@ impl Printer {
         }
         let ranges = declared.extension_range.iter().enumerate();
         for (index, range) in self.sorted(ranges, |(_, range)| range.start()) {
-            let options = range.options.as_ref().and_then(|_| extension_range_options(message, index));
+            let options = range
+                .options
+                .as_ref()
+                .and_then(|_| extension_range_options(message, index));
             let options = options.as_ref().map(assignments).unwrap_or_default();
-            let range = span(range.start(), range.end().saturating_sub(1), FIELD_NUMBER_MAX);
+            let range = span(
+                range.start(),
+                range.end().saturating_sub(1),
+                FIELD_NUMBER_MAX,
+            );
             self.line(format!("extensions {range}{};", bracketed(&options)));
         }
         self.declarations(&mut pending, message.child_enums(), extensions);
@@ -150,10 +171,15 @@ impl Printer {
         if let Some(default) = &field.default {
             // Two enum values can have the same number.
             let is_enum = field.kind.as_enum().is_some();
-            let default = if is_enum { declared.default_value().to_owned() } else { constant(default, &field.kind) };
+            let default = if is_enum {
+                declared.default_value().to_owned()
+            } else {
+                constant(default, &field.kind)
+            };
             options.push(format!("default = {default}"));
         }
-        if declared.extendee.is_none() && declared.json_name() != camel_case(declared.name(), false) {
+        if declared.extendee.is_none() && declared.json_name() != camel_case(declared.name(), false)
+        {
             options.push(format!("json_name = {}", quoted(declared.json_name())));
         }
         options.extend(assignments(&field.options));
@@ -161,13 +187,19 @@ impl Printer {
             _ if field.oneof.is_some() => "",
             Label::Repeated => "repeated ",
             Label::Required => "required ",
-            Label::Optional if self.syntax == Syntax::Proto2 || declared.proto3_optional() => "optional ",
+            Label::Optional if self.syntax == Syntax::Proto2 || declared.proto3_optional() => {
+                "optional "
+            }
             Label::Optional => "",
         };
-        let (name, rest) = (declared.name(), format!("= {}{}", declared.number(), bracketed(&options)));
+        let (name, rest) = (
+            declared.name(),
+            format!("= {}{}", declared.number(), bracketed(&options)),
+        );
         match &field.own_message {
             Some(entry) if entry.is_map_entry() => {
-                let [key, value] = [entry.map_entry_key_field(), entry.map_entry_value_field()].map(|part| type_name(&part.kind()));
+                let [key, value] = [entry.map_entry_key_field(), entry.map_entry_value_field()]
+                    .map(|part| type_name(&part.kind()));
                 self.line(format!("map<{key}, {value}> {name} {rest};"));
             }
             Some(group) => {
@@ -183,13 +215,23 @@ impl Printer {
         let declared = symbols.enum_descriptor_proto();
         self.open(format!("enum {}", symbols.name()));
         self.options(&symbols.options());
-        let ranges = declared.reserved_range.iter().map(|range| (range.start(), range.end()));
+        let ranges = declared
+            .reserved_range
+            .iter()
+            .map(|range| (range.start(), range.end()));
         self.reserved(ranges, &declared.reserved_name, i32::MAX);
         // The first value is the default, so it stays first.
         let values = declared.value.iter().enumerate();
         for (_, value) in self.sorted(values, |(index, value)| (*index > 0, value.number())) {
-            let options = symbols.get_value_by_name(value.name()).map(|value| assignments(&value.options()));
-            self.line(format!("{} = {}{};", value.name(), value.number(), bracketed(&options.unwrap_or_default())));
+            let options = symbols
+                .get_value_by_name(value.name())
+                .map(|value| assignments(&value.options()));
+            self.line(format!(
+                "{} = {}{};",
+                value.name(),
+                value.number(),
+                bracketed(&options.unwrap_or_default())
+            ));
         }
         self.close();
     }
@@ -219,7 +261,12 @@ impl Printer {
     }
 
     /// The ranges include their ends.
-    fn reserved(&mut self, ranges: impl Iterator<Item = (i32, i32)>, names: &[String], number_max: i32) {
+    fn reserved(
+        &mut self,
+        ranges: impl Iterator<Item = (i32, i32)>,
+        names: &[String],
+        number_max: i32,
+    ) {
         for (first, last) in self.sorted(ranges, |range| *range) {
             self.line(format!("reserved {};", span(first, last, number_max)));
         }
@@ -234,7 +281,11 @@ impl Printer {
         }
     }
 
-    fn sorted<T, K: Ord>(&self, items: impl Iterator<Item = T>, key: impl FnMut(&T) -> K) -> Vec<T> {
+    fn sorted<T, K: Ord>(
+        &self,
+        items: impl Iterator<Item = T>,
+        key: impl FnMut(&T) -> K,
+    ) -> Vec<T> {
         let mut items: Vec<T> = items.collect();
         if self.is_sorted {
             items.sort_by_key(key);
@@ -274,12 +325,19 @@ impl Field {
                 && entry.parent_message().as_ref() == Some(field.parent_message())
                 && entry.name() == camel_case(field.name(), true) + "Entry"
         };
-        let own_message = kind.as_message().filter(|message| field.is_group() || is_own_entry(message));
+        let own_message = kind
+            .as_message()
+            .filter(|message| field.is_group() || is_own_entry(message));
         Self {
             own_message: own_message.cloned(),
             options: field.options(),
-            default: declared.default_value.as_ref().map(|_| field.default_value()),
-            oneof: field.containing_oneof().filter(|_| !declared.proto3_optional()),
+            default: declared
+                .default_value
+                .as_ref()
+                .map(|_| field.default_value()),
+            oneof: field
+                .containing_oneof()
+                .filter(|_| !declared.proto3_optional()),
             declared,
             kind,
         }
@@ -289,9 +347,15 @@ impl Field {
         let declared = extension.field_descriptor_proto().clone();
         let kind = extension.kind();
         Self {
-            own_message: kind.as_message().filter(|_| declared.r#type() == Type::Group).cloned(),
+            own_message: kind
+                .as_message()
+                .filter(|_| declared.r#type() == Type::Group)
+                .cloned(),
             options: extension.options(),
-            default: declared.default_value.as_ref().map(|_| extension.default_value()),
+            default: declared
+                .default_value
+                .as_ref()
+                .map(|_| extension.default_value()),
             oneof: None,
             declared,
             kind,
@@ -300,9 +364,18 @@ impl Field {
 }
 
 impl Pending {
-    fn new<'a>(messages: impl Iterator<Item = MessageDescriptor>, fields: impl Iterator<Item = &'a Field>) -> Self {
-        let owned: HashSet<&str> = fields.filter_map(|field| Some(field.own_message.as_ref()?.full_name())).collect();
-        Self(messages.map(|message| (!owned.contains(message.full_name())).then_some(message)).collect())
+    fn new<'a>(
+        messages: impl Iterator<Item = MessageDescriptor>,
+        fields: impl Iterator<Item = &'a Field>,
+    ) -> Self {
+        let owned: HashSet<&str> = fields
+            .filter_map(|field| Some(field.own_message.as_ref()?.full_name()))
+            .collect();
+        Self(
+            messages
+                .map(|message| (!owned.contains(message.full_name())).then_some(message))
+                .collect(),
+        )
     }
 }
 
@@ -310,7 +383,10 @@ impl Pending {
 fn blocks(fields: Vec<Field>) -> Vec<Vec<Field>> {
     let mut blocks: indexmap::IndexMap<_, Vec<Field>> = indexmap::IndexMap::new();
     for field in fields {
-        let name = field.oneof.as_ref().map_or(field.declared.name(), OneofDescriptor::name);
+        let name = field
+            .oneof
+            .as_ref()
+            .map_or(field.declared.name(), OneofDescriptor::name);
         blocks.entry(name.to_owned()).or_default().push(field);
     }
     blocks.into_values().collect()
@@ -319,9 +395,15 @@ fn blocks(fields: Vec<Field>) -> Vec<Vec<Field>> {
 /// `prost-reflect` has no accessor for these options, so they are taken from the encoded file.
 fn extension_range_options(message: &MessageDescriptor, index: usize) -> Option<DynamicMessage> {
     const EXTENSION_RANGE_FIELD: i32 = 5;
-    let file_type = message.parent_pool().get_message_by_name("google.protobuf.FileDescriptorProto")?;
-    let mut current = DynamicMessage::decode(file_type, message.parent_file().encode_to_vec().as_slice()).ok()?;
-    for step in [message.path(), &[EXTENSION_RANGE_FIELD, index as i32]].concat().chunks(2) {
+    let file_type = message
+        .parent_pool()
+        .get_message_by_name("google.protobuf.FileDescriptorProto")?;
+    let mut current =
+        DynamicMessage::decode(file_type, message.parent_file().encode_to_vec().as_slice()).ok()?;
+    for step in [message.path(), &[EXTENSION_RANGE_FIELD, index as i32]]
+        .concat()
+        .chunks(2)
+    {
         let list = current.take_field_by_number(step[0] as u32)?;
         current = list.as_list()?.get(step[1] as usize)?.as_message()?.clone();
     }
@@ -345,7 +427,11 @@ fn span(first: i32, last: i32, number_max: i32) -> String {
 }
 
 fn bracketed(options: &[String]) -> String {
-    if options.is_empty() { String::new() } else { format!(" [{}]", options.join(", ")) }
+    if options.is_empty() {
+        String::new()
+    } else {
+        format!(" [{}]", options.join(", "))
+    }
 }
 
 /// How `protoc` derives a field's JSON name, and the name of a map's entry message.
@@ -353,7 +439,11 @@ fn camel_case(name: &str, mut is_upper: bool) -> String {
     let mut converted = String::new();
     for letter in name.chars() {
         if letter != '_' {
-            converted.push(if is_upper { letter.to_ascii_uppercase() } else { letter });
+            converted.push(if is_upper {
+                letter.to_ascii_uppercase()
+            } else {
+                letter
+            });
         }
         is_upper = letter == '_';
     }

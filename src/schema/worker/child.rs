@@ -27,13 +27,15 @@ pub fn serve_parent() -> io::Result<()> {
     panic::set_hook(Box::new(|_| process::abort()));
     // A second thread does the work, so that this thread notices the end of the parent at any time.
     let (sender, received) = sync_channel::<Vec<u8>>(1);
-    thread::Builder::new().stack_size(STACK_BYTES).spawn(move || {
-        for request in received {
-            if write_frame(&mut responses, &answer(&request)).is_err() {
-                process::exit(1);
+    thread::Builder::new()
+        .stack_size(STACK_BYTES)
+        .spawn(move || {
+            for request in received {
+                if write_frame(&mut responses, &answer(&request)).is_err() {
+                    process::exit(1);
+                }
             }
-        }
-    })?;
+        })?;
     loop {
         let request = match read_frame(&mut requests) {
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(()),
@@ -54,8 +56,18 @@ fn restrict_self() -> io::Result<()> {
         // Without new descriptors, no library can open a file or a socket.
         (Resource::Nofile, 0),
     ] {
-        let limit = Some(getrlimit(resource).maximum.map_or(limit, |maximum| maximum.min(limit)));
-        setrlimit(resource, Rlimit { current: limit, maximum: limit })?;
+        let limit = Some(
+            getrlimit(resource)
+                .maximum
+                .map_or(limit, |maximum| maximum.min(limit)),
+        );
+        setrlimit(
+            resource,
+            Rlimit {
+                current: limit,
+                maximum: limit,
+            },
+        )?;
     }
     Ok(())
 }
@@ -64,15 +76,26 @@ fn restrict_self() -> io::Result<()> {
 pub(super) fn answer_on_own_thread(request: &[u8]) -> Vec<u8> {
     thread::scope(|scope| {
         let builder = thread::Builder::new().stack_size(STACK_BYTES);
-        let thread = builder.spawn_scoped(scope, || answer(request)).expect("a test can start a thread");
-        thread.join().unwrap_or_else(|payload| panic::resume_unwind(payload))
+        let thread = builder
+            .spawn_scoped(scope, || answer(request))
+            .expect("a test can start a thread");
+        thread
+            .join()
+            .unwrap_or_else(|payload| panic::resume_unwind(payload))
     })
 }
 
 fn answer(request: &[u8]) -> Vec<u8> {
     match serde_json::from_slice(request) {
-        Ok(Request::StoredText { schema, normalize }) => response(parsed::stored_text(&schema, normalize)),
-        Ok(Request::Compare { new, old, direction, policy }) => response(parsed::incompatibilities(&new, &old, direction, policy)),
+        Ok(Request::StoredText { schema, normalize }) => {
+            response(parsed::stored_text(&schema, normalize))
+        }
+        Ok(Request::Compare {
+            new,
+            old,
+            direction,
+            policy,
+        }) => response(parsed::incompatibilities(&new, &old, direction, policy)),
         Ok(Request::Serialize(schema)) => response(protobuf::serialized(&schema)),
         Ok(Request::Decode { schema, bodies }) => response(decode(&schema, &bodies)),
         Err(error) => response::<()>(Err(super::unavailable(&error))),
@@ -83,7 +106,10 @@ fn response<T: Serialize>(result: Result<T, SchemaError>) -> Vec<u8> {
     serde_json::to_vec(&result).expect("a response has only string keys")
 }
 
-fn decode(schema: &Schema, bodies: &[Body]) -> Result<Vec<Result<Decoded, SchemaError>>, SchemaError> {
+fn decode(
+    schema: &Schema,
+    bodies: &[Body],
+) -> Result<Vec<Result<Decoded, SchemaError>>, SchemaError> {
     let decoder = Decoder::new(schema)?;
     let decode_one = |body: &Body| {
         let json = decoder.decode(&body.bytes)?;

@@ -15,7 +15,10 @@ use crate::model::{Direction, Policy, Schema};
 /// Tells a worker that a request has ended from one that had ended before.
 pub(super) const RECEIVED: u8 = 1;
 
-pub(super) const FRAME_BYTES: Limit = Limit::new(32_000_000, "bytes in a message to or from the worker process");
+pub(super) const FRAME_BYTES: Limit = Limit::new(
+    32_000_000,
+    "bytes in a message to or from the worker process",
+);
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Request {

@@ -13,8 +13,8 @@ use serde::de::DeserializeOwned;
 use crate::error::SchemaError;
 use crate::model::{Direction, Format, Policy, Schema};
 pub use child::serve_parent;
-pub use messages::{Body, Decoded};
 use messages::Request;
+pub use messages::{Body, Decoded};
 use process::{Failure, Process};
 
 /// The hidden subcommand with which the executable must call [`serve_parent`].
@@ -76,7 +76,11 @@ impl Worker {
     }
 
     /// Returns one result for each body, in order.
-    pub fn decode(&self, schema: &Schema, bodies: Vec<Body>) -> Result<Vec<Result<Decoded, SchemaError>>, SchemaError> {
+    pub fn decode(
+        &self,
+        schema: &Schema,
+        bodies: Vec<Body>,
+    ) -> Result<Vec<Result<Decoded, SchemaError>>, SchemaError> {
         self.call(&Request::Decode {
             schema: schema.clone(),
             bodies,
@@ -88,7 +92,10 @@ impl Worker {
         messages::FRAME_BYTES.check(request.len())?;
         let response = match &self.0 {
             Place::ThisProcess => child::answer_on_own_thread(&request),
-            Place::Child(slot) => exchange(&mut slot.lock().unwrap_or_else(PoisonError::into_inner), &request)?,
+            Place::Child(slot) => exchange(
+                &mut slot.lock().unwrap_or_else(PoisonError::into_inner),
+                &request,
+            )?,
         };
         serde_json::from_slice(&response).map_err(|error| unavailable(&error))?
     }
@@ -115,5 +122,7 @@ fn exchange(slot: &mut Option<Process>, request: &[u8]) -> Result<Vec<u8>, Schem
 }
 
 fn unavailable(cause: &dyn std::fmt::Display) -> SchemaError {
-    SchemaError::Unavailable(format!("the process that parses schemas is unavailable: {cause}"))
+    SchemaError::Unavailable(format!(
+        "the process that parses schemas is unavailable: {cause}"
+    ))
 }

@@ -69,7 +69,8 @@ impl Process {
         watched.read_exact(&mut [0]).map_err(Failure::NotReceived)?;
         let response = read_frame(&mut watched);
         let exceeded = watched.exceeded;
-        response.map_err(|error| Failure::NotAnswered(exceeded.unwrap_or_else(|| self.explain(&error))))
+        response
+            .map_err(|error| Failure::NotAnswered(exceeded.unwrap_or_else(|| self.explain(&error))))
     }
 
     fn explain(&mut self, error: &io::Error) -> SchemaError {
@@ -89,8 +90,12 @@ impl Process {
         let stat = fs::read_to_string(format!("/proc/{}/stat", self.child.id())).ok()?;
         // utime and stime are the 12th and 13th fields after the command name.
         let times = stat.rsplit_once(") ")?.1.split(' ').skip(11).take(2);
-        let ticks: u64 = times.map(|ticks| ticks.parse::<u64>().ok()).sum::<Option<_>>()?;
-        Some(Duration::from_millis(ticks * 1000 / rustix::param::clock_ticks_per_second()))
+        let ticks: u64 = times
+            .map(|ticks| ticks.parse::<u64>().ok())
+            .sum::<Option<_>>()?;
+        Some(Duration::from_millis(
+            ticks * 1000 / rustix::param::clock_ticks_per_second(),
+        ))
     }
 }
 

@@ -498,6 +498,11 @@ impl Reader {
         }
     }
 
+    #[cfg(test)]
+    pub fn remote_held_bytes(&self) -> usize {
+        self.cursors.held_bytes()
+    }
+
     fn count_tail_read(&self, run: &ByteRun) {
         self.context.cache().on_tail_read(run.len());
         let metrics = self.context.metrics();

@@ -43,6 +43,9 @@ const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// The log, whether the consumer is `read_committed`, and the offset of its next fetch.
 type Position = (LogId, bool, Offset);
 
+/// Dropping the task cancels it.
+type RunningCursor = (Rc<Cursor>, Task<()>);
+
 /// What there is for a fetch.
 pub enum Supply {
     /// The local log answers, from this offset on.
@@ -58,8 +61,7 @@ pub struct RemoteCursors {
     replies: Rc<Replies>,
     objects: Rc<RemoteObjects>,
     budget: DownloadBudget,
-    /// Dropping a task cancels it.
-    cursors: RefCell<BTreeMap<Position, (Rc<Cursor>, Task<()>)>>,
+    cursors: RefCell<BTreeMap<Position, RunningCursor>>,
     /// An upper bound of the cursors that were used recently. They share the budget.
     active_count: Cell<usize>,
     is_sweeping: Cell<bool>,

@@ -75,10 +75,6 @@ impl ObjectCache {
         Ok(value.downcast().expect("the key determines the type"))
     }
 
-    pub fn insert(&self, key: ObjectKey, (value, size_bytes): Decoded) {
-        self.0.borrow_mut().insert(key, value, size_bytes);
-    }
-
     fn join_or_start(
         &self,
         key: ObjectKey,
@@ -93,8 +89,8 @@ impl ObjectCache {
         executor::spawn_local(async move {
             let result = decode.await;
             cache.0.borrow_mut().loads.remove(&key);
-            if let Ok(decoded) = &result {
-                cache.insert(key, decoded.clone());
+            if let Ok((value, size_bytes)) = &result {
+                cache.0.borrow_mut().insert(key, value.clone(), *size_bytes);
             }
             running
                 .result

@@ -46,12 +46,12 @@ impl RemoteObjects {
     }
 
     /// Whether the store has this offset, according to the newest metadata.
-    pub fn has(&self, partition: TopicPartition, offset: Offset) -> bool {
+    fn has(&self, partition: TopicPartition, offset: Offset) -> bool {
         let pointer = self.pointer(partition);
         pointer.is_some_and(|pointer| (pointer.start..pointer.end).contains(&offset))
     }
 
-    pub async fn manifest(
+    async fn manifest(
         &self,
         partition: TopicPartition,
         id: ManifestId,
@@ -85,13 +85,6 @@ impl RemoteObjects {
         let read = async move |store: Store, location| store.read_index(location, &segment).await;
         self.get(partition, segment.index(), read, SegmentIndex::memory_bytes)
             .await
-    }
-
-    /// Saves the download of a manifest that this shard has written.
-    pub fn keep_manifest(&self, partition: TopicPartition, manifest: Rc<Manifest>) {
-        let (object, size_bytes) = (Object::Manifest(manifest.id), manifest.memory_bytes());
-        self.cache
-            .insert((partition, object), (manifest, size_bytes));
     }
 
     /// Runs `search` on the newest manifest. A commit lets its leader delete the earlier manifest and its pages, so a missing object starts

@@ -6,6 +6,7 @@
 //! After a crash: nothing remains.
 
 mod memory;
+mod remote_reads;
 mod tiered_log;
 mod transaction_appends;
 mod transaction_model;

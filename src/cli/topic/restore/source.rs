@@ -80,7 +80,7 @@ pub(super) fn find(store: &Store, name: &str, id: Option<&str>) -> Result<TopicF
     let mut folders = block_on(topic_folders(store))?;
     folders.retain(|folder| {
         id.map_or(!folder.is_unfinished_restore, |id| {
-            folder.topic.to_string() == id
+            is_named_by(folder, id)
         })
     });
     let mut topics = describe_all(store, &folders, 1)?;
@@ -111,6 +111,11 @@ pub(super) fn find(store: &Store, name: &str, id: Option<&str>) -> Result<TopicF
             )))
         }
     }
+}
+
+/// Other commands print the hyphenated form in JSON.
+fn is_named_by(folder: &TopicFolder, id: &str) -> bool {
+    folder.topic.to_string() == id || folder.topic.0.to_string() == id
 }
 
 /// A topic whose manifests are all damaged is reported and left out.

@@ -1,0 +1,93 @@
+"""A tiered topic that librdkafka writes and reads, and that remembers what it must contain."""
+
+import pathlib
+import random
+import time
+from typing import Any
+
+from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
+
+from .command_line import CommandLine
+from .local_cluster import WAIT_S, LocalCluster, until
+
+VALUE_BYTES = 100_000
+# Ten records fill a segment, and only the active segment stays on disk.
+TOPIC_FLAGS = "--set remote.storage.enable=true --set segment.bytes=1048576 --set local.retention.bytes=1 --set file.delete.delay.ms=0"
+QUICK = ["remote.log.manager.task.interval.ms=100", "remote.log.sweep.interval.ms=2000", "remote.log.manager.task.retry.backoff.max.ms=500"]
+
+
+def directory_configs(store: pathlib.Path) -> list[str]:
+    return ["remote.log.storage.system.enable=true", f"remote.storage.url=file://{store}", *QUICK]
+
+
+def value_of(key: str) -> bytes:
+    return random.Random(key).randbytes(VALUE_BYTES)
+
+
+class TieredTopic:
+    """`keys[partition][offset]` is the key of each acknowledged record. A record's value follows from its key."""
+
+    def __init__(self, cluster: LocalCluster, name: str, flags: str | None = "") -> None:
+        """Creates the topic, unless `flags` is None."""
+        self.cluster, self.name, self.corelog = cluster, name, CommandLine(cluster)
+        self.keys: dict[int, dict[int, str]] = {}
+        self._written_count = 0
+        if flags is not None:
+            self.corelog.create_topic(name, f"{TOPIC_FLAGS} {flags}")
+
+    def producer(self, **configs: object) -> Producer:
+        own = {name.replace("_", "."): value for name, value in configs.items()}
+        return Producer({"bootstrap.servers": self.cluster.bootstrap, "enable.idempotence": True, "batch.size": VALUE_BYTES, **own})
+
+    def write(self, count: int, partition: int = 0, producer: Producer | None = None, timestamp: int = 0) -> list[int]:
+        """Returns the offsets."""
+        producer = self.producer() if producer is None else producer
+        results: list[Any] = []
+        for _ in range(count):
+            self._written_count += 1
+            key = f"{self.cluster.folder.name}-{self.name}-{self._written_count}"
+            producer.produce(self.name, value_of(key), key, partition, lambda *result: results.append(result), timestamp)
+        assert producer.flush(WAIT_S) == 0
+        assert [error for error, _ in results] == [None] * count
+        self.keys.setdefault(partition, {}).update((message.offset(), message.key().decode()) for _, message in results)
+        return [message.offset() for _, message in results]
+
+    def consumer(self, **configs: object) -> Consumer:
+        own = {name.replace("_", "."): value for name, value in configs.items()}
+        common = {"group.id": "unused", "enable.auto.commit": False, "enable.partition.eof": True, "check.crcs": True, "fetch.wait.max.ms": 50}
+        return Consumer({"bootstrap.servers": self.cluster.bootstrap, "auto.offset.reset": "error", **common, **own})
+
+    def read(self, partitions: list[int], start: int = -2, **configs: object) -> dict[int, dict[int, str]]:
+        """The keys from `start` to the end of each partition. The default isolation level is read_committed."""
+        consumer, found, unfinished = self.consumer(**configs), {index: {} for index in partitions}, set(partitions)
+        try:
+            consumer.assign([TopicPartition(self.name, index, start) for index in partitions])
+            deadline = time.monotonic() + WAIT_S
+            while unfinished:
+                assert time.monotonic() < deadline, f"the consumer is stuck after {[max(keys, default=None) for keys in found.values()]}"
+                if (message := consumer.poll(0.1)) is None:
+                    continue
+                if message.error():
+                    assert message.error().code() == KafkaError._PARTITION_EOF, message.error()
+                    unfinished.discard(message.partition())
+                    continue
+                assert message.value() == value_of(message.key().decode())
+                assert message.offset() > max(found[message.partition()], default=-1)
+                found[message.partition()][message.offset()] = message.key().decode()
+            return found
+        finally:
+            consumer.close()
+
+    def expect_all(self) -> None:
+        assert self.read(list(self.keys)) == self.keys
+
+    def forget(self, offsets: range | list[int], partition: int = 0) -> None:
+        for offset in offsets:
+            self.keys[partition].pop(offset, None)
+
+    def describe(self, partition: int = 0) -> dict[str, Any]:
+        return self.corelog.json(f"topic describe {self.name}")[0]["partitions"][partition]
+
+    def await_evicted(self, offset: int, partition: int = 0) -> None:
+        """Waits until the leader has the records below `offset` only in the store."""
+        until(f"{self.name} is remote below {offset}", lambda: self.describe(partition).get("local_start_offset", 0) >= offset)

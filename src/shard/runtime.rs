@@ -315,6 +315,11 @@ impl Shard {
         self.parts.context.log_dir()
     }
 
+    #[doc(hidden)]
+    pub fn store(&self) -> Option<&corelog_tiering::Store> {
+        self.parts.context.store()
+    }
+
     pub fn config(&self) -> Arc<BrokerConfig> {
         self.parts.context.config()
     }

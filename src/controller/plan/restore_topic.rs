@@ -50,3 +50,71 @@ pub(super) fn plan(
     );
     Ok(records)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::LonePlanner;
+    use crate::{NewTopic, NewTopicLayout};
+    use corelog_base::model::{LeaderEpoch, Offset, PartitionIndex, TimestampMs};
+    use corelog_metadata::{ManifestId, RemotePointer};
+
+    fn restored(name: &str) -> RestoredTopic {
+        let pointer = RemotePointer {
+            manifest: ManifestId {
+                sequence: 40,
+                epoch: LeaderEpoch(7),
+                nonce: 1,
+            },
+            start: Offset(10),
+            end: Offset(90),
+            last_epoch: LeaderEpoch(6),
+            size_bytes: 1,
+            segment_count: 1,
+            max_timestamp: TimestampMs(1),
+        };
+        let layout = NewTopicLayout::Counts {
+            partition_count: 2,
+            replication_factor: 1,
+        };
+        RestoredTopic {
+            topic: NewTopic {
+                name: name.into(),
+                layout,
+                settings: Vec::new(),
+            },
+            id: TopicId(uuid::Uuid::from_u128(5)),
+            pointers: vec![(PartitionIndex(1), pointer)],
+        }
+    }
+
+    #[test]
+    fn a_restored_partition_continues_its_epochs_and_commits_and_the_id_is_not_used_again() {
+        let (config, topic) = (BrokerConfig::default(), restored("t").id);
+        let before = LonePlanner::new(config.clone()).image().clone();
+        let image = before
+            .apply(&plan(&before, &config, &restored("t")).unwrap())
+            .unwrap();
+        let next_of = |index| {
+            let id = TopicPartition {
+                topic,
+                partition: PartitionIndex(index),
+            };
+            (
+                image.partition(id).unwrap().leader_epoch.0,
+                image.next_remote_sequence(id),
+            )
+        };
+        assert_eq!([0, 1].map(next_of), [(0, 1), (8, 41)]);
+        assert!(plan(&image, &config, &restored("other")).is_err());
+        let discarded = RemoteRecord::Discarded {
+            topic,
+            below_sequence: u64::MAX,
+        };
+        let deleted = image.apply(&[
+            discarded.into(),
+            MetadataRecord::TopicDeleted { topic_id: 5 },
+        ]);
+        assert!(plan(&deleted.unwrap(), &config, &restored("t")).is_err());
+    }
+}

@@ -78,11 +78,7 @@ fn table(listed: &[Listed]) -> Table {
 /// The only topic with this name, and with this id if one is given. The copy of an unfinished restore is chosen only by its id.
 pub(super) fn find(store: &Store, name: &str, id: Option<&str>) -> Result<TopicFolder, CliError> {
     let mut folders = block_on(topic_folders(store))?;
-    folders.retain(|folder| {
-        id.map_or(!folder.is_unfinished_restore, |id| {
-            is_named_by(folder, id)
-        })
-    });
+    folders.retain(|folder| id.map_or(!folder.is_unfinished_restore, |id| is_named_by(folder, id)));
     let mut topics = describe_all(store, &folders, 1)?;
     topics.retain(|(_, topic)| topic.description.name.as_str() == name);
     let url = store.url_of(&Default::default());

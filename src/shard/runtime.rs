@@ -324,11 +324,6 @@ impl Shard {
         self.parts.context.config()
     }
 
-    #[doc(hidden)]
-    pub fn store(&self) -> Option<&corelog_tiering::Store> {
-        self.parts.context.store()
-    }
-
     /// For who leads what; its topics may not be open yet.
     pub fn newest_image(&self) -> Arc<MetadataImage> {
         if Planted::MetadataAfterDirectories.is_here() {

@@ -35,7 +35,7 @@ class Topic:
         return run(self.cluster.binary, *words, "-b", self.cluster.bootstrap)
 
     def describe(self):
-        return json.loads(self.corelog("topic", "describe", self.name, "--json"))["partitions"]
+        return json.loads(self.corelog("topic", "describe", self.name, "--json"))[0]["partitions"]
 
     def fill(self):
         """The timestamps rise by 10 ms, but an early record has the largest."""
@@ -135,7 +135,7 @@ class TestBothTiers:
         assert "UPLOAD LAG" in topic.corelog("topic", "describe", topic.name)
         until("the console has the size", lambda: json.loads(topic.cluster.page(1, "/api/topics/events"))["remote_bytes"])
         assert "remote size" in topic.cluster.page(1, "/topics/events")
-        assert len(topic.corelog("consume", topic.name, "--from-beginning", "--until-end").splitlines()) >= RECORD_COUNT
+        assert len(topic.corelog("consume", topic.name, "--from", "earliest", "--until-end").splitlines()) >= RECORD_COUNT
 
     def test_aborted_records_stay_hidden_also_if_their_marker_is_in_another_segment(self, cluster):
         topic = Topic(cluster, "transactions")

@@ -335,7 +335,8 @@ impl Scan {
     ) -> Result<(), StoreError> {
         let missing_bytes = |current: &OpenSegment| {
             let size_bytes = needed_end.0.saturating_sub(current.covered_end().0) as usize;
-            size_bytes.next_power_of_two().max(window.extent_bytes())
+            let size_bytes = size_bytes.next_power_of_two().max(window.extent_bytes());
+            size_bytes.min(current.uncovered_bytes())
         };
         if self.open[0].covered_end() >= needed_end {
             return Ok(());
@@ -355,13 +356,16 @@ impl Scan {
 
     /// Fills the window as far as the budget allows. It never waits, and leaves errors to the read that needs the bytes.
     async fn prefetch(&mut self, window: Window, until: Offset) {
-        let extent_bytes = window.extent_bytes();
-        while self.has_room_in(window) {
+        while let room_bytes @ 1.. = self.room_in(window) {
             let last_index = self.open.len() - 1;
             let last = &self.open[last_index];
-            if last.covered_end() < last.size() {
-                let permit = self.budget.try_take(extent_bytes);
-                if permit.is_none() || self.extend(last_index, extent_bytes).is_err() {
+            if last.uncovered_bytes() > 0 {
+                let size_bytes = window.extent_bytes().min(last.uncovered_bytes());
+                if size_bytes > room_bytes {
+                    return;
+                }
+                let permit = self.budget.try_take(size_bytes);
+                if permit.is_none() || self.extend(last_index, size_bytes).is_err() {
                     return;
                 }
                 continue;
@@ -377,7 +381,7 @@ impl Scan {
         }
     }
 
-    fn has_room_in(&self, window: Window) -> bool {
+    fn room_in(&self, window: Window) -> usize {
         let ahead_bytes: u64 = self
             .open
             .iter()
@@ -388,14 +392,16 @@ impl Scan {
             .iter()
             .map(|segment| segment.extents.len().max(1))
             .sum();
-        ahead_bytes as usize + window.extent_bytes() <= window.bytes()
-            && extent_count < WINDOW_EXTENTS_MAX
+        if extent_count >= WINDOW_EXTENTS_MAX {
+            return 0;
+        }
+        window.bytes().saturating_sub(ahead_bytes as usize)
     }
 
     fn extend(&mut self, index: usize, size_bytes: usize) -> Result<(), StoreError> {
         let segment = &mut self.open[index];
         let start = segment.covered_end();
-        let wanted = start..start.plus(size_bytes as u64).min(segment.size());
+        let wanted = start..start.plus(size_bytes as u64);
         let extent = Extent::containing(
             &self.objects,
             &self.budget,
@@ -416,6 +422,10 @@ impl OpenSegment {
         self.extents
             .back()
             .map_or(self.position, |extent| extent.end())
+    }
+
+    fn uncovered_bytes(&self) -> usize {
+        (self.size().0 - self.covered_end().0) as usize
     }
 
     fn advance(&mut self, position: FilePosition) {

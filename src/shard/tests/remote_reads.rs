@@ -214,6 +214,22 @@ impl Tiered {
         (offsets, None)
     }
 
+    /// Reads up to the local log. Another consumer may take the batches that woke this one.
+    async fn follow(&self, mut item: ReadItem) {
+        while item.offset.0 < LOCAL_START {
+            let records = self
+                .fetch(&[item])
+                .await
+                .remove(0)
+                .unwrap()
+                .records
+                .concat();
+            item.offset = batches(&records)
+                .last()
+                .map_or(item.offset, |(header, _)| header.next_offset());
+        }
+    }
+
     async fn offsets(&self, from: i64, max_bytes: usize) -> Vec<i64> {
         let (offsets, error) = self.consume(self.item(from, max_bytes)).await;
         assert!(error.is_none(), "{error:?}");
@@ -408,24 +424,6 @@ fn consumers_share_downloads_and_prefetch_across_segments() {
             "{most_in_flight_bytes}"
         );
     });
-}
-
-impl Tiered {
-    /// Reads up to the local log. Another consumer may take the batches that woke this one.
-    async fn follow(&self, mut item: ReadItem) {
-        while item.offset.0 < LOCAL_START {
-            let records = self
-                .fetch(&[item])
-                .await
-                .remove(0)
-                .unwrap()
-                .records
-                .concat();
-            item.offset = batches(&records)
-                .last()
-                .map_or(item.offset, |(header, _)| header.next_offset());
-        }
-    }
 }
 
 #[test]

@@ -23,6 +23,8 @@ pub use corelog_metadata::{authorizer, balance, health, quota};
 pub use corelog_partition as partition;
 pub use corelog_partition::replication;
 pub use corelog_peer as peer;
+#[doc(hidden)]
+pub use corelog_registry as registry;
 pub use corelog_sasl as sasl;
 pub use corelog_server as server;
 pub use corelog_shard as shard;

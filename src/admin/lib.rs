@@ -11,22 +11,20 @@ mod cluster_figures;
 mod cluster_state;
 mod commit;
 mod connection_flags;
-mod connection_limit;
 mod console;
 mod disk_growth;
-mod host_check;
 mod liveness;
 mod metrics_page;
 mod node_metrics;
-mod own_client;
 mod process;
 mod readiness;
+mod registry_figures;
 mod series;
 mod server;
 mod shard_series;
 mod tls_figures;
-mod viewer;
-mod worker;
+
+use corelog_http::{own_client, viewer, worker};
 
 #[doc(hidden)]
 pub use commit::set_commit;

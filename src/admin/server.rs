@@ -17,10 +17,9 @@ use tokio::net::TcpListener;
 use tokio::sync::oneshot;
 use tokio::time::MissedTickBehavior;
 
-use super::access::{self, Access, AdminSecurity};
+use super::access::{self, Access};
 use super::can_stop;
 use super::cluster_figures::ClusterFigures;
-use super::connection_limit::{LimitedListener, Limits, Peer};
 use super::console::{self, Console, Node};
 use super::disk_growth::DiskGrowth;
 use super::liveness::{Liveness, SAMPLE_INTERVAL};
@@ -28,13 +27,17 @@ use super::metrics_page::Figures;
 use super::node_metrics::NodeMetrics;
 use super::process::ProcessFigures;
 use super::readiness::{Phase, Readiness};
+use super::registry_figures::RegistryFigures;
 use super::series::Series;
 use super::shard_series::ShardView;
 use super::tls_figures::TlsFigures;
 use super::viewer::Viewer;
-use corelog_base::config::{BrokerConfig, HostPort};
+use corelog_base::config::{ADMIN_TLS_NAME, BrokerConfig, HostPort};
 use corelog_base::metrics::{Gauge, MetricsRegistry};
 use corelog_controller::ClusterWatch;
+use corelog_http::connection_limit::{LimitedListener, Limits, Peer, bind};
+use corelog_http::login::Logins;
+use corelog_registry::Registry as SchemaRegistry;
 
 #[derive(Debug, thiserror::Error)]
 pub enum AdminError {
@@ -68,6 +71,7 @@ struct Pages {
     /// The same metrics without the `shard` label.
     totals_registry: Registry,
     series: Series,
+    schemas: Option<Arc<SchemaRegistry>>,
     liveness: Mutex<Liveness>,
     growth: Arc<Mutex<DiskGrowth>>,
     started: Instant,
@@ -84,11 +88,35 @@ impl AdminServer {
         config: BrokerConfig,
         connections_max: usize,
     ) -> Result<Self, AdminError> {
+        Self::start_with_registry(
+            listener,
+            metrics,
+            readiness,
+            cluster,
+            config,
+            connections_max,
+            None,
+        )
+    }
+
+    /// Like `start`, with the schema registry's metrics and pages.
+    #[doc(hidden)]
+    pub fn start_with_registry(
+        listener: &HostPort,
+        metrics: MetricsRegistry,
+        readiness: Arc<Readiness>,
+        cluster: ClusterWatch,
+        config: BrokerConfig,
+        connections_max: usize,
+        schemas: Option<Arc<SchemaRegistry>>,
+    ) -> Result<Self, AdminError> {
         let limits = Limits {
             connections_max,
             ..Limits::default()
         };
-        Self::start_limited(listener, metrics, readiness, cluster, config, limits)
+        Self::start_limited(
+            listener, metrics, readiness, cluster, config, limits, schemas,
+        )
     }
 
     fn start_limited(
@@ -98,21 +126,22 @@ impl AdminServer {
         cluster: ClusterWatch,
         config: BrokerConfig,
         limits: Limits,
+        schemas: Option<Arc<SchemaRegistry>>,
     ) -> Result<Self, AdminError> {
         let listen = |source| AdminError::Listen {
             listener: listener.clone(),
             source,
         };
-        let host = match listener.host.as_str() {
-            "" => "0.0.0.0",
-            host => host,
-        };
-        let listener = std::net::TcpListener::bind((host, listener.port)).map_err(listen)?;
-        listener.set_nonblocking(true).map_err(listen)?;
+        let listener = bind(listener).map_err(listen)?;
         let bound = listener.local_addr().map_err(listen)?;
-        let security = AdminSecurity::load(&config, &cluster)?;
+        let security = config.admin_security();
+        let security = security.map_err(|error| AdminError::Security(error.to_string()))?;
+        let logins = Logins::start("the admin listener", "admin-login", &config, &security)
+            .map_err(AdminError::Security)?;
+        let tls = cluster.listener_tls(ADMIN_TLS_NAME).cloned();
+        let exposure = access::exposure(tls.is_some(), logins.are_needed());
         let is_on_loopback = bound.ip().to_canonical().is_loopback();
-        if let Some(exposure) = security.exposure().filter(|_| !is_on_loopback) {
+        if let Some(exposure) = exposure.filter(|_| !is_on_loopback) {
             tracing::warn!(
                 "SECURITY: the admin listener on {bound} is exposed {exposure}; set admin.security.protocol=SASL_SSL, \
                  or bind admin.listener to 127.0.0.1"
@@ -123,15 +152,14 @@ impl AdminServer {
                 );
             }
         }
-        let tls = security.tls.clone();
-        let access = Access::start(
-            security,
+        let access = Access::new(
+            logins,
             is_on_loopback,
             &config,
             cluster.clone(),
             readiness.clone(),
         );
-        let access = Arc::new(access.map_err(AdminError::Thread)?);
+        let access = Arc::new(access);
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_io()
             .enable_time()
@@ -139,7 +167,9 @@ impl AdminServer {
             .map_err(AdminError::Thread)?;
         // Opens what figures of the process are read through, as long as there are descriptors.
         let _first = ProcessFigures::read();
-        let pages = Arc::new(Pages::new(metrics, readiness, cluster, config, &access));
+        let pages = Arc::new(Pages::new(
+            metrics, readiness, cluster, config, &access, schemas,
+        ));
         let console =
             Console::start(pages.node(), limits.connections_max).map_err(AdminError::Thread)?;
         let (stop, stopped) = oneshot::channel();
@@ -195,6 +225,7 @@ impl Pages {
         cluster: ClusterWatch,
         config: BrokerConfig,
         access: &Access,
+        schemas: Option<Arc<SchemaRegistry>>,
     ) -> Self {
         let (growth, started) = (Arc::default(), SystemTime::now());
         let series = Series::new(&metrics, &cluster, &config);
@@ -216,6 +247,9 @@ impl Pages {
             registry.register_collector(Box::new(ClusterFigures(cluster.clone())));
             registry.register_collector(Box::new(TlsFigures(cluster.clone())));
             registry.register_collector(series.collector());
+            if let Some(schemas) = &schemas {
+                registry.register_collector(Box::new(RegistryFigures(schemas.clone())));
+            }
             registry
         });
         Self {
@@ -226,6 +260,7 @@ impl Pages {
             registry,
             totals_registry,
             series,
+            schemas,
             liveness: Mutex::default(),
             growth,
             started: Instant::now(),
@@ -239,6 +274,7 @@ impl Pages {
             cluster: self.cluster.clone(),
             config: self.config.clone(),
             growth: self.growth.clone(),
+            registry: self.schemas.clone(),
             started: self.started,
         }
     }
@@ -378,6 +414,7 @@ mod tests {
             ClusterWatch::default(),
             BrokerConfig::default(),
             limits,
+            None,
         )
         .unwrap();
         (server, readiness)
@@ -494,6 +531,7 @@ mod tests {
         let limits = Limits {
             connections_max: 1,
             connection_lifetime: Duration::from_millis(50),
+            is_renewable: false,
         };
         let (server, _) = start_with(limits);
         let mut slow = TcpStream::connect(server.address()).unwrap();

@@ -44,6 +44,15 @@ const ADMIN_MIN: u64 = 4;
 /// The admin listener has this part of what is to be divided, up to `ADMIN_CONNECTIONS_MAX`.
 const ADMIN_PART: u64 = 16;
 
+/// The schema registry's listener and runtime, its connections to brokers and the pipes to its child process.
+const REGISTRY_RESERVE: u64 = 16;
+const REGISTRY_CONNECTIONS_MAX: u64 = 512;
+
+/// The connections of the schema registry, which come out of the reserve.
+pub(crate) fn registry_connections(limit: u64) -> usize {
+    (limit / ADMIN_PART).clamp(CONNECTIONS_MIN, REGISTRY_CONNECTIONS_MAX) as usize
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DescriptorBudget {
     pub limit: u64,
@@ -130,7 +139,10 @@ impl DescriptorBudget {
         shard_count: usize,
     ) -> Result<Self, TooFewDescriptors> {
         let limit = descriptors::raise_limit();
-        let demand = Demand::of(config, shard_count, already_open());
+        let mut demand = Demand::of(config, shard_count, already_open());
+        if matches!(config.schema_registry(), Ok(Some(_))) {
+            demand.already_open += registry_connections(limit) as u64 + REGISTRY_RESERVE;
+        }
         let budget = Self::divide(limit, demand)?;
         tracing::debug!(
             limit,

@@ -1,4 +1,4 @@
-//! Runs a node as a process: determines its resource limits, locks the data directory, starts the admin HTTP listener, and starts and stops
+//! Runs a node as a process: determines its resource limits, locks the data directory, starts the HTTP listeners, and starts and stops
 //! the node.
 //!
 //! Owns: the order in which components start and stop.
@@ -41,6 +41,7 @@ use corelog_io::net::{self, NetError};
 use corelog_io::page_toucher;
 use corelog_io::periodic_thread::PeriodicThread;
 use corelog_io::tls::TlsError;
+use corelog_registry::{RegistryError, RegistryServer};
 use corelog_server::connection_rules::RulesError;
 use corelog_storage::cache::CacheBudget;
 use corelog_storage::journal::stored::JournalError;
@@ -93,6 +94,9 @@ pub enum StartError {
     Executor(#[from] ExecutorError),
     #[error(transparent)]
     Admin(#[from] AdminError),
+    #[doc(hidden)]
+    #[error(transparent)]
+    Registry(#[from] RegistryError),
     #[error("cores={0}: this process is not allowed to use that core")]
     NoSuchCore(usize),
     #[error(transparent)]
@@ -115,6 +119,7 @@ pub struct Broker {
 
 struct Running {
     admin: AdminServer,
+    registry: Option<RegistryServer>,
     lock: DirLock,
     ended: Answer<Result<(), StopError>>,
 }
@@ -172,14 +177,21 @@ impl Broker {
         metrics.set_memory_budget(memory.parts());
         metrics.set_descriptor_budget(descriptors.parts());
         let static_config = config.clone();
+        let connections_max = descriptor_budget::registry_connections(descriptors.limit);
+        let registry =
+            RegistryServer::start(&config, &cluster, connections_max, memory.limit.bytes)?;
+        if let Some(registry) = &registry {
+            config.note_in_force("schema.registry.listener", registry.address());
+        }
         let admin = start_admin(&mut config, |listener| {
-            AdminServer::start(
+            AdminServer::start_with_registry(
                 listener,
                 metrics.clone(),
                 readiness.clone(),
                 cluster.clone(),
                 static_config.clone(),
                 descriptors.admin,
+                registry.as_ref().map(RegistryServer::registry),
             )
         })?;
         config.note_in_force("log.tail.cache.bytes", memory.tail_cache_bytes);
@@ -212,6 +224,9 @@ impl Broker {
         let [lock] = locks;
         let (node, events) = node.serve();
         events.serving.wait().expect("the controller answers")?;
+        if let Some(registry) = &registry {
+            registry.open();
+        }
 
         let admin_address = admin.address();
         Ok(Self {
@@ -222,6 +237,7 @@ impl Broker {
             admin_address,
             running: Mutex::new(Some(Running {
                 admin,
+                registry,
                 lock,
                 ended: events.ended,
             })),
@@ -261,11 +277,17 @@ impl Broker {
             .lock()
             .expect("no thread panics while holding the lock")
             .take();
-        let Some(Running { admin, lock, ended }) = running else {
+        let Some(Running {
+            admin,
+            registry,
+            lock,
+            ended,
+        }) = running
+        else {
             return Ok(());
         };
         let stopped = ended.wait().expect("the controller answers");
-        drop(admin);
+        drop((admin, registry));
         stopped?;
         drop(lock);
         Ok(())

@@ -4,11 +4,12 @@ use std::time::Duration;
 
 use super::StartError;
 use corelog_admin::AdminError;
-use corelog_base::config::{ADMIN_TLS_NAME, BrokerConfig};
+use corelog_base::config::{ADMIN_TLS_NAME, BrokerConfig, REGISTRY_TLS_NAME};
 use corelog_controller::ClusterWatch;
 use corelog_io::periodic_thread::PeriodicThread;
 use corelog_io::tls::{ServerTls, handshake_threads};
 use corelog_peer::PeerTransport;
+use corelog_registry::RegistryError;
 
 const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -55,6 +56,11 @@ pub(super) fn load(config: &BrokerConfig) -> Result<ClusterWatch, StartError> {
         let loaded = ServerTls::load(ADMIN_TLS_NAME, settings);
         listeners.push(loaded.map_err(|error| failed(ADMIN_TLS_NAME, error))?);
     }
+    let registry = config.schema_registry().map_err(RegistryError::from)?;
+    if let Some(settings) = registry.and_then(|registry| registry.security.tls) {
+        let loaded = ServerTls::load(REGISTRY_TLS_NAME, settings);
+        listeners.push(loaded.map_err(|error| failed(REGISTRY_TLS_NAME, error))?);
+    }
     Ok(ClusterWatch::with_tls(listeners, peers.unwrap_or_default()))
 }
 
@@ -96,6 +102,9 @@ pub(super) fn reload(static_config: &BrokerConfig, cluster: &ClusterWatch) {
             .is_some_and(|other| std::sync::Arc::ptr_eq(other, tls));
         let settings = if tls.name() == ADMIN_TLS_NAME {
             config.admin_security().ok().and_then(|admin| admin.tls)
+        } else if tls.name() == REGISTRY_TLS_NAME {
+            let registry = config.schema_registry().ok().flatten();
+            registry.and_then(|registry| registry.security.tls)
         } else {
             config.tls_settings(tls.name()).ok()
         };

@@ -203,6 +203,17 @@ impl Fetched {
         self.records.len()
     }
 
+    /// The headers of the whole batches.
+    #[doc(hidden)]
+    pub fn headers(&self) -> impl Iterator<Item = RecordBatchHeader> {
+        let mut rest: &[u8] = &self.records;
+        std::iter::from_fn(move || {
+            let batch = whole_batch(rest).ok()??;
+            rest = &rest[batch.len()..];
+            RecordBatchHeader::parse(batch).ok()
+        })
+    }
+
     /// The average over the whole batches. `None`: they have no record.
     pub fn bytes_per_record(&self) -> Option<f64> {
         let (mut size_bytes, mut record_count) = (0, 0);

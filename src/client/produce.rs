@@ -10,6 +10,7 @@ use kafka_protocol::messages::{
 };
 
 use corelog_base::model::{Offset, ProducerEpoch, ProducerId};
+use corelog_base::protocol::own_tags::EXPECTED_LOG_END;
 
 use super::cluster::Cluster;
 use super::connection::Connection;
@@ -110,6 +111,35 @@ impl Cluster {
         tell: impl FnMut(&ClientError),
     ) -> Result<(), ClientError> {
         self.step(|cluster| cluster.deliver(delivery, batches, confirmed, tell))
+    }
+
+    /// Appends the batch with `acks=all`, only if the partition's log ends at `end`. Otherwise Corelog answers OFFSET_OUT_OF_RANGE.
+    /// Sends it once.
+    #[doc(hidden)]
+    pub fn produce_at(
+        &mut self,
+        at: &TopicPartition,
+        end: Offset,
+        batch: Bytes,
+    ) -> Result<(), ClientError> {
+        let batches = BTreeMap::from([(at.clone(), batch)]);
+        let mut request = request(Acks::All, self.change_timeout_ms(), &[at], &batches);
+        let tags = &mut request.topic_data[0].partition_data[0].unknown_tagged_fields;
+        tags.insert(
+            EXPECTED_LOG_END,
+            Bytes::copy_from_slice(&end.0.to_be_bytes()),
+        );
+        let leader = self.leader(at)?;
+        self.ask(&leader, |broker| {
+            for (_, answer) in send(broker, &request, &[at])? {
+                if answer? != Some(end) {
+                    return Err(
+                        broker.protocol(format!("the batch was not appended at offset {end}"))
+                    );
+                }
+            }
+            Ok(())
+        })
     }
 
     fn deliver(

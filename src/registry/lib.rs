@@ -1,1 +1,24 @@
-//! The schema registry: its state in a topic, and its REST API.
+//! The schema registry: its state in the topic `_schemas`, and Confluent's REST API. `README.md` has the formats, the protocol and the limits.
+//!
+//! Owns: subjects, versions, ids, configs and modes; the records of `_schemas`; the registry's listener and ACL rules; its HTTP client.
+//! Must never know: the syntax of a schema, which `corelog-schema` handles in a child process, or the shards. It uses the topic as a Kafka client.
+//! Runs on: its own threads, which are not pinned to a core. None exists while the registry is off.
+//! After a crash: the state is read from the topic again.
+
+mod client;
+mod error;
+mod log;
+mod metrics;
+mod reader;
+mod registry;
+mod rest;
+mod rules;
+mod state;
+
+pub use client::{CallError, Client, Method, path_segment};
+pub use error::ApiError;
+pub use metrics::{Figure, FigureKind};
+pub use reader::{Described, Reader};
+pub use registry::Registry;
+pub use rest::{RegistryError, RegistryServer};
+pub use state::definition::Definition;

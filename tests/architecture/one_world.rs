@@ -39,6 +39,8 @@ const OUTSIDE_THE_WORLD: &[&str] = &[
     "src/admin/",
     "src/cli/",
     "src/client/",
+    "src/http/",
+    "src/registry/",
     "src/main.rs",
     "src/schema/",
 ];

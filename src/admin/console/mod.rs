@@ -42,6 +42,8 @@ pub(super) struct Node {
     /// The static config.
     pub(super) config: BrokerConfig,
     pub(super) growth: Arc<Mutex<DiskGrowth>>,
+    /// `None` if this node does not serve the schema registry.
+    pub(super) registry: Option<Arc<corelog_registry::Registry>>,
     pub(super) started: Instant,
 }
 

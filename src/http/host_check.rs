@@ -8,16 +8,16 @@ use axum::http::header;
 
 use corelog_base::config::{BrokerConfig, HostPort};
 
-pub(super) struct HostCheck {
+pub struct HostCheck {
     /// The names that the operator has given this node.
     own_names: Vec<String>,
 }
 
 impl HostCheck {
-    pub(super) fn new(config: &BrokerConfig) -> Self {
+    pub fn new(config: &BrokerConfig, listener: &HostPort) -> Self {
         let advertised = config.listeners.iter().map(|listener| &listener.advertised);
         let own = advertised
-            .chain([&config.admin_listener])
+            .chain([listener])
             .filter(|address| !address.is_wildcard());
         Self {
             own_names: own.map(|address| address.host.clone()).collect(),
@@ -25,7 +25,7 @@ impl HostCheck {
     }
 
     /// A request without a Host header passes, because a browser always sends one.
-    pub(super) fn admits(&self, request: &Request) -> bool {
+    pub fn admits(&self, request: &Request) -> bool {
         let mut hosts = request.headers().get_all(header::HOST).iter();
         hosts.all(|host| host.to_str().is_ok_and(|host| self.is_own(host)))
             && (request.uri().authority()).is_none_or(|authority| self.is_own(authority.as_str()))
@@ -52,7 +52,7 @@ mod tests {
     fn only_loopback_names_and_the_names_of_this_node_pass() {
         let mut config = BrokerConfig::default();
         config.listeners[0].advertised.host = "one.example".into();
-        let check = HostCheck::new(&config);
+        let check = HostCheck::new(&config, &config.admin_listener);
         for host in [
             "localhost",
             "LocalHost.:1",

@@ -1,4 +1,4 @@
-//! A thread that builds pages or checks logins, with a limit on the CPU time that HTTP clients can cause.
+//! A thread that does the slow work of HTTP requests, one at a time.
 
 use std::io;
 use std::sync::mpsc::{SyncSender, sync_channel};
@@ -21,10 +21,11 @@ const NICENESS: i32 = 10;
 type Job = Box<dyn FnOnce() + Send>;
 
 /// The thread ends when this handle is dropped.
-pub(super) struct Worker(SyncSender<Job>);
+pub struct Worker(SyncSender<Job>);
 
 impl Worker {
-    pub(super) fn start(name: &str) -> io::Result<Self> {
+    /// A worker with a low priority and a limit on the CPU time that HTTP clients can cause.
+    pub fn start(name: &str) -> io::Result<Self> {
         let (sender, jobs) = sync_channel::<Job>(ADMIN_CONNECTIONS_MAX);
         spawn_low_priority(name, move || {
             for job in jobs {
@@ -36,8 +37,16 @@ impl Worker {
         Ok(Self(sender))
     }
 
+    /// A worker that never rests, for requests that Kafka clients wait for.
+    pub fn start_unpaced(name: &str, queued_max: usize) -> io::Result<Self> {
+        let (sender, jobs) = sync_channel::<Job>(queued_max);
+        let run = move || jobs.into_iter().for_each(|job| job());
+        thread::Builder::new().name(name.to_owned()).spawn(run)?;
+        Ok(Self(sender))
+    }
+
     /// `None` if the queue is full. `work` is skipped if the caller has stopped waiting.
-    pub(super) async fn run<T: Send + 'static>(
+    pub async fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Option<T> {
@@ -53,10 +62,7 @@ impl Worker {
 }
 
 /// Threads that `work` starts inherit the priority. They must take no lock that a shard takes, because they may be preempted for long.
-pub(super) fn spawn_low_priority(
-    name: &str,
-    work: impl FnOnce() + Send + 'static,
-) -> io::Result<()> {
+pub fn spawn_low_priority(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<()> {
     let run = move || {
         // Linux applies this to the calling thread only. If it fails, the thread keeps the normal priority.
         let _ = rustix::process::nice(NICENESS);

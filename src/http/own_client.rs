@@ -1,4 +1,4 @@
-//! The TLS settings and the login with which the console and the lag metrics query brokers.
+//! The TLS settings and the login with which the console, the lag metrics and the schema registry connect to brokers.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use corelog_client::security::{Security, read_properties};
 use corelog_sasl::jaas;
 
 /// Blocks. It reads the files on each call, so that renewed certificates and passwords apply without a restart.
-pub(super) fn security(config: &BrokerConfig) -> Result<Security, String> {
+pub fn security(config: &BrokerConfig) -> Result<Security, String> {
     let Some(path) = config.admin_client_config_file() else {
         let properties = of_inter_broker_listener(config)?;
         return Security::from_properties(&properties).map_err(|error| {

@@ -5,29 +5,35 @@ use std::sync::Arc;
 
 use corelog_base::config::AuthorizerConfig;
 use corelog_base::model::Principal;
-use corelog_metadata::authorizer::{Authorizer, Operation, Resource};
+use corelog_metadata::authorizer::{Authorizer, Operation, Resource, Rights};
 use corelog_metadata::health::detailed::ClusterState;
-use corelog_metadata::{Acls, MetadataImage};
+use corelog_metadata::{Acls, MetadataImage, ResourceType};
 
 /// No topic can have this name.
 const HIDDEN_TOPIC: &str = "(hidden)";
 
 #[derive(Clone)]
-pub(super) struct Viewer {
+pub struct Viewer {
     /// `None`: the listener requires a login, and the request has none.
-    pub(super) principal: Option<Principal>,
-    pub(super) host: IpAddr,
-    pub(super) config: Arc<AuthorizerConfig>,
+    pub principal: Option<Principal>,
+    pub host: IpAddr,
+    pub config: Arc<AuthorizerConfig>,
     /// `None` until the node has caught up with the metadata log. Until then an authorizer admits only super users.
-    pub(super) image: Option<Arc<MetadataImage>>,
+    pub image: Option<Arc<MetadataImage>>,
 }
 
 impl Viewer {
-    pub(super) fn may(&self, operation: Operation, resource: Resource<'_>) -> bool {
+    pub fn may(&self, operation: Operation, resource: Resource<'_>) -> bool {
+        let (resource_type, name) = resource.type_and_name();
+        self.rights_on(resource_type, &[name]).includes(operation)
+    }
+
+    /// The rights on a resource that has all these names.
+    pub fn rights_on(&self, resource_type: ResourceType, names: &[&str]) -> Rights {
         let Some(principal) = &self.principal else {
-            return false;
+            return Rights::NONE;
         };
-        let allows = |acls: &Acls, config: &AuthorizerConfig| {
+        let rights = |acls: &Acls, config: &AuthorizerConfig| {
             let host = self.host;
             let authorizer = Authorizer {
                 acls,
@@ -35,28 +41,28 @@ impl Viewer {
                 principal,
                 host,
             };
-            authorizer.rights_on(resource).includes(operation)
+            authorizer.rights_on_names(resource_type, names)
         };
         match &self.image {
-            Some(image) => allows(image.acls(), &self.config),
+            Some(image) => rights(image.acls(), &self.config),
             None => {
                 let mut config = AuthorizerConfig::clone(&self.config);
                 config.allows_without_acl = false;
-                allows(&Acls::default(), &config)
+                rights(&Acls::default(), &config)
             }
         }
     }
 
-    pub(super) fn sees_topic(&self, name: &str) -> bool {
+    pub fn sees_topic(&self, name: &str) -> bool {
         self.may(Operation::Describe, Resource::Topic(name))
     }
 
-    pub(super) fn sees_group(&self, id: &str) -> bool {
+    pub fn sees_group(&self, id: &str) -> bool {
         self.may(Operation::Describe, Resource::Group(id))
     }
 
     /// For verdicts, which must count the partitions of all topics.
-    pub(super) fn hide_names(&self, mut cluster: ClusterState) -> ClusterState {
+    pub fn hide_names(&self, mut cluster: ClusterState) -> ClusterState {
         for topic in &mut cluster.topics {
             if !self.sees_topic(&topic.name) {
                 HIDDEN_TOPIC.clone_into(&mut topic.name);
@@ -66,9 +72,9 @@ impl Viewer {
     }
 }
 
-#[cfg(test)]
 impl Viewer {
-    pub(super) fn anonymous(config: AuthorizerConfig) -> Self {
+    /// A local client without a login, before the ACLs are loaded.
+    pub fn anonymous(config: AuthorizerConfig) -> Self {
         Self {
             principal: Some(Principal::anonymous()),
             host: std::net::Ipv4Addr::LOCALHOST.into(),

@@ -1,0 +1,41 @@
+//! The schema registry's metrics on `/metrics`.
+
+use std::fmt;
+use std::sync::Arc;
+
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
+use prometheus_client::metrics::MetricType;
+use prometheus_client::metrics::counter::ConstCounter;
+use prometheus_client::metrics::gauge::ConstGauge;
+
+use corelog_registry::{Figure, FigureKind, Registry};
+
+pub(super) struct RegistryFigures(pub Arc<Registry>);
+
+impl fmt::Debug for RegistryFigures {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("RegistryFigures")
+    }
+}
+
+impl Collector for RegistryFigures {
+    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        for Figure {
+            name,
+            help,
+            kind,
+            value,
+        } in self.0.figures()
+        {
+            let name = format!("corelog_schema_registry_{name}");
+            match kind {
+                FigureKind::Counter => ConstCounter::new(value)
+                    .encode(encoder.encode_descriptor(&name, help, None, MetricType::Counter)?)?,
+                FigureKind::Gauge => ConstGauge::new(value as i64)
+                    .encode(encoder.encode_descriptor(&name, help, None, MetricType::Gauge)?)?,
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,230 @@
+//! Finds out who sends a request: from the client certificate, or from HTTP Basic or Bearer credentials of a SASL user.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use aws_lc_rs::digest::{SHA256, digest};
+use axum::http::HeaderValue;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+
+use crate::connection_limit::Peer;
+use crate::worker::Worker;
+use corelog_base::config::{AdminSecurityConfig, BrokerConfig};
+use corelog_base::model::{Principal, TimestampMs};
+use corelog_metadata::{MetadataImage, ScramCredentials};
+use corelog_sasl::Authenticator;
+
+/// A failed login is answered this late, which limits the rate of guesses.
+const FAILURE_DELAY: Duration = Duration::from_millis(100);
+
+/// At the limit all remembered passwords are forgotten.
+const REMEMBERED_PASSWORDS_MAX: usize = 4096;
+
+/// The `WWW-Authenticate` header of a response with the status 401.
+pub const CHALLENGE: &str = "Basic realm=\"Corelog\", charset=\"UTF-8\"";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LoginError {
+    NoLogin,
+    NoCertificate,
+    Failed,
+    /// The login failed, but the node may not know the user yet.
+    Starting,
+    Busy,
+}
+
+/// The users of one listener.
+pub struct Logins {
+    /// For the log.
+    listener: &'static str,
+    needs_certificate: bool,
+    /// The worker hashes passwords and verifies tokens. Only a listener with SASL has it.
+    sasl: Option<(Arc<Authenticator>, Worker)>,
+    /// Logins queue here in order, at most one for each connection. A client that disconnects leaves this queue, but would not leave
+    /// the worker's.
+    queue: Arc<tokio::sync::Mutex<()>>,
+    remembered: Arc<Mutex<RememberedPasswords>>,
+    has_initial_users: bool,
+}
+
+/// Every HTTP request carries the password, and hashing it for SCRAM takes milliseconds.
+#[derive(Default)]
+struct RememberedPasswords {
+    /// What they were checked against. Any change to the users replaces this value in the image.
+    users: Arc<ScramCredentials>,
+    /// By the SHA-256 of the `Authorization` header.
+    principals: BTreeMap<Vec<u8>, Principal>,
+}
+
+#[derive(PartialEq)]
+enum Credentials {
+    Password { user: String, password: String },
+    Token(String),
+}
+
+impl Logins {
+    /// Blocks while it reads the JAAS file and a token issuer's keys.
+    pub fn start(
+        listener: &'static str,
+        thread_name: &str,
+        config: &BrokerConfig,
+        security: &AdminSecurityConfig,
+    ) -> Result<Self, String> {
+        let mut sasl = None;
+        if security.uses_sasl {
+            let authenticator = Authenticator::for_listener(config, &security.listener_name)
+                .map_err(|error| error.to_string())?;
+            let worker = Worker::start(thread_name)
+                .map_err(|error| format!("cannot start the thread that checks logins: {error}"))?;
+            sasl = Some((Arc::new(authenticator), worker));
+        }
+        Ok(Self {
+            listener,
+            needs_certificate: security.needs_certificate,
+            sasl,
+            queue: Arc::default(),
+            remembered: Arc::default(),
+            has_initial_users: config.initial_users_file().is_some(),
+        })
+    }
+
+    pub fn are_needed(&self) -> bool {
+        self.needs_certificate || self.sasl.is_some()
+    }
+
+    /// `header` is the request's `Authorization` header.
+    pub async fn identify(
+        &self,
+        peer: &Peer,
+        header: Option<HeaderValue>,
+        image: Option<Arc<MetadataImage>>,
+    ) -> Result<Principal, LoginError> {
+        let certified = peer.certified.get();
+        if self.needs_certificate && certified.is_none() {
+            return Err(LoginError::NoCertificate);
+        }
+        let Some((authenticator, worker)) = &self.sasl else {
+            return Ok(certified.cloned().unwrap_or_else(Principal::anonymous));
+        };
+        let header = header.ok_or(LoginError::NoLogin)?;
+        let key = digest(&SHA256, header.as_bytes()).as_ref().to_vec();
+        let recall = || lock(&self.remembered).recall(&key, image.as_deref()?);
+        if let Some(principal) = recall() {
+            return Ok(principal);
+        }
+        let first_in_queue = self.queue.clone().lock_owned().await;
+        if let Some(principal) = recall() {
+            return Ok(principal);
+        }
+        let credentials = Credentials::parse(header.as_bytes());
+        let has_users = (image.as_ref())
+            .is_some_and(|image| image.has_had_scram_credential() || !self.has_initial_users);
+        let (authenticator, remembered) = (authenticator.clone(), self.remembered.clone());
+        let check = move || {
+            let _held_during_the_check = first_in_queue;
+            let credentials = credentials.ok_or("malformed Authorization header")?;
+            let is_password = matches!(credentials, Credentials::Password { .. });
+            let principal = credentials.check(&authenticator, image.as_deref())?;
+            if let Some(image) = image.filter(|_| is_password) {
+                lock(&remembered).remember(key, &principal, &image);
+            }
+            Ok::<_, String>(principal)
+        };
+        match worker.run(check).await.ok_or(LoginError::Busy)? {
+            Ok(principal) => Ok(principal),
+            Err(reason) => {
+                tracing::warn!(peer = %peer.address, %reason, "a login to {} failed", self.listener);
+                tokio::time::sleep(FAILURE_DELAY).await;
+                Err(if has_users {
+                    LoginError::Failed
+                } else {
+                    LoginError::Starting
+                })
+            }
+        }
+    }
+}
+
+fn lock(remembered: &Mutex<RememberedPasswords>) -> MutexGuard<'_, RememberedPasswords> {
+    remembered.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl RememberedPasswords {
+    fn recall(&self, key: &[u8], image: &MetadataImage) -> Option<Principal> {
+        let is_current = Arc::ptr_eq(&self.users, image.scram_credentials());
+        self.principals.get(key).filter(|_| is_current).cloned()
+    }
+
+    fn remember(&mut self, key: Vec<u8>, principal: &Principal, image: &MetadataImage) {
+        if !Arc::ptr_eq(&self.users, image.scram_credentials())
+            || self.principals.len() >= REMEMBERED_PASSWORDS_MAX
+        {
+            self.users = image.scram_credentials().clone();
+            self.principals.clear();
+        }
+        self.principals.insert(key, principal.clone());
+    }
+}
+
+impl Credentials {
+    fn parse(header: &[u8]) -> Option<Self> {
+        let (scheme, value) = str::from_utf8(header).ok()?.split_once(' ')?;
+        if scheme.eq_ignore_ascii_case("Bearer") {
+            return Some(Self::Token(value.trim().to_owned()));
+        }
+        let pair = scheme
+            .eq_ignore_ascii_case("Basic")
+            .then(|| STANDARD.decode(value.trim()))?
+            .ok()?;
+        let (user, password) = str::from_utf8(&pair).ok()?.split_once(':')?;
+        // As on a SASL listener, a JAAS user with an empty password cannot log in.
+        (!password.is_empty()).then(|| Self::Password {
+            user: user.to_owned(),
+            password: password.to_owned(),
+        })
+    }
+
+    fn check(
+        self,
+        authenticator: &Authenticator,
+        image: Option<&MetadataImage>,
+    ) -> Result<Principal, String> {
+        let checked = match self {
+            Self::Password { user, password } => {
+                let stored = |user: &str, mechanism| {
+                    image?.scram_credentials().get(user, mechanism).cloned()
+                };
+                authenticator.check_password(&user, &password, &stored)
+            }
+            Self::Token(token) => {
+                let now = SystemTime::now()
+                    .duration_since(UNIX_EPOCH)
+                    .unwrap_or_default();
+                let identity =
+                    authenticator.check_token(&token, TimestampMs(now.as_millis() as i64));
+                identity.map(|identity| identity.principal)
+            }
+        };
+        checked.map_err(|failure| failure.to_string())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    proptest::proptest! {
+        #[test]
+        fn a_basic_header_is_split_at_the_first_colon(user in "[^:]*", password in ".+") {
+            let header = format!("basic {}", STANDARD.encode(format!("{user}:{password}")));
+            assert!(Credentials::parse(header.as_bytes()) == Some(Credentials::Password { user, password }));
+        }
+
+        #[test]
+        fn a_header_of_another_scheme_is_refused(rest: Vec<u8>) {
+            assert!(Credentials::parse(&[b"Digest ", &rest[..]].concat()).is_none());
+        }
+    }
+}

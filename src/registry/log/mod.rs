@@ -1,0 +1,8 @@
+//! The topic `_schemas`: following it, and committing changes to it.
+
+pub(crate) mod commit;
+pub(crate) mod follower;
+#[cfg(test)]
+mod tests;
+pub(crate) mod topic;
+pub(crate) mod writer;

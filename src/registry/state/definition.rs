@@ -1,0 +1,174 @@
+//! What an id stands for: a schema's text, references, metadata and rules.
+
+use std::hash::BuildHasher;
+
+use md5::{Digest, Md5};
+use rustc_hash::FxBuildHasher;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use corelog_schema::{Format, Reference};
+
+pub(crate) type Guid = [u8; 16];
+
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
+pub(crate) struct SchemaId(pub i32);
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+pub struct Definition {
+    #[serde(rename = "schemaType")]
+    pub format: Format,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub references: Vec<Reference>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub metadata: Option<Value>,
+    #[serde(rename = "ruleSet", skip_serializing_if = "Option::is_none")]
+    pub rule_set: Option<Value>,
+    #[serde(rename = "schema")]
+    pub text: String,
+}
+
+impl Definition {
+    pub(crate) fn guid(&self) -> Guid {
+        let mut md5 = Md5::new();
+        md5.update(self.text.as_bytes());
+        for reference in &self.references {
+            md5.update(reference.name.as_bytes());
+            md5.update(reference.subject.as_bytes());
+            md5.update(reference.version.to_be_bytes());
+        }
+        for annotation in [&self.metadata, &self.rule_set] {
+            if let Some(mut essence) = annotation.as_ref().and_then(essence) {
+                essence.sort_all_objects();
+                md5.update(essence.to_string().as_bytes());
+            }
+        }
+        md5.finalize().into()
+    }
+
+    pub(crate) fn has_annotations(&self) -> bool {
+        !self.has_same_annotations(&Self::default())
+    }
+
+    /// Compares metadata and rules.
+    pub(crate) fn has_same_annotations(&self, other: &Self) -> bool {
+        let essences =
+            |of: &Self| [&of.metadata, &of.rule_set].map(|it| it.as_ref().and_then(essence));
+        essences(self) == essences(other)
+    }
+
+    pub(crate) fn property(&self, name: &str) -> Option<&Value> {
+        self.metadata.as_ref()?.get("properties")?.get(name)
+    }
+}
+
+/// The value without the members that are null, false or empty, which some clients send and others leave out.
+fn essence(value: &Value) -> Option<Value> {
+    match value {
+        Value::Null | Value::Bool(false) => None,
+        Value::Array(items) => {
+            let items: Vec<_> = items.iter().filter_map(essence).collect();
+            (!items.is_empty()).then_some(Value::Array(items))
+        }
+        Value::Object(members) => {
+            let members = (members.iter())
+                .filter_map(|(name, member)| Some((name.clone(), essence(member)?)));
+            Some(members.collect::<serde_json::Map<_, _>>())
+                .filter(|members| !members.is_empty())
+                .map(Value::Object)
+        }
+        other => Some(other.clone()),
+    }
+}
+
+/// A hash of the set of words in a schema. It ignores layout, order, comments and the keywords that printers add or drop, so texts that two
+/// registries printed for one schema almost always have the same sketch. Different schemas may share one too.
+pub(crate) fn sketch(format: Format, text: &str) -> u32 {
+    let is_letter = |byte: &u8| byte.is_ascii_alphanumeric() || *byte == b'_';
+    let (mut rest, mut is_in_string) = (text.as_bytes(), false);
+    let mut words = Vec::with_capacity(64);
+    while let Some(first) = rest.first() {
+        let has_comments = format == Format::Protobuf && !is_in_string;
+        let length = match rest {
+            _ if is_letter(first) => {
+                let word = &rest[..rest.iter().take_while(|byte| is_letter(byte)).count()];
+                if !is_optional_word(word) {
+                    words.push(FxBuildHasher.hash_one(word));
+                }
+                word.len()
+            }
+            [b'\\', b'u', ..] => 6,
+            [b'\\', ..] => 2,
+            [b'/', b'/', ..] if has_comments => length_before(rest, b"\n"),
+            [b'/', b'*', ..] if has_comments => length_before(rest, b"*/").max(1),
+            _ => {
+                is_in_string ^= *first == b'"';
+                1
+            }
+        };
+        rest = rest.get(length..).unwrap_or_default();
+    }
+    words.sort_unstable();
+    words.dedup();
+    FxBuildHasher.hash_one(&words) as u32
+}
+
+fn length_before(bytes: &[u8], end: &[u8]) -> usize {
+    let found = bytes.windows(end.len()).position(|window| window == end);
+    found.unwrap_or(bytes.len())
+}
+
+fn is_optional_word(word: &[u8]) -> bool {
+    matches!(
+        word,
+        b"type"
+            | b"name"
+            | b"namespace"
+            | b"order"
+            | b"ascending"
+            | b"aliases"
+            | b"syntax"
+            | b"proto2"
+            | b"0"
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_sketch_ignores_how_a_schema_is_printed() {
+        for (format, one, other) in [
+            (Format::Avro, r#"{"type": "string"}"#, r#""string""#),
+            (
+                Format::Avro,
+                r#"{"name":"a.B","doc":"é","size":1}"#,
+                r#"{"size": 1, "doc": "\u00e9", "namespace": "a", "name": "B"}"#,
+            ),
+            (
+                Format::Protobuf,
+                "package p; /* x */ message A { A a = 1; } // y",
+                "package p;\nmessage A {\n  .p.A a = 1;\n}\n",
+            ),
+        ] {
+            assert_eq!(sketch(format, one), sketch(format, other), "{one}");
+            assert_ne!(sketch(format, one), sketch(format, &format!("more {one}")));
+        }
+    }
+
+    #[test]
+    fn the_guid_of_a_plain_schema_is_the_md5_of_its_text() {
+        let definition = Definition {
+            text: "abc".into(),
+            metadata: Some(serde_json::json!({"tags": {}, "sensitive": null})),
+            ..Definition::default()
+        };
+        assert_eq!(
+            u128::from_be_bytes(definition.guid()),
+            0x900150983cd24fb0d6963f7d28e17f72
+        );
+    }
+}

@@ -54,7 +54,8 @@ class TieredTopic:
 
     def consumer(self, **configs: object) -> Consumer:
         own = {name.replace("_", "."): value for name, value in configs.items()}
-        common = {"group.id": "unused", "enable.auto.commit": False, "enable.partition.eof": True, "check.crcs": True, "fetch.wait.max.ms": 50}
+        common = {"group.id": "unused", "enable.auto.commit": False, "enable.partition.eof": True}
+        common |= {"check.crcs": True, "fetch.wait.max.ms": 50}
         return Consumer({"bootstrap.servers": self.cluster.bootstrap, "auto.offset.reset": "error", **common, **own})
 
     def read(self, partitions: list[int], start: int = -2, **configs: object) -> dict[int, dict[int, str]]:

@@ -129,12 +129,17 @@ impl<'a> FieldReader<'a> {
     }
 
     pub fn bytes(&mut self, field: &'static str) -> Result<&'a [u8], BadRecord> {
+        self.nullable_bytes(field)?
+            .ok_or_else(|| self.illegal(field))
+    }
+
+    pub fn nullable_bytes(&mut self, field: &'static str) -> Result<Option<&'a [u8]>, BadRecord> {
         let length = match self.flexible {
             true => i64::from(self.varint(field)?) - 1,
             false => i64::from(self.i32(field)?),
         };
         let length = self.checked(field, length)?;
-        self.take(field, length.ok_or_else(|| self.illegal(field))?)
+        length.map(|length| self.take(field, length)).transpose()
     }
 
     /// How many elements follow, each of which takes at least `element_bytes`; more than the rest can hold is refused.

@@ -5,6 +5,7 @@ use bytes::{BufMut, Bytes};
 use corelog_base::protocol::varint;
 
 /// Builds a key or a value. Each field is encoded as in Kafka's protocol.
+#[derive(Default)]
 pub struct FieldWriter {
     out: Vec<u8>,
 }
@@ -61,6 +62,22 @@ impl FieldWriter {
     pub fn compact_string(&mut self, text: &str) {
         varint::write(&mut self.out, text.len() as u32 + 1);
         self.out.put_slice(text.as_bytes());
+    }
+
+    pub fn compact_nullable_string(&mut self, text: Option<&str>) {
+        match text {
+            Some(text) => self.compact_string(text),
+            None => varint::write(&mut self.out, 0),
+        }
+    }
+
+    pub fn compact_bytes(&mut self, bytes: &[u8]) {
+        varint::write(&mut self.out, bytes.len() as u32 + 1);
+        self.out.put_slice(bytes);
+    }
+
+    pub fn uuid(&mut self, id: uuid::Uuid) {
+        self.out.put_slice(id.as_bytes());
     }
 
     /// `None` is a null array.

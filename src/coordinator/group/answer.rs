@@ -32,6 +32,29 @@ pub enum GroupAnswer {
     ConsumerDescribe(Result<DescribedConsumerGroup, GroupError>),
 }
 
+impl GroupAnswer {
+    /// What the client gets instead, if the state that this answer shows was not replicated.
+    pub(super) fn failed(self, error: GroupError) -> Self {
+        match self {
+            Self::Join(_) => {
+                let member = MemberId::new("");
+                Self::Join(Err(JoinRefused { error, member }))
+            }
+            Self::Sync(_) => Self::Sync(Err(error)),
+            Self::Heartbeat(_) => Self::Heartbeat(Err(error)),
+            Self::Leave(_) => Self::Leave(Err(error)),
+            Self::Commit(results) => Self::Commit(vec![Err(error); results.len()]),
+            Self::FetchOffsets(_) => Self::FetchOffsets(Err(error)),
+            Self::DeleteOffsets(_) => Self::DeleteOffsets(Err(error)),
+            Self::DeleteGroup(_) => Self::DeleteGroup(Err(error)),
+            Self::List(_) => Self::List(Vec::new()),
+            Self::Describe(_) => Self::Describe(Err(error)),
+            Self::ConsumerHeartbeat(_) => Self::ConsumerHeartbeat(Err(error)),
+            Self::ConsumerDescribe(_) => Self::ConsumerDescribe(Err(error)),
+        }
+    }
+}
+
 #[derive(Clone, Debug, PartialEq)]
 pub struct Joined {
     pub member: MemberId,

@@ -1,9 +1,12 @@
 //! Checks group requests against their size limits.
 
 use super::answer::GroupError;
-use super::id::GroupId;
+use super::consumer::{SUBSCRIPTION_BYTES_MAX, subscription_bytes};
+use super::consumer_messages::ConsumerHeartbeatRequest;
+use super::id::{GroupId, InstanceId};
 use super::request::{GroupRequest, HeartbeatRequest, JoinRequest, LeaveRequest, SyncRequest};
 use super::rules::GroupRules;
+use super::topic_regex::check_regex_length;
 
 /// Assignors that one member of a group may name. More: INVALID_REQUEST.
 pub const GROUP_MEMBER_PROTOCOLS_MAX: usize = 64;
@@ -21,6 +24,10 @@ pub fn check(request: &GroupRequest, rules: &GroupRules) -> Result<(), GroupErro
             check_member_group(&request.group)?;
             check_join(request, rules)
         }
+        GroupRequest::ConsumerHeartbeat(request) => {
+            check_member_group(&request.group)?;
+            check_consumer_heartbeat(request)
+        }
         GroupRequest::Sync(SyncRequest { group, .. })
         | GroupRequest::Heartbeat(HeartbeatRequest { group, .. })
         | GroupRequest::Leave(LeaveRequest { group, .. }) => check_member_group(group),
@@ -33,7 +40,6 @@ pub fn check(request: &GroupRequest, rules: &GroupRules) -> Result<(), GroupErro
         | GroupRequest::DeleteOffsets(_)
         | GroupRequest::DeleteGroup(_)
         | GroupRequest::List(_)
-        | GroupRequest::ConsumerHeartbeat(_)
         | GroupRequest::ConsumerDescribe(_)
         | GroupRequest::Describe(_) => Ok(()),
     }
@@ -77,4 +83,24 @@ fn check_join(request: &JoinRequest, rules: &GroupRules) -> Result<(), GroupErro
         true => Err(GroupError::TooLong),
         false => Ok(()),
     }
+}
+
+fn check_consumer_heartbeat(request: &ConsumerHeartbeatRequest) -> Result<(), GroupError> {
+    let names = [
+        Some(request.member.as_str()),
+        request.instance.as_ref().map(InstanceId::as_str),
+        request.rack.as_deref(),
+        Some(&*request.client_id),
+        Some(&*request.client_host),
+    ];
+    let topics = request.topics.as_deref().unwrap_or_default();
+    if names
+        .into_iter()
+        .flatten()
+        .any(|name| name.len() > GROUP_NAME_BYTES_MAX)
+        || subscription_bytes(topics) > SUBSCRIPTION_BYTES_MAX
+    {
+        return Err(GroupError::TooLong);
+    }
+    request.regex.as_deref().map_or(Ok(()), check_regex_length)
 }

@@ -1,16 +1,22 @@
 //! The coordinator of all groups in one `__consumer_offsets` partition.
 
+mod jobs;
 mod markers;
+
+use std::rc::Rc;
 
 use super::answer::{GroupAnswer, GroupError, ListedGroup};
 use super::check::check;
-use super::classic_group::ClassicGroup;
+use super::classic::Membership;
+use super::cluster::Cluster;
+use super::consumer::Timeout;
 use super::group_offsets::{StoredOffset, TopicIds};
-use super::id::GroupId;
-use super::membership::Membership;
+use super::id::{GroupId, MemberEpoch, MemberId};
+use super::job::JobId;
+use super::one_group::Group;
 use super::open_transactions::OpenTransactions;
 use super::pending_writes::{Awaited, PendingWrites};
-use super::record::{BadRecord, GroupValue, OffsetValue, RecordKey};
+use super::record::{BadRecord, GroupValue, OffsetValue, RecordKey, decode_entry};
 use super::request::{
     DeleteOffsetsRequest, GroupRequest, HeartbeatRequest, LeaveRequest, ListRequest, SyncRequest,
 };
@@ -32,6 +38,9 @@ pub const GROUPS_PER_PARTITION_MAX: usize = 10_000;
 /// Groups that are looked through at a time for offsets that have expired.
 const GROUPS_SWEPT_PER_TICK_MAX: usize = 100;
 
+/// Timers of consumer group members that one tick handles, so that the loss of a large group does not stall the shard.
+const CONSUMER_TIMERS_PER_TICK_MAX: usize = 200;
+
 /// All groups of one partition of `__consumer_offsets`. `T` is where an answer goes; each one that came with a request is handed
 /// back with its answer exactly once.
 ///
@@ -42,7 +51,10 @@ const GROUPS_SWEPT_PER_TICK_MAX: usize = 100;
 #[derive(Debug)]
 pub struct Coordinator<T> {
     rules: GroupRules,
-    groups: KeyedMap<GroupId, ClassicGroup<T>>,
+    /// Without it the coordinator keeps only classic groups.
+    cluster: Option<Rc<dyn Cluster>>,
+    last_job_id: JobId,
+    groups: KeyedMap<GroupId, Group<T>>,
     timers: Timers,
     writes: PendingWrites<T>,
     open_transactions: OpenTransactions,
@@ -57,7 +69,7 @@ pub struct Coordinator<T> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Replayed {
     Applied,
-    /// A record of a kind that this coordinator does not keep (KIP-848's, for example), by the version of its key.
+    /// A record of a kind that this coordinator does not keep (that of a share group, for example), by the version of its key.
     OtherKind(i16),
 }
 
@@ -65,6 +77,8 @@ impl<T> Coordinator<T> {
     pub fn new(rules: GroupRules) -> Self {
         Self {
             rules,
+            cluster: None,
+            last_job_id: JobId::default(),
             groups: KeyedMap::default(),
             timers: Timers::default(),
             writes: PendingWrites::default(),
@@ -73,6 +87,15 @@ impl<T> Coordinator<T> {
             bytes: 0,
             bytes_max: GROUP_BYTES_PER_PARTITION_MAX,
             member_count: 0,
+        }
+    }
+
+    /// A coordinator that also keeps groups of the consumer protocol.
+    #[doc(hidden)]
+    pub fn in_cluster(rules: GroupRules, cluster: Rc<dyn Cluster>) -> Self {
+        Self {
+            cluster: Some(cluster),
+            ..Self::new(rules)
         }
     }
 
@@ -131,20 +154,24 @@ impl<T> Coordinator<T> {
             }
             RecordKey::Group(id) => {
                 let value = value.map(GroupValue::decode).transpose()?;
-                self.apply_to(id.clone(), |group| match &value {
-                    Some(value) => group.restore_membership(Membership::restored(id, value)),
-                    None => group.restore_tombstone(),
-                });
+                let membership = value.map(|value| Membership::restored(id.clone(), &value));
+                self.apply_to(id, |group| group.restore_classic(membership));
             }
-            RecordKey::Other(kind) => return Ok(Replayed::OtherKind(kind)),
+            RecordKey::Other(kind) => {
+                let decoded = self.cluster.as_ref().map(|_| decode_entry(key, value));
+                let Some((id, entry)) = decoded.transpose()?.flatten() else {
+                    return Ok(Replayed::OtherKind(kind));
+                };
+                self.apply_to(id, |group| group.restore_consumer(entry));
+            }
         }
         Ok(Replayed::Applied)
     }
 
     /// Applies a record of the log to its group, which is created or removed as needed.
-    fn apply_to(&mut self, id: GroupId, change: impl FnOnce(&mut ClassicGroup<T>)) {
+    fn apply_to(&mut self, id: GroupId, change: impl FnOnce(&mut Group<T>)) {
         let group = self.groups.entry(id.clone()).or_insert_with(|| {
-            let group = ClassicGroup::new(id.clone());
+            let group = Group::new(id.clone());
             self.bytes += group.bytes();
             group
         });
@@ -159,17 +186,13 @@ impl<T> Coordinator<T> {
 
     /// Everything was replayed. What is left is to `begin_sessions` in every group.
     pub fn loaded(&mut self, now: Monotonic) {
-        self.member_count = self
-            .groups
-            .values()
-            .map(|group| group.membership.member_count())
-            .sum();
+        self.member_count = self.groups.values().map(Group::member_count).sum();
         self.sweep
             .put_off(now + self.rules.offsets_retention_check_interval);
     }
 
     pub fn sample(&self, id: &GroupId) -> Option<GroupSample> {
-        self.groups.get(id).map(ClassicGroup::sample)
+        self.groups.get(id).map(Group::sample)
     }
 
     pub fn group_ids(&self) -> Vec<GroupId> {
@@ -185,9 +208,7 @@ impl<T> Coordinator<T> {
     ) -> Effects<T> {
         let mut effects = Effects::default();
         for id in groups {
-            self.on_group(id, now, wall, &mut effects, |group, turn| {
-                group.membership.begin_sessions(turn);
-            });
+            self.on_group(id, now, wall, &mut effects, Group::begin_sessions);
         }
         effects
     }
@@ -221,21 +242,23 @@ impl<T> Coordinator<T> {
             }
             GroupRequest::FetchOffsets(request) => {
                 let offsets = match self.groups.get(&request.group) {
-                    Some(group) => group.fetch(&request.partitions),
-                    None => {
-                        ClassicGroup::<T>::new(request.group.clone()).fetch(&request.partitions)
-                    }
+                    Some(group) => group.fetch(request),
+                    None => Group::<T>::new(request.group.clone()).fetch(request),
                 };
-                return Ok(Admitted::Answered(GroupAnswer::FetchOffsets(Ok(offsets))));
+                return Ok(Admitted::Answered(GroupAnswer::FetchOffsets(offsets)));
             }
             GroupRequest::Describe(id) => {
-                let group = self.groups.get(id);
-                let described = group.map(|group| group.membership.describe());
-                let described = described.ok_or(GroupError::GroupNotFound);
-                return Ok(Admitted::Answered(GroupAnswer::Describe(described)));
+                let group = self.groups.get(id).ok_or(GroupError::GroupNotFound)?;
+                return Ok(Admitted::Answered(GroupAnswer::Describe(group.describe())));
             }
-            GroupRequest::ConsumerHeartbeat(_) | GroupRequest::ConsumerDescribe(_) => {
-                return Err(GroupError::GroupNotFound);
+            GroupRequest::ConsumerHeartbeat(_) if self.cluster.is_none() => {
+                return Err(GroupError::CoordinatorNotAvailable);
+            }
+            GroupRequest::ConsumerHeartbeat(request) if request.epoch == MemberEpoch::JOIN => {
+                (&request.group, Ok(()))
+            }
+            GroupRequest::ConsumerHeartbeat(request) => {
+                (&request.group, Err(GroupError::GroupNotFound))
             }
             GroupRequest::Join(request) => (
                 &request.group,
@@ -247,9 +270,12 @@ impl<T> Coordinator<T> {
             // Somebody who uses the group only to keep offsets makes it with the first.
             GroupRequest::Commit(request) => (
                 &request.group,
-                match request.generation.0 < 0 {
-                    true => Ok(()),
-                    false => Err(GroupError::IllegalGeneration),
+                if request.generation.0 < 0 {
+                    Ok(())
+                } else if request.supports_member_epoch && request.transaction.is_none() {
+                    Err(GroupError::GroupNotFound)
+                } else {
+                    Err(GroupError::IllegalGeneration)
                 },
             ),
             GroupRequest::Sync(SyncRequest { group, .. })
@@ -258,6 +284,7 @@ impl<T> Coordinator<T> {
                 (group, Err(GroupError::UnknownMember))
             }
             GroupRequest::DeleteOffsets(DeleteOffsetsRequest { group, .. })
+            | GroupRequest::ConsumerDescribe(group)
             | GroupRequest::DeleteGroup(group) => (group, Err(GroupError::GroupNotFound)),
         };
         let is_new = match self.groups.get(id) {
@@ -271,7 +298,7 @@ impl<T> Coordinator<T> {
         let group = self.groups.get(id);
         let growth = match group {
             Some(group) => group.growth(request),
-            None => ClassicGroup::<T>::new(id.clone()).growth(request),
+            None => Group::<T>::new(id.clone()).growth(request),
         };
         let is_full = growth > 0 && self.bytes() + growth > self.bytes_max;
         if is_full || (is_new && self.groups.len() >= GROUPS_PER_PARTITION_MAX) {
@@ -282,7 +309,7 @@ impl<T> Coordinator<T> {
             });
         }
         if is_new {
-            let group = ClassicGroup::new(id.clone());
+            let group = Group::new(id.clone());
             self.bytes += group.bytes();
             self.groups.insert(id.clone(), group);
         }
@@ -296,15 +323,17 @@ impl<T> Coordinator<T> {
         now: Monotonic,
         wall: TimestampMs,
         effects: &mut Effects<T>,
-        change: impl FnOnce(&mut ClassicGroup<T>, &mut Turn<'_, T>),
+        change: impl FnOnce(&mut Group<T>, &mut Turn<'_, T>),
     ) {
         let Some(group) = self.groups.get_mut(id) else {
             return;
         };
         let bytes = group.bytes();
-        let member_count = group.membership.member_count();
+        let member_count = group.member_count();
         let mut turn = Turn {
             rules: &self.rules,
+            cluster: self.cluster.as_deref(),
+            last_job_id: &mut self.last_job_id,
             now,
             wall,
             timers: &mut self.timers,
@@ -317,7 +346,7 @@ impl<T> Coordinator<T> {
         let (written, is_logged) = (turn.written, turn.is_logged);
         group.count_writes(written, is_logged);
         self.bytes = self.bytes + group.bytes() - bytes;
-        self.member_count = self.member_count + group.membership.member_count() - member_count;
+        self.member_count = self.member_count + group.member_count() - member_count;
         if group.is_nothing() {
             self.bytes -= group.bytes();
             self.groups.remove(id);
@@ -329,14 +358,8 @@ impl<T> Coordinator<T> {
             Some(states) => states.contains(&state),
             None => true,
         };
-        let groups = self.groups.iter().filter(|(_, group)| asked(group.state()));
-        let listed = groups.map(|(id, group)| ListedGroup {
-            group: id.clone(),
-            protocol_type: group.membership.protocol_type(),
-            state: group.state(),
-            is_classic: true,
-        });
-        listed.collect()
+        let listed = self.groups.values().map(Group::listed);
+        listed.filter(|group| asked(group.state)).collect()
     }
 
     /// What is due: sessions, rebalances, offsets that have expired or whose topic is deleted; how old an offset is goes by `judging`, the
@@ -349,22 +372,41 @@ impl<T> Coordinator<T> {
         topic_ids: TopicIds<'_>,
     ) -> Effects<T> {
         let mut effects = Effects::default();
-        while let Some(key) = self.timers.pop(now) {
+        let mut consumer_timer_count = 0;
+        while consumer_timer_count < CONSUMER_TIMERS_PER_TICK_MAX
+            && let Some(key) = self.timers.pop(now)
+        {
+            let mut on_timeout = |id: &GroupId, member: MemberId, timeout| {
+                consumer_timer_count += 1;
+                self.on_group(id, now, wall, &mut effects, |group, turn| {
+                    group.on_consumer(turn, |consumer, turn| {
+                        consumer.on_timeout(turn, member, timeout)
+                    });
+                });
+            };
             match key {
                 TimerKey::Session(id, member) => {
                     self.on_group(&id, now, wall, &mut effects, |group, turn| {
-                        group.membership.on_session_end(turn, &member);
+                        if let Some(classic) = group.classic() {
+                            classic.on_session_end(turn, &member);
+                        }
                     });
                 }
                 TimerKey::Rebalance(id) => {
                     self.on_group(&id, now, wall, &mut effects, |group, turn| {
-                        if group.membership.alarm_came(turn) {
-                            group.membership.on_alarm(turn);
+                        if let Some(classic) = group.classic()
+                            && classic.alarm_came(turn)
+                        {
+                            classic.on_alarm(turn);
                         }
                     });
                 }
+                TimerKey::ConsumerSession(id, member) => on_timeout(&id, member, Timeout::Session),
+                TimerKey::ConsumerRebalance(id, member) => {
+                    on_timeout(&id, member, Timeout::Rebalance)
+                }
                 TimerKey::Rewrite(id) => {
-                    self.on_group(&id, now, wall, &mut effects, ClassicGroup::on_rewrite_alarm);
+                    self.on_group(&id, now, wall, &mut effects, Group::on_rewrite_alarm);
                 }
             }
         }
@@ -470,7 +512,7 @@ impl<T> Coordinator<T> {
     pub fn stop(&mut self) -> Vec<(T, GroupAnswer)> {
         let mut answers: Vec<_> = self.writes.drain().filter_map(Awaited::stopped).collect();
         for group in self.groups.values_mut() {
-            answers.extend(group.membership.stop());
+            answers.extend(group.stop());
         }
         answers
     }

@@ -1,4 +1,4 @@
-//! One group member, with its protocols and pending requests.
+//! One member of a classic group, with its protocols and pending requests.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -108,6 +108,11 @@ impl Protocols {
             **name == *other.name && *metadata == other.metadata
         };
         self.list.len() == protocols.len() && self.list.iter().zip(protocols).all(same)
+    }
+
+    /// Each name with its metadata.
+    pub fn iter(&self) -> impl Iterator<Item = &(Arc<str>, Bytes)> {
+        self.list.iter()
     }
 
     pub fn names(&self) -> impl Iterator<Item = &Arc<str>> {

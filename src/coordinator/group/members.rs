@@ -1,4 +1,4 @@
-//! The members of one group: the leader, static members and common protocols.
+//! The members of one classic group: the leader, static members and common protocols.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

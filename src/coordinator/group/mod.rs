@@ -1,4 +1,5 @@
-//! The consumer group coordinator, for Kafka's classic protocol: group membership, rebalances and committed offsets.
+//! The group coordinator: committed offsets, and group membership under Kafka's classic protocol (`classic`) and its consumer protocol
+//! (`consumer`).
 //!
 //! Owns: the groups' state machine, the committed offsets, the offsets that wait for a transaction's marker, and the record format of
 //! `__consumer_offsets`.
@@ -6,30 +7,37 @@
 //! that the coordinator returns with the response. The coordinator returns the records to write, and the caller reports when they are
 //! committed.
 //! Runs on: the shard that owns the `__consumer_offsets` partition that the group id hashes to. Each partition has one `Coordinator`.
-//! After a crash: the records restore every acknowledged offset commit, and every group as it was when it last became stable or empty.
-//! Members then have a full session timeout to send a heartbeat. An interrupted rebalance starts over when the members rejoin.
+//! After a crash: the records restore every acknowledged offset commit, every classic group as it was when it last became stable or empty,
+//! and everything that a consumer group has told its members. Members then have a full session timeout to send a heartbeat. An interrupted
+//! classic rebalance starts over when the members rejoin.
 
 mod answer;
+mod assignor;
 mod check;
-mod classic_group;
+mod classic;
+mod cluster;
+mod consumer;
 mod consumer_messages;
 mod coordinator;
+mod embedded_protocol;
 mod group_offsets;
 mod id;
+mod job;
 mod member;
 mod members;
-mod membership;
+mod one_group;
 mod open_transactions;
 mod pending_writes;
+mod protocol;
 mod record;
 mod request;
 mod rules;
 mod state;
-mod subscription;
 mod sweep;
 #[cfg(test)]
 mod tests;
 mod timers;
+mod topic_regex;
 mod turn;
 mod write;
 
@@ -58,3 +66,11 @@ pub use request::{
 pub use rules::GroupRules;
 pub use state::GroupState;
 pub use write::{Effects, GroupRecord, GroupWrite, GroupWriteId, WriteRefused};
+#[doc(hidden)]
+pub use {
+    cluster::{Cluster, RackSet, Topics},
+    consumer::{AssignJob, Assigned, MatchJob},
+    job::Job,
+    rules::ConsumerRules,
+    topic_regex::TopicRegex,
+};

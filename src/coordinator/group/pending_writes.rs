@@ -37,14 +37,22 @@ pub enum Awaited<T> {
     GroupGone {
         token: Option<T>,
     },
+    /// The first changes in a consumer group's queue, where the responses wait too.
+    ConsumerChanges,
+    /// The group changes its protocol. The requests wait in the group.
+    Conversion,
 }
 
 impl<T> Awaited<T> {
-    /// The write has a record of the group itself, not only of offsets.
+    /// The write has a classic group's record.
     pub fn is_of_group(&self) -> bool {
         match self {
             Self::Assignment { .. } | Self::Takeover(_) | Self::Metadata => true,
-            Self::Commit { .. } | Self::OffsetsGone { .. } | Self::GroupGone { .. } => false,
+            Self::Commit { .. }
+            | Self::OffsetsGone { .. }
+            | Self::GroupGone { .. }
+            | Self::ConsumerChanges
+            | Self::Conversion => false,
         }
     }
 
@@ -61,7 +69,11 @@ impl<T> Awaited<T> {
             Self::GroupGone { token } => {
                 token.map(|token| (token, GroupAnswer::DeleteGroup(Err(error))))
             }
-            Self::Assignment { .. } | Self::Takeover(_) | Self::Metadata => None,
+            Self::Assignment { .. }
+            | Self::Takeover(_)
+            | Self::Metadata
+            | Self::ConsumerChanges
+            | Self::Conversion => None,
         }
     }
 }

@@ -82,6 +82,17 @@ pub struct JoinRequest {
     pub fresh: uuid::Uuid,
 }
 
+impl JoinRequest {
+    /// The id for a member that has none yet.
+    pub(super) fn new_member_id(&self) -> MemberId {
+        let prefix = self
+            .instance
+            .as_ref()
+            .map_or(&*self.client_id, InstanceId::as_str);
+        MemberId::new(&format!("{prefix}-{}", self.fresh))
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JoinProtocol {
     pub name: String,

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use corelog_base::config::{Assignor, GroupTiming, MigrationPolicy};
+
 /// The settings that a coordinator follows, each under the name of its setting; their defaults are Kafka's.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupRules {
@@ -33,4 +35,15 @@ impl Default for GroupRules {
             offsets_retention_check_interval: Duration::from_secs(600),
         }
     }
+}
+
+/// The `group.consumer.*` configs, as they apply to one group.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ConsumerRules {
+    pub timing: GroupTiming,
+    /// The first is the default.
+    pub assignors: Vec<Assignor>,
+    pub max_size: usize,
+    pub migration_policy: MigrationPolicy,
+    pub regex_refresh_interval: Duration,
 }

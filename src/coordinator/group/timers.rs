@@ -14,6 +14,10 @@ pub enum TimerKey {
     Rebalance(GroupId),
     /// The log refused the group's metadata, which is written again.
     Rewrite(GroupId),
+    /// A member of a consumer group has sent no heartbeat.
+    ConsumerSession(GroupId, MemberId),
+    /// A member of a consumer group has not done its part of a rebalance.
+    ConsumerRebalance(GroupId, MemberId),
 }
 
 /// One deadline of somebody. It stands in `Timers` at most once.
@@ -22,6 +26,12 @@ pub struct Alarm {
     due: Option<Monotonic>,
     /// Where it stands in `Timers`: never later than `due`.
     placed: Option<Monotonic>,
+}
+
+impl Alarm {
+    pub fn is_set(&self) -> bool {
+        self.due.is_some()
+    }
 }
 
 /// The deadlines of all groups. A deadline that is put off, as each heartbeat does with a session's, costs nothing: only when its old

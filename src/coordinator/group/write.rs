@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use super::answer::{GroupAnswer, GroupError};
+use super::job::Job;
 pub use crate::WriteRefused;
 use corelog_base::model::TopicId;
 
@@ -52,8 +53,10 @@ pub struct Effects<T> {
     pub answers: Vec<(T, GroupAnswer)>,
     /// To be appended in this order, each as a whole.
     pub writes: Vec<GroupWrite>,
-    /// Generations with members that groups have begun.
+    /// Generations with members that classic groups have begun, and target assignments of consumer groups.
     pub generation_count: u64,
+    #[doc(hidden)]
+    pub jobs: Vec<Job>,
 }
 
 impl<T> Default for Effects<T> {
@@ -62,6 +65,7 @@ impl<T> Default for Effects<T> {
             answers: Vec::new(),
             writes: Vec::new(),
             generation_count: 0,
+            jobs: Vec::new(),
         }
     }
 }

@@ -8,6 +8,7 @@ use crate::command::{AppendReply, GroupItem, GroupReply, MarkerItem};
 use crate::context::ShardContext;
 use crate::coordinators::table::CoordinatorTable;
 use crate::groups::hosted_groups::HostedGroups;
+use crate::groups::shard_cluster::ShardCluster;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::table::PartitionTable;
 use crate::reply_group::{Complete, ReplyGroup};
@@ -18,12 +19,15 @@ use corelog_base::model::TopicPartition;
 use corelog_base::model::internal_topic::OFFSETS_TOPIC;
 use corelog_coordinator::group::GroupRules;
 use corelog_io::executor;
+use corelog_io::turns::Turns;
 use corelog_metadata::MetadataDelta;
 
 pub struct GroupHost {
     context: Rc<ShardContext>,
     intake: Rc<Intake>,
     hosted: CoordinatorTable<HostedGroups>,
+    cluster: Rc<ShardCluster>,
+    computations: Rc<Turns>,
 }
 
 impl GroupHost {
@@ -36,6 +40,8 @@ impl GroupHost {
             context: context.clone(),
             intake: intake.clone(),
             hosted: CoordinatorTable::new(context, table),
+            cluster: ShardCluster::new(context),
+            computations: Rc::default(),
         })
     }
 
@@ -45,7 +51,14 @@ impl GroupHost {
             return;
         }
         let rules = rules_of(&self.context.config().groups);
-        let groups = HostedGroups::start(&self.context, &self.intake, partition, rules);
+        let groups = HostedGroups::start(
+            &self.context,
+            &self.intake,
+            partition,
+            rules,
+            &self.cluster,
+            &self.computations,
+        );
         self.hosted.insert(&groups);
         if groups.is_loading() {
             let (host, image) = (self.clone(), self.context.committed_image());
@@ -83,6 +96,7 @@ impl GroupHost {
 
     /// New settings hold, and the offsets that were committed for deleted topics go.
     pub async fn follow(&self, delta: &MetadataDelta) {
+        self.cluster.follow(delta);
         let has_deletions = delta.deleted_topics().next().is_some();
         for groups in self.hosted.all() {
             if delta.broker_settings_changed {

@@ -1,10 +1,11 @@
 //! Runs the group coordinator of one partition of the offsets topic, for one leader epoch. It carries out the effects of each call to the
 //! coordinator: it answers pending requests, queues records for the log, and sets the timer to the next deadline.
 
+mod jobs;
 mod transactions;
 
 use std::cell::{Cell, RefCell, RefMut};
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 
 use crate::command::GroupReply;
 use crate::context::ShardContext;
@@ -14,6 +15,7 @@ use crate::coordinators::loader::{self, Unreadable};
 use crate::coordinators::state_writer::{StateWriter, apply_late_appends};
 use crate::coordinators::tenure::{NotServing, Tenure};
 use crate::groups::batch::{LogWrite, QueuedWrite, batches_of, topic_id_in};
+use crate::groups::shard_cluster::ShardCluster;
 use crate::hosted::partition::HostedPartition;
 use crate::reply_group::ReplySlot;
 use crate::shared_budgets::Usage;
@@ -40,6 +42,10 @@ type GroupCoordinator = Coordinator<ReplySlot<GroupReply>>;
 type GroupEffects = Effects<ReplySlot<GroupReply>>;
 
 pub struct HostedGroups {
+    /// For the tasks that run jobs.
+    this: Weak<Self>,
+    /// Lets the shard's groups use one blocking thread at a time.
+    computations: Rc<Turns>,
     context: Rc<ShardContext>,
     tenure: Tenure,
     writer: StateWriter<LogWrite>,
@@ -60,12 +66,16 @@ impl HostedGroups {
         intake: &Rc<Intake>,
         partition: &Rc<HostedPartition>,
         rules: GroupRules,
+        cluster: &Rc<ShardCluster>,
+        computations: &Rc<Turns>,
     ) -> Rc<Self> {
-        let groups = Rc::new(Self {
+        let groups = Rc::new_cyclic(|this| Self {
+            this: this.clone(),
+            computations: computations.clone(),
             context: context.clone(),
             tenure: Tenure::new(context, partition),
             writer: StateWriter::new(intake),
-            coordinator: RefCell::new(Coordinator::new(rules)),
+            coordinator: RefCell::new(Coordinator::in_cluster(rules, cluster.clone())),
             has_deletions: Cell::new(false),
             writes: RefCell::default(),
             sliced_count: Cell::new(0),
@@ -239,6 +249,10 @@ impl HostedGroups {
                 .extend(effects.writes.into_iter().map(|write| (write, producer)));
             self.writer.wake();
         }
+        for job in effects.jobs {
+            let this = self.this.upgrade().expect("the caller holds a reference");
+            executor::spawn_local(this.run_job(job)).detach();
+        }
         self.tenure.set_deadline(self.next_deadline());
     }
 
@@ -287,6 +301,10 @@ impl HostedCoordinator for HostedGroups {
         {
             let committing = self.clone().commit_in(transaction.clone(), request, slot);
             executor::spawn_local(committing).detach();
+            return;
+        }
+        if let Some(regex) = self.new_regex_in(&request) {
+            executor::spawn_local(self.clone().execute_with_regex(regex, request, slot)).detach();
             return;
         }
         self.execute_for(None, request, slot);

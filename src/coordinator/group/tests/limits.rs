@@ -4,8 +4,8 @@ use super::stage::*;
 use crate::group::check::GROUP_MEMBER_METADATA_BYTES_MAX;
 use crate::group::check::GROUP_MEMBER_PROTOCOLS_MAX;
 use crate::group::check::GROUP_NAME_BYTES_MAX;
-use crate::group::classic_group::OFFSETS_PER_GROUP_MAX;
 use crate::group::coordinator::GROUPS_PER_PARTITION_MAX;
+use crate::group::one_group::OFFSETS_PER_GROUP_MAX;
 use crate::group::{
     GroupAnswer, GroupError, GroupId, GroupRequest, GroupRules, JoinRequest, MemberId,
 };

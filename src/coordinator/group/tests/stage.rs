@@ -500,7 +500,7 @@ pub fn simple_commit(partition: i32, at: i64) -> CommitRequest {
         retention_ms: None,
         offsets: vec![offset(partition, at)],
         transaction: None,
-        supports_member_epoch: true,
+        supports_member_epoch: false,
     }
 }
 

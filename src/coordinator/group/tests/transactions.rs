@@ -1,7 +1,7 @@
 //! Tests of offsets that are committed in transactions.
 
 use super::stage::*;
-use crate::group::classic_group::PENDING_OFFSETS_PER_PARTITION_MAX;
+use crate::group::one_group::PENDING_OFFSETS_PER_PARTITION_MAX;
 use crate::group::{
     CommitRequest, DeleteOffsetsRequest, Generation, GroupAnswer, GroupError, GroupRequest,
     InstanceId, MemberId, OffsetTransaction, WriteRefused,

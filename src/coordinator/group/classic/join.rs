@@ -2,12 +2,12 @@
 
 use super::{Membership, refused_join};
 use crate::group::answer::{GroupAnswer, GroupError};
+use crate::group::embedded_protocol::subscribed_topics;
 use crate::group::id::MemberId;
 use crate::group::member::{Member, Protocols, millis};
 use crate::group::pending_writes::{Awaited, Takeover};
 use crate::group::request::JoinRequest;
 use crate::group::state::GroupState;
-use crate::group::subscription::subscribed_topics;
 use crate::group::timers::{Alarm, TimerKey};
 use crate::group::turn::Turn;
 use crate::group::write::WriteRefused;
@@ -76,11 +76,7 @@ impl<T> Membership<T> {
     }
 
     fn join_new(&mut self, turn: &mut Turn<'_, T>, request: &JoinRequest, token: T) {
-        let prefix = match &request.instance {
-            Some(instance) => instance.as_str(),
-            None => &request.client_id,
-        };
-        let id = MemberId::new(&format!("{prefix}-{}", request.fresh));
+        let id = request.new_member_id();
         let Some(instance) = &request.instance else {
             return match request.member_id_required {
                 true => self.give_id(turn, request, id, token),

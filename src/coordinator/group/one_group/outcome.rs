@@ -1,12 +1,13 @@
 //! Handles the outcome of a group's write: committed, timed out or refused.
 //!
 //! Offset commits and deletions are applied in memory only after their write is committed. Membership changes in memory first, and is
-//! written to the log afterwards.
+//! written to the log afterwards. The outcome of a classic group's write is ignored once a conversion has answered its members.
 
 use std::time::Duration;
 
-use super::ClassicGroup;
+use super::Group;
 use crate::group::answer::GroupAnswer;
+use crate::group::consumer::ConsumerGroup;
 use crate::group::pending_writes::Awaited;
 use crate::group::timers::TimerKey;
 use crate::group::turn::Turn;
@@ -15,7 +16,7 @@ use crate::group::write::WriteRefused;
 /// How long after the log refused a group's metadata it is written again.
 const REWRITE_BACKOFF: Duration = Duration::from_secs(1);
 
-impl<T> ClassicGroup<T> {
+impl<T> Group<T> {
     pub fn on_confirmed(&mut self, turn: &mut Turn<'_, T>, awaited: Awaited<T>) {
         self.writing -= 1;
         match awaited {
@@ -35,13 +36,22 @@ impl<T> ClassicGroup<T> {
             Awaited::Assignment {
                 generation,
                 assignments,
-            } => self
-                .membership
-                .on_assignment_confirmed(turn, generation, assignments),
+            } => {
+                if let Some(classic) = self.classic() {
+                    classic.on_assignment_confirmed(turn, generation, assignments);
+                }
+            }
             Awaited::Takeover(takeover) => {
-                self.membership.on_takeover_confirmed(turn, takeover);
+                if let Some(classic) = self.classic() {
+                    classic.on_takeover_confirmed(turn, takeover);
+                }
             }
             Awaited::Metadata => {}
+            Awaited::ConsumerChanges => self.on_consumer(turn, ConsumerGroup::on_confirmed),
+            Awaited::Conversion => {
+                self.on_conversion_confirmed(turn);
+                self.settle(turn);
+            }
             Awaited::OffsetsGone { offsets, answer } => {
                 for (topic, partition) in offsets {
                     self.offsets.remove(&topic, partition);
@@ -51,10 +61,9 @@ impl<T> ClassicGroup<T> {
                 }
             }
             Awaited::GroupGone { token } => {
-                self.is_logged = false;
                 self.is_ending = false;
                 self.offsets.remove_all();
-                self.membership.take_back_ids(turn);
+                self.forget_protocol(turn);
                 let key = self.rewrite_key();
                 turn.timers.cancel(&mut self.rewrite, || key);
                 if let Some(token) = token {
@@ -74,12 +83,26 @@ impl<T> ClassicGroup<T> {
         fail_client(turn, &mut awaited, why);
         match awaited {
             Awaited::Assignment { generation, .. } => {
-                self.membership.on_assignment_refused(turn, generation, why);
+                if let Some(classic) = self.classic() {
+                    classic.on_assignment_refused(turn, generation, why);
+                }
                 Awaited::Metadata
             }
             Awaited::Takeover(takeover) => {
-                self.membership.on_takeover_timed_out(turn, &takeover, why);
+                if let Some(classic) = self.classic() {
+                    classic.on_takeover_timed_out(turn, &takeover, why);
+                }
                 Awaited::Metadata
+            }
+            Awaited::ConsumerChanges => {
+                self.on_consumer(turn, |consumer, turn| consumer.on_timed_out(turn, why));
+                awaited
+            }
+            Awaited::Conversion => {
+                if let Some(conversion) = &mut self.conversion {
+                    conversion.on_timed_out(turn, why);
+                }
+                awaited
             }
             Awaited::Commit { .. }
             | Awaited::Metadata
@@ -110,13 +133,21 @@ impl<T> ClassicGroup<T> {
                 }
             }
             Awaited::Assignment { generation, .. } => {
-                self.membership.on_assignment_refused(turn, generation, why);
+                if let Some(classic) = self.classic() {
+                    classic.on_assignment_refused(turn, generation, why);
+                }
             }
             Awaited::Takeover(takeover) => {
-                self.membership.on_takeover_refused(turn, takeover, why);
+                if let Some(classic) = self.classic() {
+                    classic.on_takeover_refused(turn, takeover, why);
+                }
             }
             Awaited::Metadata | Awaited::OffsetsGone { .. } => {}
             Awaited::GroupGone { .. } => self.is_ending = false,
+            Awaited::ConsumerChanges => {
+                self.on_consumer(turn, |consumer, turn| consumer.on_refused(turn, why));
+            }
+            Awaited::Conversion => self.on_conversion_refused(turn, why),
         }
     }
 
@@ -125,11 +156,11 @@ impl<T> ClassicGroup<T> {
         if !turn.timers.came(&mut self.rewrite, turn.now, key) {
             return;
         }
-        if self.is_ending {
+        if self.is_ending || self.conversion.is_some() {
             // A record after the tombstone would revive the group, but the tombstone may yet be refused.
             self.rewrite_later(turn);
-        } else {
-            self.membership.write_metadata(turn);
+        } else if let Some(classic) = self.classic() {
+            classic.write_metadata(turn);
         }
     }
 
@@ -167,6 +198,10 @@ fn fail_client<T>(turn: &mut Turn<'_, T>, awaited: &mut Awaited<T>, why: WriteRe
                 turn.answer(token, GroupAnswer::DeleteGroup(Err(why.error())));
             }
         }
-        Awaited::Assignment { .. } | Awaited::Takeover(_) | Awaited::Metadata => {}
+        Awaited::Assignment { .. }
+        | Awaited::Takeover(_)
+        | Awaited::Metadata
+        | Awaited::ConsumerChanges
+        | Awaited::Conversion => {}
     }
 }

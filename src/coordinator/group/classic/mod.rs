@@ -15,21 +15,19 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::answer::{DescribedGroup, DescribedMember, GroupAnswer, GroupError, JoinedMember};
+use super::embedded_protocol::{CONSUMER, subscribed_topics};
 use super::id::{Generation, GroupId, InstanceId, MemberId};
 use super::member::{Member, Protocols, millis};
 use super::members::Members;
 use super::pending_writes::Awaited;
 use super::record::{GroupValue, MemberValue, encode_group_key};
+use super::request::GroupRequest;
 use super::state::GroupState;
-use super::subscription::subscribed_topics;
 use super::timers::{Alarm, TimerKey};
 use super::turn::Turn;
 use super::write::GroupRecord;
 use corelog_base::model::{TimestampMs, TopicName};
 use rebalance::InitialDelay;
-
-/// The protocol type whose metadata names topics.
-const CONSUMER: &str = "consumer";
 
 #[derive(Debug)]
 pub struct Membership<T> {
@@ -55,6 +53,8 @@ pub struct Membership<T> {
     initial: Option<InitialDelay>,
     /// Topics of all members; `None` where that cannot be told.
     subscribed: Option<BTreeSet<TopicName>>,
+    /// The group was restored from the record of a downgrade, whose assignments are incomplete.
+    is_downgraded: bool,
 }
 
 impl<T> Membership<T> {
@@ -73,6 +73,7 @@ impl<T> Membership<T> {
             alarm: Alarm::default(),
             initial: None,
             subscribed: None,
+            is_downgraded: false,
         }
     }
 
@@ -120,19 +121,69 @@ impl<T> Membership<T> {
         }
         if !membership.members.is_empty() {
             membership.state = GroupState::Stable;
+            membership.is_downgraded = value.leader.is_none();
         }
         membership.subscribed = membership.find_subscribed();
         membership
     }
 
-    /// The log was read: the members have a whole session to be heard of.
-    pub fn begin_sessions(&mut self, turn: &mut Turn<'_, T>) {
+    /// The group was loaded, converted or suspended: each member has a whole session to send a heartbeat.
+    pub fn resume(&mut self, turn: &mut Turn<'_, T>) {
         for id in self.members.ids() {
             self.touch(turn, &id);
         }
-        if self.members.len() > turn.rules.max_size {
+        if self.state == GroupState::PreparingRebalance {
+            self.set_alarm(turn, self.rebalance_timeout());
+        }
+        if std::mem::take(&mut self.is_downgraded) || self.members.len() > turn.rules.max_size {
             self.rebalance(turn);
         }
+    }
+
+    /// Stops all timers, and tells the members that wait to join again. A rebalance in progress starts over in `resume`.
+    pub fn suspend(&mut self, turn: &mut Turn<'_, T>) {
+        self.take_back_ids(turn);
+        if self.state == GroupState::CompletingRebalance {
+            self.fail_syncs(turn, GroupError::RebalanceInProgress);
+            self.enter(turn, GroupState::PreparingRebalance);
+        }
+        for id in self.members.ids() {
+            let joining = self.members.update(&id, |member| {
+                let key = || TimerKey::Session(self.group.clone(), id.clone());
+                turn.timers.cancel(&mut member.session, key);
+                member.joining.take()
+            });
+            if let Some(token) = joining.flatten() {
+                turn.refuse_join(token, GroupError::RebalanceInProgress, id);
+            }
+        }
+        self.cancel_alarm(turn);
+        self.initial = None;
+        self.unsynced.clear();
+    }
+
+    /// Takes the requests about members.
+    pub fn execute(&mut self, turn: &mut Turn<'_, T>, request: GroupRequest, token: T) {
+        let answer = match &request {
+            GroupRequest::Join(request) => return self.join(turn, request, token),
+            GroupRequest::Sync(request) => return self.sync(turn, request, token),
+            GroupRequest::Heartbeat(request) => {
+                GroupAnswer::Heartbeat(self.heartbeat(turn, request))
+            }
+            GroupRequest::Leave(request) => {
+                GroupAnswer::Leave(Ok(self.leave(turn, &request.members)))
+            }
+            other => other.refused(GroupError::GroupNotFound),
+        };
+        turn.answer(token, answer);
+    }
+
+    pub fn generation(&self) -> Generation {
+        self.generation
+    }
+
+    pub fn members(&self) -> impl Iterator<Item = &Member<T>> {
+        self.members.iter()
     }
 
     pub fn group(&self) -> &GroupId {
@@ -198,6 +249,22 @@ impl<T> Membership<T> {
             return self.members.is_leader(&member.id) && !self.is_storing;
         }
         self.state == GroupState::PreparingRebalance && member.joining.is_none()
+    }
+
+    /// The instance id or else the member id of each member that holds up the rebalance.
+    pub fn blocking_members(&self) -> impl Iterator<Item = &str> {
+        let members = self
+            .members
+            .iter()
+            .take_while(|_| self.state != GroupState::Stable);
+        members
+            .filter(|member| self.is_blocking(member))
+            .map(|member| {
+                member
+                    .instance
+                    .as_ref()
+                    .map_or(member.id.as_str(), InstanceId::as_str)
+            })
     }
 
     pub fn describe(&self) -> DescribedGroup {

@@ -1,0 +1,45 @@
+//! What consumer groups need to know about the cluster. The host implements it over the metadata.
+
+use std::fmt::Debug;
+use std::sync::Arc;
+
+use super::id::GroupId;
+use super::rules::ConsumerRules;
+use corelog_base::model::{TopicId, TopicName};
+
+/// The cluster as it is now. Classic groups never call it.
+pub trait Cluster: Debug {
+    fn rules(&self, group: &GroupId) -> ConsumerRules;
+
+    fn topics(&self) -> Arc<dyn Topics>;
+
+    /// Changes when a regex may match other topics than before: a topic was created or deleted, or the ACLs have changed.
+    fn names_version(&self) -> u64;
+}
+
+/// An immutable snapshot of the topics.
+pub trait Topics: Debug + Send + Sync {
+    /// Two snapshots with the same version are equal.
+    fn version(&self) -> u64;
+
+    /// The topic's id and partition count.
+    fn find(&self, name: &str) -> Option<(TopicId, usize)>;
+
+    fn name_of(&self, id: TopicId) -> Option<TopicName>;
+
+    /// For each partition of the topic, the racks that have a replica.
+    fn replica_racks(&self, id: TopicId) -> Vec<RackSet>;
+
+    /// Empty if no broker is in this rack.
+    fn rack(&self, name: &str) -> RackSet;
+}
+
+/// One bit for each rack. A cluster has at most 64 brokers.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct RackSet(pub u64);
+
+impl RackSet {
+    pub fn overlaps(self, other: Self) -> bool {
+        self.0 & other.0 != 0
+    }
+}

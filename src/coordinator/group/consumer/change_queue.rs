@@ -1,0 +1,184 @@
+//! The changes of one consumer group that are applied in memory and not replicated yet, and the responses that wait for them.
+//!
+//! A group has at most one write in flight. The log may refuse a write and accept the next, and a change without its predecessor could give
+//! a partition two owners. Changes that arrive meanwhile share the next write. So the log always holds a prefix of the changes, and a refusal
+//! rolls back all changes after that prefix.
+
+use std::collections::VecDeque;
+use std::mem;
+
+use super::entry::Entry;
+use crate::group::answer::{GroupAnswer, GroupError};
+use crate::group::id::GroupId;
+use crate::group::pending_writes::Awaited;
+use crate::group::turn::Turn;
+use crate::group::write::{GroupRecord, WriteRefused};
+
+/// Changes share a write up to this size, far below the log's limit for a batch.
+const WRITE_BYTES: usize = 128 * 1024;
+
+/// At this size of unreplicated records, the group's requests get COORDINATOR_NOT_AVAILABLE.
+const QUEUED_BYTES_MAX: usize = 16 * 1024 * 1024;
+
+#[derive(Debug)]
+pub struct ChangeQueue<T> {
+    /// The change that the current call is making.
+    open: Change<T>,
+    changes: VecDeque<Change<T>>,
+    /// How many of the first `changes` are in the write in flight.
+    in_flight_count: usize,
+    has_timed_out: bool,
+    bytes: usize,
+}
+
+/// Records that reach the log together.
+#[derive(Debug)]
+struct Change<T> {
+    records: Vec<GroupRecord>,
+    bytes: usize,
+    undo: Vec<Entry>,
+    /// The response to the request that made the change.
+    author: Option<(T, GroupAnswer)>,
+    /// Responses that changed nothing, and were computed from the state after this change.
+    readers: Vec<(T, GroupAnswer)>,
+}
+
+impl<T> Default for Change<T> {
+    fn default() -> Self {
+        Self {
+            records: Vec::new(),
+            bytes: 0,
+            undo: Vec::new(),
+            author: None,
+            readers: Vec::new(),
+        }
+    }
+}
+
+impl<T> Default for ChangeQueue<T> {
+    fn default() -> Self {
+        Self {
+            open: Change::default(),
+            changes: VecDeque::new(),
+            in_flight_count: 0,
+            has_timed_out: false,
+            bytes: 0,
+        }
+    }
+}
+
+impl<T> ChangeQueue<T> {
+    /// The state in memory is the replicated state.
+    pub fn is_idle(&self) -> bool {
+        self.changes.is_empty() && self.open.undo.is_empty()
+    }
+
+    /// A response would have to wait for a write that has timed out, or for too many.
+    pub fn is_stalled(&self) -> bool {
+        self.has_timed_out || self.bytes >= QUEUED_BYTES_MAX
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub fn push(&mut self, record: GroupRecord, undo: Entry) {
+        let bytes = record.key.len() + record.value.as_ref().map_or(0, |value| value.len());
+        self.bytes += bytes;
+        self.open.bytes += bytes;
+        self.open.records.push(record);
+        self.open.undo.push(undo);
+    }
+
+    /// Lets a large change continue in another write. The state up to here must be valid without the rest.
+    pub fn split_if_large(&mut self) {
+        if self.open.bytes >= WRITE_BYTES {
+            self.close();
+        }
+    }
+
+    fn close(&mut self) {
+        if !self.open.undo.is_empty() {
+            self.changes.push_back(mem::take(&mut self.open));
+        }
+    }
+
+    /// Sends the response once every change so far is replicated.
+    pub fn respond(&mut self, turn: &mut Turn<'_, T>, token: T, answer: GroupAnswer) {
+        if !self.open.undo.is_empty() {
+            self.open.author = Some((token, answer));
+            return self.close();
+        }
+        match self.changes.back_mut() {
+            Some(last) => last.readers.push((token, answer)),
+            None => turn.answer(token, answer),
+        }
+    }
+
+    /// Ends the current call's change, and begins a write unless one is in flight.
+    pub fn flush(&mut self, turn: &mut Turn<'_, T>, group: &GroupId) {
+        self.close();
+        if self.in_flight_count > 0 || self.changes.is_empty() {
+            return;
+        }
+        let (mut records, mut bytes) = (Vec::new(), 0);
+        for change in &mut self.changes {
+            bytes += change.bytes;
+            if self.in_flight_count > 0 && bytes > WRITE_BYTES {
+                break;
+            }
+            records.append(&mut change.records);
+            self.in_flight_count += 1;
+        }
+        turn.write(group, records, Awaited::ConsumerChanges);
+    }
+
+    pub fn on_confirmed(&mut self, turn: &mut Turn<'_, T>) {
+        self.has_timed_out = false;
+        for change in self.changes.drain(..mem::take(&mut self.in_flight_count)) {
+            self.bytes -= change.bytes;
+            turn.effects.answers.extend(change.author);
+            turn.effects.answers.extend(change.readers);
+        }
+    }
+
+    /// The changes stay, because the log has the records.
+    pub fn on_timed_out(&mut self, turn: &mut Turn<'_, T>, why: WriteRefused) {
+        self.has_timed_out = true;
+        turn.effects
+            .answers
+            .extend(self.fail_responses(why.error()));
+    }
+
+    /// Returns the entries that restore the replicated state, in the order in which to apply them.
+    pub fn on_refused(&mut self, turn: &mut Turn<'_, T>, why: WriteRefused) -> Vec<Entry> {
+        let mut error = why.error();
+        if why == WriteRefused::TooLarge {
+            // Clients give up on that error, so only the cause gets it.
+            let cause = self
+                .changes
+                .front_mut()
+                .and_then(|first| first.author.take());
+            if let Some((token, answer)) = cause {
+                turn.answer(token, answer.failed(error));
+            }
+            error = GroupError::CoordinatorNotAvailable;
+        }
+        turn.effects.answers.extend(self.fail_responses(error));
+        let changes = mem::take(self).changes.into_iter();
+        changes.flat_map(|change| change.undo).rev().collect()
+    }
+
+    pub fn fail_responses(&mut self, error: GroupError) -> Vec<(T, GroupAnswer)> {
+        let mut failed = Vec::new();
+        for change in &mut self.changes {
+            let waiting = change
+                .author
+                .take()
+                .into_iter()
+                .chain(change.readers.drain(..));
+            failed.extend(waiting.map(|(token, answer)| (token, answer.failed(error))));
+        }
+        failed
+    }
+}

@@ -1,0 +1,203 @@
+//! Handles JoinGroup, SyncGroup and Heartbeat in a consumer group, during a migration.
+//!
+//! A classic member's generation is its member epoch, and it is never the leader. Its JoinGroup reports what it owns and reconciles it, its
+//! SyncGroup fetches the result, and REBALANCE_IN_PROGRESS asks it to repeat both.
+
+use super::ConsumerGroup;
+use super::entry::{ClassicProfile, Current, Profile, Progress};
+use super::reconcile::Report;
+use super::sessions::Timeout;
+use crate::group::answer::{GroupError, JoinRefused, Joined, Synced};
+use crate::group::check::GROUP_NAME_BYTES_MAX;
+use crate::group::embedded_protocol::{CONSUMER, Subscription, encode_assignment};
+use crate::group::id::{Generation, InstanceId, MemberId};
+use crate::group::member::Protocols;
+use crate::group::request::{HeartbeatRequest, JoinRequest, SyncRequest};
+use crate::group::rules::ConsumerRules;
+use crate::group::turn::Turn;
+use corelog_base::config::MigrationPolicy;
+
+/// A member id that the coordinator made is a client id or an instance id, with a suffix.
+const CLASSIC_MEMBER_ID_BYTES_MAX: usize = GROUP_NAME_BYTES_MAX + 64;
+
+impl<T> ConsumerGroup<T> {
+    pub(super) fn classic_join(
+        &mut self,
+        turn: &mut Turn<'_, T>,
+        rules: &ConsumerRules,
+        request: &JoinRequest,
+    ) -> Result<Joined, JoinRefused> {
+        let id = if request.member.is_unknown() {
+            request.new_member_id()
+        } else {
+            request.member.clone()
+        };
+        self.classic_join_as(turn, rules, request, &id)
+            .map_err(|error| {
+                let member = if error == GroupError::MemberIdRequired {
+                    id.clone()
+                } else {
+                    request.member.clone()
+                };
+                JoinRefused { error, member }
+            })
+    }
+
+    fn classic_join_as(
+        &mut self,
+        turn: &mut Turn<'_, T>,
+        rules: &ConsumerRules,
+        request: &JoinRequest,
+        id: &MemberId,
+    ) -> Result<Joined, GroupError> {
+        let instance = request.instance.as_ref();
+        if id.as_str().len() > CLASSIC_MEMBER_ID_BYTES_MAX {
+            return Err(GroupError::UnknownMember);
+        }
+        if instance.is_some() && !request.member.is_unknown() {
+            self.roster.check(id, instance)?;
+        }
+        let replaced = self.admit(rules, id, instance, true)?;
+        let is_new = replaced.is_none() && !self.roster.contains(id);
+        let mut names = request.protocols.iter().map(|protocol| &protocol.name);
+        if (is_new && rules.migration_policy == MigrationPolicy::Disabled)
+            || request.protocol_type != CONSUMER
+            || !names.any(|name| self.roster.all_classic_members_support(name))
+        {
+            return Err(GroupError::InconsistentProtocol);
+        }
+        let preferred = &request.protocols[0];
+        let subscription =
+            Subscription::decode(&preferred.metadata).ok_or(GroupError::InconsistentProtocol)?;
+        if request.member.is_unknown() && instance.is_none() && request.member_id_required {
+            return Err(GroupError::MemberIdRequired);
+        }
+
+        let owned = subscription.owned_partitions(&*turn.cluster().topics());
+        let profile = Profile {
+            instance: request.instance.clone(),
+            rack: subscription.rack,
+            client_id: request.client_id.as_str().into(),
+            client_host: request.client_host.as_str().into(),
+            topics: subscription.topics,
+            regex: None,
+            rebalance_timeout_ms: request.rebalance_timeout_ms,
+            assignor: None,
+            classic: Some(ClassicProfile {
+                session_timeout_ms: request.session_timeout_ms,
+                protocols: Protocols::new(&request.protocols),
+            }),
+        };
+        if let Some(replaced) = replaced {
+            self.replace(turn, &replaced, id);
+        }
+        let has_resubscribed = self.set_profile(rules, id, profile);
+        self.renew_target_if_due(turn, rules);
+        let report = Report {
+            epoch: self.roster.current(id).epoch,
+            owned: Some(&owned),
+            has_resubscribed,
+        };
+        let current = self.reconcile(turn, id, &report);
+        self.touch(turn, rules, id);
+        self.start_rebalance_timeout(turn, id);
+        Ok(Joined {
+            member: id.clone(),
+            generation: Generation(current.epoch.0),
+            protocol_type: CONSUMER.into(),
+            protocol_name: preferred.name.as_str().into(),
+            leader: MemberId::new(""),
+            members: Vec::new(),
+            skip_assignment: false,
+        })
+    }
+
+    pub(super) fn classic_sync(
+        &mut self,
+        turn: &mut Turn<'_, T>,
+        rules: &ConsumerRules,
+        request: &SyncRequest,
+    ) -> Result<Synced, GroupError> {
+        let id = &request.member;
+        let (classic, current) =
+            self.check_classic(id, request.instance.as_ref(), request.generation)?;
+        let (name, metadata) = classic
+            .protocols
+            .iter()
+            .next()
+            .ok_or(GroupError::InconsistentProtocol)?;
+        if request
+            .protocol_type
+            .as_ref()
+            .is_some_and(|said| said != CONSUMER)
+            || request
+                .protocol_name
+                .as_ref()
+                .is_some_and(|said| **said != **name)
+        {
+            return Err(GroupError::InconsistentProtocol);
+        }
+        // A member that must revoke learns from this response what it may keep.
+        if current.epoch != self.roster.assignment_epoch()
+            && current.progress != Progress::Unrevoked
+        {
+            return Err(GroupError::RebalanceInProgress);
+        }
+        let topics = turn.cluster().topics();
+        let synced = Synced {
+            protocol_type: CONSUMER.into(),
+            protocol_name: name.clone(),
+            assignment: encode_assignment(metadata, current.assigned.partitions(), &*topics),
+        };
+        self.touch(turn, rules, id);
+        self.sessions.cancel(turn.timers, id, Timeout::Rebalance);
+        Ok(synced)
+    }
+
+    pub(super) fn classic_heartbeat(
+        &mut self,
+        turn: &mut Turn<'_, T>,
+        rules: &ConsumerRules,
+        request: &HeartbeatRequest,
+    ) -> Result<(), GroupError> {
+        let id = &request.member;
+        let (_, current) = self.check_classic(id, request.instance.as_ref(), request.generation)?;
+        self.touch(turn, rules, id);
+        self.renew_target_if_due(turn, rules);
+        // An eager member stops consuming to rejoin, so it waits until its whole target is free.
+        let is_target_free = || {
+            let target = self.wanted_target(turn, id);
+            !target
+                .iter()
+                .any(|partition| self.roster.is_held_by_other(partition, &current))
+        };
+        let must_rejoin = current.epoch != self.roster.assignment_epoch()
+            || match current.progress {
+                Progress::Stable => false,
+                Progress::Unrevoked => true,
+                Progress::Unreleased => is_target_free(),
+            };
+        if !must_rejoin {
+            return Ok(());
+        }
+        if !self.sessions.is_running(id, Timeout::Rebalance) {
+            self.start_rebalance_timeout(turn, id);
+        }
+        Err(GroupError::RebalanceInProgress)
+    }
+
+    fn check_classic(
+        &self,
+        id: &MemberId,
+        instance: Option<&InstanceId>,
+        generation: Generation,
+    ) -> Result<(&ClassicProfile, Current), GroupError> {
+        let profile = self.roster.check(id, instance)?;
+        let classic = profile.classic.as_ref().ok_or(GroupError::UnknownMember)?;
+        let current = self.roster.current(id);
+        if generation.0 != current.epoch.0 {
+            return Err(GroupError::IllegalGeneration);
+        }
+        Ok((classic, current))
+    }
+}

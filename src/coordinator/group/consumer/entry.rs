@@ -1,0 +1,178 @@
+//! The replicated state of a consumer group, in pieces that are one record each.
+
+use std::sync::Arc;
+
+use crate::group::consumer_messages::{Partitions, TopicNames};
+use crate::group::id::{InstanceId, MemberEpoch, MemberId};
+use crate::group::member::Protocols;
+use corelog_base::config::Assignor;
+use corelog_base::model::{TimestampMs, TopicPartition};
+
+/// The key and the value of one record. `None` is a tombstone.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Entry {
+    GroupEpoch(Option<GroupEpoch>),
+    Profile(MemberId, Option<Profile>),
+    TargetEpoch(Option<TargetEpoch>),
+    Target(MemberId, Option<Partitions>),
+    Current(MemberId, Option<Current>),
+    Regex(Arc<str>, Option<ResolvedRegex>),
+}
+
+impl Entry {
+    pub fn is_tombstone(&self) -> bool {
+        match self {
+            Self::GroupEpoch(value) => value.is_none(),
+            Self::Profile(_, value) => value.is_none(),
+            Self::TargetEpoch(value) => value.is_none(),
+            Self::Target(_, value) => value.is_none(),
+            Self::Current(_, value) => value.is_none(),
+            Self::Regex(_, value) => value.is_none(),
+        }
+    }
+
+    /// In Kafka's order.
+    pub fn tombstones_of(member: &MemberId) -> [Self; 3] {
+        [
+            Self::Current(member.clone(), None),
+            Self::Target(member.clone(), None),
+            Self::Profile(member.clone(), None),
+        ]
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct GroupEpoch {
+    pub epoch: MemberEpoch,
+    /// Of the ids, partition counts and racks of the topics in the target assignment.
+    pub topics_hash: i64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TargetEpoch {
+    /// The group epoch for which the target assignment was computed.
+    pub epoch: MemberEpoch,
+    /// In an empty group, this is when the last member left.
+    pub time: TimestampMs,
+}
+
+/// What a member says about itself.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Profile {
+    pub instance: Option<InstanceId>,
+    pub rack: Option<Arc<str>>,
+    pub client_id: Arc<str>,
+    pub client_host: Arc<str>,
+    pub topics: TopicNames,
+    /// Never the empty string.
+    pub regex: Option<Arc<str>>,
+    pub rebalance_timeout_ms: i32,
+    pub assignor: Option<Assignor>,
+    pub classic: Option<ClassicProfile>,
+}
+
+/// Of a member that uses JoinGroup, SyncGroup and Heartbeat.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClassicProfile {
+    pub session_timeout_ms: i32,
+    pub protocols: Protocols,
+}
+
+/// How far a member has come towards its target.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Current {
+    pub epoch: MemberEpoch,
+    /// The epoch that the client has if it missed the response with `epoch`.
+    pub previous_epoch: MemberEpoch,
+    pub progress: Progress,
+    pub assigned: Holding,
+    /// The member was told to give these up and has not confirmed it. No other member may get them.
+    pub revoking: Holding,
+}
+
+impl Current {
+    /// The partitions that the member may be consuming.
+    pub fn held(&self) -> impl Iterator<Item = &TopicPartition> {
+        let assigned = self.assigned.partitions().iter();
+        assigned.chain(self.revoking.partitions().iter())
+    }
+
+    /// The epoch at which the member got a partition that it holds.
+    pub fn held_since(&self, partition: &TopicPartition) -> Option<MemberEpoch> {
+        let assigned = self.assigned.since(partition);
+        assigned.or_else(|| self.revoking.since(partition))
+    }
+}
+
+/// Kafka's `MemberState`, with its numbers.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Progress {
+    /// The member has the target of its epoch.
+    #[default]
+    Stable = 0,
+    /// The member must confirm that it has revoked partitions.
+    Unrevoked = 1,
+    /// Other members still hold partitions of this member's target.
+    Unreleased = 2,
+}
+
+/// Partitions, each with the epoch at which its member got it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Holding {
+    partitions: Partitions,
+    epochs: Arc<[MemberEpoch]>,
+}
+
+impl Holding {
+    pub fn all_since(partitions: Partitions, epoch: MemberEpoch) -> Self {
+        Self {
+            epochs: vec![epoch; partitions.len()].into(),
+            partitions,
+        }
+    }
+
+    pub fn partitions(&self) -> &Partitions {
+        &self.partitions
+    }
+
+    pub fn epochs(&self) -> &[MemberEpoch] {
+        &self.epochs
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = (TopicPartition, MemberEpoch)> {
+        let partitions = self.partitions.iter().copied();
+        partitions.zip(self.epochs.iter().copied())
+    }
+
+    pub fn since(&self, partition: &TopicPartition) -> Option<MemberEpoch> {
+        let index = self.partitions.binary_search(partition).ok()?;
+        Some(self.epochs[index])
+    }
+}
+
+impl FromIterator<(TopicPartition, MemberEpoch)> for Holding {
+    fn from_iter<I: IntoIterator<Item = (TopicPartition, MemberEpoch)>>(pairs: I) -> Self {
+        let mut pairs: Vec<_> = pairs.into_iter().collect();
+        pairs.sort();
+        pairs.dedup_by_key(|pair| pair.0);
+        Self {
+            partitions: pairs.iter().map(|pair| pair.0).collect(),
+            epochs: pairs.iter().map(|pair| pair.1).collect(),
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ResolvedRegex {
+    pub topics: TopicNames,
+    /// Of the metadata that the regex was matched against.
+    pub version: i64,
+    pub time: TimestampMs,
+}
+
+/// Establishes the order of `Partitions` and `TopicNames`.
+pub fn sorted<T: Ord>(mut items: Vec<T>) -> Arc<[T]> {
+    items.sort_unstable();
+    items.dedup();
+    items.into()
+}

@@ -1,0 +1,181 @@
+//! Translates a classic group with members into a consumer group, and back.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::ConsumerGroup;
+use super::entry::{
+    ClassicProfile, Current, Entry, GroupEpoch, Holding, Profile, Progress, TargetEpoch,
+};
+use super::members::member_count_max;
+use crate::group::answer::GroupError;
+use crate::group::classic::Membership;
+use crate::group::consumer_messages::ConsumerHeartbeatRequest;
+use crate::group::embedded_protocol::{Assignment, CONSUMER, Subscription, encode_assignment};
+use crate::group::id::{Generation, InstanceId, MemberEpoch};
+use crate::group::record::{GroupValue, MemberValue, encode_entry, encode_group_key};
+use crate::group::turn::Turn;
+use crate::group::write::GroupRecord;
+
+const DOWNGRADE_RETRY: Duration = Duration::from_secs(10);
+
+/// These assignors need no user data from an assignment, although librdkafka sends some.
+const STANDARD_ASSIGNORS: [&str; 4] = ["range", "roundrobin", "sticky", "cooperative-sticky"];
+
+const MALFORMED: GroupError =
+    GroupError::UpgradeRefused("the embedded consumer protocol is malformed");
+
+impl<T> ConsumerGroup<T> {
+    /// The group that `request` can join in place of `classic`, and its records.
+    pub fn upgraded(
+        turn: &Turn<'_, T>,
+        classic: &Membership<T>,
+        request: &ConsumerHeartbeatRequest,
+    ) -> Result<(Self, Vec<GroupRecord>), GroupError> {
+        let mut group = Self::new(classic.group().clone());
+        if classic.member_count() == 0 {
+            return Ok((group, Vec::new()));
+        }
+        let rules = turn.cluster().rules(&group.id);
+        let refusal = if !rules.migration_policy.allows_upgrade() {
+            Some("group.consumer.migration.policy does not allow it")
+        } else if !classic.is_consumers() {
+            Some("its protocol type is not consumer")
+        } else if classic.member_count() > member_count_max(&rules) {
+            Some("it has more members than a consumer group may have")
+        } else {
+            None
+        };
+        if let Some(reason) = refusal {
+            return Err(GroupError::UpgradeRefused(reason));
+        }
+        group.adopt_members(turn, classic)?;
+        group.admit(&rules, &request.member, request.instance.as_ref(), false)?;
+        let entries = group.roster.entries().into_iter();
+        let records = entries
+            .map(|entry| encode_entry(&group.id, &entry))
+            .collect();
+        Ok((group, records))
+    }
+
+    fn adopt_members(
+        &mut self,
+        turn: &Turn<'_, T>,
+        classic: &Membership<T>,
+    ) -> Result<(), GroupError> {
+        let topics = turn.cluster().topics();
+        let epoch = MemberEpoch(classic.generation().0);
+        let (mut all_assigned, mut members) = (BTreeSet::new(), Vec::new());
+        for member in classic.members() {
+            let (protocol, metadata) = member.protocols.iter().next().ok_or(MALFORMED)?;
+            let subscription = Subscription::decode(metadata).ok_or(MALFORMED)?;
+            let assignment = Assignment::decode(&member.assignment, &*topics).ok_or(MALFORMED)?;
+            if assignment.has_user_data && !STANDARD_ASSIGNORS.contains(&&**protocol) {
+                return Err(GroupError::UpgradeRefused("a custom assignor is in use"));
+            }
+            all_assigned.extend(assignment.partitions.iter().copied());
+            members.push((member, subscription, assignment.partitions));
+        }
+        for (member, subscription, assigned) in members {
+            // In a cooperative rebalance a member still consumes what it owned at its last join, until it joins again. The leader assigns
+            // such a partition to no one meanwhile.
+            let owned = subscription.owned_partitions(&*topics);
+            let unassigned = owned
+                .iter()
+                .filter(|partition| !all_assigned.contains(*partition));
+            let revoking: Holding = unassigned.map(|partition| (*partition, epoch)).collect();
+            let current = Current {
+                epoch,
+                previous_epoch: epoch,
+                progress: if revoking.partitions().is_empty() {
+                    Progress::Stable
+                } else {
+                    Progress::Unrevoked
+                },
+                assigned: Holding::all_since(assigned.clone(), epoch),
+                revoking,
+            };
+            let profile = Profile {
+                instance: member.instance.clone(),
+                rack: subscription.rack,
+                client_id: member.client_id.clone(),
+                client_host: member.client_host.clone(),
+                topics: subscription.topics,
+                regex: None,
+                rebalance_timeout_ms: member.rebalance_timeout_ms,
+                assignor: None,
+                classic: Some(ClassicProfile {
+                    session_timeout_ms: member.session_timeout_ms,
+                    protocols: member.protocols.clone(),
+                }),
+            };
+            self.restore(Entry::Profile(member.id.clone(), Some(profile)));
+            self.restore(Entry::Target(member.id.clone(), Some(assigned)));
+            self.restore(Entry::Current(member.id.clone(), Some(current)));
+        }
+        let (epoch, time) = (epoch.max(MemberEpoch::FIRST), turn.wall);
+        self.restore(Entry::GroupEpoch(Some(GroupEpoch {
+            epoch,
+            topics_hash: 0,
+        })));
+        self.restore(Entry::TargetEpoch(Some(TargetEpoch { epoch, time })));
+        Ok(())
+    }
+
+    /// Only classic members are left, and the configs allow a classic group.
+    pub fn wants_downgrade(&self, turn: &Turn<'_, T>) -> bool {
+        self.roster.has_only_classic_members()
+            && turn.now >= self.next_downgrade
+            && self.member_count() <= turn.rules.max_size
+            && turn
+                .cluster()
+                .rules(&self.id)
+                .migration_policy
+                .allows_downgrade()
+    }
+
+    /// The classic group with the same members, and its record. The record names no leader, so whichever coordinator loads it begins a
+    /// rebalance. `None` if the members have no protocol in common. The next attempt is due after `DOWNGRADE_RETRY`.
+    pub fn downgraded(&mut self, turn: &Turn<'_, T>) -> Option<(Membership<T>, GroupRecord)> {
+        self.next_downgrade = turn.now + DOWNGRADE_RETRY;
+        let topics = turn.cluster().topics();
+        let (_, first) = self.roster.members().next()?;
+        let mut protocols = first.classic.as_ref()?.protocols.names();
+        let protocol = protocols.find(|name| self.roster.all_classic_members_support(name))?;
+        let mut generation = Generation::BEFORE_FIRST;
+        let mut members = Vec::new();
+        for (id, profile) in self.roster.members() {
+            let (classic, current) = (profile.classic.as_ref()?, self.roster.current(id));
+            generation = generation.max(Generation(current.epoch.0));
+            let metadata = classic.protocols.metadata(protocol);
+            let assignment = encode_assignment(&metadata, current.assigned.partitions(), &*topics);
+            members.push((id, profile, classic, metadata, assignment));
+        }
+        let members = members
+            .iter()
+            .map(|(id, profile, classic, metadata, assignment)| MemberValue {
+                member: id.as_str(),
+                instance: profile.instance.as_ref().map(InstanceId::as_str),
+                client_id: &profile.client_id,
+                client_host: &profile.client_host,
+                rebalance_timeout_ms: profile.rebalance_timeout_ms,
+                session_timeout_ms: classic.session_timeout_ms,
+                subscription: metadata,
+                assignment,
+            });
+        let value = GroupValue {
+            protocol_type: CONSUMER,
+            generation,
+            protocol: Some(protocol),
+            leader: None,
+            state_time: turn.wall,
+            members: members.collect(),
+        };
+        let record = GroupRecord {
+            key: encode_group_key(&self.id),
+            value: Some(value.encode()),
+            topic_id: None,
+        };
+        Some((Membership::restored(self.id.clone(), &value), record))
+    }
+}

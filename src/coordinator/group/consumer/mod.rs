@@ -1,0 +1,270 @@
+//! The members of a group of the consumer protocol (KIP-848). `src/coordinator/README.md` describes the protocol.
+//!
+//! `roster` holds the replicated state, and `change_queue` replicates each change or rolls it back. `heartbeat` and `classic_members` handle
+//! requests: they update the member (`members`), renew the target assignment if it is due (`target`, `regexes`), and move the member towards
+//! its target (`reconcile`). `migration` converts between this state and a classic group.
+
+mod assign_job;
+mod change_queue;
+mod classic_members;
+mod describe;
+mod entry;
+mod heartbeat;
+mod members;
+mod migration;
+mod offset_checks;
+mod pace;
+mod reconcile;
+mod regexes;
+mod roster;
+mod sessions;
+mod target;
+
+pub use assign_job::{AssignJob, Assigned};
+pub use entry::{
+    ClassicProfile, Current, Entry, GroupEpoch, Holding, Profile, Progress, ResolvedRegex,
+    TargetEpoch, sorted,
+};
+pub use regexes::{MatchJob, SUBSCRIPTION_BYTES_MAX, subscription_bytes};
+pub use sessions::Timeout;
+
+use std::collections::BTreeSet;
+
+use super::answer::{GroupAnswer, GroupError};
+use super::consumer_messages::ConsumerHeartbeatRequest;
+use super::id::{GroupId, MemberId};
+use super::member::Protocols;
+use super::record::encode_entry;
+use super::request::GroupRequest;
+use super::state::GroupState;
+use super::turn::Turn;
+use super::write::WriteRefused;
+use change_queue::ChangeQueue;
+use corelog_base::model::{TimestampMs, TopicName};
+use corelog_io::clock::Monotonic;
+use regexes::RegexSchedule;
+use roster::{MEMBER_BYTES, Roster, names_bytes};
+use sessions::Sessions;
+use target::TargetSchedule;
+
+#[derive(Debug)]
+pub struct ConsumerGroup<T> {
+    id: GroupId,
+    roster: Roster,
+    changes: ChangeQueue<T>,
+    sessions: Sessions,
+    target_schedule: TargetSchedule,
+    regex_schedule: RegexSchedule,
+    /// After a downgrade has failed, the group stays a consumer group until then.
+    next_downgrade: Monotonic,
+}
+
+impl<T> ConsumerGroup<T> {
+    pub fn new(id: GroupId) -> Self {
+        Self {
+            sessions: Sessions::new(id.clone()),
+            id,
+            roster: Roster::default(),
+            changes: ChangeQueue::default(),
+            target_schedule: TargetSchedule::default(),
+            regex_schedule: RegexSchedule::default(),
+            next_downgrade: Monotonic::ZERO,
+        }
+    }
+
+    pub fn state(&self) -> GroupState {
+        self.roster.state()
+    }
+
+    pub fn member_count(&self) -> usize {
+        self.roster.member_count()
+    }
+
+    /// Every change is replicated.
+    pub fn is_idle(&self) -> bool {
+        self.changes.is_idle()
+    }
+
+    /// The log has no record of the group, and will get none.
+    pub fn is_blank(&self) -> bool {
+        self.roster.is_blank() && self.is_idle()
+    }
+
+    pub fn is_subscribed(&self, topic: &TopicName) -> bool {
+        self.roster.is_subscribed(topic)
+    }
+
+    pub fn uses_regex(&self, regex: &str) -> bool {
+        self.roster.uses_regex(regex)
+    }
+
+    /// `NONE` while the group has members.
+    pub fn empty_since(&self) -> TimestampMs {
+        if self.member_count() > 0 {
+            return TimestampMs::NONE;
+        }
+        self.roster.assignment_time()
+    }
+
+    pub fn bytes(&self) -> usize {
+        const FIXED_BYTES: usize = 1_024;
+        FIXED_BYTES + self.roster.bytes() + self.changes.bytes()
+    }
+
+    /// How much more memory the request would take, roughly.
+    pub fn growth(&self, request: &GroupRequest) -> usize {
+        match request {
+            GroupRequest::ConsumerHeartbeat(request) => self.heartbeat_growth(request),
+            GroupRequest::Join(request) => {
+                let wanted = Protocols::bytes_wanted(&request.protocols);
+                let profile = self.roster.profile(&request.member);
+                match profile.and_then(|profile| profile.classic.as_ref()) {
+                    Some(classic) => wanted.saturating_sub(classic.protocols.bytes()),
+                    None => wanted + MEMBER_BYTES,
+                }
+            }
+            _ => 0,
+        }
+    }
+
+    fn heartbeat_growth(&self, request: &ConsumerHeartbeatRequest) -> usize {
+        let instance = request.instance.as_ref();
+        let is_known = self.roster.contains(&request.member)
+            || instance.is_some_and(|instance| self.roster.with_instance(instance).is_some());
+        let is_new = request.epoch.0 == 0 && !is_known;
+        let topics = request.topics.as_ref();
+        let topics = topics.filter(|topics| !self.roster.has_topic_list(topics));
+        usize::from(is_new) * MEMBER_BYTES + topics.map_or(0, |topics| names_bytes(topics))
+    }
+
+    /// Takes the requests about members. Every other request belongs to the group's offsets.
+    pub fn execute(&mut self, turn: &mut Turn<'_, T>, request: GroupRequest, token: T) {
+        let rules = turn.cluster().rules(&self.id);
+        if self.changes.is_stalled() {
+            if let Some(member) = sender_of(&request) {
+                self.touch(turn, &rules, member);
+            }
+            return turn.answer(token, request.refused(GroupError::CoordinatorNotAvailable));
+        }
+        let answer = match &request {
+            GroupRequest::ConsumerHeartbeat(request) => {
+                GroupAnswer::ConsumerHeartbeat(self.heartbeat(turn, &rules, request))
+            }
+            GroupRequest::ConsumerDescribe(_) => {
+                GroupAnswer::ConsumerDescribe(Ok(self.describe(&rules)))
+            }
+            GroupRequest::Join(request) => {
+                GroupAnswer::Join(self.classic_join(turn, &rules, request))
+            }
+            GroupRequest::Sync(request) => {
+                GroupAnswer::Sync(self.classic_sync(turn, &rules, request))
+            }
+            GroupRequest::Heartbeat(request) => {
+                GroupAnswer::Heartbeat(self.classic_heartbeat(turn, &rules, request))
+            }
+            GroupRequest::Leave(request) => {
+                GroupAnswer::Leave(Ok(self.leave_group(turn, &request.members)))
+            }
+            other => other.refused(GroupError::GroupNotFound),
+        };
+        self.changes.respond(turn, token, answer);
+    }
+
+    /// Changes the group in memory, and queues the record.
+    fn set(&mut self, entry: Entry) {
+        let record = encode_entry(&self.id, &entry);
+        self.changes.push(record, self.roster.apply(entry));
+    }
+
+    fn bump_epoch(&mut self) {
+        self.set(Entry::GroupEpoch(Some(GroupEpoch {
+            epoch: self.roster.epoch().next(),
+            topics_hash: self.roster.topics_hash(),
+        })));
+    }
+
+    /// Must follow every call that may have changed the group.
+    pub fn flush(&mut self, turn: &mut Turn<'_, T>) {
+        self.changes.flush(turn, &self.id);
+    }
+
+    pub fn on_confirmed(&mut self, turn: &mut Turn<'_, T>) {
+        self.changes.on_confirmed(turn);
+    }
+
+    pub fn on_timed_out(&mut self, turn: &mut Turn<'_, T>, why: WriteRefused) {
+        self.changes.on_timed_out(turn, why);
+    }
+
+    /// Rolls back to the replicated state.
+    pub fn on_refused(&mut self, turn: &mut Turn<'_, T>, why: WriteRefused) {
+        let mut members = BTreeSet::new();
+        for undo in self.changes.on_refused(turn, why) {
+            if let Entry::Profile(id, _) | Entry::Current(id, _) = &undo {
+                members.insert(id.clone());
+            }
+            self.roster.apply(undo);
+        }
+        let rules = turn.cluster().rules(&self.id);
+        for id in &members {
+            self.align_timers(turn, &rules, id);
+        }
+        self.target_schedule.invalidate();
+        self.regex_schedule.invalidate();
+    }
+
+    /// Applies a record of the log.
+    pub fn restore(&mut self, entry: Entry) {
+        self.roster.apply(entry);
+    }
+
+    /// The group was loaded or converted: each member has a whole session to send a heartbeat.
+    pub fn resume(&mut self, turn: &mut Turn<'_, T>) {
+        for orphan in self.roster.orphans() {
+            self.set(orphan);
+        }
+        let rules = turn.cluster().rules(&self.id);
+        let members: Vec<MemberId> = self.roster.members().map(|(id, _)| id.clone()).collect();
+        let mut newest = self.roster.assignment_epoch();
+        for id in &members {
+            self.align_timers(turn, &rules, id);
+            newest = newest.max(self.roster.current(id).epoch);
+        }
+        // The load has skipped a damaged batch. Clients reject an epoch that falls.
+        if newest > self.roster.epoch() {
+            self.set(Entry::GroupEpoch(Some(GroupEpoch {
+                epoch: newest.next(),
+                topics_hash: 0,
+            })));
+        }
+    }
+
+    /// Stops the timers, and ignores a computation in progress.
+    pub fn suspend(&mut self, turn: &mut Turn<'_, T>) {
+        self.sessions.end_all(turn.timers);
+        self.target_schedule.invalidate();
+    }
+
+    /// The records that delete the group.
+    pub fn tombstones(&self) -> Vec<super::write::GroupRecord> {
+        let entries = self.roster.tombstones().into_iter();
+        entries
+            .map(|entry| encode_entry(&self.id, &entry))
+            .collect()
+    }
+
+    /// The coordinator ends.
+    pub fn stop(&mut self) -> Vec<(T, GroupAnswer)> {
+        self.changes.fail_responses(GroupError::NotCoordinator)
+    }
+}
+
+fn sender_of(request: &GroupRequest) -> Option<&MemberId> {
+    match request {
+        GroupRequest::ConsumerHeartbeat(request) => Some(&request.member),
+        GroupRequest::Join(request) => Some(&request.member),
+        GroupRequest::Sync(request) => Some(&request.member),
+        GroupRequest::Heartbeat(request) => Some(&request.member),
+        _ => None,
+    }
+}

@@ -1,0 +1,65 @@
+//! Chooses the time until a member's next heartbeat. A member learns of a change only from a response, so it returns sooner while it waits.
+
+use std::time::Duration;
+
+use super::ConsumerGroup;
+use super::entry::Progress;
+use crate::group::id::MemberId;
+use crate::group::rules::ConsumerRules;
+use crate::group::state::GroupState;
+use corelog_io::clock::Monotonic;
+
+const INTERVAL_MIN: Duration = Duration::from_millis(50);
+
+/// The short interval grows by this for each member that may get it. So the waiting members of a group send about 1,000 heartbeats a
+/// second at most, and the same holds for the others.
+const INTERVAL_PER_MEMBER: Duration = Duration::from_millis(1);
+
+/// While members join or leave in numbers, the next target is likely to move partitions of every member.
+const CHURN_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A wait of more than two configured intervals is for a member that is stuck. The interval is then this fraction of the wait so far.
+const LONG_WAIT_DIVISOR: u32 = 20;
+
+impl<T> ConsumerGroup<T> {
+    pub(super) fn next_interval(
+        &mut self,
+        now: Monotonic,
+        rules: &ConsumerRules,
+        id: &MemberId,
+        progress: Progress,
+    ) -> Duration {
+        let configured = rules.timing.heartbeat_interval;
+        let for_all = shared_by(self.member_count());
+        let regex = self
+            .roster
+            .profile(id)
+            .and_then(|profile| profile.regex.as_ref());
+        let awaits_regex = regex.is_some_and(|regex| self.roster.resolved(regex).is_none());
+        if progress != Progress::Stable || awaits_regex {
+            let short = if awaits_regex {
+                for_all
+            } else {
+                shared_by(self.roster.unstable_count())
+            };
+            let waited = self.sessions.waited(id, now);
+            if waited > 2 * configured {
+                return short.max(waited / LONG_WAIT_DIVISOR).min(configured);
+            }
+            return short.min(configured);
+        }
+        self.sessions.end_wait(id);
+        let interval = match self.state() {
+            GroupState::Assigning => for_all.max(self.target_schedule.due(rules).since(now)),
+            GroupState::Reconciling if self.target_schedule.has_churn(now, configured) => {
+                for_all.max(CHURN_INTERVAL)
+            }
+            _ => configured,
+        };
+        interval.min(configured)
+    }
+}
+
+fn shared_by(member_count: usize) -> Duration {
+    INTERVAL_MIN.max(INTERVAL_PER_MEMBER * member_count as u32)
+}

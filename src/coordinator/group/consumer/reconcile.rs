@@ -1,0 +1,127 @@
+//! Moves one member towards its target. A member gets a partition only when no other member holds it.
+
+use std::sync::Arc;
+
+use super::ConsumerGroup;
+use super::entry::{Current, Entry, Holding, Progress};
+use super::roster::Roster;
+use crate::group::consumer_messages::Partitions;
+use crate::group::id::{MemberEpoch, MemberId};
+use crate::group::turn::Turn;
+use corelog_base::model::TopicPartition;
+
+/// What a request says about its member.
+pub struct Report<'a> {
+    /// The epoch that the client knows.
+    pub epoch: MemberEpoch,
+    /// Sorted. `None` confirms no revocation.
+    pub owned: Option<&'a [TopicPartition]>,
+    pub has_resubscribed: bool,
+}
+
+impl Report<'_> {
+    fn may_own_any(&self, holding: &Holding) -> bool {
+        let mut partitions = holding.partitions().iter();
+        partitions.any(|partition| {
+            self.owned
+                .is_none_or(|owned| owned.binary_search(partition).is_ok())
+        })
+    }
+}
+
+impl<T> ConsumerGroup<T> {
+    /// Returns the member's state afterwards.
+    pub(super) fn reconcile(
+        &mut self,
+        turn: &Turn<'_, T>,
+        id: &MemberId,
+        report: &Report<'_>,
+    ) -> Current {
+        let current = self.roster.current(id);
+        let can_advance = match current.progress {
+            Progress::Stable => current.epoch != self.roster.assignment_epoch(),
+            Progress::Unrevoked => !report.may_own_any(&current.revoking),
+            Progress::Unreleased => true,
+        };
+        if !can_advance && !report.has_resubscribed {
+            return current;
+        }
+        let next = advance(
+            &self.roster,
+            &current,
+            &self.wanted_target(turn, id),
+            report,
+        );
+        if next != current {
+            self.set(Entry::Current(id.clone(), Some(next.clone())));
+            self.sessions.end_wait(id);
+        }
+        next
+    }
+
+    /// The member's target, without the topics that it has stopped subscribing to since the target was computed.
+    pub(super) fn wanted_target(&self, turn: &Turn<'_, T>, id: &MemberId) -> Partitions {
+        let (Some(target), Some(profile)) = (self.roster.target(id), self.roster.profile(id))
+        else {
+            return Arc::default();
+        };
+        if !self.roster.is_target_behind() {
+            return target.clone();
+        }
+        let topics = turn.cluster().topics();
+        let by_topic = target.chunk_by(|left, right| left.topic == right.topic);
+        let wanted = by_topic.filter(|partitions| {
+            let name = topics.name_of(partitions[0].topic);
+            name.is_some_and(|name| self.roster.may_subscribe(profile, &name))
+        });
+        wanted.flatten().copied().collect()
+    }
+}
+
+fn advance(
+    roster: &Roster,
+    current: &Current,
+    target: &[TopicPartition],
+    report: &Report<'_>,
+) -> Current {
+    let (kept, mut revoking): (Vec<_>, Vec<_>) = current
+        .assigned
+        .iter()
+        .partition(|(partition, _)| target.binary_search(partition).is_ok());
+    if report.may_own_any(&current.revoking) {
+        revoking.extend(current.revoking.iter());
+    }
+    let revoking = Holding::from_iter(revoking);
+    if report.may_own_any(&revoking) {
+        return Current {
+            epoch: current.epoch,
+            previous_epoch: current.previous_epoch,
+            progress: Progress::Unrevoked,
+            assigned: Holding::from_iter(kept),
+            revoking,
+        };
+    }
+    let epoch = roster.assignment_epoch();
+    let obtainable = target.iter().filter_map(|partition| {
+        let since = current.assigned.since(partition);
+        let since =
+            since.or_else(|| (!roster.is_held_by_other(partition, current)).then_some(epoch));
+        Some((*partition, since?))
+    });
+    let assigned: Holding = obtainable.collect();
+    Current {
+        epoch,
+        previous_epoch: if epoch == current.epoch {
+            current.previous_epoch
+        } else {
+            report.epoch
+        },
+        progress: if assigned.partitions().len() == target.len() {
+            Progress::Stable
+        } else {
+            Progress::Unreleased
+        },
+        assigned,
+        revoking: Holding::default(),
+    }
+}

@@ -1,0 +1,176 @@
+//! Decides when a group's regexes are matched against the topics, and stores the results. The host does the matching.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::ConsumerGroup;
+use super::entry::{Entry, ResolvedRegex};
+use crate::group::answer::GroupError;
+use crate::group::consumer_messages::{Caller, TopicNames};
+use crate::group::id::GroupId;
+use crate::group::job::Job;
+use crate::group::turn::Turn;
+use corelog_base::model::TopicName;
+use corelog_io::clock::Monotonic;
+
+/// The topic names of one subscription or one regex must fit in a record. More names: INVALID_REQUEST. A regex that matches more:
+/// INVALID_REGULAR_EXPRESSION.
+pub const SUBSCRIPTION_BYTES_MAX: usize = 768 * 1024;
+
+/// Distinct regexes in one group. One more: INVALID_REGULAR_EXPRESSION.
+const REGEXES_PER_GROUP_MAX: usize = 1_000;
+
+/// The least time between two matches of one regex.
+const MATCH_PAUSE_MIN: Duration = Duration::from_secs(1);
+
+/// After a slow match, the pause is this many times as long as the match.
+const MATCH_PAUSE_FACTOR: u32 = 4;
+
+/// How long the target waits for the first match of a regex. Without the wait, a member that changes its regex would lose its partitions.
+const FIRST_MATCH_WAIT: Duration = Duration::from_secs(1);
+
+/// The size of the names in a record.
+pub fn subscription_bytes(names: &[TopicName]) -> usize {
+    names.iter().map(|name| name.as_str().len() + 2).sum()
+}
+
+/// Asks the host for the topics that match `regex` and that `caller` may describe.
+#[derive(Debug)]
+pub struct MatchJob {
+    pub group: GroupId,
+    pub regex: Arc<str>,
+    pub caller: Caller,
+    names_version: u64,
+    started: Monotonic,
+}
+
+#[derive(Debug, Default)]
+pub struct RegexSchedule {
+    /// A group has at most one job at a time.
+    is_matching: bool,
+    unresolved_since: Option<Monotonic>,
+    last_matches: BTreeMap<Arc<str>, LastMatch>,
+}
+
+#[derive(Debug)]
+struct LastMatch {
+    names_version: u64,
+    earliest_repeat: Monotonic,
+    latest_repeat: Monotonic,
+    error: Option<GroupError>,
+}
+
+impl RegexSchedule {
+    pub fn invalidate(&mut self) {
+        self.last_matches.clear();
+    }
+}
+
+impl<T> ConsumerGroup<T> {
+    pub(super) fn check_regex(&self, regex: &str) -> Result<(), GroupError> {
+        if !self.roster.uses_regex(regex) && self.roster.regex_count() >= REGEXES_PER_GROUP_MAX {
+            return Err(GroupError::InvalidRegex(
+                "exceeds the limit of 1000 for one group",
+            ));
+        }
+        let last = self.regex_schedule.last_matches.get(regex);
+        last.and_then(|last| last.error).map_or(Ok(()), Err)
+    }
+
+    /// `caller` is a member that subscribes with `regex`.
+    pub(super) fn match_regex_if_due(
+        &mut self,
+        turn: &mut Turn<'_, T>,
+        regex: Arc<str>,
+        caller: &Caller,
+    ) {
+        let (now, names_version) = (turn.now, turn.cluster().names_version());
+        let schedule = &mut self.regex_schedule;
+        let is_due = schedule.last_matches.get(&regex).is_none_or(|last| {
+            now >= last.latest_repeat
+                || (now >= last.earliest_repeat && names_version != last.names_version)
+        });
+        if is_due && !schedule.is_matching {
+            schedule.is_matching = true;
+            turn.effects.jobs.push(Job::Match(MatchJob {
+                group: self.id.clone(),
+                regex,
+                caller: caller.clone(),
+                names_version,
+                started: now,
+            }));
+        }
+    }
+
+    /// The wait begins with the first call that finds an unresolved regex, so a stream of new regexes cannot prolong it.
+    pub(super) fn awaits_first_match(&mut self, now: Monotonic) -> bool {
+        let since = &mut self.regex_schedule.unresolved_since;
+        if !self.roster.has_unresolved_regex() {
+            *since = None;
+            return false;
+        }
+        now < *since.get_or_insert(now) + FIRST_MATCH_WAIT
+    }
+
+    pub fn on_matched(
+        &mut self,
+        turn: &mut Turn<'_, T>,
+        job: MatchJob,
+        matched: Result<TopicNames, GroupError>,
+    ) {
+        self.regex_schedule.is_matching = false;
+        let is_abandoned =
+            matches!(matched, Err(error) if !matches!(error, GroupError::InvalidRegex(_)));
+        if is_abandoned || !self.roster.uses_regex(&job.regex) {
+            return;
+        }
+        let matched = matched.and_then(|topics| {
+            if subscription_bytes(&topics) > SUBSCRIPTION_BYTES_MAX {
+                return Err(GroupError::InvalidRegex(
+                    "matches more than 768 KiB of topic names",
+                ));
+            }
+            Ok(topics)
+        });
+        let rules = turn.cluster().rules(&self.id);
+        let pause = MATCH_PAUSE_MIN.max(MATCH_PAUSE_FACTOR * turn.now.since(job.started));
+        let last = LastMatch {
+            names_version: job.names_version,
+            earliest_repeat: turn.now + pause,
+            latest_repeat: turn.now + pause.max(rules.regex_refresh_interval),
+            error: matched.as_ref().err().copied(),
+        };
+        self.regex_schedule
+            .last_matches
+            .insert(job.regex.clone(), last);
+        let Ok(topics) = matched else {
+            return;
+        };
+        if self
+            .roster
+            .resolved(&job.regex)
+            .is_none_or(|old| old.topics != topics)
+        {
+            let resolved = ResolvedRegex {
+                topics,
+                version: turn.cluster().topics().version() as i64,
+                time: turn.wall,
+            };
+            self.set(Entry::Regex(job.regex, Some(resolved)));
+            self.bump_epoch();
+            self.changes.split_if_large();
+            self.renew_target_if_due(turn, &rules);
+        }
+    }
+
+    pub(super) fn forget_regex_if_unused(&mut self, regex: Option<Arc<str>>) {
+        let Some(regex) = regex.filter(|regex| !self.roster.uses_regex(regex)) else {
+            return;
+        };
+        self.regex_schedule.last_matches.remove(&regex);
+        if self.roster.resolved(&regex).is_some() {
+            self.set(Entry::Regex(regex, None));
+        }
+    }
+}

@@ -1,0 +1,123 @@
+//! Decides when a consumer group's target assignment is computed, and stores the result.
+
+use std::time::Duration;
+
+use super::ConsumerGroup;
+use super::assign_job::{AssignJob, Assigned};
+use super::entry::{Entry, GroupEpoch, TargetEpoch};
+use crate::group::job::{Job, JobId};
+use crate::group::rules::ConsumerRules;
+use crate::group::turn::Turn;
+use corelog_io::clock::Monotonic;
+
+/// Any change to the metadata makes a group compare its topics. A large group does so at most this often.
+const LARGE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+#[derive(Debug, Default)]
+pub struct TargetSchedule {
+    assigned_at: Option<Monotonic>,
+    /// The last target covered several group epochs.
+    had_churn: bool,
+    /// The version of the topics that the target is known to fit.
+    checked_version: Option<u64>,
+    next_check: Monotonic,
+    job: Option<JobId>,
+    /// The group has changed under `job` in a way that no group epoch shows.
+    is_job_stale: bool,
+}
+
+impl TargetSchedule {
+    /// The earliest time for the next target.
+    pub fn due(&self, rules: &ConsumerRules) -> Monotonic {
+        let assigned_at = self.assigned_at;
+        assigned_at.map_or(Monotonic::ZERO, |at| at + rules.timing.assignment_interval)
+    }
+
+    pub fn has_churn(&self, now: Monotonic, within: Duration) -> bool {
+        self.had_churn && self.assigned_at.is_some_and(|at| now < at + within)
+    }
+
+    pub fn invalidate(&mut self) {
+        self.checked_version = None;
+        self.is_job_stale = true;
+    }
+
+    /// The group is empty, so its next member need not wait.
+    pub fn reset(&mut self) {
+        self.invalidate();
+        self.assigned_at = None;
+    }
+}
+
+impl<T> ConsumerGroup<T> {
+    /// A small group has its new target on return. A large one gets it in `on_assigned`.
+    pub(super) fn renew_target_if_due(&mut self, turn: &mut Turn<'_, T>, rules: &ConsumerRules) {
+        if self.awaits_first_match(turn.now) {
+            return;
+        }
+        let schedule = &self.target_schedule;
+        if self.member_count() == 0
+            || schedule.job.is_some()
+            || turn.now < schedule.due(rules)
+            || self.wants_downgrade(turn)
+        {
+            return;
+        }
+        let topics = turn.cluster().topics();
+        let is_checked =
+            schedule.checked_version == Some(topics.version()) || turn.now < schedule.next_check;
+        if is_checked && !self.roster.is_target_behind() {
+            return;
+        }
+        let assignor = self.roster.assignor(&rules.assignors);
+        let job = AssignJob::new(turn.next_job_id(), &self.id, &self.roster, assignor, topics);
+        if job.is_small() {
+            return self.store_target(turn, job.run());
+        }
+        self.target_schedule.job = Some(job.id());
+        self.target_schedule.is_job_stale = false;
+        self.target_schedule.next_check = turn.now + LARGE_CHECK_INTERVAL;
+        turn.effects.jobs.push(Job::Assign(job));
+    }
+
+    pub fn on_assigned(&mut self, turn: &mut Turn<'_, T>, result: Assigned) {
+        let schedule = &mut self.target_schedule;
+        if schedule.job.take_if(|job| *job == result.id).is_some() && !schedule.is_job_stale {
+            self.store_target(turn, result);
+        }
+    }
+
+    fn store_target(&mut self, turn: &mut Turn<'_, T>, result: Assigned) {
+        self.target_schedule.checked_version = Some(result.topics_version);
+        let Some(targets) = result.changed_targets else {
+            return;
+        };
+        let (mut epoch, mut group_epoch) = (result.epoch, self.roster.epoch());
+        if epoch == self.roster.assignment_epoch() {
+            // Only the topics have changed, which takes a group epoch of its own.
+            if epoch != group_epoch {
+                return;
+            }
+            epoch = epoch.next();
+            group_epoch = epoch;
+        }
+        if group_epoch != self.roster.epoch() || result.topics_hash != self.roster.topics_hash() {
+            self.set(Entry::GroupEpoch(Some(GroupEpoch {
+                epoch: group_epoch,
+                topics_hash: result.topics_hash,
+            })));
+        }
+        // The assignment epoch comes last. If the log gets only some of the targets, the group computes them again.
+        for (id, target) in targets {
+            if self.roster.contains(&id) {
+                self.changes.split_if_large();
+                self.set(Entry::Target(id, Some(target)));
+            }
+        }
+        self.target_schedule.had_churn = epoch != self.roster.assignment_epoch().next();
+        self.target_schedule.assigned_at = Some(turn.now);
+        let time = turn.wall;
+        self.set(Entry::TargetEpoch(Some(TargetEpoch { epoch, time })));
+        turn.effects.generation_count += 1;
+    }
+}

@@ -1,0 +1,237 @@
+//! One group: its committed offsets, and its members under one of the membership protocols.
+
+mod conversion;
+mod ending;
+mod offsets;
+mod outcome;
+
+use super::answer::{DescribedGroup, GroupAnswer, GroupError, ListedGroup};
+use super::classic::Membership;
+use super::consumer::{ConsumerGroup, Entry};
+use super::group_offsets::GroupOffsets;
+use super::id::GroupId;
+use super::protocol::Protocol;
+use super::request::GroupRequest;
+use super::timers::Alarm;
+use super::turn::Turn;
+use conversion::Conversion;
+use corelog_base::metrics::GroupSample;
+use corelog_base::model::TopicPartition;
+#[cfg(test)]
+pub use offsets::{OFFSETS_PER_GROUP_MAX, PENDING_OFFSETS_PER_PARTITION_MAX};
+
+#[derive(Debug)]
+pub struct Group<T> {
+    id: GroupId,
+    protocol: Protocol<T>,
+    conversion: Option<Box<Conversion<T>>>,
+    offsets: GroupOffsets,
+    /// Writes of this group that are not committed yet.
+    writing: usize,
+    /// The log has a classic group's record, which takes a tombstone.
+    is_logged: bool,
+    /// Its tombstones are being written.
+    is_ending: bool,
+    /// When a classic group's record that the log refused is written again.
+    rewrite: Alarm,
+}
+
+impl<T> Group<T> {
+    pub fn new(id: GroupId) -> Self {
+        Self {
+            protocol: Protocol::Classic(Box::new(Membership::new(id.clone()))),
+            id,
+            conversion: None,
+            offsets: GroupOffsets::default(),
+            writing: 0,
+            is_logged: false,
+            is_ending: false,
+            rewrite: Alarm::default(),
+        }
+    }
+
+    pub fn id(&self) -> &GroupId {
+        &self.id
+    }
+
+    pub fn member_count(&self) -> usize {
+        self.protocol.member_count()
+    }
+
+    pub fn sample(&self) -> GroupSample {
+        let offsets = self.offsets.iter().filter_map(|(_, partition, stored)| {
+            let (topic, offset) = (stored?.topic_id, stored?.offset);
+            Some((TopicPartition { topic, partition }, offset))
+        });
+        GroupSample {
+            id: self.id.shared(),
+            member_count: self.member_count(),
+            offsets: offsets.collect(),
+            is_classic: self.protocol.is_classic(),
+            blocking_members: self.protocol.blocking_members(),
+        }
+    }
+
+    /// A group that is being deleted stays empty until its tombstones are committed.
+    pub fn listed(&self) -> ListedGroup {
+        ListedGroup {
+            group: self.id.clone(),
+            protocol_type: self.protocol.protocol_type(),
+            state: self.protocol.state(),
+            is_classic: self.protocol.is_classic(),
+        }
+    }
+
+    /// DescribeGroups knows only classic groups.
+    pub fn describe(&self) -> Result<DescribedGroup, GroupError> {
+        match &self.protocol {
+            Protocol::Classic(classic) => Ok(classic.describe()),
+            Protocol::Consumer(_) => Err(GroupError::GroupNotFound),
+        }
+    }
+
+    pub fn uses_regex(&self, regex: &str) -> bool {
+        matches!(&self.protocol, Protocol::Consumer(consumer) if consumer.uses_regex(regex))
+    }
+
+    pub fn is_ending(&self) -> bool {
+        self.is_ending
+    }
+
+    /// Nothing would be lost without it.
+    pub fn is_nothing(&self) -> bool {
+        self.protocol.is_classic()
+            && self.protocol.is_deserted()
+            && self.offsets.is_empty()
+            && self.writing == 0
+            && !self.is_logged
+    }
+
+    pub fn bytes(&self) -> usize {
+        const FIXED_BYTES: usize = 768;
+        FIXED_BYTES + 3 * self.id.as_str().len() + self.protocol.bytes() + self.offsets.bytes()
+    }
+
+    /// Writes were begun for this group; `is_logged`: one has a classic group's record.
+    pub fn count_writes(&mut self, count: usize, is_logged: bool) {
+        self.writing += count;
+        self.is_logged |= is_logged;
+    }
+
+    /// How much more memory the request wants, roughly; what would be answered with an error counts all the same.
+    pub fn growth(&self, request: &GroupRequest) -> usize {
+        match request {
+            GroupRequest::Commit(request) => self.commit_growth(request),
+            other => self.protocol.growth(other),
+        }
+    }
+
+    pub fn execute(&mut self, turn: &mut Turn<'_, T>, request: GroupRequest, token: T) {
+        match request {
+            // The host puts every write of a transactional commit into the transaction, so a commit must write nothing but its offsets.
+            GroupRequest::Commit(request) => self.commit(turn, request, token),
+            GroupRequest::DeleteOffsets(request) => self.delete_offsets(turn, request, token),
+            GroupRequest::FetchOffsets(_) | GroupRequest::Describe(_) | GroupRequest::List(_) => {
+                unreachable!("the coordinator answers these without a turn")
+            }
+            request => {
+                self.execute_on_members(turn, request, token);
+                self.settle(turn);
+            }
+        }
+    }
+
+    fn execute_on_members(&mut self, turn: &mut Turn<'_, T>, request: GroupRequest, token: T) {
+        if self.conversion.is_none()
+            && let Err(error) = self.convert_for(turn, &request)
+        {
+            return turn.answer(token, request.refused(error));
+        }
+        if let Some(conversion) = &mut self.conversion {
+            return conversion.park(turn, request, token);
+        }
+        match (&mut self.protocol, request) {
+            (_, GroupRequest::DeleteGroup(_)) => self.delete(turn, token),
+            (Protocol::Classic(classic), request) => classic.execute(turn, request, token),
+            (Protocol::Consumer(consumer), request) => consumer.execute(turn, request, token),
+        }
+    }
+
+    /// Writes what a consumer group has changed. Follows every call that may have changed one.
+    fn settle(&mut self, turn: &mut Turn<'_, T>) {
+        if self.conversion.is_some() || self.is_ending {
+            return;
+        }
+        if let Protocol::Consumer(consumer) = &mut self.protocol {
+            consumer.flush(turn);
+            if consumer.is_blank() {
+                self.clear_protocol();
+            }
+            self.downgrade_if_wanted(turn);
+        }
+    }
+
+    fn clear_protocol(&mut self) {
+        self.protocol = Protocol::Classic(Box::new(Membership::new(self.id.clone())));
+    }
+
+    /// The classic protocol, unless the group has another or is changing to one.
+    pub fn classic(&mut self) -> Option<&mut Membership<T>> {
+        match &mut self.protocol {
+            Protocol::Classic(classic) if self.conversion.is_none() => Some(classic),
+            Protocol::Classic(_) | Protocol::Consumer(_) => None,
+        }
+    }
+
+    /// Calls the consumer protocol, if the group has it. During a conversion or a deletion that protocol has no timers, no regexes and no
+    /// valid job, so the call changes nothing.
+    pub fn on_consumer(
+        &mut self,
+        turn: &mut Turn<'_, T>,
+        call: impl FnOnce(&mut ConsumerGroup<T>, &mut Turn<'_, T>),
+    ) {
+        if let Protocol::Consumer(consumer) = &mut self.protocol {
+            call(consumer, turn);
+            self.settle(turn);
+        }
+    }
+
+    /// The log was read: each member has a whole session to send a heartbeat.
+    pub fn begin_sessions(&mut self, turn: &mut Turn<'_, T>) {
+        self.protocol.resume(turn);
+        self.settle(turn);
+    }
+
+    /// The requests that wait in the protocol, when the coordinator ends.
+    pub fn stop(&mut self) -> Vec<(T, GroupAnswer)> {
+        let mut answers = self.protocol.stop();
+        if let Some(conversion) = &mut self.conversion {
+            answers.extend(conversion.fail_parked(GroupError::NotCoordinator));
+        }
+        answers
+    }
+
+    // ---- from the log. The newest value decides the protocol. A tombstone concerns only its own protocol.
+
+    pub fn restore_classic(&mut self, membership: Option<Membership<T>>) {
+        self.is_logged = membership.is_some();
+        match membership {
+            Some(membership) => self.protocol = Protocol::Classic(Box::new(membership)),
+            None if self.protocol.is_classic() => self.clear_protocol(),
+            None => {}
+        }
+    }
+
+    pub fn restore_consumer(&mut self, entry: Entry) {
+        if self.protocol.is_classic() && !entry.is_tombstone() {
+            self.protocol = Protocol::Consumer(Box::new(ConsumerGroup::new(self.id.clone())));
+            self.is_logged = false;
+        }
+        if let Protocol::Consumer(consumer) = &mut self.protocol {
+            consumer.restore(entry);
+            if consumer.is_blank() {
+                self.clear_protocol();
+            }
+        }
+    }
+}

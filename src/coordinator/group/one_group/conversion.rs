@@ -1,0 +1,147 @@
+//! Changes a group's protocol. The offsets stay as they are.
+//!
+//! One write holds the old protocol's tombstones and the new protocol's records. The new protocol takes over only when that write is
+//! committed. Meanwhile the old protocol is suspended, and requests about members wait.
+
+use super::Group;
+use crate::group::answer::{GroupAnswer, GroupError};
+use crate::group::classic::Membership;
+use crate::group::consumer::ConsumerGroup;
+use crate::group::id::MemberEpoch;
+use crate::group::pending_writes::Awaited;
+use crate::group::protocol::Protocol;
+use crate::group::request::GroupRequest;
+use crate::group::turn::Turn;
+use crate::group::write::{GroupRecord, WriteRefused};
+
+#[derive(Debug)]
+pub struct Conversion<T> {
+    next: Protocol<T>,
+    /// Bounded by the requests in flight.
+    parked: Vec<(GroupRequest, T)>,
+    has_timed_out: bool,
+}
+
+impl<T> Conversion<T> {
+    pub fn park(&mut self, turn: &mut Turn<'_, T>, request: GroupRequest, token: T) {
+        if self.has_timed_out {
+            return turn.answer(token, request.refused(GroupError::CoordinatorNotAvailable));
+        }
+        self.parked.push((request, token));
+    }
+
+    pub fn fail_parked(&mut self, error: GroupError) -> Vec<(T, GroupAnswer)> {
+        let parked = self.parked.drain(..);
+        parked
+            .map(|(request, token)| (token, request.refused(error)))
+            .collect()
+    }
+
+    pub fn on_timed_out(&mut self, turn: &mut Turn<'_, T>, why: WriteRefused) {
+        self.has_timed_out = true;
+        turn.effects.answers.extend(self.fail_parked(why.error()));
+    }
+}
+
+impl<T> Group<T> {
+    /// Begins the conversion that a request needs, if any.
+    pub(super) fn convert_for(
+        &mut self,
+        turn: &mut Turn<'_, T>,
+        request: &GroupRequest,
+    ) -> Result<(), GroupError> {
+        match (&self.protocol, request) {
+            (Protocol::Classic(classic), GroupRequest::ConsumerHeartbeat(request)) => {
+                if request.epoch != MemberEpoch::JOIN {
+                    return Err(GroupError::GroupNotFound);
+                }
+                let (consumer, created) = ConsumerGroup::upgraded(turn, classic, request)?;
+                let mut records = self.protocol_tombstones();
+                records.extend(created);
+                self.convert(turn, Protocol::Consumer(Box::new(consumer)), records);
+            }
+            (Protocol::Consumer(consumer), GroupRequest::Join(request))
+                if consumer.member_count() == 0 =>
+            {
+                if !consumer.is_idle() {
+                    return Err(GroupError::CoordinatorLoading);
+                }
+                if !request.member.is_unknown() {
+                    return Err(GroupError::UnknownMember);
+                }
+                let classic = Box::new(Membership::new(self.id.clone()));
+                self.convert(turn, Protocol::Classic(classic), self.protocol_tombstones());
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    pub(super) fn downgrade_if_wanted(&mut self, turn: &mut Turn<'_, T>) {
+        if let Protocol::Consumer(consumer) = &mut self.protocol
+            && consumer.is_idle()
+            && consumer.wants_downgrade(turn)
+            && let Some((classic, record)) = consumer.downgraded(turn)
+        {
+            let mut records = consumer.tombstones();
+            records.push(record);
+            self.convert(turn, Protocol::Classic(Box::new(classic)), records);
+        }
+    }
+
+    fn convert(&mut self, turn: &mut Turn<'_, T>, next: Protocol<T>, records: Vec<GroupRecord>) {
+        self.protocol.suspend(turn);
+        if records.is_empty() {
+            self.protocol = next;
+            return;
+        }
+        turn.write(&self.id, records, Awaited::Conversion);
+        self.conversion = Some(Box::new(Conversion {
+            next,
+            parked: Vec::new(),
+            has_timed_out: false,
+        }));
+    }
+
+    pub(super) fn on_conversion_confirmed(&mut self, turn: &mut Turn<'_, T>) {
+        let Conversion { next, parked, .. } = self.end_conversion(turn);
+        self.is_logged = next.is_classic() && next.member_count() > 0;
+        self.protocol = next;
+        self.protocol.resume(turn);
+        for (request, token) in parked {
+            if self.is_ending {
+                turn.answer(token, request.refused(GroupError::CoordinatorLoading));
+            } else {
+                self.execute(turn, request, token);
+            }
+        }
+    }
+
+    pub(super) fn on_conversion_refused(&mut self, turn: &mut Turn<'_, T>, why: WriteRefused) {
+        let mut conversion = self.end_conversion(turn);
+        if why == WriteRefused::TooLarge
+            && self.protocol.is_classic()
+            && !conversion.parked.is_empty()
+        {
+            // The first request is the join that began the upgrade.
+            let (request, token) = conversion.parked.remove(0);
+            let error = GroupError::UpgradeRefused("its records do not fit in one batch");
+            turn.answer(token, request.refused(error));
+        }
+        let error = match why {
+            WriteRefused::TooLarge => GroupError::CoordinatorNotAvailable,
+            WriteRefused::Unavailable | WriteRefused::NotCoordinator => why.error(),
+        };
+        turn.effects.answers.extend(conversion.fail_parked(error));
+        self.protocol.resume(turn);
+    }
+
+    fn end_conversion(&mut self, turn: &mut Turn<'_, T>) -> Conversion<T> {
+        // A classic member's commit may have started its session again.
+        self.protocol.suspend(turn);
+        *self
+            .conversion
+            .take()
+            .expect("the write belongs to a conversion")
+    }
+}

@@ -1,0 +1,110 @@
+//! Deletes a group, and expires its offsets.
+
+use std::time::Duration;
+
+use super::Group;
+use crate::group::answer::{GroupAnswer, GroupError};
+use crate::group::group_offsets::StoredOffset;
+use crate::group::pending_writes::Awaited;
+use crate::group::protocol::Protocol;
+use crate::group::record::encode_group_key;
+use crate::group::rules::GroupRules;
+use crate::group::state::GroupState;
+use crate::group::turn::Turn;
+use crate::group::write::GroupRecord;
+use corelog_base::model::TimestampMs;
+
+impl<T> Group<T> {
+    pub(super) fn delete(&mut self, turn: &mut Turn<'_, T>, token: T) {
+        let error = match &self.protocol {
+            protocol if protocol.state() != GroupState::Empty => GroupError::NonEmptyGroup,
+            // A rollback could bring the last member back.
+            Protocol::Consumer(consumer) if !consumer.is_idle() => GroupError::CoordinatorLoading,
+            Protocol::Consumer(_) | Protocol::Classic(_) => return self.end(turn, Some(token)),
+        };
+        turn.answer(token, GroupAnswer::DeleteGroup(Err(error)));
+    }
+
+    fn end(&mut self, turn: &mut Turn<'_, T>, token: Option<T>) {
+        let offsets = self.offsets.iter();
+        let mut records: Vec<GroupRecord> = offsets
+            .map(|(topic, partition, _)| self.offset_tombstone(topic, partition))
+            .collect();
+        records.extend(self.protocol_tombstones());
+        if records.is_empty() {
+            // The group has nothing but ids that it gave out.
+            if let Some(token) = token {
+                turn.answer(token, GroupAnswer::DeleteGroup(Ok(())));
+            }
+            return self.forget_protocol(turn);
+        }
+        self.is_ending = true;
+        turn.write(&self.id, records, Awaited::GroupGone { token });
+    }
+
+    /// The records that delete what the log has of the group, except for its offsets.
+    pub(super) fn protocol_tombstones(&self) -> Vec<GroupRecord> {
+        match &self.protocol {
+            Protocol::Classic(_) => Vec::from_iter(self.is_logged.then(|| GroupRecord {
+                key: encode_group_key(&self.id),
+                value: None,
+                topic_id: None,
+            })),
+            Protocol::Consumer(consumer) => consumer.tombstones(),
+        }
+    }
+
+    /// The log has no record of the protocol any more.
+    pub(super) fn forget_protocol(&mut self, turn: &mut Turn<'_, T>) {
+        self.is_logged = false;
+        match &mut self.protocol {
+            Protocol::Classic(classic) => classic.take_back_ids(turn),
+            Protocol::Consumer(_) => self.clear_protocol(),
+        }
+    }
+
+    /// KIP-211: the offsets of a group that has been empty for the retention time, those of topics that no member wants any more and of
+    /// groups without members by their own age, all as of `judging`. The group goes with the last of them. A partition with a pending
+    /// offset does not expire.
+    pub fn expire(&mut self, turn: &mut Turn<'_, T>, judging: TimestampMs) {
+        if self.writing > 0 || self.is_ending {
+            return;
+        }
+        let mut gone = Vec::new();
+        let (mut last_topic, mut unused_since) = (None, None);
+        for (topic, partition, stored) in self.offsets.iter() {
+            if last_topic.replace(topic) != Some(topic) {
+                unused_since = self.protocol.unused_since(topic);
+            }
+            if let Some((stored, since)) = stored.zip(unused_since)
+                && is_expired(turn.rules, judging, since, stored)
+                && self.offsets.transaction_count(topic, partition) == 0
+            {
+                gone.push((topic.clone(), partition));
+            }
+        }
+        if gone.len() == self.offsets.len() && self.protocol.is_deserted() {
+            return self.end(turn, None);
+        }
+        if !gone.is_empty() {
+            self.write_offset_tombstones(turn, gone, None);
+        }
+    }
+}
+
+fn is_expired(
+    rules: &GroupRules,
+    judging: TimestampMs,
+    unused_since: TimestampMs,
+    stored: &StoredOffset,
+) -> bool {
+    if stored.expire_time != TimestampMs::NONE {
+        return judging >= stored.expire_time;
+    }
+    // The later of the two, because a tool may have set the offset since the group became empty.
+    let age_ms = judging
+        .0
+        .saturating_sub(unused_since.max(stored.commit_time).0);
+    u64::try_from(age_ms)
+        .is_ok_and(|age_ms| Duration::from_millis(age_ms) >= rules.offsets_retention)
+}

@@ -1,0 +1,282 @@
+//! Commits, fetches and deletes a group's offsets, whichever protocol its members use.
+
+use super::Group;
+use crate::group::answer::{Committed, FetchedOffset, GroupAnswer, GroupError};
+use crate::group::group_offsets::{GroupOffsets, StoredOffset, TopicIds};
+use crate::group::open_transactions::OpenTransactions;
+use crate::group::pending_writes::{Awaited, CommittingOffset};
+use crate::group::record::encode_offset_key;
+use crate::group::request::{
+    CommitRequest, DeleteOffsetsRequest, FetchOffsetsRequest, FetchPartitions, OffsetToCommit,
+};
+use crate::group::turn::Turn;
+use crate::group::write::GroupRecord;
+use corelog_base::model::{
+    PartitionIndex, ProducerId, TimestampMs, TopicId, TopicName, TransactionOutcome,
+};
+
+/// Partitions that one group has committed offsets for. At the limit a commit to a further one: INVALID_COMMIT_OFFSET_SIZE.
+pub const OFFSETS_PER_GROUP_MAX: usize = 100_000;
+
+/// Transactional commits for one partition of one group that are pending or being written. At the limit: INVALID_COMMIT_OFFSET_SIZE.
+pub const PENDING_OFFSETS_PER_PARTITION_MAX: usize = 1_000;
+
+/// The longest metadata that a record can hold.
+const RECORD_STRING_BYTES_MAX: usize = i16::MAX as usize;
+
+impl<T> Group<T> {
+    pub(super) fn commit_growth(&self, request: &CommitRequest) -> usize {
+        let mut growth = 0usize;
+        for wanted in &request.offsets {
+            let held = self.offsets.bytes_of(&wanted.topic, wanted.partition);
+            let metadata_bytes = wanted.metadata.len();
+            growth += (GroupOffsets::SLOT_BYTES + metadata_bytes).saturating_sub(held);
+            // One pending offset for each partition is always accepted, so that full memory does not stop running applications.
+            if request.transaction.is_some()
+                && self
+                    .offsets
+                    .transaction_count(&wanted.topic, wanted.partition)
+                    > 0
+            {
+                growth +=
+                    GroupOffsets::PENDING_BYTES + OpenTransactions::ENTRY_BYTES + metadata_bytes;
+            }
+        }
+        growth
+    }
+
+    pub fn restore_offset(
+        &mut self,
+        topic: &TopicName,
+        partition: PartitionIndex,
+        stored: Option<StoredOffset>,
+        producer: Option<ProducerId>,
+    ) {
+        match stored {
+            Some(stored) => self.offsets.put(topic, partition, stored, producer),
+            None => self.offsets.remove(topic, partition),
+        }
+    }
+
+    pub fn end_pending_offset(
+        &mut self,
+        topic: &TopicName,
+        partition: PartitionIndex,
+        producer: ProducerId,
+        outcome: TransactionOutcome,
+    ) {
+        self.offsets
+            .end_pending(topic, partition, producer, outcome);
+    }
+
+    pub(super) fn commit(&mut self, turn: &mut Turn<'_, T>, request: CommitRequest, token: T) {
+        let producer = request
+            .transaction
+            .as_ref()
+            .map(|transaction| transaction.producer_id);
+        if let Err(error) = self.protocol.check_commit(turn, &request) {
+            let results = vec![Err(error); request.offsets.len()];
+            return turn.answer(token, GroupAnswer::Commit(results));
+        }
+        let expire_time = match request.retention_ms {
+            Some(retention_ms) => TimestampMs(turn.wall.0.saturating_add(retention_ms)),
+            None => TimestampMs::NONE,
+        };
+        let mut results = Vec::with_capacity(request.offsets.len());
+        let mut records = Vec::new();
+        let mut offsets = Vec::new();
+        for (index, wanted) in request.offsets.into_iter().enumerate() {
+            let checked = self.check_offset(turn, &wanted, producer);
+            results.push(checked);
+            if checked.is_ok() {
+                self.offsets
+                    .begin(&wanted.topic, wanted.topic_id, wanted.partition, producer);
+                let stored = StoredOffset {
+                    offset: wanted.offset,
+                    leader_epoch: wanted.leader_epoch,
+                    metadata: wanted.metadata.into(),
+                    commit_time: turn.wall,
+                    expire_time,
+                    topic_id: wanted.topic_id,
+                };
+                records.push(self.offset_record(&wanted.topic, wanted.partition, &stored));
+                offsets.push(CommittingOffset {
+                    index,
+                    topic: wanted.topic,
+                    partition: wanted.partition,
+                    stored,
+                });
+            }
+        }
+        if records.is_empty() {
+            return turn.answer(token, GroupAnswer::Commit(results));
+        }
+        let awaited = Awaited::Commit {
+            offsets,
+            producer,
+            answer: Some((token, results)),
+        };
+        turn.write(self.id(), records, awaited);
+    }
+
+    fn check_offset(
+        &self,
+        turn: &Turn<'_, T>,
+        wanted: &OffsetToCommit,
+        producer: Option<ProducerId>,
+    ) -> Result<(), GroupError> {
+        let metadata_max = turn.rules.offset_metadata_max_bytes;
+        if wanted.metadata.len() > metadata_max.min(RECORD_STRING_BYTES_MAX) {
+            return Err(GroupError::OffsetMetadataTooLarge);
+        }
+        if self.offsets.len() >= OFFSETS_PER_GROUP_MAX
+            && !self.offsets.has(&wanted.topic, wanted.partition)
+        {
+            return Err(GroupError::CommitTooLarge);
+        }
+        if producer.is_some()
+            && self
+                .offsets
+                .transaction_count(&wanted.topic, wanted.partition)
+                >= PENDING_OFFSETS_PER_PARTITION_MAX
+        {
+            return Err(GroupError::CommitTooLarge);
+        }
+        Ok(())
+    }
+
+    pub fn fetch(&self, request: &FetchOffsetsRequest) -> Result<Vec<FetchedOffset>, GroupError> {
+        self.protocol.check_fetch(request)?;
+        Ok(self.look_up(&request.partitions))
+    }
+
+    fn look_up(&self, partitions: &FetchPartitions) -> Vec<FetchedOffset> {
+        match partitions {
+            FetchPartitions::All => {
+                let stored = self.offsets.iter();
+                let stored = stored.filter_map(|(topic, partition, stored)| {
+                    let is_stable = self.offsets.transaction_count(topic, partition) == 0;
+                    Some(fetched(topic, partition, Some(stored?), is_stable))
+                });
+                stored.collect()
+            }
+            FetchPartitions::These(topics) => {
+                let mut found = Vec::new();
+                for asked in topics {
+                    for &partition in &asked.partitions {
+                        let (stored, is_stable) =
+                            self.offsets.get_with_stability(&asked.topic, partition);
+                        let stored = stored.filter(|it| is_same_topic(it.topic_id, asked.topic_id));
+                        found.push(fetched(&asked.topic, partition, stored, is_stable));
+                    }
+                }
+                found
+            }
+        }
+    }
+
+    pub(super) fn delete_offsets(
+        &mut self,
+        turn: &mut Turn<'_, T>,
+        request: DeleteOffsetsRequest,
+        token: T,
+    ) {
+        if self.protocol.has_opaque_members() {
+            let error = GroupError::NonEmptyGroup;
+            return turn.answer(token, GroupAnswer::DeleteOffsets(Err(error)));
+        }
+        let (mut results, mut gone) = (Vec::new(), Vec::new());
+        for (topic, partitions) in request.partitions {
+            let is_subscribed = self.protocol.is_subscribed(&topic);
+            for partition in partitions {
+                if is_subscribed {
+                    results.push(Err(GroupError::SubscribedToTopic));
+                    continue;
+                }
+                results.push(Ok(()));
+                if self.offsets.has(&topic, partition) {
+                    gone.push((topic.clone(), partition));
+                }
+            }
+        }
+        if gone.is_empty() {
+            return turn.answer(token, GroupAnswer::DeleteOffsets(Ok(results)));
+        }
+        self.write_offset_tombstones(turn, gone, Some((token, results)));
+    }
+
+    /// Deletes the offsets of topics that no longer exist.
+    pub fn forget_deleted_topics(&mut self, turn: &mut Turn<'_, T>, topic_ids: TopicIds<'_>) {
+        let gone = self.offsets.of_deleted_topics(topic_ids);
+        if !gone.is_empty() && !self.is_ending {
+            self.write_offset_tombstones(turn, gone, None);
+        }
+    }
+
+    pub(super) fn write_offset_tombstones(
+        &mut self,
+        turn: &mut Turn<'_, T>,
+        gone: Vec<(TopicName, PartitionIndex)>,
+        answer: Option<(T, Vec<Result<(), GroupError>>)>,
+    ) {
+        let records = gone
+            .iter()
+            .map(|(topic, partition)| self.offset_tombstone(topic, *partition))
+            .collect();
+        let awaited = Awaited::OffsetsGone {
+            offsets: gone,
+            answer,
+        };
+        turn.write(self.id(), records, awaited);
+    }
+
+    fn offset_record(
+        &self,
+        topic: &TopicName,
+        partition: PartitionIndex,
+        stored: &StoredOffset,
+    ) -> GroupRecord {
+        let value = stored.value();
+        GroupRecord {
+            key: encode_offset_key(self.id(), topic, partition),
+            value: Some(value.encode()),
+            topic_id: value.omitted_topic_id(),
+        }
+    }
+
+    pub(super) fn offset_tombstone(
+        &self,
+        topic: &TopicName,
+        partition: PartitionIndex,
+    ) -> GroupRecord {
+        GroupRecord {
+            key: encode_offset_key(self.id(), topic, partition),
+            value: None,
+            topic_id: None,
+        }
+    }
+}
+
+fn fetched(
+    topic: &TopicName,
+    partition: PartitionIndex,
+    stored: Option<&StoredOffset>,
+    is_stable: bool,
+) -> FetchedOffset {
+    FetchedOffset {
+        is_unstable: !is_stable,
+        topic_id: stored.map_or(TopicId::ZERO, |it| it.topic_id),
+        topic: topic.clone(),
+        partition,
+        committed: stored.map(|stored| Committed {
+            offset: stored.offset,
+            leader_epoch: stored.leader_epoch,
+            metadata: stored.metadata.clone(),
+        }),
+    }
+}
+
+/// An offset of a topic that was deleted says nothing about the one that has its name now.
+fn is_same_topic(stored: TopicId, asked: TopicId) -> bool {
+    stored == asked || stored == TopicId::ZERO || asked == TopicId::ZERO
+}

@@ -1,0 +1,173 @@
+//! The membership protocols that a group can have. The group's offsets, their expiry and the group's deletion ask only what is here.
+
+use std::sync::Arc;
+
+use super::answer::{GroupAnswer, GroupError};
+use super::classic::Membership;
+use super::consumer::ConsumerGroup;
+use super::embedded_protocol::CONSUMER;
+use super::request::{CommitRequest, FetchOffsetsRequest, GroupRequest};
+use super::state::GroupState;
+use super::turn::Turn;
+use corelog_base::model::{TimestampMs, TopicName};
+
+/// How many members that hold up a rebalance the metrics name for one group.
+const BLOCKING_MEMBERS_MAX: usize = 5;
+
+/// A group that only stores offsets is a classic group without members.
+#[derive(Debug)]
+pub enum Protocol<T> {
+    Classic(Box<Membership<T>>),
+    Consumer(Box<ConsumerGroup<T>>),
+}
+
+impl<T> Protocol<T> {
+    pub fn is_classic(&self) -> bool {
+        matches!(self, Self::Classic(_))
+    }
+
+    pub fn state(&self) -> GroupState {
+        match self {
+            Self::Classic(classic) => classic.state(),
+            Self::Consumer(consumer) => consumer.state(),
+        }
+    }
+
+    pub fn protocol_type(&self) -> Arc<str> {
+        match self {
+            Self::Classic(classic) => classic.protocol_type(),
+            Self::Consumer(_) => CONSUMER.into(),
+        }
+    }
+
+    pub fn member_count(&self) -> usize {
+        match self {
+            Self::Classic(classic) => classic.member_count(),
+            Self::Consumer(consumer) => consumer.member_count(),
+        }
+    }
+
+    pub fn blocking_members(&self) -> Vec<String> {
+        fn first<'a>(names: impl Iterator<Item = &'a str>) -> Vec<String> {
+            names
+                .take(BLOCKING_MEMBERS_MAX)
+                .map(str::to_owned)
+                .collect()
+        }
+        match self {
+            Self::Classic(classic) => first(classic.blocking_members()),
+            Self::Consumer(consumer) => first(consumer.blocking_members()),
+        }
+    }
+
+    /// The group has no member and expects none.
+    pub fn is_deserted(&self) -> bool {
+        match self {
+            Self::Classic(classic) => classic.is_deserted(),
+            Self::Consumer(consumer) => consumer.member_count() == 0,
+        }
+    }
+
+    pub fn bytes(&self) -> usize {
+        match self {
+            Self::Classic(classic) => classic.bytes(),
+            Self::Consumer(consumer) => consumer.bytes(),
+        }
+    }
+
+    /// How much more memory a request about members would take, roughly.
+    pub fn growth(&self, request: &GroupRequest) -> usize {
+        match (self, request) {
+            (Self::Consumer(consumer), _) => consumer.growth(request),
+            (Self::Classic(classic), GroupRequest::Join(request)) => classic.join_growth(request),
+            (Self::Classic(classic), GroupRequest::Sync(request)) => classic.sync_growth(request),
+            (Self::Classic(classic), GroupRequest::ConsumerHeartbeat(_)) => {
+                ConsumerGroup::<T>::new(classic.group().clone()).growth(request)
+            }
+            (Self::Classic(_), _) => 0,
+        }
+    }
+
+    pub fn check_commit(
+        &mut self,
+        turn: &mut Turn<'_, T>,
+        request: &CommitRequest,
+    ) -> Result<(), GroupError> {
+        let (generation, member) = (request.generation, &request.member);
+        let instance = request.instance.as_ref();
+        match self {
+            Self::Classic(classic) if request.transaction.is_some() => {
+                classic.check_transactional_commit(generation, member, instance)
+            }
+            Self::Classic(classic) => classic.check_commit(turn, generation, member, instance),
+            Self::Consumer(consumer) => consumer.check_commit(request),
+        }
+    }
+
+    pub fn check_fetch(&self, request: &FetchOffsetsRequest) -> Result<(), GroupError> {
+        match (self, &request.member) {
+            (Self::Consumer(consumer), Some((id, epoch))) => consumer.check_fetch(id, *epoch),
+            (Self::Consumer(_), None) | (Self::Classic(_), _) => Ok(()),
+        }
+    }
+
+    /// Whether the members' topics are unknown, because they are not consumers.
+    pub fn has_opaque_members(&self) -> bool {
+        match self {
+            Self::Classic(classic) => {
+                classic.state() != GroupState::Empty && !classic.is_consumers()
+            }
+            Self::Consumer(_) => false,
+        }
+    }
+
+    pub fn is_subscribed(&self, topic: &TopicName) -> bool {
+        match self {
+            Self::Classic(classic) => classic.is_subscribed(topic),
+            Self::Consumer(consumer) => consumer.is_subscribed(topic),
+        }
+    }
+
+    /// `None` while members may need the topic's offsets. Otherwise an offset ages from its commit or from this time, whichever is later.
+    pub fn unused_since(&self, topic: &TopicName) -> Option<TimestampMs> {
+        match self {
+            Self::Classic(classic) if classic.is_simple() => Some(TimestampMs::NONE),
+            Self::Classic(classic) => match classic.state() {
+                GroupState::Empty => Some(classic.state_time()),
+                GroupState::Stable
+                    if classic.knows_subscriptions() && !classic.is_subscribed(topic) =>
+                {
+                    Some(TimestampMs::NONE)
+                }
+                _ => None,
+            },
+            Self::Consumer(consumer) => {
+                (!consumer.is_subscribed(topic)).then(|| consumer.empty_since())
+            }
+        }
+    }
+
+    /// Stops the timers and answers the requests that wait, before another protocol takes over.
+    pub fn suspend(&mut self, turn: &mut Turn<'_, T>) {
+        match self {
+            Self::Classic(classic) => classic.suspend(turn),
+            Self::Consumer(consumer) => consumer.suspend(turn),
+        }
+    }
+
+    /// Starts the timers, after a load, a conversion or `suspend`.
+    pub fn resume(&mut self, turn: &mut Turn<'_, T>) {
+        match self {
+            Self::Classic(classic) => classic.resume(turn),
+            Self::Consumer(consumer) => consumer.resume(turn),
+        }
+    }
+
+    /// The coordinator ends.
+    pub fn stop(&mut self) -> Vec<(T, GroupAnswer)> {
+        match self {
+            Self::Classic(classic) => classic.stop(),
+            Self::Consumer(consumer) => consumer.stop(),
+        }
+    }
+}

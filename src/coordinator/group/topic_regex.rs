@@ -1,0 +1,115 @@
+//! The regular expression of a subscription.
+
+use regex::bytes::{Regex, RegexBuilder};
+
+use super::answer::GroupError;
+
+/// A longer pattern: INVALID_REGULAR_EXPRESSION.
+const REGEX_BYTES_MAX: usize = 4_096;
+
+/// Bounds the compiled pattern and its cache, and so the time of a match. Beyond it: INVALID_REGULAR_EXPRESSION.
+const COMPILED_REGEX_BYTES_MAX: usize = 512 * 1024;
+
+/// Compiling and matching can take milliseconds, so neither belongs on a shard's thread.
+#[derive(Clone, Debug)]
+pub struct TopicRegex(Regex);
+
+impl TopicRegex {
+    /// `pattern` has RE2's syntax.
+    pub fn compile(pattern: &str) -> Result<Self, GroupError> {
+        check_regex_length(pattern)?;
+        let pattern = without_quotes(pattern);
+        // Topic names are ASCII, and ASCII classes are far smaller. Only a pattern such as `\pL` needs Unicode.
+        let compiled = anchored(&pattern, false).or_else(|_| anchored(&pattern, true));
+        compiled.map(Self).map_err(|error| {
+            GroupError::InvalidRegex(if matches!(error, regex::Error::CompiledTooBig(_)) {
+                "takes more than 512 KiB when compiled"
+            } else {
+                "is not valid RE2 syntax"
+            })
+        })
+    }
+
+    /// Whether the pattern matches the whole name.
+    pub fn matches(&self, topic: &str) -> bool {
+        self.0.is_match(topic.as_bytes())
+    }
+}
+
+pub fn check_regex_length(pattern: &str) -> Result<(), GroupError> {
+    if pattern.len() > REGEX_BYTES_MAX {
+        return Err(GroupError::InvalidRegex("is longer than 4096 bytes"));
+    }
+    Ok(())
+}
+
+fn anchored(pattern: &str, is_unicode: bool) -> Result<Regex, regex::Error> {
+    let build = |pattern: &str| {
+        RegexBuilder::new(pattern)
+            .unicode(is_unicode)
+            .size_limit(COMPILED_REGEX_BYTES_MAX)
+            .dfa_size_limit(COMPILED_REGEX_BYTES_MAX)
+            .build()
+    };
+    // Alone first, because the added parentheses would balance `a)(b`.
+    build(pattern)?;
+    build(&format!(r"\A(?:{pattern})\z"))
+}
+
+/// Escapes the literal text between `\Q` and `\E`, which RE2 knows and Java's `Pattern.quote` produces.
+fn without_quotes(pattern: &str) -> String {
+    let mut result = String::new();
+    let mut rest = pattern;
+    while let Some((before, escaped)) = rest.split_once('\\') {
+        result.push_str(before);
+        if let Some(quoted) = escaped.strip_prefix('Q') {
+            let (literal, after) = quoted.split_once(r"\E").unwrap_or((quoted, ""));
+            result.push_str(&regex::escape(literal));
+            rest = after;
+        } else {
+            let mut characters = escaped.chars();
+            result.push('\\');
+            result.extend(characters.next());
+            rest = characters.as_str();
+        }
+    }
+    result + rest
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn matches(pattern: &str, topic: &str) -> bool {
+        TopicRegex::compile(pattern).unwrap().matches(topic)
+    }
+
+    #[test]
+    fn a_pattern_must_match_the_whole_name() {
+        assert!(matches("orders.*", "orders-eu"));
+        assert!(matches("a|ab", "ab"));
+        assert!(matches(r"(^a\d+)|(^b\w*$)", "b_1"));
+        assert!(matches(r"\pL+", "orders"));
+        assert!(!matches("orders", "orders-eu"));
+        assert!(!matches("a|b", "ab"));
+    }
+
+    #[test]
+    fn quoted_text_is_literal() {
+        assert!(matches(r"\Qa.b\E-\d", "a.b-1"));
+        assert!(!matches(r"\Qa.b", "axb"));
+        assert!(!matches(r"\\Qa", "a"));
+    }
+
+    #[test]
+    fn an_invalid_long_or_costly_pattern_is_refused_with_its_reason() {
+        let reason = |pattern: &str| TopicRegex::compile(pattern).unwrap_err().to_string();
+        for pattern in ["(", "a)(b", "[", "(?=a)", r"(a)\1", "a\\"] {
+            assert!(reason(pattern).contains("syntax"), "{pattern}");
+        }
+        assert!(reason(&"a".repeat(REGEX_BYTES_MAX + 1)).contains("longer"));
+        assert!(reason("(a{1000}){1000}").contains("compiled"));
+        let longest = "a".repeat(REGEX_BYTES_MAX);
+        assert!(matches(&longest, &longest));
+    }
+}

@@ -7,6 +7,7 @@ import pytest
 from fault_lab import requests
 from fault_lab.history import Partition
 from harness.config_probe import BROKER, DELETE, SET, TOPIC, ConfigProbe
+from harness.group_wire import Wire
 from harness.local_cluster import until
 from harness.replicated import Replicated
 from harness.schema_wire import SchemaWire
@@ -59,8 +60,10 @@ class Tiered(Replicated):
 
     def await_readable(self, start, end):
         until(f"the log starts at {start}", lambda: self.start() == start)
-        for offset in range(start, end):
-            until(f"offset {offset} is readable", lambda: self.fetch(self.leader, offset)[2])  # noqa: B023 (called at once)
+        with Wire(self.cluster.clients[self.leader]) as wire:
+            for offset in range(start, end):
+                batches = until("it is read", lambda: requests.fetch(wire, Partition(self.topic, 0), offset).batches)  # noqa: B023
+                assert int.from_bytes(batches[:8]) == offset and len(batches) > RECORD_BYTES
 
 
 def start_tiered(start_cluster, folder, count):

@@ -511,6 +511,6 @@ fn cut(path: &Path, end: FilePosition) -> Result<(), FileError> {
     fault_point::change(|| file.sync_all()).map_err(FileError::of(SYNC_LOG, path))
 }
 
-pub(super) fn log_path(dir: &Path, segment: Offset) -> PathBuf {
+pub(crate) fn log_path(dir: &Path, segment: Offset) -> PathBuf {
     dir.join(SegmentFileName::new(segment, SegmentFileKind::Log).to_string())
 }

@@ -15,6 +15,7 @@ use super::migrate::MigrateCommand;
 use super::produce::ProduceArguments;
 use super::quota::QuotaCommand;
 use super::reassign::partitions::PartitionCommand;
+use super::schema::SchemaCommand;
 use super::topic::TopicCommand;
 use super::transaction::TransactionCommand;
 use super::user::UserCommand;
@@ -24,7 +25,7 @@ const EXIT_CODES: &str = "Exit codes:
   0    success; for a broker, a clean shutdown with everything flushed
   1    failure: the broker could not start or hit an error, or the cluster rejected the request or is unreachable
   2    invalid arguments, or an unknown or invalid config
-  3    a check failed: preflight reported FAIL, log verify found damage, migrate check found something that Corelog refuses, or cluster health or transaction list --hanging found a problem
+  3    a check failed: preflight reported FAIL, log verify found damage, migrate check found something that Corelog refuses, cluster health or transaction list --hanging found a problem, a schema is invalid or incompatible, or consume --decode met a record that it cannot decode
   128+N  a second signal N ended the process immediately (SIGINT: 130, SIGTERM: 143)
   134  the process panicked (SIGABRT); this is a bug, and has the same effect on the data as kill -9
 
@@ -102,6 +103,12 @@ pub(super) enum Command {
     Quota {
         #[command(subcommand)]
         command: QuotaCommand,
+    },
+    /// List, show, register, check and delete schemas in a schema registry.
+    #[command(after_long_help = help::SCHEMA)]
+    Schema {
+        #[command(subcommand)]
+        command: SchemaCommand,
     },
     /// Produce one record per line of stdin or a file.
     #[command(after_long_help = help::PRODUCE)]

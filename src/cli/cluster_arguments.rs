@@ -132,6 +132,14 @@ impl ClusterArguments {
         Ok(self.loaded.get_or_init(|| (brokers, security)).clone())
     }
 
+    /// For the schema registry, which has the same users and certificates.
+    pub(super) fn security(&self) -> Result<Security, ClientError> {
+        let loaded = self.load();
+        Ok(loaded
+            .map_err(|error| SecurityFailure::from(error).at(""))?
+            .1)
+    }
+
     pub(super) fn connect(&self) -> Result<Cluster, ClientError> {
         let brief = self.timeout().min(CONNECT_TIMEOUT);
         let options = ClientOptions {

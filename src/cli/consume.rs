@@ -1,5 +1,6 @@
 //! `corelog consume`: prints records as lines.
 
+mod decoding;
 mod end;
 mod filter;
 mod format;
@@ -23,6 +24,7 @@ use super::exit::{CliError, Outcome};
 use super::signals::on_first_signal;
 use super::tell;
 use super::time::{parse_time, parse_timeout};
+use decoding::DecodeArguments;
 use end::Until;
 use filter::Filter;
 use format::RecordFormat;
@@ -120,6 +122,8 @@ pub(super) struct ConsumeArguments {
     #[arg(long)]
     json: bool,
     #[command(flatten)]
+    decode: DecodeArguments,
+    #[command(flatten)]
     cluster: ClusterArguments,
 }
 
@@ -166,7 +170,7 @@ pub(super) fn run(arguments: &ConsumeArguments) -> Result<Outcome, CliError> {
         bounds,
         timeouts,
         arguments.filter.clone(),
-        Output::new(format),
+        Output::new(format, arguments.decode.open(&arguments.cluster)?),
     );
     match &arguments.group {
         None => session.run_alone(&mut cluster, &partitions)?,
@@ -174,7 +178,10 @@ pub(super) fn run(arguments: &ConsumeArguments) -> Result<Outcome, CliError> {
             session.run_as_member(&mut cluster, Membership::new(group, &arguments.topics))?
         }
     }
-    Ok(Outcome::Done)
+    Ok(match session.undecodable_count() {
+        0 => Outcome::Done,
+        _ => Outcome::FoundFault,
+    })
 }
 
 fn check_range(arguments: &ConsumeArguments) -> Result<(), CliError> {

@@ -56,6 +56,9 @@ A JSON record has these fields:
 them, the command warns, unless you pass --input-format text. With --input-format json, an unknown field makes a line invalid. At an invalid line, \
 the command sends the lines before it and exits with 1.
 
+With --encode, each value is JSON in the form that `corelog consume --decode` prints, and the record gets the schema's id as a prefix. In a JSON \
+record, \"value\" is then that JSON itself. A line that does not match the schema is invalid. The command registers no schema.
+
 Examples:
   seq 6 | sed 's/.*/customer-&:payment &/' | corelog produce payments --key-separator :
   corelog consume payments --until-end --json | corelog produce payments-copy --json";
@@ -66,12 +69,29 @@ The command filters by key and header itself, so it reads all records. Without -
 With --isolation read_committed, --until-end, --from latest and --from -N count from the first record of the oldest open transaction. Transaction \
 markers are never printed, but -N counts their offsets.
 
+With --decode, --json has the decoded JSON as \"key\" and \"value\", and the id or GUID as key_schema_id and value_schema_id (null for what was not \
+decoded). A record that cannot be decoded is reported on stderr and printed as it is, and the command later exits with 3. If the registry is \
+unreachable or denies access, the command exits with 1 and does not commit the record. --key compares the bytes before decoding.
+
 With --group, the command uses the range assignor. On the first SIGINT or SIGTERM it commits its offsets (for at most 2s), leaves the group (at \
 most 1s) and exits with 0. It waits at most 4s for a blocked stdout.
 
 Examples:
   corelog consume payments --until-end --format '%p:%o %k=%v [%h]'
   corelog consume payments --from -1 --until-end --json";
+
+pub(super) const SCHEMA: &str = "\
+These commands use Confluent's REST API, so they also work against other registries. A user and password are sent with HTTP basic authentication, \
+and a token as a bearer token. A URL without a scheme uses https if any TLS flag is set.
+
+`register` and `check` exit with 3 if the schema is invalid or incompatible, and with 1 if the registry is unreachable or refuses for another reason. \
+In JSON, result is registered, compatible, incompatible or invalid, and messages has the reasons. `show` prints only the schema, so you can redirect \
+it to a file. Its JSON also has the id, the type and the references.
+
+Examples:
+  corelog schema register payments-value payment.avsc --reference com.example.Money=money@2
+  corelog schema check payments-value payment.avsc --registry https://kafka-1:8081
+  corelog schema compatibility payments-value --set FULL_TRANSITIVE";
 
 pub(super) const TOPIC_LIST: &str = "\
 SIZE (size_bytes in JSON) is the sum of each partition's largest replica, without indexes and preallocated space. ALL-REPLICAS (replicated_bytes) \

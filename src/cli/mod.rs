@@ -33,7 +33,9 @@ mod produce;
 mod quota;
 mod reassign;
 mod recovery_bar;
+mod registry;
 mod run_broker;
+mod schema;
 mod signals;
 mod table;
 mod topic;
@@ -108,6 +110,7 @@ fn run(command: Command) -> Result<Outcome, CliError> {
         Command::Config(arguments) => config::run(arguments),
         Command::User { command } => user::run(command),
         Command::Quota { command } => quota::run(command),
+        Command::Schema { command } => schema::run(command),
         Command::Produce(arguments) => produce::run(&arguments),
         Command::Consume(arguments) => consume::run(&arguments),
         Command::Migrate { command } => migrate::run(command),

@@ -1,6 +1,7 @@
 //! `corelog produce`: sends each input line as a record.
 
 mod batches;
+mod encoding;
 mod input;
 mod line_reader;
 mod lines;
@@ -27,6 +28,7 @@ use super::exit::{CliError, Outcome};
 use super::time::parse_duration;
 use super::{print, tell, to_json};
 use batches::Batches;
+use encoding::EncodeArguments;
 use input::{InputFormat, Parser};
 use lines::{Framing, LineFormat, Lines};
 
@@ -80,6 +82,8 @@ pub(super) struct ProduceArguments {
     /// Read the output of `corelog consume --json` as records, and print the summary as JSON. Other input is still sent as text.
     #[arg(long)]
     json: bool,
+    #[command(flatten)]
+    encode: EncodeArguments,
     #[command(flatten)]
     cluster: ClusterArguments,
 }
@@ -135,6 +139,9 @@ struct Produced {
 
 pub(super) fn run(arguments: &ProduceArguments) -> Result<Outcome, CliError> {
     let input_format = input_format(arguments)?;
+    let encoding = arguments
+        .encode
+        .open(&arguments.topic, &arguments.cluster)?;
     let mut cluster = arguments.cluster.connect()?;
     let topic = topic(&mut cluster, arguments)?;
     let partitions = topic.partitions.len();
@@ -200,7 +207,7 @@ pub(super) fn run(arguments: &ProduceArguments) -> Result<Outcome, CliError> {
         &mut cluster,
         &delivery,
         &lines,
-        &mut Parser::new(input_format, format),
+        &mut Parser::new(input_format, format).with_encoding(encoding),
         arguments.repartition,
         &mut batches,
         &mut confirmed,

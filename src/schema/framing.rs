@@ -14,7 +14,7 @@ const MAGIC_ID: u8 = 0;
 const MAGIC_GUID: u8 = 1;
 
 /// The part of a record that a schema describes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Part {
     Key,
     Value,

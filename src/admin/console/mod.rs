@@ -64,7 +64,7 @@ impl Console {
         Ok(Arc::new(Self {
             history: Mutex::default(),
             surveys: Surveys::new(&node.config),
-            records: Records::if_visible(&node.config),
+            records: Records::if_visible(&node.config, node.registry.clone()),
             worker: Worker::start("console")?,
             requests: Semaphore::new(connections_max.div_ceil(2)),
             node,

@@ -10,7 +10,7 @@ use axum::{Extension, Router};
 
 use super::pages::{
     Context, Page, PageError, brokers, group, groups, hot, moves, node, overview, partitions,
-    records, topic, topics,
+    records, subjects, topic, topics,
 };
 use super::query::Query;
 use super::records::{Selection, VISIBLE_CONFIG};
@@ -132,6 +132,20 @@ async fn dispatch(context: Context, format: Format) -> Result<Response, PageErro
             })
             .await
         }
+        ["subjects"] => {
+            let reader = context.registry().await?;
+            build(&context, format, move |context| {
+                Ok(subjects::list(context, &reader))
+            })
+            .await
+        }
+        ["subject"] => {
+            let reader = context.registry().await?;
+            build(&context, format, move |context| {
+                subjects::one(context, &reader)
+            })
+            .await
+        }
         ["moves"] => {
             let view = context.view()?;
             let logs = if moves::has_moves(&view.image) {
@@ -158,7 +172,9 @@ async fn browse(context: &Context, format: Format, name: &str) -> Result<Respons
     };
     context.require(Operation::Read, Resource::Topic(name))?;
     let selection = Selection::parse(&context.query, topic.partition_count())?;
-    let read = reader.read(context.view()?, &topic, &selection).await;
+    let read = reader
+        .read(context.view()?, &topic, &selection, &context.viewer)
+        .await;
     let read = read.map_err(|error| PageError::unavailable(&error.to_string()))?;
     let page = move |_: &Context| records::build(&topic, &selection, read);
     build(context, format, page).await

@@ -1,5 +1,6 @@
 //! Prints consumed records as text or JSON.
 
+use std::collections::BTreeMap;
 use std::io::{self, BufWriter, IsTerminal, Stdout, Write};
 
 use base64::Engine;
@@ -13,7 +14,9 @@ use crate::record::records::Record;
 
 use super::super::escape::printable_json;
 use super::super::exit::CliError;
+use super::decoding::{Decoded, Decoding};
 use super::format::RecordFormat;
+use corelog_schema::framing::{Part, SchemaName};
 
 /// How records are printed.
 pub(super) enum Format {
@@ -30,16 +33,20 @@ pub(super) struct Output {
     out: BufWriter<Stdout>,
     is_terminal: bool,
     format: Format,
+    decoding: Option<Decoding>,
     error: Option<io::Error>,
+    registry_error: Option<CliError>,
 }
 
 impl Output {
-    pub(super) fn new(format: Format) -> Self {
+    pub(super) fn new(format: Format, decoding: Option<Decoding>) -> Self {
         Self {
             out: BufWriter::new(io::stdout()),
             is_terminal: io::stdout().is_terminal(),
             format,
+            decoding,
             error: None,
+            registry_error: None,
         }
     }
 
@@ -50,16 +57,63 @@ impl Output {
         record: &Record<'_>,
         timestamp_type: TimestampType,
     ) -> bool {
-        let written = match &self.format {
-            Format::Text { format, null } => format.write(null, &mut self.out, at, record),
-            Format::Json if self.is_terminal => {
-                let json = document(at, record, timestamp_type).to_string();
-                writeln!(self.out, "{}", printable_json(&json))
+        if self.registry_error.is_some() {
+            return false;
+        }
+        let decoded = match self.decode(at, record) {
+            Ok(decoded) => decoded,
+            Err(error) => {
+                self.registry_error = Some(error);
+                return false;
             }
-            Format::Json => writeln!(self.out, "{}", document(at, record, timestamp_type)),
+        };
+        let written = match &self.format {
+            Format::Text { format, null } => {
+                let [key, value] = decoded
+                    .each_ref()
+                    .map(|part| part.as_ref().map(|part| part.json.as_bytes()));
+                let shown = Record {
+                    key: key.or(record.key),
+                    value: value.or(record.value),
+                    ..*record
+                };
+                format.write(null, &mut self.out, at, &shown)
+            }
+            Format::Json => {
+                let document = document(at, record, timestamp_type);
+                let json = match self.decoding {
+                    Some(_) => with_decoded(document, decoded),
+                    None => document.to_string(),
+                };
+                let json = if self.is_terminal {
+                    printable_json(&json)
+                } else {
+                    json
+                };
+                writeln!(self.out, "{json}")
+            }
         };
         self.error = written.err();
         self.error.is_none()
+    }
+
+    /// The key and the value.
+    fn decode(
+        &mut self,
+        at: &TopicPartition,
+        record: &Record<'_>,
+    ) -> Result<[Option<Decoded>; 2], CliError> {
+        let Some(decoding) = &mut self.decoding else {
+            return Ok([None, None]);
+        };
+        Ok([
+            decoding.decode(at, record, Part::Key)?,
+            decoding.decode(at, record, Part::Value)?,
+        ])
+    }
+
+    pub(super) fn undecodable_count(&self) -> u64 {
+        self.decoding.as_ref().map_or(0, Decoding::failure_count)
     }
 
     /// Whether the reader of a pipe has closed it, so that nobody sees what comes.
@@ -81,7 +135,7 @@ impl Output {
             None => self.out.flush(),
         };
         match flushed {
-            Ok(()) => Ok(true),
+            Ok(()) => self.registry_error.take().map_or(Ok(true), Err),
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(false),
             Err(error) => Err(CliError::Output(error)),
         }
@@ -107,6 +161,28 @@ fn document(at: &TopicPartition, record: &Record<'_>, timestamp_type: TimestampT
         "value": text(record.value),
         "headers": headers,
     })
+}
+
+/// Inserts the decoded JSON as text, which keeps the order of its fields and the digits of its numbers.
+fn with_decoded(document: Value, decoded: [Option<Decoded>; 2]) -> String {
+    let fields = document.as_object().into_iter().flatten();
+    let mut fields: BTreeMap<String, String> = fields
+        .map(|(name, value)| (name.clone(), value.to_string()))
+        .collect();
+    for (part, decoded) in [Part::Key, Part::Value].into_iter().zip(decoded) {
+        let id = match decoded.as_ref().map(|decoded| decoded.schema) {
+            None => Value::Null,
+            Some(SchemaName::Id(id)) => id.into(),
+            Some(guid) => guid.to_string().into(),
+        };
+        fields.insert(format!("{part}_schema_id"), id.to_string());
+        fields.extend(decoded.map(|decoded| (part.to_string(), decoded.json)));
+    }
+    let fields: Vec<String> = fields
+        .iter()
+        .map(|(name, json)| format!("\"{name}\":{json}"))
+        .collect();
+    format!("{{{}}}", fields.join(","))
 }
 
 /// A string; where the bytes are no UTF-8, an object with them in base64, so that the two cannot be confused.

@@ -103,6 +103,10 @@ impl Session {
         }
     }
 
+    pub(super) fn undecodable_count(&self) -> u64 {
+        self.output.undecodable_count()
+    }
+
     pub(super) fn run_alone(
         &mut self,
         cluster: &mut Cluster,

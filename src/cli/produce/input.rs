@@ -1,13 +1,18 @@
 //! Turns an input line into a record: either as text, or as the JSON that `corelog consume --json` prints.
 
+use std::collections::BTreeMap;
+
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use clap::ValueEnum;
+use serde_json::value::RawValue;
 use serde_json::{Map, Value};
 
+use super::encoding::Encoding;
 use super::lines::LineFormat;
 use crate::cli::tell;
 use crate::model::TimestampMs;
+use corelog_schema::framing::Part;
 
 /// The fields that `corelog consume --json` prints. The target decides `topic`, `offset` and `timestamp_type`, so they are ignored.
 const FIELDS: [&str; 8] = [
@@ -56,7 +61,6 @@ pub(super) enum InputFormat {
     Json,
 }
 
-#[derive(Debug)]
 pub(super) struct Parser {
     /// `None` until the first line decides. `--json` has always sent lines as values, and these are often JSON themselves. So only a line
     /// with exactly the fields of `corelog consume --json` selects the JSON format.
@@ -64,6 +68,7 @@ pub(super) struct Parser {
     /// A blank first line has selected text, and no other line has followed yet.
     follows_blank_start: bool,
     text: LineFormat,
+    encoding: Encoding,
 }
 
 impl Parser {
@@ -72,7 +77,12 @@ impl Parser {
             format,
             follows_blank_start: false,
             text,
+            encoding: Encoding::default(),
         }
+    }
+
+    pub(super) fn with_encoding(self, encoding: Encoding) -> Self {
+        Self { encoding, ..self }
     }
 
     fn format_at(&mut self, line: &[u8]) -> InputFormat {
@@ -97,20 +107,90 @@ impl Parser {
 
     /// Returns `None` for a blank line between JSON records. An error completes the sentence "line N ...".
     pub(super) fn parse(&mut self, line: &[u8]) -> Result<Option<InputRecord>, String> {
-        match self.format_at(line) {
-            InputFormat::Json if line.trim_ascii().is_empty() => Ok(None),
-            InputFormat::Json => parse_json(line)
-                .map(Some)
-                .map_err(|reason| format!("is not a JSON record: {reason}")),
+        let parts = self.encoding.parts();
+        let is_blank = line.trim_ascii().is_empty();
+        // A blank line is not JSON, so it cannot be meant as a value.
+        if is_blank && parts.contains(&Part::Value) && self.text.null_marker.as_deref() != Some("")
+        {
+            return Ok(None);
+        }
+        let unwrapped = if parts.is_empty() || self.format == Some(InputFormat::Text) {
+            None
+        } else {
+            Unwrapped::of(line, &parts)
+        };
+        let envelope = unwrapped
+            .as_ref()
+            .map_or(line, |unwrapped| &unwrapped.envelope);
+        let mut record = match self.format_at(envelope) {
+            InputFormat::Json if is_blank => return Ok(None),
+            InputFormat::Json => {
+                let mut record = parse_json(envelope)
+                    .map_err(|reason| format!("is not a JSON record: {reason}"))?;
+                unwrapped.map_or(Ok(()), |unwrapped| unwrapped.fill(&mut record))?;
+                record
+            }
             InputFormat::Text => {
                 let (key, value) = self.text.split(line)?;
-                Ok(Some(InputRecord {
+                InputRecord {
                     key: key.map(<[u8]>::to_vec),
                     value: value.map(<[u8]>::to_vec),
                     ..InputRecord::default()
-                }))
+                }
+            }
+        };
+        self.encoding.apply(&mut record)?;
+        Ok(Some(record))
+    }
+}
+
+/// A JSON record whose key or value is JSON to be encoded, as `corelog consume --json --decode` prints it.
+struct Unwrapped {
+    /// The record with null for those parts, and without the schema ids.
+    envelope: Vec<u8>,
+    taken: Vec<(Part, Vec<u8>)>,
+    /// A part that was decoded, and would now be sent as text.
+    forgotten: Option<Part>,
+}
+
+impl Unwrapped {
+    fn of(line: &[u8], parts: &[Part]) -> Option<Self> {
+        let mut fields: BTreeMap<String, &RawValue> = serde_json::from_slice(line).ok()?;
+        let (mut taken, mut forgotten) = (Vec::new(), None);
+        for part in [Part::Key, Part::Value] {
+            let was_decoded = fields
+                .remove(&format!("{part}_schema_id"))
+                .is_some_and(|id| id.get() != "null");
+            let Some(field) = fields.get_mut(&part.to_string()) else {
+                continue;
+            };
+            if was_decoded || parts.contains(&part) {
+                let json = std::mem::replace(field, RawValue::NULL).get();
+                // A decoded null is a value of the schema, and no tombstone.
+                taken.extend(
+                    (was_decoded || json != "null").then(|| (part, json.as_bytes().to_vec())),
+                );
+                forgotten = forgotten.or((!parts.contains(&part)).then_some(part));
             }
         }
+        Some(Self {
+            envelope: serde_json::to_vec(&fields).ok()?,
+            taken,
+            forgotten,
+        })
+    }
+
+    fn fill(self, record: &mut InputRecord) -> Result<(), String> {
+        if let Some(part) = self.forgotten {
+            return Err(format!("has a decoded {part}; add --encode=both"));
+        }
+        for (part, json) in self.taken {
+            match part {
+                Part::Key => record.key = Some(json),
+                Part::Value => record.value = Some(json),
+            }
+        }
+        Ok(())
     }
 }
 

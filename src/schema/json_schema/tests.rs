@@ -372,7 +372,7 @@ fn unions_may_grow_and_intersections_may_shrink() {
             (
                 &tree("number"),
                 &tree("integer"),
-                "TYPE_NARROWED at #/properties/v:",
+                "TYPE_NARROWED at #/properties/next/properties/v:",
             ),
             ("'$ref':'#'", "'$ref':'#','title':'x'", ""),
         ],

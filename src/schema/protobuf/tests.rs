@@ -77,7 +77,7 @@ import "google/protobuf/descriptor.proto";
 option (ratio) = -1e999;
 option (labels) = "a";
 option (labels) = "b";
-option (sample) = { id: -3 small: 1e-7 Item: { big: -inf } [extra]: 4 };
+option (sample) = { Item: { big: -inf } small: 1e-7 id: -3 [extra]: 4 };
 
 extend .google.protobuf.FileOptions {
   optional double ratio = 50000;

@@ -21,13 +21,17 @@ pub(super) const STYLE_PATH: &str = "/console.css";
 const ICON: &str = "data:image/svg+xml,%3Csvg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 16 16'%3E\
     %3Cpath d='M2 3h12M2 8h12M2 13h7' stroke='%234f6bed' stroke-width='3' stroke-linecap='round'/%3E%3C/svg%3E";
 
+/// Its section is shown only on a node with a schema registry.
+const SCHEMAS_PATH: &str = "/subjects";
+
 /// The label and the path of each section, and the prefix of the paths that belong to it.
-const SECTIONS: [(&str, &str, &str); 7] = [
+const SECTIONS: [(&str, &str, &str); 8] = [
     ("Overview", "/", "/overview"),
     ("Brokers", "/brokers", "/brokers"),
     ("Topics", "/topics", "/topics"),
     ("Partitions", "/partitions", "/partitions"),
     ("Groups", "/groups", "/group"),
+    ("Schemas", SCHEMAS_PATH, "/subject"),
     ("Moves", "/moves", "/moves"),
     ("This node", "/node", "/node"),
 ];
@@ -61,7 +65,9 @@ pub(super) fn document(context: &Context, page: &impl Page) -> Markup {
                     nav {
                         @for (label, target, prefix) in SECTIONS {
                             @let is_current = path == target || path.starts_with(prefix);
-                            a href=(target) aria-current=[is_current.then_some("page")] { (label) }
+                            @if target != SCHEMAS_PATH || node.registry.is_some() {
+                                a href=(target) aria-current=[is_current.then_some("page")] { (label) }
+                            }
                         }
                     }
                     p.about {

@@ -16,6 +16,7 @@ mod node_summary;
 pub(super) mod overview;
 pub(super) mod partitions;
 pub(super) mod records;
+pub(super) mod subjects;
 pub(super) mod topic;
 pub(super) mod topics;
 
@@ -39,6 +40,7 @@ use corelog_metadata::Topic;
 use corelog_metadata::authorizer::{Operation, Resource};
 use corelog_metadata::health::ConnectionFlags;
 use corelog_metadata::health::detailed::{ClusterState, TopicState};
+use corelog_registry::{ApiError, Reader};
 
 pub(super) trait Page: Serialize {
     fn title(&self) -> String;
@@ -88,6 +90,16 @@ impl Context {
         self.require(Operation::Describe, Resource::Topic(name))?;
         let topic = self.view()?.image.topic(name).cloned();
         topic.ok_or_else(|| PageError::not_found("There is no such topic."))
+    }
+
+    /// The schema registry as the viewer may see it.
+    pub(super) async fn registry(&self) -> Result<Reader, PageError> {
+        let Some(registry) = &self.console.node.registry else {
+            return Err(PageError::not_found(
+                "This node has no schema registry. Start it with schema.registry.listener=HOST:PORT.",
+            ));
+        };
+        Ok(registry.read(&self.viewer).await?)
     }
 
     /// The answer is the same whether or not the resource exists.
@@ -156,6 +168,17 @@ impl From<ConfigError> for PageError {
         Self {
             status: StatusCode::INTERNAL_SERVER_ERROR,
             error: error.to_string(),
+        }
+    }
+}
+
+impl From<ApiError> for PageError {
+    fn from(error: ApiError) -> Self {
+        match error.status() {
+            401 | 403 => Self::forbidden(&error.message),
+            404 => Self::not_found(&error.message),
+            ..500 => Self::bad_request(&error.message),
+            _ => Self::unavailable(&error.message),
         }
     }
 }

@@ -177,6 +177,14 @@ fn payload(field: Option<&Displayed>) -> Markup {
     };
     html! {
         @if !field.text.is_empty() { div.payload.binary[field.format == Format::Binary] { (field.text) } }
+        @if let Some(schema) = &field.schema {
+            small {
+                @if let Some(format) = schema.format { (format.name()) " " }
+                "schema " (schema.id)
+                @if schema.truncated { ", truncated" }
+                @if let Some(error) = &schema.error { ", not decoded: " (parts::name(error)) }
+            } " "
+        }
         @if field.truncated {
             small { "truncated from " (size(field.size_bytes as u64)) }
         } @else if field.size_bytes == 0 {

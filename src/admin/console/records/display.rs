@@ -1,4 +1,4 @@
-//! Turns the bytes of a key, a value or a header into the text that a page shows. [`display`] is the only place that interprets them.
+//! Turns the bytes of a key, a value or a header into the text that a page shows. Only this file and `decoding.rs` interpret them.
 
 use std::fmt::Write;
 
@@ -34,13 +34,39 @@ pub struct Displayed {
     pub base64: String,
     pub size_bytes: usize,
     pub truncated: bool,
+    /// Only if the bytes name a schema.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub schema: Option<SchemaUse>,
+}
+
+#[derive(Debug, Serialize)]
+pub struct SchemaUse {
+    /// The id or the GUID.
+    pub id: String,
+    #[serde(rename = "type")]
+    pub format: Option<corelog_schema::Format>,
+    /// Whether `text` is only the start of the decoded JSON.
+    pub truncated: bool,
+    /// Why `text` shows the bytes themselves.
+    pub error: Option<String>,
 }
 
 pub fn display(field: &Field) -> Displayed {
     let truncated = field.bytes.len() < field.size_bytes;
-    let (format, text) = match as_text(&field.bytes, truncated) {
-        None => (Format::Binary, hex_dump(&field.bytes)),
-        Some(text) => match indented_json(text, truncated) {
+    let decoded = field
+        .decoding
+        .as_ref()
+        .and_then(|decoding| decoding.result.as_ref().ok());
+    let (format, text) = match (decoded, as_text(&field.bytes, truncated)) {
+        (Some((_, decoded)), _) => {
+            let indented = indented_json(&decoded.json, decoded.is_truncated);
+            (
+                Format::Json,
+                escaped(indented.as_ref().unwrap_or(&decoded.json)),
+            )
+        }
+        (None, None) => (Format::Binary, hex_dump(&field.bytes)),
+        (None, Some(text)) => match indented_json(text, truncated) {
             Some(json) => (Format::Json, escaped(&json)),
             None => (Format::Text, escaped(text)),
         },
@@ -51,7 +77,18 @@ pub fn display(field: &Field) -> Displayed {
         base64: STANDARD.encode(&field.bytes),
         size_bytes: field.size_bytes,
         truncated,
+        schema: field.decoding.as_ref().map(|decoding| SchemaUse {
+            id: decoding.schema.to_string(),
+            format: decoded.map(|(format, _)| *format),
+            truncated: decoded.is_some_and(|(_, decoded)| decoded.is_truncated),
+            error: decoding.result.as_ref().err().map(|reason| escaped(reason)),
+        }),
     }
+}
+
+/// The text of a schema, indented if it is JSON.
+pub fn display_schema(text: &str) -> String {
+    escaped(indented_json(text, false).as_deref().unwrap_or(text))
 }
 
 fn as_text(bytes: &[u8], truncated: bool) -> Option<&str> {

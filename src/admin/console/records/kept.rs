@@ -1,5 +1,6 @@
 //! Copies the part of a record that a page shows out of its batch.
 
+use super::decoding::Decoding;
 use corelog_base::model::TimestampMs;
 use corelog_base::record::records::Record;
 use corelog_base::record::{RecordBatchHeader, TimestampType};
@@ -13,6 +14,8 @@ pub struct Field {
     pub bytes: Vec<u8>,
     /// Of the whole field.
     pub size_bytes: usize,
+    /// Set for a key or value that names a schema, if this node has a registry.
+    pub decoding: Option<Decoding>,
 }
 
 #[derive(Debug)]
@@ -36,6 +39,7 @@ impl Field {
         Self {
             bytes: kept.to_vec(),
             size_bytes: bytes.len(),
+            decoding: None,
         }
     }
 }

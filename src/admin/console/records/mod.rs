@@ -1,12 +1,13 @@
 //! Reads one page of a topic's records from the partition leaders, as a `read_committed` consumer without a group would.
 //!
 //! Owns: the limits of a read, the order of the records, and the text that stands for their bytes. Nothing is cached.
-//! Must never know: HTML, or who is asking. The route has checked the viewer's ACLs, because the console's own client may read any topic.
+//! Must never know: HTML. The route has checked the viewer's right to the records, because the console's own client may read any topic.
 //! Runs on: one short-lived low-priority thread for each read. Only the waiting runs on the admin thread.
 //! After a crash: nothing survives.
 
 mod budget;
 mod cursor;
+mod decoding;
 mod display;
 mod kept;
 mod leaders;
@@ -23,12 +24,15 @@ use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
 
 use super::survey::Peers;
+use crate::viewer::Viewer;
 use crate::worker::spawn_low_priority;
 use budget::Budget;
 use corelog_base::config::BrokerConfig;
 use corelog_controller::ClusterView;
 use corelog_metadata::Topic;
-pub(super) use display::{Displayed, Format, display};
+use corelog_registry::Registry;
+use decoding::Decoder;
+pub(super) use display::{Displayed, Format, display, display_schema};
 pub(super) use kept::KeptRecord;
 use leaders::Leaders;
 pub(super) use merge::{PartitionRead, Read};
@@ -50,6 +54,8 @@ pub(super) struct Records {
     /// The static config, which says how to reach the inter-broker listeners.
     config: Arc<BrokerConfig>,
     reads: Arc<Semaphore>,
+    /// `None` without a schema registry on this node.
+    decoder: Option<Arc<Decoder>>,
 }
 
 #[derive(Debug, PartialEq, thiserror::Error)]
@@ -62,10 +68,14 @@ pub(super) enum NotRead {
 
 impl Records {
     /// `None` unless the config enables browsing.
-    pub(super) fn if_visible(config: &BrokerConfig) -> Option<Self> {
+    pub(super) fn if_visible(
+        config: &BrokerConfig,
+        registry: Option<Arc<Registry>>,
+    ) -> Option<Self> {
         config.are_admin_records_visible().then(|| Self {
             config: Arc::new(config.clone()),
             reads: Arc::new(Semaphore::new(READS_AT_ONCE_MAX)),
+            decoder: registry.map(|registry| Arc::new(Decoder::new(registry))),
         })
     }
 
@@ -74,13 +84,20 @@ impl Records {
         view: &Arc<ClusterView>,
         topic: &Arc<Topic>,
         selection: &Selection,
+        viewer: &Viewer,
     ) -> Result<Read, NotRead> {
         let (view, config) = (view.clone(), self.config.clone());
         let (topic, selection) = (topic.clone(), selection.clone());
+        let (decoder, viewer) = (self.decoder.clone(), viewer.clone());
         run_limited(&self.reads, move || {
             let budget = Budget::start();
+            let name = topic.name.to_string();
             let mut leaders = Leaders::new(Peers::new(view, &config), topic, budget.deadline());
-            merge::read(&mut leaders, &selection, budget)
+            let mut read = merge::read(&mut leaders, &selection, budget);
+            if let Some(decoder) = decoder {
+                decoder.decode(&viewer, &name, &mut read.records);
+            }
+            read
         })
         .await
     }

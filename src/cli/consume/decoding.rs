@@ -1,0 +1,147 @@
+//! Decodes the keys and values that name a schema.
+
+use std::collections::HashMap;
+
+use clap::Args;
+
+use crate::cli::cluster_arguments::ClusterArguments;
+use crate::cli::exit::CliError;
+use crate::cli::registry::{Parts, Registry, RegistryFlag};
+use crate::cli::tell;
+use crate::client::metadata::TopicPartition;
+use crate::record::records::Record;
+use corelog_registry::CallError;
+use corelog_schema::Decoder;
+use corelog_schema::framing::{self, Part, SchemaName};
+
+/// At the limit the cache is emptied. Binary records without a schema can seem to name any id.
+const CACHED_SCHEMAS_MAX: usize = 1_000;
+
+#[derive(Args, Debug)]
+pub(super) struct DecodeArguments {
+    /// Print Avro, Protobuf and JSON Schema records as JSON; --registry implies it [default: values, and the keys that name a known schema]
+    #[arg(long, value_enum, value_name = "PARTS", require_equals = true)]
+    decode: Option<Option<Parts>>,
+    #[command(flatten)]
+    registry: RegistryFlag,
+}
+
+pub(super) struct Decoding {
+    registry: Registry,
+    /// `None`: values must have a schema, and keys may.
+    parts: Option<Parts>,
+    /// By subject, because an id belongs to the context of a subject.
+    decoders: HashMap<(String, SchemaName), Result<Decoder, Failure>>,
+    failure_count: u64,
+}
+
+pub(super) struct Decoded {
+    pub(super) schema: SchemaName,
+    pub(super) json: String,
+}
+
+#[derive(Clone)]
+enum Failure {
+    /// The bytes may not be meant to name a schema.
+    NoSchema(String),
+    Undecodable(String),
+}
+
+impl DecodeArguments {
+    pub(super) fn open(&self, cluster: &ClusterArguments) -> Result<Option<Decoding>, CliError> {
+        if self.decode.is_none() && !self.registry.is_given() {
+            return Ok(None);
+        }
+        Ok(Some(Decoding {
+            registry: self.registry.open(&cluster.security()?, cluster.timeout()),
+            parts: self.decode.flatten(),
+            decoders: HashMap::new(),
+            failure_count: 0,
+        }))
+    }
+}
+
+impl Decoding {
+    pub(super) fn failure_count(&self) -> u64 {
+        self.failure_count
+    }
+
+    /// `None`: the part is printed as it is, and a failure has been reported. `Err`: the registry cannot be used.
+    pub(super) fn decode(
+        &mut self,
+        at: &TopicPartition,
+        record: &Record<'_>,
+        part: Part,
+    ) -> Result<Option<Decoded>, CliError> {
+        let bytes = if part == Part::Key {
+            record.key
+        } else {
+            record.value
+        };
+        let Some(bytes) = bytes.filter(|_| self.parts.is_none_or(|parts| parts.includes(part)))
+        else {
+            return Ok(None);
+        };
+        let headers = record
+            .headers
+            .iter()
+            .filter(|(name, _)| *name == part.header().as_bytes());
+        let result = match framing::split(bytes, headers.last().and_then(|(_, value)| value)) {
+            None => Err(Failure::NoSchema(
+                "it does not start with a schema id, and no header names its schema".to_owned(),
+            )),
+            Some((schema, body)) => match self.decoder(format!("{}-{part}", at.topic), schema)? {
+                Err(failure) => Err(failure.clone()),
+                Ok(decoder) => match decoder.decode(&body) {
+                    Ok(json) => Ok(Decoded { schema, json }),
+                    Err(error) => Err(Failure::Undecodable(format!(
+                        "it does not match schema {schema}: {error}"
+                    ))),
+                },
+            },
+        };
+        match result {
+            Ok(decoded) => return Ok(Some(decoded)),
+            Err(Failure::NoSchema(_)) if part == Part::Key && self.parts.is_none() => {}
+            Err(Failure::NoSchema(reason) | Failure::Undecodable(reason)) => {
+                self.failure_count += 1;
+                tell(&format!(
+                    "cannot decode the {part} at offset {} of {at}: {reason}",
+                    record.offset
+                ));
+            }
+        }
+        Ok(None)
+    }
+
+    fn decoder(
+        &mut self,
+        subject: String,
+        name: SchemaName,
+    ) -> Result<&Result<Decoder, Failure>, CliError> {
+        let key = (subject, name);
+        if !self.decoders.contains_key(&key) {
+            let unusable =
+                |error| Failure::Undecodable(format!("schema {name} cannot be used: {error}"));
+            let decoder = match self.registry.schema(name, &key.0) {
+                Ok(schema) => Decoder::new(&schema).map_err(unusable),
+                Err(CallError::Schema(error)) => Err(unusable(error)),
+                Err(CallError::Refused {
+                    status: 400 | 404 | 422,
+                    message,
+                    ..
+                }) => Err(Failure::NoSchema(message)),
+                Err(error) => {
+                    return Err(CliError::Input(format!(
+                        "cannot get schema {name}: {error}"
+                    )));
+                }
+            };
+            if self.decoders.len() >= CACHED_SCHEMAS_MAX {
+                self.decoders.clear();
+            }
+            self.decoders.insert(key.clone(), decoder);
+        }
+        Ok(&self.decoders[&key])
+    }
+}

@@ -1,0 +1,268 @@
+//! `corelog schema register` and `corelog schema check`, which send a schema from a file.
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+
+use clap::{Args, ValueEnum};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::show::Version;
+use super::{Common, parsed, subject_parser};
+use crate::cli::escape::printable;
+use crate::cli::exit::{CliError, Outcome};
+use crate::cli::registry::{Registry, parse_subject_version, version_path};
+use crate::config::decode_text;
+use corelog_registry::{CallError, Method, path_segment};
+use corelog_schema::Format;
+use corelog_schema::limits::TOTAL_BYTES;
+
+const INVALID_SCHEMA_CODE: u32 = 42201;
+
+#[derive(Args, Debug)]
+pub(in crate::cli) struct SubmitArguments {
+    /// For a topic's values, serializers use the subject TOPIC-value.
+    #[arg(value_parser = subject_parser())]
+    subject: String,
+    /// The file with the schema, or - for stdin.
+    file: PathBuf,
+    /// The schema's format [default: by the file's extension, which is .avsc, .proto or .json]
+    #[arg(long = "type", value_enum, value_name = "TYPE", ignore_case = true)]
+    format: Option<FormatArgument>,
+    /// A registered schema that this schema uses under NAME: an Avro type, an import path or a $ref. The version defaults to the latest.
+    /// May be repeated.
+    #[arg(long, value_name = "NAME=SUBJECT[@VERSION]", value_parser = parse_reference)]
+    reference: Vec<ReferenceArgument>,
+    /// Sort JSON keys and Protobuf fields, so that their order does not make a new version.
+    #[arg(long)]
+    normalize: bool,
+    #[command(flatten)]
+    common: Common,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum FormatArgument {
+    Avro,
+    Protobuf,
+    Json,
+}
+
+#[derive(Clone, Debug)]
+struct ReferenceArgument {
+    name: String,
+    subject: String,
+    version: Option<i32>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+enum Verdict {
+    Registered,
+    Compatible,
+    Incompatible,
+    Invalid,
+}
+
+/// What `--json` prints.
+#[derive(Serialize)]
+struct Report<'a> {
+    subject: &'a str,
+    result: Verdict,
+    /// Why the schema is incompatible or invalid.
+    messages: Vec<String>,
+    #[serde(flatten)]
+    registered: Option<Registered>,
+}
+
+#[derive(Deserialize, Serialize)]
+struct Registered {
+    id: i32,
+    version: Option<i32>,
+    guid: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct Compatibility {
+    is_compatible: bool,
+    #[serde(default)]
+    messages: Vec<String>,
+}
+
+pub(super) fn register(arguments: &SubmitArguments) -> Result<Outcome, CliError> {
+    let (mut registry, request) = arguments.request()?;
+    let (subject, normalize) = (path_segment(&arguments.subject), arguments.normalize);
+    let path = format!("/subjects/{subject}/versions?normalize={normalize}");
+    let mut registered: Registered = match registry.call(Method::Post, &path, Some(&request)) {
+        Ok(response) => parsed(response)?,
+        Err(error) => return arguments.refused(error),
+    };
+    if registered.version.is_none() {
+        let found = registry.call(
+            Method::Post,
+            &format!("/subjects/{subject}?normalize={normalize}"),
+            Some(&request),
+        );
+        registered.version = found
+            .ok()
+            .and_then(|found| parsed::<Version>(found).ok()?.version);
+    }
+    arguments.report(Verdict::Registered, Vec::new(), Some(registered))
+}
+
+pub(super) fn check(
+    arguments: &SubmitArguments,
+    version: Option<i32>,
+) -> Result<Outcome, CliError> {
+    let (mut registry, request) = arguments.request()?;
+    let path = format!(
+        "/compatibility/subjects/{}/versions{}?verbose=true&normalize={}",
+        path_segment(&arguments.subject),
+        version
+            .map(|number| format!("/{number}"))
+            .unwrap_or_default(),
+        arguments.normalize
+    );
+    let answer: Compatibility = match registry.call(Method::Post, &path, Some(&request)) {
+        Ok(response) => parsed(response)?,
+        Err(error) => return arguments.refused(error),
+    };
+    let verdict = if answer.is_compatible {
+        Verdict::Compatible
+    } else {
+        Verdict::Incompatible
+    };
+    arguments.report(verdict, answer.messages, None)
+}
+
+impl SubmitArguments {
+    fn request(&self) -> Result<(Registry, Value), CliError> {
+        let text = read(&self.file).map_err(|error| {
+            CliError::Input(format!("cannot read {}: {error}", self.file.display()))
+        })?;
+        let format = self.format(&text)?;
+        let mut registry = self.common.open()?;
+        let mut references = Vec::new();
+        for ReferenceArgument {
+            name,
+            subject,
+            version,
+        } in &self.reference
+        {
+            let version = match version {
+                Some(number) => Some(*number),
+                None => parsed::<Version>(registry.get(&version_path(subject, None))?)?.version,
+            };
+            references.push(json!({"name": name, "subject": subject, "version": version}));
+        }
+        Ok((
+            registry,
+            json!({"schema": text, "schemaType": format, "references": references}),
+        ))
+    }
+
+    fn format(&self, text: &str) -> Result<Format, CliError> {
+        let extension = self
+            .file
+            .extension()
+            .and_then(|extension| extension.to_str());
+        // Avro schemas are often named .json too, and no JSON Schema has this type.
+        let is_record =
+            || serde_json::from_str::<Value>(text).is_ok_and(|schema| schema["type"] == "record");
+        match (self.format, extension) {
+            (Some(FormatArgument::Avro), _) | (None, Some("avsc" | "avro")) => Ok(Format::Avro),
+            (Some(FormatArgument::Protobuf), _) | (None, Some("proto")) => Ok(Format::Protobuf),
+            (None, _) if is_record() => Ok(Format::Avro),
+            (Some(FormatArgument::Json), _) | (None, Some("json")) => Ok(Format::Json),
+            (None, _) => Err(CliError::Usage(
+                "the file's name does not end in .avsc, .proto or .json, so pass --type".to_owned(),
+            )),
+        }
+    }
+
+    /// A fault of the schema is a result. Any other error is a failure of the command.
+    fn refused(&self, error: CallError) -> Result<Outcome, CliError> {
+        match error {
+            CallError::Refused {
+                status: 409,
+                message,
+                ..
+            } => self.report(Verdict::Incompatible, vec![message], None),
+            CallError::Refused {
+                error_code: INVALID_SCHEMA_CODE,
+                message,
+                ..
+            }
+            | CallError::Refused {
+                status: 413,
+                message,
+                ..
+            } => self.report(Verdict::Invalid, vec![message], None),
+            other => Err(other.into()),
+        }
+    }
+
+    fn report(
+        &self,
+        result: Verdict,
+        messages: Vec<String>,
+        registered: Option<Registered>,
+    ) -> Result<Outcome, CliError> {
+        let summary = match (&registered, result) {
+            (
+                Some(Registered {
+                    id,
+                    version: Some(version),
+                    ..
+                }),
+                _,
+            ) => format!("version {version}, id {id}"),
+            (Some(Registered { id, .. }), _) => format!("id {id}"),
+            (None, Verdict::Incompatible) => "incompatible".to_owned(),
+            (None, Verdict::Invalid) => "invalid".to_owned(),
+            (None, _) => "compatible".to_owned(),
+        };
+        let heading = format!("{}: {summary}", printable(&self.subject));
+        let lines: Vec<String> = [heading]
+            .into_iter()
+            .chain(messages.iter().map(|message| printable(message)))
+            .collect();
+        let report = Report {
+            subject: &self.subject,
+            result,
+            messages,
+            registered,
+        };
+        self.common.print(&report, &lines.join("\n  "))?;
+        Ok(match result {
+            Verdict::Registered | Verdict::Compatible => Outcome::Done,
+            Verdict::Incompatible | Verdict::Invalid => Outcome::FoundFault,
+        })
+    }
+}
+
+/// The limit is above the registry's own, so that the registry reports a schema that is slightly too large.
+fn read(path: &Path) -> io::Result<String> {
+    let source: Box<dyn Read> = if path == Path::new("-") {
+        Box::new(io::stdin())
+    } else {
+        Box::new(File::open(path)?)
+    };
+    let mut bytes = Vec::new();
+    source
+        .take(TOTAL_BYTES.max as u64 + 1)
+        .read_to_end(&mut bytes)?;
+    TOTAL_BYTES.check(bytes.len()).map_err(io::Error::other)?;
+    Ok(decode_text(&bytes))
+}
+
+fn parse_reference(text: &str) -> Result<ReferenceArgument, String> {
+    let named = text.split_once('=').filter(|(name, _)| !name.is_empty());
+    let (name, target) = named.ok_or("expected NAME=SUBJECT or NAME=SUBJECT@VERSION")?;
+    let (subject, version) = parse_subject_version(target)?;
+    Ok(ReferenceArgument {
+        name: name.to_owned(),
+        subject,
+        version,
+    })
+}

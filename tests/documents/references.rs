@@ -107,6 +107,7 @@ fn metrics_page() -> String {
         "listeners=PLAINTEXT://127.0.0.1:0",
         "peer.listener=127.0.0.1:0",
         "admin.listener=127.0.0.1:0",
+        "schema.registry.listener=127.0.0.1:0",
     ];
     let process = Command::new(CORELOG)
         .args(["broker", "--data"])

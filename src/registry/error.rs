@@ -76,6 +76,10 @@ impl ApiError {
         Code::NoVersion.with(format!("Version {} not found.", version.unwrap_or(-1)))
     }
 
+    pub(crate) fn loading() -> Self {
+        Code::Unavailable.with("This node is loading the schemas.")
+    }
+
     pub(crate) fn no_schema() -> Self {
         Code::NoSchema.with("Schema not found")
     }

@@ -27,6 +27,7 @@ const WAIT_MAX: Duration = Duration::from_secs(15);
 
 /// How long a look-up by id waits for the topic before it uses what the node has.
 const LOOKUP_WAIT_MAX: Duration = Duration::from_secs(1);
+const OUTAGE_LOOKUP_WAIT_MAX: Duration = Duration::from_millis(200);
 
 /// In each of the two queues. A further request gets the status 429.
 const QUEUED_REQUESTS_MAX: usize = 256;
@@ -135,11 +136,13 @@ impl Registry {
         viewer: &Viewer,
         question: impl Fn(&Reader) -> Result<T, ApiError>,
     ) -> Result<T, ApiError> {
-        let is_current = self.metrics.is_following.load(Relaxed)
-            && matches!(
-                timeout(LOOKUP_WAIT_MAX, self.follower.catch_up()).await,
-                Ok(Ok(()))
-            );
+        let is_following = self.metrics.is_following.load(Relaxed);
+        let wait = if is_following {
+            LOOKUP_WAIT_MAX
+        } else {
+            OUTAGE_LOOKUP_WAIT_MAX
+        };
+        let is_current = matches!(timeout(wait, self.follower.catch_up()).await, Ok(Ok(())));
         match question(&self.reader(viewer)) {
             Err(_) if !is_current => question(&self.read(viewer).await?),
             answer => answer,

@@ -174,7 +174,12 @@ impl Service {
             context: None,
             body,
         };
-        let bytes = routes::dispatch(call, parts.method.as_str(), parts.uri.path()).await?;
+        let dispatch = || routes::dispatch(call.clone(), parts.method.as_str(), parts.uri.path());
+        let bytes = match dispatch().await {
+            // The node began to read the topic again after this request had caught up.
+            Err(error) if error == ApiError::loading() => dispatch().await?,
+            answer => answer?,
+        };
         let mut response = CountedBody {
             bytes,
             permit: None,

@@ -44,7 +44,7 @@ impl Store {
     pub(crate) fn read(&self) -> Result<RwLockReadGuard<'_, State>, ApiError> {
         let state = self.read_partial();
         if state.position.is_none() {
-            return Err(Code::Unavailable.with("This node is loading the schemas."));
+            return Err(ApiError::loading());
         }
         Ok(state)
     }

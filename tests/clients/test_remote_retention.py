@@ -126,8 +126,8 @@ class TestOneBroker:
         topic.write(2)
         topic.await_tiers(remote=[0], local=[1])
         (data,) = topic.objects("*.log")
-        start, epoch, sequence, _ = data.stem.split("-")
-        names = [f"{start}-{epoch}-{int(sequence) + ahead:012}-{7:016x}.log" for ahead in (0, 1)] + [f"{data.name}.{7:016x}.upload"]
+        start, sequence, epoch, _ = data.stem.split("-")
+        names = [f"{start}-{int(sequence) + ahead:012}-{epoch}-{7:016x}.log" for ahead in (0, 1)] + [f"{data.name}.{7:016x}.upload"]
         for name in [*names, "notes.txt"]:
             data.with_name(name).write_text("left over")
         until("the leftovers are gone", lambda: not any(data.with_name(name).exists() for name in names))

@@ -124,6 +124,7 @@ impl Counts {
         let work: &[_] = match kind {
             Kind::Single | Kind::Copies => &work,
             Kind::Cluster => &of_cluster,
+            Kind::Groups => &[("assignment", self.assignments), ("commit", self.commits)],
             Kind::Tiered => &[&of_transactions[..], &self.tiering.named()].concat(),
             Kind::Transactions => &[&of_transactions[..], &of_replicas].concat(),
             Kind::SingleBrokerTransactions => &of_transactions,

@@ -13,6 +13,7 @@ mod copies;
 mod counts;
 mod faults;
 mod fetch_session;
+mod groups;
 mod inspection;
 mod ledger;
 mod load;

@@ -49,6 +49,9 @@ pub struct Options {
     /// Such clusters with tiered topics and a faulty remote store; odd seeds use transactions
     #[arg(long, conflicts_with_all = ["cluster", "copies", "transactions"])]
     pub tiered: bool,
+    /// Such clusters with groups whose members use both group protocols
+    #[arg(long, conflicts_with_all = ["cluster", "copies", "transactions", "tiered"])]
+    pub groups: bool,
     /// Checks replication throttles and the delay of reads from followers, on a cluster without faults
     #[arg(long)]
     pub replication_timing: bool,
@@ -86,16 +89,18 @@ pub enum Kind {
     Transactions,
     SingleBrokerTransactions,
     Tiered,
+    Groups,
 }
 
 impl Kind {
-    pub const ALL: [Self; 6] = [
+    pub const ALL: [Self; 7] = [
         Self::Single,
         Self::Cluster,
         Self::Copies,
         Self::Transactions,
         Self::SingleBrokerTransactions,
         Self::Tiered,
+        Self::Groups,
     ];
 
     pub fn flag(self) -> &'static str {
@@ -106,6 +111,7 @@ impl Kind {
             Self::Transactions => "--transactions ",
             Self::SingleBrokerTransactions => "--transactions --single-broker ",
             Self::Tiered => "--tiered ",
+            Self::Groups => "--groups ",
         }
     }
 }
@@ -120,6 +126,7 @@ impl Options {
     pub fn kind(&self) -> Kind {
         match (self.cluster, self.copies, self.transactions) {
             _ if self.tiered => Kind::Tiered,
+            _ if self.groups => Kind::Groups,
             (true, _, _) => Kind::Cluster,
             (_, true, _) => Kind::Copies,
             (_, _, true) if self.single_broker => Kind::SingleBrokerTransactions,

@@ -19,7 +19,7 @@ use crate::counts::Counts;
 use crate::options::{Kind, Options, PlantedFault};
 use crate::scenario::{self, Report};
 use crate::struck::Struck;
-use crate::{cluster, copies, pinned, replication_timing};
+use crate::{cluster, copies, groups, pinned, replication_timing};
 
 /// Within so many seeds a planted fault is found.
 const PLANTED_WITHIN: u64 = 500;
@@ -85,6 +85,7 @@ fn play(
             planted,
         ),
         Kind::Tiered => copies::run(Workload::Tiered, seed, keeps_trace, planted),
+        Kind::Groups => groups::run(seed, keeps_trace),
         Kind::Cluster => cluster::run(seed, keeps_trace, planted),
         Kind::Single => scenario::run(seed, keeps_trace, planted, clients),
     }

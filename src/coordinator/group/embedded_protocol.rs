@@ -17,6 +17,7 @@ use super::consumer_messages::{Partitions, TopicNames};
 use crate::bad_record::{BadRecord, RecordPart};
 use crate::field_reader::FieldReader;
 use crate::field_writer::FieldWriter;
+use corelog_base::model::limits::PARTITIONS_PER_TOPIC_MAX;
 use corelog_base::model::{PartitionIndex, TopicName, TopicPartition};
 
 /// The protocol type of groups whose members embed these messages.
@@ -147,12 +148,13 @@ fn read_partitions<'a>(reader: &mut FieldReader<'a>) -> Result<NamedPartitions<'
 fn existing(named: &NamedPartitions<'_>, topics: &dyn Topics) -> Partitions {
     let mut partitions = Vec::new();
     for (name, indexes) in named {
-        let Some((topic, count)) = topics.find(name) else {
+        let Some((topic, _)) = topics.find(name) else {
             continue;
         };
+        // A classic leader may know of new partitions before this broker does.
         let indexes = indexes
             .iter()
-            .filter(|index| (0..count as i32).contains(index));
+            .filter(|index| (0..PARTITIONS_PER_TOPIC_MAX).contains(*index));
         partitions.extend(indexes.map(|&index| TopicPartition {
             topic,
             partition: PartitionIndex(index),

@@ -1,16 +1,18 @@
 //! The test fixture: a coordinator whose clock, log and waiting clients the test controls.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
 
+use super::fake_cluster::FakeCluster;
 use crate::group::{
     CommitRequest, Coordinator, Effects, FetchOffsetsRequest, FetchPartitions, FetchedOffset,
     Generation, GroupAnswer, GroupError, GroupId, GroupRecord, GroupRequest, GroupRules,
-    GroupState, GroupWrite, GroupWriteId, HeartbeatRequest, InstanceId, JoinProtocol, JoinRequest,
-    Joined, LeaveRequest, LeavingMember, MemberId, OffsetToCommit, SyncRequest, Synced,
-    WriteRefused,
+    GroupState, GroupWrite, GroupWriteId, HeartbeatRequest, InstanceId, Job, JoinProtocol,
+    JoinRequest, Joined, LeaveRequest, LeavingMember, MemberId, OffsetToCommit, SyncRequest,
+    Synced, WriteRefused,
 };
 use corelog_base::model::{
     LeaderEpoch, Offset, PartitionIndex, ProducerId, TimestampMs, TopicId, TopicName,
@@ -27,6 +29,9 @@ pub enum Logged {
 pub struct Stage {
     pub coordinator: Coordinator<u32>,
     pub rules: GroupRules,
+    pub cluster: Rc<FakeCluster>,
+    /// Begun and not finished.
+    pub jobs: VecDeque<Job>,
     pub now: Monotonic,
     pub wall: TimestampMs,
     /// How far it has jumped ahead, which no age follows.
@@ -57,8 +62,11 @@ impl Stage {
     }
 
     pub fn with(rules: GroupRules) -> Self {
+        let cluster = Rc::new(FakeCluster::default());
         let mut stage = Self {
-            coordinator: Coordinator::new(rules.clone()),
+            coordinator: Coordinator::in_cluster(rules.clone(), cluster.clone()),
+            cluster,
+            jobs: VecDeque::new(),
             rules,
             now: Monotonic::ZERO + Duration::from_secs(1),
             wall: TimestampMs(1_000_000_000_000),
@@ -87,7 +95,8 @@ impl Stage {
         self.absorb(effects);
     }
 
-    fn absorb(&mut self, effects: Effects<u32>) {
+    pub fn absorb(&mut self, effects: Effects<u32>) {
+        self.jobs.extend(effects.jobs);
         self.writes.extend(effects.writes);
         self.generation_count += effects.generation_count;
         for (token, answer) in effects.answers {
@@ -239,7 +248,8 @@ impl Stage {
         self.writes.clear();
         self.timed_out_count = 0;
         self.answered.extend(0..self.asked);
-        self.coordinator = Coordinator::new(self.rules.clone());
+        self.jobs.clear();
+        self.coordinator = Coordinator::in_cluster(self.rules.clone(), self.cluster.clone());
         self.producers.clear();
         for logged in &self.log {
             match logged {

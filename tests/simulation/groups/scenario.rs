@@ -1,0 +1,229 @@
+//! Members come and go while faults hit their coordinators. Then the faults end, and every group must converge.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use corelog::io::executor::sleep;
+use corelog::io::random::up_to;
+use corelog::io::simulation::{DiskFaults, NetworkFaults};
+use corelog::model::internal_topic::OFFSETS_TOPIC;
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
+use kafka_protocol::messages::create_topics_request::CreatableTopic;
+use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::{CreatePartitionsRequest, CreateTopicsRequest, MetadataRequest};
+use rand::RngExt;
+
+use super::life::{Life, any_broker};
+use super::owners::{Owners, SESSION_TIMEOUT};
+use super::{classic_member, consumer_member};
+use crate::admin::topic_name;
+use crate::cluster::stage::{RECOVERS_WITHIN_MS, Stage};
+use crate::scenario::Report;
+
+/// The group of each client.
+const GROUPS: [&str; 8] = ["g0", "g0", "g0", "g0", "g0", "g1", "g1", "g1"];
+
+const FAULT_COUNT: usize = 8;
+
+/// A request may hang for 40 s before its client gives up.
+const CONVERGES_WITHIN_MS: u64 = 70_000;
+
+/// The short segments make later coordinators load compacted logs.
+const SETTINGS: &[(&str, &str)] = &[
+    ("group.consumer.heartbeat.interval.ms", "500"),
+    ("group.consumer.min.heartbeat.interval.ms", "500"),
+    ("group.consumer.min.session.timeout.ms", "1000"),
+    ("group.initial.rebalance.delay.ms", "0"),
+    ("group.min.session.timeout.ms", "1000"),
+    ("log.cleaner.backoff.ms", "800"),
+    ("log.roll.ms", "3000"),
+    ("offsets.topic.num.partitions", "2"),
+];
+
+pub fn run(seed: u64, keeps_trace: bool) -> Report {
+    let mut stage = Stage::new(seed, keeps_trace, None, 3);
+    let drawn = [
+        (
+            "group.consumer.assignment.interval.ms",
+            ["0", "200", "1000"][stage.rng.random_range(0..3)],
+        ),
+        (
+            "group.consumer.migration.policy",
+            if seed % 5 == 4 {
+                "upgrade"
+            } else {
+                "bidirectional"
+            },
+        ),
+        // With 3, the log refuses writes whenever a replica is missing.
+        (
+            "min.insync.replicas",
+            ["2", "3"][stage.rng.random_range(0..2)],
+        ),
+        (
+            "group.consumer.session.timeout.ms",
+            &SESSION_TIMEOUT.as_millis().to_string(),
+        ),
+    ];
+    for machine in &mut stage.machines {
+        SETTINGS
+            .iter()
+            .chain(&drawn)
+            .for_each(|(name, value)| machine.set(name, value));
+    }
+    let clock = stage.world.clock(stage.client_host);
+    let owners = Rc::new(Owners::new(clock, stage.first_broker..stage.machines.len()));
+    let played = play(&mut stage, &owners);
+    let counts = *owners.counts.borrow();
+    stage.report(played, &counts)
+}
+
+/// `None`: the world has failed.
+fn play(stage: &mut Stage, owners: &Rc<Owners>) -> Option<()> {
+    stage.start_all();
+    stage.expect("the cluster forms", RECOVERS_WITHIN_MS, |stage| {
+        stage.is_whole()
+    })?;
+    let (host, shared) = (stage.client_host, owners.clone());
+    let admin = stage
+        .world
+        .spawn_on(host, "admin", || change_topics(shared));
+    stage.expect("topics are created", RECOVERS_WITHIN_MS, |_| {
+        owners.topics.borrow().len() >= 2
+    })?;
+    let spawn = |(client, group)| {
+        let owners = owners.clone();
+        stage
+            .world
+            .spawn_on(host, "member", move || run_client(owners, group, client))
+    };
+    let _members: Vec<_> = GROUPS.into_iter().enumerate().map(spawn).collect();
+    stage.run_for(2_000)?;
+    for _ in 0..FAULT_COUNT {
+        strike(stage)?;
+        stage.end_faults();
+        stage.start_all();
+        stage.pause(5_000)?;
+    }
+    owners.is_calm.set(true);
+    stage.expect("the cluster recovers", RECOVERS_WITHIN_MS, |stage| {
+        stage.is_whole()
+    })?;
+    stage.expect("the topics change", CONVERGES_WITHIN_MS, |_| {
+        admin.is_finished()
+    })?;
+    // The second time, the sessions of crashed members have ended.
+    for pause_ms in [0, 2 * SESSION_TIMEOUT.as_millis() as u64] {
+        stage.run_for(pause_ms)?;
+        stage.expect("every group converges", CONVERGES_WITHIN_MS, |_| {
+            owners.has_converged()
+        })?;
+    }
+    Some(())
+}
+
+/// Most faults hit the coordinator of a group.
+fn strike(stage: &mut Stage) -> Option<()> {
+    let group = GROUPS[stage.rng.random_range(0..GROUPS.len())];
+    let coordinator = stage.views().find_map(|view| {
+        let id = view.image.coordinator_partition(OFFSETS_TOPIC, group)?;
+        Some(view.image.partition(id)?.leader?.0 as usize)
+    });
+    let any = stage.rng.random_range(0..stage.machines.len());
+    let at = coordinator
+        .filter(|_| stage.rng.random_bool(0.7))
+        .unwrap_or(any);
+    let host = stage.machines[at].host;
+    match stage.rng.random_range(0..8) {
+        0 | 1 => stage.kill(at),
+        2 => stage.lose_power(at),
+        3 => {
+            stage.counts.stops += 1;
+            stage.machines[at].stop(&stage.world);
+        }
+        4 | 5 => stage.cut(host),
+        6 => {
+            stage.counts.disk_faults += 1;
+            let faults = DiskFaults {
+                stalls: 0.1,
+                stall: Duration::from_millis(stage.rng.random_range(10..1_500)),
+                ..DiskFaults::default()
+            };
+            stage.world.set_disk_faults(host, faults);
+        }
+        _ => {
+            stage.counts.resets += 1;
+            stage.world.set_network_faults(NetworkFaults {
+                late_share: 0.02,
+                reset: 0.01,
+                ..NetworkFaults::default()
+            });
+        }
+    }
+    stage.pause(8_000)
+}
+
+async fn run_client(owners: Rc<Owners>, group: &'static str, client: usize) {
+    loop {
+        let life = Life::new(&owners, group, client);
+        if up_to(1) == 0 {
+            classic_member::run(life).await;
+        } else {
+            consumer_member::run(life).await;
+        }
+        sleep(Duration::from_millis(up_to(1_000))).await;
+    }
+}
+
+async fn change_topics(owners: Rc<Owners>) {
+    for (name, count, pause_ms_max) in [
+        ("a", 4, 0),
+        ("b", 5, 0),
+        ("late", 2, 10_000),
+        ("a", 7, 10_000),
+    ] {
+        sleep(Duration::from_millis(up_to(pause_ms_max))).await;
+        while set_partition_count(&owners, name, count).await.is_none() {
+            sleep(Duration::from_millis(200)).await;
+        }
+        owners.counts.borrow_mut().admin += 1;
+    }
+}
+
+/// Creates or grows the topic. An earlier attempt may have succeeded without a response.
+async fn set_partition_count(owners: &Owners, name: &'static str, count: i32) -> Option<()> {
+    let mut client = any_broker(owners);
+    let topic = CreatableTopic::default()
+        .with_name(topic_name(name))
+        .with_num_partitions(count)
+        .with_replication_factor(1);
+    let created = client
+        .ask(7, &CreateTopicsRequest::default().with_topics(vec![topic]))
+        .await
+        .ok()?;
+    if created.topics[0].error_code == ResponseError::TopicAlreadyExists.code() {
+        let topic = CreatePartitionsTopic::default()
+            .with_name(topic_name(name))
+            .with_count(count)
+            .with_assignments(None);
+        client
+            .ask(
+                3,
+                &CreatePartitionsRequest::default().with_topics(vec![topic]),
+            )
+            .await
+            .ok()?;
+    }
+    let asked = MetadataRequestTopic::default().with_name(Some(topic_name(name)));
+    let request = MetadataRequest::default()
+        .with_topics(Some(vec![asked]))
+        .with_allow_auto_topic_creation(false);
+    let found = client.ask(12, &request).await.ok()?.topics.pop()?;
+    (found.partitions.len() == count as usize).then(|| {
+        owners
+            .topics
+            .borrow_mut()
+            .insert(name, (found.topic_id, count));
+    })
+}

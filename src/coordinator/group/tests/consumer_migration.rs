@@ -187,7 +187,7 @@ fn an_upgrade_in_a_cooperative_rebalance_reserves_what_members_still_own() {
 fn a_new_member_inherits_the_partitions_of_a_classic_static_member() {
     let mut stage = Stage::new();
     classic_group(&mut stage, join_static("i"), ALL_OF_T);
-    let mut new = Consumer::new("new").as_instance("i");
+    let mut new = Consumer::new("new").with_instance("i");
     stage.beat(&mut new);
     assert_eq!(
         (new.owned().len(), stage.member_ids()),

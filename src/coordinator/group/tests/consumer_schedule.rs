@@ -39,7 +39,7 @@ impl Schedule {
             [None, Some("even"), Some("odd")][self.rng.random_range(0..3)].map(str::to_owned);
         consumer.request.assignor = self.rng.random_bool(0.1).then_some(Assignor::Range);
         if self.rng.random_bool(0.4) {
-            consumer = consumer.as_instance(&format!("i{place}"));
+            consumer = consumer.with_instance(&format!("i{place}"));
         }
         Client {
             consumer,

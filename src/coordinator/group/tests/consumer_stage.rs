@@ -61,7 +61,7 @@ impl Consumer {
         self
     }
 
-    pub fn as_instance(self, instance: &str) -> Self {
+    pub fn with_instance(self, instance: &str) -> Self {
         self.with(|request| request.instance = Some(InstanceId::new(instance)))
     }
 

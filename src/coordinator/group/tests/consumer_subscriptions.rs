@@ -49,7 +49,7 @@ fn the_most_requested_assignor_wins() {
     let mut stage = Stage::new();
     let asking = |id, assignor| Consumer::new(id).with(|request| request.assignor = Some(assignor));
     let [b, a] = stage.converge([
-        asking("b", Assignor::Range).as_instance("i"),
+        asking("b", Assignor::Range).with_instance("i"),
         Consumer::new("a"),
     ]);
     assert_eq!(
@@ -133,11 +133,11 @@ fn a_regex_that_matches_more_than_a_record_holds_is_refused() {
 fn a_target_that_was_computed_for_a_replaced_static_member_is_discarded() {
     let mut stage = Stage::new();
     stage.cluster.set_topic("t", 3_000);
-    let [a] = stage.converge([Consumer::new("a").as_instance("i")]);
+    let [a] = stage.converge([Consumer::new("a").with_instance("i")]);
     let mut b = Consumer::new("b");
     stage.beat(&mut b);
     assert_eq!(stage.jobs.len(), 1);
     stage.send(&a.at_epoch(-2)).unwrap();
-    let [successor, b] = stage.converge([Consumer::new("a2").as_instance("i"), b]);
+    let [successor, b] = stage.converge([Consumer::new("a2").with_instance("i"), b]);
     assert_eq!((successor.owned().len(), b.owned().len()), (1_500, 1_500));
 }

@@ -144,11 +144,11 @@ fn a_member_that_does_not_revoke_is_removed_also_by_the_next_coordinator() {
 #[test]
 fn a_static_member_leaves_its_partitions_to_its_successor() {
     let mut stage = Stage::new();
-    let [a, b] = stage.converge([Consumer::new("a").as_instance("i"), Consumer::new("b")]);
-    let mut successor = Consumer::new("a2").as_instance("i");
+    let [a, b] = stage.converge([Consumer::new("a").with_instance("i"), Consumer::new("b")]);
+    let mut successor = Consumer::new("a2").with_instance("i");
     assert_eq!(stage.send(&successor), Err(GroupError::UnreleasedInstance));
     assert_eq!(
-        stage.send(&b.clone().as_instance("i")),
+        stage.send(&b.clone().with_instance("i")),
         Err(GroupError::FencedInstance)
     );
     assert_eq!(stage.send(&a.at_epoch(-2)).unwrap().epoch.0, -2);
@@ -174,7 +174,7 @@ fn an_administrator_removes_members_with_one_new_epoch() {
     let mut stage = Stage::new();
     let [a, ..] = stage.converge([
         Consumer::new("a"),
-        Consumer::new("b").as_instance("i"),
+        Consumer::new("b").with_instance("i"),
         Consumer::new("c"),
     ]);
     let named = |member: &str, instance: Option<&str>| LeavingMember {
@@ -223,7 +223,7 @@ fn members_that_wait_get_a_short_interval_until_the_wait_is_long() {
 fn joins_within_the_assignment_interval_share_one_target() {
     let mut stage = Stage::new();
     stage.cluster.rules.borrow_mut().timing.assignment_interval = seconds(1);
-    let (a, mut b) = second_joins(&mut stage);
+    let (a, b) = second_joins(&mut stage);
     assert_eq!((b.epoch(), b.interval), (a.epoch(), seconds(1)));
     stage.advance(Duration::from_millis(700));
     let mut c = Consumer::new("c");

@@ -1,9 +1,11 @@
 """When the segments of a tiered topic are uploaded, evicted and deleted. The store is a directory."""
 
+import contextlib
 import re
 import time
 
 import pytest
+from confluent_kafka import Consumer, Producer, TopicPartition
 from fault_lab import requests
 from fault_lab.history import Partition
 from harness.config_probe import BROKER, DELETE, SET, TOPIC, ConfigProbe
@@ -22,9 +24,10 @@ SETTINGS = ["remote.log.storage.system.enable=true", "remote.log.manager.task.in
 class Tiered(Replicated):
     """Keeps only its active segment on disk."""
 
-    def __init__(self, cluster, topic, replicas=(1,), settings=("local.retention.bytes=1",)):
+    def __init__(self, cluster, topic, replicas=(1,), settings=("local.retention.bytes=1",), is_enabled=True):
         self.store = cluster.store
-        super().__init__(cluster, topic, replicas, [f"{ENABLE}=true", "segment.bytes=1048576", "file.delete.delay.ms=0", *settings])
+        common = ["segment.bytes=1048576", "file.delete.delay.ms=0"]
+        super().__init__(cluster, topic, replicas, [f"{ENABLE}={str(is_enabled).lower()}", *common, *settings])
         self.topic_id = re.search(r"topic_id: (\S+)", until("it has an id", self._metadata_file).read_text())[1]
         self.replicas = replicas
 
@@ -66,8 +69,8 @@ class Tiered(Replicated):
                 assert int.from_bytes(batches[:8]) == offset and len(batches) > RECORD_BYTES
 
 
-def start_tiered(start_cluster, folder, count):
-    cluster = start_cluster(count, [*SETTINGS, f"remote.storage.url={(folder / 'store').as_uri()}"])
+def start_tiered(start_cluster, folder, count, *settings):
+    cluster = start_cluster(count, [*SETTINGS, *settings, f"remote.storage.url={(folder / 'store').as_uri()}"])
     cluster.store = folder / "store"
     return cluster
 
@@ -106,6 +109,15 @@ class TestOneBroker:
         topic.write(1)
         topic.await_tiers(remote=[0], local=[1])
         topic.await_readable(0, 1)
+
+    @pytest.mark.long
+    def test_a_copy_lag_holds_back_the_newest_segments(self, cluster):
+        topic = Tiered(cluster, "lagging", settings=["remote.copy.lag.ms=-1", f"remote.copy.lag.bytes={2 * RECORD_BYTES}"])
+        topic.write(4)
+        topic.await_tiers(remote=[0, 1], local=range(4))
+        time.sleep(1)
+        assert len(topic.objects("*.log")) == 2
+        until("no lag is reported", lambda: cluster.metric(1, 'topic_remote_upload_lag_bytes{topic="lagging"}') == 0)
 
     @pytest.mark.long
     def test_a_disabled_copy_keeps_both_tiers_and_resumes_without_a_gap(self, cluster):
@@ -196,3 +208,20 @@ def test_a_new_leader_continues_the_uploads_and_the_retention(start_cluster, fol
     topic.alter(retention_bytes=5 * RECORD_BYTES)
     topic.await_tiers(remote=range(1, 5), local=[5])
     topic.await_readable(1, 6)
+
+
+@pytest.mark.long
+def test_a_topic_that_was_compacted_can_be_tiered(start_cluster, folder):
+    cluster = start_tiered(start_cluster, folder, 1, "log.cleaner.backoff.ms=100")
+    compaction = ["cleanup.policy=compact", "min.cleanable.dirty.ratio=0.01"]
+    topic = Tiered(cluster, "compacted", settings=compaction, is_enabled=False)
+    producer = Producer({"bootstrap.servers": cluster.bootstrap})
+    for key in "abbbcd":
+        producer.produce(topic.topic, bytes(RECORD_BYTES), key)
+        assert producer.flush(60) == 0
+    until("the log is compacted", lambda: cluster.of_shards(1, "cleaner_records_removed_total") == 2)
+    topic.alter(cleanup_policy="delete", remote_storage_enable="true", local_retention_bytes=1)
+    until("the sealed segments are evicted", lambda: len(topic.segments(1)) == 1)
+    with contextlib.closing(Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "g"})) as consumer:
+        consumer.assign([TopicPartition(topic.topic, 0, 0)])
+        assert [record.offset() for record in consumer.consume(4, 60)] == [0, 3, 4, 5]

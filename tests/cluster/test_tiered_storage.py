@@ -57,7 +57,7 @@ def test_records_pass_through_an_s3_server_and_leave_it_with_their_topic(start_c
 
 @pytest.mark.long
 class TestSeaweedFS:
-    def test_preflight_names_a_wrong_key_a_missing_bucket_and_a_closed_port(self, binary, folder, server, proxy):
+    def test_preflight_names_a_wrong_key_and_a_closed_port(self, binary, folder, server, proxy):
         configs = store_configs(proxy.port, "preflight")
         denied = preflight(binary, folder, configs, AWS_SECRET_ACCESS_KEY="wrong-secret")
         assert "denied" in denied["found"] and f"s3://{BUCKET}/preflight/" in denied["found"]

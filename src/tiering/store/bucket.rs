@@ -241,3 +241,29 @@ fn s3_builder(endpoint: Option<&str>) -> AmazonS3Builder {
     }
     builder
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_client_is_built_without_a_request_or_names_what_it_lacks() {
+        let google = Bucket::new(CloudService::Google, "bucket", "a/b=c/", None).unwrap();
+        let path = google.path_of(&Key::new("d/e")).unwrap();
+        assert_eq!(
+            (path.as_ref(), google.key_of(&path)),
+            ("a/b=c/d/e", Some(Key::new("d/e")))
+        );
+        match Bucket::new(CloudService::Azure, "container", "", None) {
+            Ok(_) => assert!(env::var_os("AZURE_STORAGE_ACCOUNT_NAME").is_some()),
+            Err(error) => assert!(error.to_string().contains("Account"), "{error}"),
+        }
+        let bad_port = Bucket::new(
+            CloudService::S3,
+            "bucket",
+            "",
+            Some("http://127.0.0.1:99999"),
+        );
+        assert!(matches!(bad_port, Err(OpenError::Endpoint)));
+    }
+}

@@ -12,7 +12,7 @@ from .local_cluster import WAIT_S, LocalCluster, until
 
 VALUE_BYTES = 100_000
 # Ten records fill a segment, and only the active segment stays on disk.
-TOPIC_FLAGS = "--set remote.storage.enable=true --set segment.bytes=1048576 --set local.retention.bytes=1 --set file.delete.delay.ms=0"
+CONFIGS = {"remote.storage.enable": "true", "segment.bytes": "1048576", "local.retention.bytes": "1", "file.delete.delay.ms": "0"}
 QUICK = ["remote.log.manager.task.interval.ms=100", "remote.log.sweep.interval.ms=2000", "remote.log.manager.task.retry.backoff.max.ms=500"]
 
 
@@ -33,7 +33,8 @@ class TieredTopic:
         self.keys: dict[int, dict[int, str]] = {}
         self._written_count = 0
         if flags is not None:
-            self.corelog.create_topic(name, f"{TOPIC_FLAGS} {flags}")
+            defaults = [f"--set {config}={value}" for config, value in CONFIGS.items() if f" {config}=" not in flags]
+            self.corelog.create_topic(name, " ".join([*defaults, flags]))
 
     def producer(self, **configs: object) -> Producer:
         own = {name.replace("_", "."): value for name, value in configs.items()}

@@ -40,6 +40,12 @@ pub(super) fn list(store: &Store, name: Option<&str>, as_json: bool) -> Result<O
         .filter(|topic| name.is_none_or(|name| topic.name == name))
         .collect();
     listed.sort_by_key(|topic| (topic.name.clone(), topic.last_commit_ms));
+    if listed.is_empty() {
+        tell(&format!(
+            "found no topic in {}",
+            store.url_of(&Default::default())
+        ));
+    }
     print(&if as_json {
         to_json(&listed)
     } else {

@@ -99,7 +99,7 @@ class TestOneBroker:
         topic.await_readable(2, 7)
         assert topic.delete_before(1, 3) == 0
         topic.await_tiers(remote=[3, 4, 5], local=[5, 6])
-        assert cluster.metric(1, 'topic_remote_segments{topic="retained"}') == 3
+        until("the segments are counted", lambda: cluster.metric(1, 'topic_remote_segments{topic="retained"}') == 3)
         topic.alter(retention_ms=1)
         topic.await_tiers(remote=[], local=[7])
 

@@ -135,8 +135,8 @@ def migration(scene, client):
     stream = Stream(topic, 100)
     stream.start()
     # An eager and a cooperative member report their partitions differently. librdkafka's cooperative assignor puts user data into its
-    # assignments, and Kafka does not upgrade such a group.
-    assignors = ["range"] if client.name == "librdkafka" else ["range", "cooperative-sticky"]
+    # assignments, and only Corelog upgrades such a group.
+    assignors = ["range"] if (client.name, scene.broker.name) == ("librdkafka", "apache-kafka") else ["range", "cooperative-sticky"]
     everybody = []
     for assignor in assignors:
         old = [scene.member(client, [topic], protocol="classic", assignor=assignor) for _ in range(2)]

@@ -20,6 +20,7 @@ use crate::write::preparer::Preparer;
 use corelog_base::metrics::{Gauge, TieredSample};
 use corelog_base::model::TopicPartition;
 use corelog_io::executor;
+use corelog_metadata::MetadataImage;
 
 pub struct Tiering {
     access: Rc<StoreAccess>,
@@ -55,10 +56,15 @@ impl Tiering {
         let deletions = context
             .is_first()
             .then(|| TopicDeletions::new(&self.access));
+        let mut has_objects = false;
         loop {
             executor::sleep(self.access.config().task_interval).await;
             if context.is_stopping() {
                 return;
+            }
+            if !has_objects && has_any_pointer(&context.committed_image()) {
+                self.access.store.expect_objects();
+                has_objects = true;
             }
             self.check_partitions().await;
             deletions.iter().for_each(TopicDeletions::follow_metadata);
@@ -141,4 +147,11 @@ impl Tiering {
         }
         samples
     }
+}
+
+fn has_any_pointer(image: &MetadataImage) -> bool {
+    let tiered = image.topics().filter(|topic| topic.is_tiered());
+    tiered
+        .flat_map(|topic| topic.partitions_from(0))
+        .any(|(id, _)| image.remote_pointer(id).is_some())
 }

@@ -37,6 +37,10 @@ impl Directory {
         }
     }
 
+    pub fn expect_root(&self) {
+        self.has_seen_root.store(true, Ordering::Relaxed);
+    }
+
     pub fn perform(&self, key: &Key, request: Request) -> Result<Response, Failure> {
         let performed = self
             .check_root(&request)

@@ -160,6 +160,15 @@ impl Store {
         }))
     }
 
+    /// The caller knows that the store has objects. From now on a missing directory is an outage, and no write creates it.
+    pub fn expect_objects(&self) {
+        match &self.0.backend {
+            Backend::Threads(threads) => threads.expect_objects(),
+            #[cfg(any(test, feature = "simulation"))]
+            Backend::Simulated(_) => {}
+        }
+    }
+
     /// How messages name an object or a folder.
     pub fn url_of(&self, key: &Key) -> String {
         format!("{}{key}", self.0.url)

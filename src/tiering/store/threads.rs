@@ -94,6 +94,14 @@ impl Threads {
         })
     }
 
+    pub fn expect_objects(&self) {
+        for thread in &self.threads {
+            if let Client::Directory(directory) = &thread.client {
+                directory.expect_root();
+            }
+        }
+    }
+
     pub fn submit(&self, key: Key, request: Request) -> Call {
         let queue = &self.queues[request.class() as usize];
         let Ok(place) = queue.places.clone().try_acquire_owned() else {

@@ -180,6 +180,40 @@ class TestOneBroker:
         until("the deletion is finished", lambda: not deleted.objects() and cluster.of_shards(1, "remote_deletions_pending") == 0)
         kept.await_readable(0, 4)
 
+    @pytest.mark.long
+    def test_a_deletion_is_committed_while_uploads_fail(self, cluster):
+        topic = Tiered(cluster, "refused")
+        topic.write(3)
+        topic.await_tiers(remote=[0, 1], local=[2])
+        # Like a full store, a file in the folder's place refuses segments but accepts manifests.
+        segments = topic.objects("*.log")[0].parent
+        away = segments.rename(cluster.store.with_name("segments"))
+        segments.touch()
+        topic.write(1)
+        until("the lag is reported", lambda: cluster.metric(1, 'topic_remote_upload_lag_bytes{topic="refused"}'))
+        assert topic.delete_before(1, 1) == 0
+        until("the segment has left the manifest", lambda: cluster.metric(1, 'topic_remote_segments{topic="refused"}') == 1)
+        segments.unlink()
+        away.rename(segments)
+        topic.await_tiers(remote=[1, 2], local=[3])
+        topic.await_readable(1, 4)
+
+    @pytest.mark.long
+    def test_a_broker_that_starts_without_the_directory_does_not_create_another(self, cluster):
+        old, new = Tiered(cluster, "old"), Tiered(cluster, "new")
+        old.write(2)
+        old.await_tiers(remote=[0], local=[1])
+        cluster.script("kill", 1)
+        away = cluster.store.rename(cluster.store.with_name("away"))
+        cluster.script("restart", 1)
+        new.write(2)
+        stall = "remote_upload_stall_seconds"
+        until("the upload stalls or lands", lambda: cluster.of_shards(1, stall) >= 1 or cluster.store.exists())
+        assert not cluster.store.exists() and len(new.segments(1)) == 2
+        away.rename(cluster.store)
+        new.await_tiers(remote=[0], local=[1])
+        old.await_readable(0, 2)
+
 
 @pytest.mark.long
 @pytest.mark.parametrize("count", [1, 3])

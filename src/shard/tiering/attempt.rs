@@ -43,6 +43,7 @@ pub struct Attempt {
     /// Includes writes that failed, because those may still take effect.
     written: RefCell<Vec<Object>>,
     has_failed_upload: Cell<bool>,
+    has_segment_to_commit: Cell<bool>,
     failure_count: Cell<u32>,
 }
 
@@ -56,6 +57,7 @@ impl Attempt {
             sequence: image.next_remote_sequence(log.partition.partition),
             written: RefCell::default(),
             has_failed_upload: Cell::new(false),
+            has_segment_to_commit: Cell::new(false),
             failure_count: Cell::new(0),
         })
     }
@@ -95,6 +97,10 @@ impl Attempt {
         self.written.take()
     }
 
+    pub fn on_segment_ready(&self) {
+        self.has_segment_to_commit.set(true);
+    }
+
     pub fn on_failed_upload(&self) {
         self.has_failed_upload.set(true);
     }
@@ -118,7 +124,8 @@ impl Attempt {
         tracing::warn!(%topic, partition = %index, %error, "cannot update the remote log; segments stay on disk, retrying");
     }
 
-    /// Repeats `call` until it succeeds or the attempt is out of date, so that one failure does not waste the uploads before it.
+    /// Repeats `call` until it succeeds or the attempt is out of date, so that one failure does not waste the uploads before it. Without
+    /// such uploads it fails at once, so that the next round can apply retention.
     pub async fn persist<T>(
         &self,
         call: impl AsyncFn() -> Result<T, StoreError>,
@@ -127,6 +134,7 @@ impl Attempt {
             self.check()?;
             match call().await {
                 Ok(value) => return Ok(value),
+                Err(error) if !self.has_segment_to_commit.get() => return Err(error.into()),
                 Err(error) => self.report(&error.into()),
             }
             // A write that failed may have left an unfinished upload.

@@ -130,7 +130,8 @@ impl Uploader {
             self.expire(attempt).await?;
         }
         let (uploaded, result) = self.upload_next(attempt).await;
-        if !uploaded.is_empty() || result.is_ok() && self.is_outdated(attempt) {
+        // Also after a failed upload, because a full store gets room only from the deletions that follow a commit.
+        if !uploaded.is_empty() || self.is_outdated(attempt) {
             let topic = self.description().ok_or(UploadError::Stale)?;
             let remember = |manifest: &Manifest| self.remember(manifest);
             commit(attempt, topic, &uploaded, remember).await?;
@@ -154,6 +155,7 @@ impl Uploader {
                 Ok(segment) => uploaded.push(segment),
                 Err(error) => return (uploaded, Err(error)),
             }
+            attempt.on_segment_ready();
         }
         (uploaded, started)
     }

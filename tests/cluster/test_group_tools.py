@@ -59,7 +59,7 @@ class TestGroupTools:
     def test_the_load_generator_receives_every_record_with_the_consumer_protocol(self, cluster, folder):
         driver, report = folder / "driver.yaml", folder / "report.json"
         driver.write_text("consumerConfig: |\n  group.protocol=consumer\n")
-        load = ["--partitions", 6, "--consumers", 3, "--rate", "500", "--warmup", "0s", "--duration", "12s", "--rebalance-every", "4s"]
+        load = ["--partitions", 6, "--consumers", 3, "--rate", "500msg/s", "--warmup", "0s", "--duration", "12s", "--rebalance-every", "4s"]
         load += ["--read-duration=0s", "--baseline-seconds=0s"]
         run(f"{cluster.binary}-perf", "run", "--driver", driver, *load, "--json", report, "-b", cluster.bootstrap)
         report = json.loads(report.read_text())

@@ -63,6 +63,6 @@ class TestGroupTools:
         load += ["--read-duration=0s", "--baseline-seconds=0s"]
         run(f"{cluster.binary}-perf", "run", "--driver", driver, *load, "--json", report, "-b", cluster.bootstrap)
         report = json.loads(report.read_text())
-        assert (report["load"]["groupProtocol"], report["load"]["consumerAssignment"]) == ("consumer", "uniform")
+        assert (report["workload"]["groupProtocol"], report["workload"]["consumerAssignment"]) == ("consumer", "uniform")
         groups = report["steps"][0]["groups"]
         assert groups["members"] == 3 and groups["rebalances"] > 0 and groups["commits"] > 0

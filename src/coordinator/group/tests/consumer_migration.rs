@@ -256,6 +256,6 @@ fn after_a_refused_downgrade_the_classic_members_get_all_partitions() {
         (4, false)
     );
     stage.advance(seconds(5));
-    assert_eq!(stage.heartbeat(&old.member, old.generation), Ok(()));
-    assert!(stage.is_classic());
+    stage.call(rejoin(&old.member));
+    assert!(stage.is_classic(), "the downgrade is tried again");
 }

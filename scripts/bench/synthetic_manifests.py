@@ -1,4 +1,4 @@
-"""Writes the manifests and pages of a topic into a file:// store, without the segments that they list. src/tiering/format/ has the layouts."""
+"""Writes a topic's manifests and pages, without their segments, into a file:// store. src/tiering/format/ has the layouts."""
 
 import base64
 import os

@@ -48,7 +48,7 @@ def _id(sequence: int) -> bytes:
 
 
 def _name(sequence: int) -> str:
-    return f"{0:010}-{sequence:012}-{sequence:016x}"
+    return f"{sequence:012}-{0:010}-{sequence:016x}"
 
 
 def _text(text: str) -> bytes:

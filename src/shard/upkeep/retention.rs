@@ -431,8 +431,12 @@ impl Retention {
                 .await;
         }
         let (topic, index) = (&partition.topic, partition.partition.partition);
-        let start = partition.replica.borrow().log().start();
-        tracing::info!(%topic, partition = %index, segments = dropped.len(), log_start = %start, "deleting old segments");
+        let start = partition.replica.borrow().log().local_start();
+        if partition.has_evicted() {
+            tracing::info!(%topic, partition = %index, segments = dropped.len(), local_start = %start, "evicting uploaded segments");
+        } else {
+            tracing::info!(%topic, partition = %index, segments = dropped.len(), log_start = %start, "deleting old segments");
+        }
         let Some(turn) = partition.directory.turn().await else {
             return;
         };

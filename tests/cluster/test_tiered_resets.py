@@ -41,7 +41,7 @@ def test_an_uncleanly_elected_leader_continues_the_remote_log_and_accepts_nothin
         errors = []
         producer.produce(topic.name, b"early", on_delivery=lambda error, _: errors.append(error))
         producer.flush()
-        assert errors != [None]
+        assert errors[0] is not None
     topic.forget(range(30, 35))
     assert topic.write(12) == list(range(30, 42))
     cluster.script("restart", leader)

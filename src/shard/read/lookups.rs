@@ -265,7 +265,7 @@ impl Lookups {
                 let search =
                     self.remote
                         .first_at(partition.partition, timestamp, start.max(searched)..end);
-                if let Some(found) = self.until(deadline, search).await? {
+                if let Some(found) = self.until(deadline, Box::pin(search)).await? {
                     return Ok(Some(found));
                 }
             }
@@ -292,21 +292,18 @@ impl Lookups {
         let search = self
             .remote
             .newest(partition.partition, evicted.start, least);
-        Ok(self.until(deadline, search).await?.or(local))
+        Ok(self.until(deadline, Box::pin(search)).await?.or(local))
     }
 
+    /// Callers box `search`, so that lookups in the local log do not pay for its size.
     async fn until<T>(
         &self,
         deadline: Option<Monotonic>,
         search: impl Future<Output = Result<T, PartitionError>>,
     ) -> Result<T, PartitionError> {
         let deadline = deadline.unwrap_or_else(|| self.deadline_after(None));
-        // Boxed, so that lookups in the local log do not pay for its size.
-        let result = executor::timeout(
-            deadline.since(self.context.clock().monotonic()),
-            Box::pin(search),
-        )
-        .await;
+        let result =
+            executor::timeout(deadline.since(self.context.clock().monotonic()), search).await;
         result.unwrap_or(Err(PartitionError::TimedOut))
     }
 

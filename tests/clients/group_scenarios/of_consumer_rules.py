@@ -354,6 +354,10 @@ def regexes(probe):
     probe.check("a change to a bad regex", member.send(SubscribedTopicRegex="[")["ErrorCode"], INVALID_REGULAR_EXPRESSION)
     member.send(SubscribedTopicRegex="", SubscribedTopicNames=[f"x{probe.topic}"])
     converge([member], 1)
+    both = WireMember(probe.wire, f"{probe.group}-both", "m", [f"x{probe.topic}"], SubscribedTopicRegex=pattern)
+    both.join()
+    probe.check("the named topic is assigned before the regex is matched", len(both.assigned), 1)
+    converge([both], 5)
 
 
 def full_group(probe):

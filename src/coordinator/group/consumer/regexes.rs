@@ -105,8 +105,13 @@ impl<T> ConsumerGroup<T> {
 
     /// The wait begins with the first call that finds an unresolved regex, so a stream of new regexes cannot prolong it.
     pub(super) fn awaits_first_match(&mut self, now: Monotonic) -> bool {
+        // The first member has nothing to lose, so it gets the topics that it names at once, as in Kafka.
+        let starts_with_names = self.member_count() == 1
+            && (self.roster.members()).any(|(id, profile)| {
+                !profile.topics.is_empty() && self.roster.target(id).is_none()
+            });
         let since = &mut self.regex_schedule.unresolved_since;
-        if !self.roster.has_unresolved_regex() {
+        if starts_with_names || !self.roster.has_unresolved_regex() {
             *since = None;
             return false;
         }

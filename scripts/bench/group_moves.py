@@ -119,3 +119,4 @@ class Group:
             member.leaves.set()
         for member in self.members:
             member.join()
+        del self.producer

@@ -70,8 +70,9 @@ def test_the_install_page_gives_a_broker_and_man_pages(optimized_binary, folder)
 
 @pytest.mark.long
 def test_the_configuration_page_changes_a_topic(optimized_binary, folder):
-    lines = [START_BROKER, "corelog topic create orders", *commands(page("docs/configuration.md")), "corelog topic describe orders"]
-    has(run_in_bash(lines, optimized_binary, folder).stdout, r"(?s)log\.dirs.*retention\.ms\W+86400000")
+    broker = f"{START_BROKER} --set schema.registry.listener=127.0.0.1:8081"
+    lines = [broker, "corelog topic create orders", *commands(page("docs/configuration.md")), "corelog topic describe orders"]
+    has(run_in_bash(lines, optimized_binary, folder).stdout, r'(?m)^{"cents":250}$', r"(?s)log\.dirs.*retention\.ms\W+86400000")
 
 
 @pytest.mark.long

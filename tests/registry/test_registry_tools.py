@@ -46,7 +46,7 @@ def page(cluster, path, login=None, tls=None):
 
 
 def workers(cluster):
-    return [child for child in psutil.Process(cluster.pid(1)).children() if child.status() != psutil.STATUS_ZOMBIE]
+    return [child for child in psutil.Process(cluster.pids[1]).children() if child.status() != psutil.STATUS_ZOMBIE]
 
 
 class TestRegistryTools:
@@ -158,7 +158,7 @@ def test_the_worker_is_confined_restarts_and_ends_with_the_broker(start_cluster)
     assert (status, answer["error_code"]) == (422, 42201) and "memory" in answer["message"], answer
     registry.register("c", '"float"')
     [worker] = workers(cluster)
-    psutil.Process(cluster.pid(1)).send_signal(signal.SIGKILL)
+    psutil.Process(cluster.pids[1]).send_signal(signal.SIGKILL)
     until("the worker has ended", lambda: not worker.is_running() or worker.status() == psutil.STATUS_ZOMBIE)
 
 

@@ -16,7 +16,7 @@ class TestRegistryApi:
     @pytest.fixture(scope="class")
     @staticmethod
     def cluster(start_cluster):
-        return start_cluster(1, [ON, "schema.registry.memory.bytes=4000000"])
+        return start_cluster(1, [ON, "schema.registry.memory.bytes=240000"])
 
     @pytest.fixture
     def registry(self, cluster):
@@ -148,7 +148,7 @@ class TestRegistryApi:
 
     def test_a_full_registry_refuses_registrations_until_something_is_deleted(self, registry):
         def large(number):
-            return {"schema": json.dumps({"type": "fixed", "name": "F", "size": number + 1, "doc": "x" * 900_000})}
+            return {"schema": json.dumps({"type": "fixed", "name": "F", "size": number + 1, "doc": "x" * 50_000})}
 
         statuses = [registry.send("POST", f"/subjects/large-{number}/versions", large(number))[0] for number in range(5)]
         assert statuses == [200] * 4 + [422]
@@ -196,6 +196,15 @@ def test_a_mirrored_topic_is_served_and_continued_also_after_compaction(start_cl
     assert registry.register("new", '"double"') == 41
 
 
+@pytest.mark.long
+def test_the_largest_schema_fits_a_topic_with_the_default_message_limit(start_cluster):
+    cluster = start_cluster(1, [ON])
+    create_topic(cluster, "cleanup.policy=compact")
+    registry, text = Registry(cluster), json.dumps({"description": '"' * 499_000}, separators=(",", ":"))
+    schema_id = registry.register("large", text, schemaType="JSON")
+    assert registry.get(f"/schemas/ids/{schema_id}")["schema"] == text
+
+
 def test_a_topic_that_could_lose_schemas_is_refused_with_its_reason(start_cluster):
     cluster = start_cluster(1, [ON])
     registry = Registry(cluster)
@@ -203,5 +212,5 @@ def test_a_topic_that_could_lose_schemas_is_refused_with_its_reason(start_cluste
         create_topic(cluster, f"cleanup.policy={policy}", partitions=partitions)
         status, answer = registry.send("POST", "/subjects/a/versions", {"schema": '"int"'})
         assert (status, answer["error_code"]) == (500, 50001) and reason in answer["message"]
-        run(cluster.binary, "topic", "delete", "_schemas", "--yes", "-b", cluster.bootstrap)
+        run(cluster.binary, "topic", "delete", "_schemas", "-b", cluster.bootstrap)
     assert registry.register("a", '"int"') == 1

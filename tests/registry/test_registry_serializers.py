@@ -21,7 +21,8 @@ from harness.suite import CACHE
 ORDER = {"item": "tea", "price": {"cents": 250}}
 
 AVRO_PRICE = {"type": "record", "name": "Price", "namespace": "shop", "fields": [{"name": "cents", "type": "int"}]}
-AVRO_ORDER = {"type": "record", "name": "shop.Order", "fields": [{"name": "item", "type": "string"}, {"name": "price", "type": "shop.Price"}]}
+AVRO_FIELDS = [{"name": "item", "type": "string"}, {"name": "price", "type": "shop.Price"}]
+AVRO_ORDER = {"type": "record", "name": "shop.Order", "fields": AVRO_FIELDS}
 JSON_PRICE = {"type": "object", "properties": {"cents": {"type": "integer"}}}
 JSON_ORDER = {"title": "Order", "type": "object", "properties": {"item": {"type": "string"}, "price": {"$ref": "price.json"}}}
 TEXTS = {"AVRO": ("shop.Price", AVRO_PRICE, AVRO_ORDER), "JSON": ("price.json", JSON_PRICE, JSON_ORDER)}
@@ -116,7 +117,8 @@ class TestRegistrySerializers:
         payloads = {}
         for kind in ("AVRO", "JSON", "PROTOBUF"):
             payloads[kind] = serialize(registry.url, kind, SerializationContext(kind, MessageField.VALUE), {}).hex()
-        task = {"url": registry.url, "order": ORDER, "payloads": payloads, "files": base64.b64encode(proto_files().SerializeToString()).decode()}
+        files = base64.b64encode(proto_files().SerializeToString()).decode()
+        task = {"url": registry.url, "order": ORDER, "payloads": payloads, "files": files}
         done = subprocess.run(
             ["node", pathlib.Path(__file__).parent / "node/serializers.js"],
             input=json.dumps(task),

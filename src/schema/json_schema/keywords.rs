@@ -1,15 +1,12 @@
 //! Compares the keywords of two schemas. The reader's keywords may only be looser than the writer's.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::HashSet;
 
-use regex::Regex;
 use serde_json::Value;
 
 use super::compatibility::Comparison;
 use super::node::{Node, Types};
 use crate::findings::Checked;
-use crate::limits;
-use crate::model::Policy;
 
 /// A keyword that limits a count, the type that it applies to, and the rules for adding and for tightening it.
 const COUNTS: [(&str, Types, &str, &str); 8] = [
@@ -94,33 +91,6 @@ const OTHER_CONSTRAINTS: [&str; 28] = [
     "uniqueItems",
 ];
 
-const UNDECLARED_PROPERTIES: [&str; 2] = ["additionalProperties", "unevaluatedProperties"];
-
-/// The rules for a property or a tuple item that only one of the schemas declares.
-struct Member {
-    noun: &'static str,
-    added_to_open: &'static str,
-    removed_from_closed: &'static str,
-}
-
-const PROPERTY: Member = Member {
-    noun: "property",
-    added_to_open: "PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL",
-    removed_from_closed: "PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL",
-};
-
-const ITEM: Member = Member {
-    noun: "item",
-    added_to_open: "ITEM_ADDED_TO_OPEN_CONTENT_MODEL",
-    removed_from_closed: "ITEM_REMOVED_FROM_CLOSED_CONTENT_MODEL",
-};
-
-/// The schemas that apply to one property or tuple item.
-struct Applying<'a> {
-    schemas: Vec<Node<'a>>,
-    is_declared: bool,
-}
-
 /// Other keywords, such as `description` and `format`, do not affect compatibility.
 pub(super) fn is_constraint(keyword: &str) -> bool {
     OTHER_CONSTRAINTS.contains(&keyword) || COUNTS.iter().any(|(count, ..)| *count == keyword)
@@ -183,7 +153,7 @@ impl Comparison<'_> {
     }
 
     /// Reports that the reader's value of `keyword` is too strict.
-    fn report_keyword(
+    pub(super) fn report_keyword(
         &mut self,
         keyword: &str,
         reader: Node<'_>,
@@ -204,7 +174,7 @@ impl Comparison<'_> {
         }
     }
 
-    fn unchanged(
+    pub(super) fn unchanged(
         &mut self,
         keyword: &str,
         reader: Node<'_>,
@@ -331,227 +301,6 @@ impl Comparison<'_> {
         }
     }
 
-    fn arrays(&mut self, reader: Node<'_>, writer: Node<'_>) -> Checked {
-        if reader.value["uniqueItems"] == true {
-            self.unchanged("uniqueItems", reader, writer, ["UNIQUE_ITEMS_ADDED"; 2]);
-        }
-        let ((reader_tuple, reader_rest), (writer_tuple, writer_rest)) =
-            (tuple(reader), tuple(writer));
-        for index in 0..reader_tuple.len().max(writer_tuple.len()) {
-            let (read, written) = (
-                Applying::at(&reader_tuple, index, reader_rest),
-                Applying::at(&writer_tuple, index, writer_rest),
-            );
-            self.member(&format!("/items/{index}"), &ITEM, &read, &written)?;
-        }
-        let segment = if reader_tuple.is_empty() {
-            "/items"
-        } else {
-            "/additionalItems"
-        };
-        self.remainder(
-            segment,
-            "ADDITIONAL_ITEMS_REMOVED",
-            reader_rest,
-            writer_rest,
-        )?;
-        match (reader.get("contains"), writer.get("contains")) {
-            (Some(reader), Some(writer)) => self.schemas("/contains", &[reader], &[writer])?,
-            (Some(_), None) => {
-                self.report_keyword("contains", reader, writer, ["CONTAINS_ADDED"; 2])
-            }
-            (None, _) => {}
-        }
-        Ok(())
-    }
-
-    fn properties(&mut self, reader: Node<'_>, writer: Node<'_>) -> Checked {
-        let names = |keyword| {
-            BTreeSet::from_iter(
-                [reader.entries(keyword), writer.entries(keyword)]
-                    .concat()
-                    .into_iter()
-                    .map(|(name, _)| name),
-            )
-        };
-        for name in names("properties") {
-            let (read, written) = (self.applying(reader, name), self.applying(writer, name));
-            self.member(&format!("/properties/{name}"), &PROPERTY, &read, &written)?;
-        }
-        for pattern in names("patternProperties") {
-            let (read, written) = (
-                Applying::to_pattern(reader, pattern),
-                Applying::to_pattern(writer, pattern),
-            );
-            self.member(
-                &format!("/patternProperties/{pattern}"),
-                &PROPERTY,
-                &read,
-                &written,
-            )?;
-        }
-        let (read, written) = (
-            reader.schema(&UNDECLARED_PROPERTIES),
-            writer.schema(&UNDECLARED_PROPERTIES),
-        );
-        self.remainder(
-            "/additionalProperties",
-            "ADDITIONAL_PROPERTIES_REMOVED",
-            read,
-            written,
-        )?;
-        self.schemas(
-            "/propertyNames",
-            &[reader.schema(&["propertyNames"])],
-            &[writer.schema(&["propertyNames"])],
-        )
-    }
-
-    fn applying<'a>(&mut self, object: Node<'a>, name: &str) -> Applying<'a> {
-        let declared = object
-            .get("properties")
-            .and_then(|properties| properties.get(name));
-        let mut schemas = Vec::from_iter(declared);
-        for (pattern, schema) in object.entries("patternProperties") {
-            let regex = self
-                .patterns
-                .entry(pattern.to_owned())
-                .or_insert_with(|| Regex::new(pattern).ok());
-            schemas.extend(
-                regex
-                    .as_ref()
-                    .is_some_and(|regex| regex.is_match(name))
-                    .then_some(schema),
-            );
-        }
-        if schemas.is_empty() {
-            schemas.push(object.schema(&UNDECLARED_PROPERTIES));
-        }
-        Applying {
-            schemas,
-            is_declared: declared.is_some(),
-        }
-    }
-
-    fn member(
-        &mut self,
-        segment: &str,
-        member: &Member,
-        reader: &Applying<'_>,
-        writer: &Applying<'_>,
-    ) -> Checked {
-        if self.findings.is_full() {
-            return Ok(());
-        }
-        let (reader_schema, writer_schema, noun) =
-            (self.findings.reader, self.findings.writer, member.noun);
-        let is_open = |schema: &Node<'_>| {
-            *schema.value == true
-                || schema
-                    .value
-                    .as_object()
-                    .is_some_and(|keywords| keywords.is_empty())
-        };
-        let (rule, explanation) = if !writer.is_declared && writer.schemas.iter().all(is_open) {
-            (
-                member.added_to_open,
-                format!(
-                    "{reader_schema} restricts this {noun}, but {writer_schema} allows any value for an undeclared {noun}"
-                ),
-            )
-        } else if !reader.is_declared && reader.schemas.iter().any(|schema| *schema.value == false)
-        {
-            (
-                member.removed_from_closed,
-                format!(
-                    "{writer_schema} has this {noun}, but {reader_schema} allows no undeclared {noun}"
-                ),
-            )
-        } else {
-            return self.schemas(segment, &reader.schemas, &writer.schemas);
-        };
-        if self.policy == Policy::Strict && !self.accepts(&reader.schemas, &writer.schemas)? {
-            self.findings.report_at(segment, rule, explanation);
-        }
-        Ok(())
-    }
-
-    /// The schemas of the properties or items that neither side declares.
-    fn remainder(
-        &mut self,
-        segment: &str,
-        closed_rule: &'static str,
-        reader: Node<'_>,
-        writer: Node<'_>,
-    ) -> Checked {
-        if *reader.value == false && !self.accepts(&[reader], &[writer])? {
-            let explanation = format!(
-                "{} allows only what it declares, but {} allows more",
-                self.findings.reader, self.findings.writer
-            );
-            self.findings.report_at(segment, closed_rule, explanation);
-            return Ok(());
-        }
-        self.schemas(segment, &[reader], &[writer])
-    }
-
-    fn required(&mut self, reader: Node<'_>, writer: Node<'_>) {
-        let written = strings(&writer.value["required"]);
-        for name in strings(&reader.value["required"]).difference(&written) {
-            let property = reader
-                .get("properties")
-                .and_then(|properties| properties.get(name));
-            let mut definitions = std::iter::successors(property, |schema| schema.target())
-                .take(limits::REFERENCE_DEPTH.max);
-            if !definitions.any(|schema| schema.get("default").is_some()) {
-                let explanation = format!(
-                    "the property is required without a default in {}, but not in {}",
-                    self.findings.reader, self.findings.writer
-                );
-                self.findings.report_at(
-                    &format!("/properties/{name}"),
-                    "REQUIRED_ATTRIBUTE_ADDED",
-                    explanation,
-                );
-            }
-        }
-    }
-
-    fn dependencies(&mut self, reader: Node<'_>, writer: Node<'_>) -> Checked {
-        const KEYWORDS: [&str; 3] = ["dependencies", "dependentRequired", "dependentSchemas"];
-        for keyword in KEYWORDS {
-            for (name, dependency) in reader.entries(keyword) {
-                let segment = format!("/{keyword}/{name}");
-                let written = KEYWORDS
-                    .iter()
-                    .filter_map(|keyword| writer.get(keyword)?.get(name));
-                let (lists, schemas): (Vec<_>, Vec<_>) =
-                    written.partition(|written| written.value.is_array());
-                if !dependency.value.is_array() {
-                    self.schemas(&segment, &[dependency], &schemas)?;
-                    continue;
-                }
-                let mut present = strings(&writer.value["required"]);
-                present.extend(lists.iter().flat_map(|list| strings(list.value)));
-                let added: Vec<&str> = strings(dependency.value)
-                    .difference(&present)
-                    .copied()
-                    .collect();
-                if !added.is_empty() {
-                    let explanation = format!(
-                        "{name} needs {} in {}, but not in {}",
-                        added.join(", "),
-                        self.findings.reader,
-                        self.findings.writer
-                    );
-                    self.findings
-                        .report_at(&segment, "DEPENDENCY_ARRAY_EXTENDED", explanation);
-                }
-            }
-        }
-        Ok(())
-    }
-
     /// `not`, and `if` with `then` and `else`.
     fn logic(&mut self, reader: Node<'_>, writer: Node<'_>) -> Checked {
         let (reader_schema, writer_schema) = (self.findings.reader, self.findings.writer);
@@ -597,26 +346,6 @@ impl Comparison<'_> {
     }
 }
 
-impl<'a> Applying<'a> {
-    fn at(tuple: &[Node<'a>], index: usize, rest: Node<'a>) -> Self {
-        Self {
-            schemas: vec![tuple.get(index).copied().unwrap_or(rest)],
-            is_declared: index < tuple.len(),
-        }
-    }
-
-    /// Different patterns are assumed to match different names.
-    fn to_pattern(object: Node<'a>, pattern: &str) -> Self {
-        let declared = object
-            .get("patternProperties")
-            .and_then(|patterns| patterns.get(pattern));
-        Self {
-            schemas: vec![declared.unwrap_or(object.schema(&UNDECLARED_PROPERTIES))],
-            is_declared: declared.is_some(),
-        }
-    }
-}
-
 /// A schema's tightest upper or lower bound.
 struct Bound {
     /// Greater for a bound that allows more: the value, exactly if it is an integer, and whether the value itself is allowed.
@@ -650,29 +379,4 @@ impl Bound {
             (one, other) => one.or(other),
         }
     }
-}
-
-/// The schemas of an array's first items, and the schema of all further items.
-fn tuple(array: Node<'_>) -> (Vec<Node<'_>>, Node<'_>) {
-    match array.get("items").filter(|items| items.value.is_array()) {
-        Some(items) => (
-            items.items(),
-            array.schema(&["additionalItems", "unevaluatedItems"]),
-        ),
-        None => (
-            array
-                .get("prefixItems")
-                .map(Node::items)
-                .unwrap_or_default(),
-            array.schema(&["items", "unevaluatedItems"]),
-        ),
-    }
-}
-
-fn strings(list: &Value) -> BTreeSet<&str> {
-    list.as_array()
-        .into_iter()
-        .flatten()
-        .filter_map(Value::as_str)
-        .collect()
 }

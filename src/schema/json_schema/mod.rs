@@ -3,6 +3,7 @@
 mod compatibility;
 mod documents;
 mod keywords;
+mod members;
 mod node;
 #[cfg(test)]
 mod tests;

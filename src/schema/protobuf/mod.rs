@@ -90,9 +90,8 @@ pub(crate) fn stored_text(schema: &Schema, normalize: bool) -> Result<String, Sc
         };
         limits::SCHEMA_BYTES.check(printed.text.len())?;
         // A descriptor can hold what the language forbids, such as a name with spaces.
-        let reparsed = parse(&printed)?;
-        if message_positions(&reparsed) == message_positions(&file) {
-            return Ok(printer::print(&reparsed, is_sorted));
+        if printed == *schema || message_positions(&parse(&printed)?) == message_positions(&file) {
+            return Ok(printed.text);
         }
     }
     Err(SchemaError::invalid(

@@ -219,6 +219,24 @@ fn a_replay_gives_the_snapshot_that_a_roll_did_not_take() {
 }
 
 #[test]
+fn segments_that_retention_has_deleted_have_no_state() {
+    TestShard::run(async |shard| {
+        let log = Fixture::with_segments(shard, TIERED).await;
+        let (parts, before) = (
+            &log.shard.parts,
+            crate::command::DeleteBefore::Offset(Offset(5)),
+        );
+        let deleted = parts
+            .retention
+            .delete_before(log.partition.partition, before);
+        deleted.await.unwrap();
+        log.shard.pass(1).await;
+        let state = sealed_state::of(&parts.context, &log.partition, Offset(0)..Offset(3)).await;
+        assert!(matches!(state, Err(sealed_state::StateError::Deleted(_))));
+    });
+}
+
+#[test]
 fn lost_files_cost_an_only_replica_nothing_that_the_store_has() {
     for (lost, local_start) in [
         (&["local-start.checkpoint"][..], 3),

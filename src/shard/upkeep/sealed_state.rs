@@ -83,6 +83,9 @@ pub(super) async fn producers_at(
             Arc::new(replica.log().epochs().clone()),
         )
     };
+    if end < base {
+        return Err(StateError::Deleted(end));
+    }
     let stored = {
         let (directory, epochs) = (partition.directory.path().to_owned(), epochs.clone());
         blocking::run(move || roll_snapshot::read(&directory, end, &epochs)).await
@@ -100,6 +103,10 @@ pub(super) async fn producers_at(
     let (mut offset, mut state) = blocking::run(latest).await?;
     while offset < end {
         offset = replay_segment(context, partition, offset, &mut state).await?;
+        if offset > end {
+            // Tiered storage is off by now, and compaction has merged the segments.
+            return Err(StateError::Deleted(end));
+        }
         state.transactions_mut().on_recovered(offset);
         state.transactions_mut().aborted_mut().forget_below(offset);
         let snapshot =

@@ -107,6 +107,7 @@ impl Scenario {
                 self.spawn(move |load| Consumer::new(load, topic).run()),
                 self.spawn(move |load| Consumer::new(load, topic).run_on_followers()),
                 self.spawn(move |load| Consumer::new(load, topic).read_old_offsets()),
+                self.spawn(move |load| Consumer::new(load, topic).list_latest()),
             ]);
         }
         if self.load.moves.are_used.get() {

@@ -100,14 +100,18 @@ impl Scenario {
 
     fn spawn_tiered_clients(&self) -> Vec<Running<()>> {
         let mut clients = vec![self.spawn(admin::run)];
-        for topic in WHOLE_TOPICS {
+        for topic in Topic::ALL {
             clients.extend([
                 self.spawn(move |load| Producer::new(load, topic).run_idempotent()),
-                self.spawn(move |load| Producer::new(load, topic).run_plain()),
                 self.spawn(move |load| Consumer::new(load, topic).run()),
+                self.spawn(move |load| Consumer::new(load, topic).list_latest()),
+            ]);
+        }
+        for topic in WHOLE_TOPICS {
+            clients.extend([
+                self.spawn(move |load| Producer::new(load, topic).run_plain()),
                 self.spawn(move |load| Consumer::new(load, topic).run_on_followers()),
                 self.spawn(move |load| Consumer::new(load, topic).read_old_offsets()),
-                self.spawn(move |load| Consumer::new(load, topic).list_latest()),
             ]);
         }
         if self.load.moves.are_used.get() {

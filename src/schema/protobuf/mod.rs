@@ -136,7 +136,7 @@ impl FileResolver for Sources {
                 )))
             });
         }
-        let file = File::from_source(name, &text)?;
+        let file = File::from_source(name, text.trim_start_matches('\u{feff}'))?;
         let lacks_meta = builtin::lacks_meta_import(&text, file.file_descriptor_proto());
         if self.keeps_positions && !lacks_meta {
             return Ok(file);

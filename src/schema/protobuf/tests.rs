@@ -1,5 +1,5 @@
 use prost::Message;
-use prost_reflect::{DynamicMessage, Kind};
+use prost_reflect::{DynamicMessage, Kind, MessageDescriptor};
 use serde_json::json;
 
 use super::{builtin, parse};
@@ -124,6 +124,10 @@ fn comments_layout_and_relative_names_do_not_matter() {
     let expected =
         "syntax = \"proto3\";\npackage p;\n\nmessage M {\n  .p.M.N n = 1;\n  message N {\n  }\n}\n";
     assert_eq!(stored(&loose, false), expected);
+    assert_eq!(
+        stored(&proto(&format!("\u{feff}{expected}")), false),
+        expected
+    );
 }
 
 #[test]
@@ -418,6 +422,19 @@ fn full_value(kind: &Kind) -> serde_json::Value {
         .collect()
 }
 
+/// Whether a packed list meets a field without a label. The rules permit that, although the reader cannot use the list.
+fn unpacks(writer: &MessageDescriptor, reader: &MessageDescriptor) -> bool {
+    writer.parent_pool().all_messages().any(|message| {
+        let counterpart = reader
+            .parent_pool()
+            .get_message_by_name(message.full_name());
+        let read_as = |number| counterpart.as_ref()?.get_field(number);
+        message.fields().any(|field| {
+            field.is_packed() && read_as(field.number()).is_some_and(|field| !field.is_list())
+        })
+    })
+}
+
 /// A message that the new schema has read and written again must still be the same for the old schema.
 #[test]
 fn old_data_is_readable_with_every_schema_that_is_backward_compatible() {
@@ -428,22 +445,7 @@ fn old_data_is_readable_with_every_schema_that_is_backward_compatible() {
         }
         let [writer, reader] =
             [&old, &new].map(|schema| parse(schema).unwrap().messages().next().unwrap());
-        // The rules permit this change to a field without an explicit label, although a packed list then counts as an unknown field.
-        let unpacks = writer.parent_pool().all_messages().any(|message| {
-            let counterpart = reader
-                .parent_pool()
-                .get_message_by_name(message.full_name());
-            let is_single = |number| {
-                counterpart
-                    .as_ref()
-                    .and_then(|message| message.get_field(number))
-                    .is_some_and(|field| !field.is_list())
-            };
-            message
-                .fields()
-                .any(|field| field.is_packed() && is_single(field.number()))
-        });
-        if unpacks {
+        if unpacks(&writer, &reader) {
             return false;
         }
         let value = full_value(&Kind::Message(writer.clone())).to_string();
@@ -459,6 +461,9 @@ fn old_data_is_readable_with_every_schema_that_is_backward_compatible() {
                 .all(|field| !field.is_required() || read.has_field(&field)),
             "{context}"
         );
+        if unpacks(&reader, &writer) {
+            return true;
+        }
         let [before, after] = [&body[1..], &read.encode_to_vec()]
             .map(|bytes| DynamicMessage::decode(writer.clone(), bytes).expect(&context));
         assert_eq!(before, after, "{context}");

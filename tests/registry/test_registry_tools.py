@@ -1,4 +1,4 @@
-"""`corelog schema`, `produce --encode`, `consume --decode` and the console, against Confluent's Python serializers, and the worker process."""
+"""`corelog schema`, `produce --encode`, `consume --decode` and the console with Confluent's Python serializers; the worker process."""
 
 import base64
 import json
@@ -23,7 +23,8 @@ VISIBLE = "admin.records.visible=true"
 
 def corelog(cluster, *arguments, stdin="", code=0, url=None):
     environment = {"CORELOG_BOOTSTRAP": cluster.bootstrap, "CORELOG_SCHEMA_REGISTRY": url or Registry(cluster).url}
-    done = subprocess.run([cluster.binary, *map(str, arguments)], input=stdin, env=environment, capture_output=True, text=True, timeout=WAIT_S, check=False)
+    command = [cluster.binary, *map(str, arguments)]
+    done = subprocess.run(command, input=stdin, env=environment, capture_output=True, text=True, timeout=WAIT_S, check=False)
     assert done.returncode == code, f"{arguments}: {done.stdout}{done.stderr}"
     return done
 

@@ -10,6 +10,7 @@ from harness.local_cluster import run, until
 from harness.registry import ON, Registry, avro, create_topic, quoted, read_topic, schema_record, write_topic
 
 REQUIRED = {"name": "required", "type": "int"}
+RESERVED = {"properties": {"a": "1", "$serde_json::private::RawValue": "x"}}
 
 
 class TestRegistryApi:
@@ -54,6 +55,8 @@ class TestRegistryApi:
             (40901, "POST", "/subjects/known/versions", {"schema": '"string"'}),
             (42201, "POST", "/subjects/known/versions", {"schema": "{"}),
             (42201, "POST", "/subjects/known/versions", {"schema": '"int"', "schemaType": "XML"}),
+            (42201, "POST", "/subjects/known/versions", {"schema": '"int"', "metadata": RESERVED}),
+            (400, "PUT", "/config/known", {"defaultMetadata": RESERVED}),
             (42202, "GET", "/subjects/known/versions/0"),
             (42203, "PUT", "/config", {"compatibility": "SIDEWAYS"}),
             (42204, "PUT", "/mode", {"mode": "WRITEONLY"}),

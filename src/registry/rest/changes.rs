@@ -7,6 +7,7 @@ use crate::error::{ApiError, Code};
 use crate::rules::registration::Submission;
 use crate::rules::settings::{self, Mode};
 use crate::rules::{access, deletion};
+use crate::state::checked_json;
 use crate::state::subject::GLOBAL;
 use corelog_metadata::authorizer::Operation;
 
@@ -68,7 +69,7 @@ fn fields(body: &[u8]) -> Result<Map<String, Value>, ApiError> {
             "The body is over the limit of {SETTING_BYTES_MAX} bytes."
         )));
     }
-    serde_json::from_slice(body)
+    checked_json::object(body)
         .map_err(|error| Code::BadRequest.with(format!("Invalid request body: {error}")))
 }
 

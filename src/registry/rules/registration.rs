@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use super::settings::{Config, Mode, check_writable};
 use super::{Plan, Store, missing, resolve, resolve_stored};
 use crate::error::{ApiError, Code};
+use crate::state::checked_json::Checked;
 use crate::state::definition::{Definition, Guid, SchemaId};
 use crate::state::record::SchemaValue;
 use crate::state::{State, Version, subject};
@@ -74,8 +75,8 @@ fn annotation(name: &str, raw: Option<&RawValue>) -> Result<Option<Value>, ApiEr
         )));
     }
     // Parsed inside a list, because the record adds a level of nesting too and must stay readable.
-    match serde_json::from_str::<[Value; 1]>(&format!("[{text}]")) {
-        Ok([value]) if value.is_object() => Ok(Some(value)),
+    match serde_json::from_str::<[Checked; 1]>(&format!("[{text}]")) {
+        Ok([Checked(value)]) if value.is_object() => Ok(Some(value)),
         Ok(_) => Err(invalid(format!("{name} is not an object"))),
         Err(error) => Err(invalid(format!("{name}: {error}"))),
     }

@@ -1,5 +1,6 @@
 //! The registry's state. It changes only by applying the records of `_schemas` in order, and a compacted topic gives the same state.
 
+pub(crate) mod checked_json;
 pub(crate) mod context;
 pub(crate) mod definition;
 pub(crate) mod record;
@@ -232,7 +233,7 @@ impl State {
                     return Err(error);
                 }
             },
-            Key::Config { .. } | Key::Mode { .. } => self.set(&key, serde_json::from_slice(value)?),
+            Key::Config { .. } | Key::Mode { .. } => self.set(&key, checked_json::object(value)?),
             Key::DeleteSubject { subject } => {
                 let DeleteSubjectValue { version } = serde_json::from_slice(value)?;
                 let subject = Arc::<str>::from(subject.as_str());

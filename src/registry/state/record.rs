@@ -5,6 +5,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::checked_json;
 use super::definition::{Definition, Guid, SchemaId};
 use super::subject::{self, DEFAULT_CONTEXT, GLOBAL};
 use corelog_schema::{Format, Reference};
@@ -112,8 +113,10 @@ pub(crate) struct SchemaValue {
     #[serde(skip_serializing_if = "Option::is_none")]
     references: Option<Vec<Reference>>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "checked_json::optional")]
     metadata: Option<Value>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "checked_json::optional")]
     rule_set: Option<Value>,
     schema: String,
     pub deleted: Option<bool>,

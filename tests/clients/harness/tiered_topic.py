@@ -47,7 +47,7 @@ class TieredTopic:
         for _ in range(count):
             self._written_count += 1
             key = f"{self.cluster.folder.name}-{self.name}-{self._written_count}"
-            producer.produce(self.name, value_of(key), key, partition, lambda *result: results.append(result), timestamp)
+            producer.produce(self.name, value_of(key), key, partition, on_delivery=lambda *pair: results.append(pair), timestamp=timestamp)
         assert producer.flush(WAIT_S) == 0
         assert [error for error, _ in results] == [None] * count
         self.keys.setdefault(partition, {}).update((message.offset(), message.key().decode()) for _, message in results)

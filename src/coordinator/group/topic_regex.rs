@@ -18,7 +18,7 @@ impl TopicRegex {
     /// `pattern` has RE2's syntax.
     pub fn compile(pattern: &str) -> Result<Self, GroupError> {
         check_regex_length(pattern)?;
-        let pattern = without_quotes(pattern);
+        let pattern = from_re2(pattern);
         // Topic names are ASCII, and ASCII classes are far smaller. Only a pattern such as `\pL` needs Unicode.
         let compiled = anchored(&pattern, false).or_else(|_| anchored(&pattern, true));
         compiled.map(Self).map_err(|error| {
@@ -56,8 +56,8 @@ fn anchored(pattern: &str, is_unicode: bool) -> Result<Regex, regex::Error> {
     build(&format!(r"\A(?:{pattern})\z"))
 }
 
-/// Escapes the literal text between `\Q` and `\E`, which RE2 knows and Java's `Pattern.quote` produces.
-fn without_quotes(pattern: &str) -> String {
+/// Escapes what is literal only in RE2: the text between `\Q` and `\E`, which Java's `Pattern.quote` produces, and the hyphen in `[\w-.]`.
+fn from_re2(pattern: &str) -> String {
     let mut result = String::new();
     let mut rest = pattern;
     while let Some((before, escaped)) = rest.split_once('\\') {
@@ -71,6 +71,12 @@ fn without_quotes(pattern: &str) -> String {
             result.push('\\');
             result.extend(characters.next());
             rest = characters.as_str();
+            if escaped.starts_with(['d', 'D', 's', 'S', 'w', 'W'])
+                && let Some(after) = rest.strip_prefix('-')
+            {
+                result.push_str(r"\-");
+                rest = after;
+            }
         }
     }
     result + rest
@@ -99,6 +105,14 @@ mod tests {
         assert!(matches(r"\Qa.b\E-\d", "a.b-1"));
         assert!(!matches(r"\Qa.b", "axb"));
         assert!(!matches(r"\\Qa", "a"));
+    }
+
+    #[test]
+    fn a_hyphen_after_a_perl_class_is_literal() {
+        assert!(matches(r"[\w-.]+", "orders-eu.1"));
+        assert!(matches(r"[\d-_]+", "1-2_3"));
+        assert!(matches(r"\w-\d-?", "a-1"));
+        assert!(!matches(r"[\d-z]", "a"));
     }
 
     #[test]

@@ -333,6 +333,8 @@ mod tests {
                 "admin.client.config",
                 "broker.rack",
                 "cluster.level.pin",
+                "remote.storage.endpoint",
+                "remote.storage.url",
                 "replica.selector.class"
             ]
         );

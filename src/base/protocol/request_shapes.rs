@@ -7,6 +7,7 @@ use kafka_protocol::messages::ApiKey;
 use super::field::{BOOL, Field, INT8, INT16, INT32, INT64, Kind, UINT16, UUID, array, field, one};
 
 mod consumer_groups;
+mod groups;
 mod quotas;
 mod reassignments;
 mod sasl;
@@ -198,69 +199,6 @@ const OFFSET_DELETE: &[Field] = &[
         ]),
     ),
 ];
-
-const JOIN_GROUP: &[Field] = &[
-    field("GroupId", Kind::String),
-    field("SessionTimeoutMs", INT32),
-    field("RebalanceTimeoutMs", INT32).since(1),
-    field("MemberId", Kind::String),
-    field("GroupInstanceId", Kind::String).since(5).nullable(),
-    field("ProtocolType", Kind::String),
-    array(
-        "Protocols",
-        &Kind::Struct(&[field("Name", Kind::String), field("Metadata", Kind::Bytes)]),
-    ),
-    field("Reason", Kind::String).since(8).nullable(),
-];
-
-const SYNC_GROUP: &[Field] = &[
-    field("GroupId", Kind::String),
-    field("GenerationId", INT32),
-    field("MemberId", Kind::String),
-    field("GroupInstanceId", Kind::String).since(3).nullable(),
-    field("ProtocolType", Kind::String).since(5).nullable(),
-    field("ProtocolName", Kind::String).since(5).nullable(),
-    array(
-        "Assignments",
-        &Kind::Struct(&[
-            field("MemberId", Kind::String),
-            field("Assignment", Kind::Bytes),
-        ]),
-    ),
-];
-
-const HEARTBEAT: &[Field] = &[
-    field("GroupId", Kind::String),
-    field("GenerationId", INT32),
-    field("MemberId", Kind::String),
-    field("GroupInstanceId", Kind::String).since(3).nullable(),
-];
-
-const LEAVE_GROUP: &[Field] = &[
-    field("GroupId", Kind::String),
-    field("MemberId", Kind::String).until(2),
-    array(
-        "Members",
-        &Kind::Struct(&[
-            field("MemberId", Kind::String),
-            field("GroupInstanceId", Kind::String).nullable(),
-            field("Reason", Kind::String).since(5).nullable(),
-        ]),
-    )
-    .since(3),
-];
-
-const DESCRIBE_GROUPS: &[Field] = &[
-    array("Groups", &Kind::String),
-    field("IncludeAuthorizedOperations", BOOL).since(3),
-];
-
-const LIST_GROUPS: &[Field] = &[
-    array("StatesFilter", &Kind::String).since(4),
-    array("TypesFilter", &Kind::String).since(5),
-];
-
-const DELETE_GROUPS: &[Field] = &[array("GroupsNames", &Kind::String)];
 
 const API_VERSIONS: &[Field] = &[
     field("ClientSoftwareName", Kind::String).since(3),
@@ -524,12 +462,12 @@ pub const REQUEST_SHAPES: &[RequestShape] = &[
     request(ApiKey::OffsetCommit, 8, OFFSET_COMMIT),
     request(ApiKey::OffsetFetch, 6, OFFSET_FETCH),
     request(ApiKey::FindCoordinator, 3, FIND_COORDINATOR),
-    request(ApiKey::JoinGroup, 6, JOIN_GROUP),
-    request(ApiKey::Heartbeat, 4, HEARTBEAT),
-    request(ApiKey::LeaveGroup, 4, LEAVE_GROUP),
-    request(ApiKey::SyncGroup, 4, SYNC_GROUP),
-    request(ApiKey::DescribeGroups, 5, DESCRIBE_GROUPS),
-    request(ApiKey::ListGroups, 3, LIST_GROUPS),
+    request(ApiKey::JoinGroup, 6, groups::JOIN_GROUP),
+    request(ApiKey::Heartbeat, 4, groups::HEARTBEAT),
+    request(ApiKey::LeaveGroup, 4, groups::LEAVE_GROUP),
+    request(ApiKey::SyncGroup, 4, groups::SYNC_GROUP),
+    request(ApiKey::DescribeGroups, 5, groups::DESCRIBE_GROUPS),
+    request(ApiKey::ListGroups, 3, groups::LIST_GROUPS),
     request(ApiKey::SaslHandshake, i16::MAX, sasl::HANDSHAKE),
     request(ApiKey::ApiVersions, 3, API_VERSIONS),
     request(ApiKey::CreateTopics, 5, CREATE_TOPICS),
@@ -550,7 +488,7 @@ pub const REQUEST_SHAPES: &[RequestShape] = &[
     request(ApiKey::DescribeLogDirs, 2, DESCRIBE_LOG_DIRS),
     request(ApiKey::SaslAuthenticate, 2, sasl::AUTHENTICATE),
     request(ApiKey::CreatePartitions, 2, CREATE_PARTITIONS),
-    request(ApiKey::DeleteGroups, 2, DELETE_GROUPS),
+    request(ApiKey::DeleteGroups, 2, groups::DELETE_GROUPS),
     request(ApiKey::ElectLeaders, 2, ELECT_LEADERS),
     request(
         ApiKey::IncrementalAlterConfigs,

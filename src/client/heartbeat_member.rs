@@ -127,7 +127,9 @@ impl HeartbeatMember {
     /// Whether [`Self::reconcile`] resolves `error`. Drops the partitions of a member that the group has removed.
     pub fn must_rejoin_after(&mut self, error: &ClientError) -> bool {
         match error.code() {
-            Some(ErrorCode::UNKNOWN_MEMBER_ID | FENCED_MEMBER_EPOCH) => {
+            Some(
+                ErrorCode::UNKNOWN_MEMBER_ID | ErrorCode::GROUP_ID_NOT_FOUND | FENCED_MEMBER_EPOCH,
+            ) => {
                 self.forget_membership();
                 true
             }

@@ -21,6 +21,9 @@ pub const SUBSCRIPTION_BYTES_MAX: usize = 768 * 1024;
 /// Distinct regexes in one group. One more: INVALID_REGULAR_EXPRESSION.
 const REGEXES_PER_GROUP_MAX: usize = 1_000;
 
+/// The topic names that all regexes of one group match. The regex that exceeds it: INVALID_REGULAR_EXPRESSION.
+const MATCHED_BYTES_PER_GROUP_MAX: usize = 4 * 1024 * 1024;
+
 /// The least time between two matches of one regex.
 const MATCH_PAUSE_MIN: Duration = Duration::from_secs(1);
 
@@ -134,6 +137,13 @@ impl<T> ConsumerGroup<T> {
             if subscription_bytes(&topics) > SUBSCRIPTION_BYTES_MAX {
                 return Err(GroupError::InvalidRegex(
                     "matches more than 768 KiB of topic names",
+                ));
+            }
+            let others = self.roster.resolved_except(&job.regex);
+            let other_bytes: usize = others.map(|other| subscription_bytes(&other.topics)).sum();
+            if other_bytes + subscription_bytes(&topics) > MATCHED_BYTES_PER_GROUP_MAX {
+                return Err(GroupError::InvalidRegex(
+                    "matches more than 4 MiB of topic names together with the group's other regexes",
                 ));
             }
             Ok(topics)

@@ -366,6 +366,14 @@ impl Roster {
         self.regexes.get(regex)
     }
 
+    pub fn resolved_except(&self, regex: &str) -> impl Iterator<Item = &ResolvedRegex> {
+        let others = self
+            .regexes
+            .iter()
+            .filter(move |(other, _)| &***other != regex);
+        others.map(|(_, resolved)| resolved)
+    }
+
     pub fn has_unresolved_regex(&self) -> bool {
         self.regex_count() > self.regexes.len()
     }

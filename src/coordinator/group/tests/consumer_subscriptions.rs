@@ -130,6 +130,30 @@ fn a_regex_that_matches_more_than_a_record_holds_is_refused() {
 }
 
 #[test]
+fn the_regexes_of_one_group_share_a_limit_for_the_names_that_they_match() {
+    let mut stage = Stage::new();
+    for member in 0..7 {
+        let mut consumer = with_regex(&format!("m{member}"), &format!(".*|{member}"));
+        stage.beat(&mut consumer);
+        let at = stage
+            .jobs
+            .iter()
+            .position(|job| matches!(job, Job::Match(_)));
+        let Some(Job::Match(job)) = stage.jobs.remove(at.unwrap()) else {
+            unreachable!();
+        };
+        let matched = (0..3_000).map(|number| TopicName::new(&format!("{number:0200}")).unwrap());
+        let effects =
+            stage
+                .coordinator
+                .on_matched(job, Ok(matched.collect()), stage.now, stage.wall);
+        stage.absorb(effects);
+        let is_refused = matches!(stage.send(&consumer), Err(GroupError::InvalidRegex(reason)) if reason.contains("4 MiB"));
+        assert_eq!(is_refused, member == 6);
+    }
+}
+
+#[test]
 fn a_target_that_was_computed_for_a_replaced_static_member_is_discarded() {
     let mut stage = Stage::new();
     stage.cluster.set_topic("t", 3_000);

@@ -42,6 +42,7 @@ def preflight(binary, folder, configs, **environment):
     return finding
 
 
+@pytest.mark.long
 def test_records_pass_through_an_s3_server_and_leave_it_with_their_topic(start_cluster, binary, folder, server):
     assert preflight(binary, folder, store_configs(server.port))["status"] == "ok"
     cluster = start_cluster(1, [*store_configs(server.port), *QUICK])

@@ -52,10 +52,12 @@ pub enum Command {
     AwaitData(Vec<ReadItem>, Weak<LongPoll>),
     /// Answers for each item whether the owner keeps its watch.
     Watch(Vec<WatchItem>, ReplyTo<Vec<bool>>),
-    /// With the request's own timeout for the remote store, if it has one.
-    ListOffsets(
+    ListOffsets(Vec<ListOffsetsItem>, ReplyTo<Vec<ListOffsetsReply>>),
+    /// With the request's own timeout for the remote store.
+    #[doc(hidden)]
+    ListOffsetsWithin(
         Vec<ListOffsetsItem>,
-        Option<Duration>,
+        Duration,
         ReplyTo<Vec<ListOffsetsReply>>,
     ),
     EpochEnds(Vec<EpochEndItem>, ReplyTo<Vec<EpochEndReply>>),
@@ -308,6 +310,8 @@ pub enum OffsetAt {
     Latest,
     MaxTimestamp,
     Timestamp(TimestampMs),
+    /// Finds no offset.
+    Nowhere,
     /// The local start offset.
     EarliestLocal,
     /// The last offset in the remote store.

@@ -4,9 +4,12 @@ use std::cell::Cell;
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::call::{Call, ReplyTo};
-use crate::command::{Command, Message, PartitionError, UnopenedPartition};
+use crate::command::{
+    Command, ListOffsetsItem, ListOffsetsReply, Message, PartitionError, UnopenedPartition,
+};
 use crate::context::ShardSetup;
 use crate::hosted::table::Occasion;
 use crate::housekeeping::{Housekeeping, evict_on_demand};
@@ -181,6 +184,20 @@ impl Shard {
         }
     }
 
+    fn list_offsets(
+        &self,
+        items: Vec<ListOffsetsItem>,
+        timeout: Option<Duration>,
+        reply: ReplyTo<Vec<ListOffsetsReply>>,
+    ) {
+        let parts = self.parts.clone();
+        executor::spawn_local(async move {
+            let replies = parts.lookups.list_offsets(items, timeout).await;
+            parts.context.router().answer(reply, replies);
+        })
+        .detach();
+    }
+
     fn execute(&self, command: Command) {
         let parts = &self.parts;
         if let Command::Append(..) | Command::Read(..) | Command::Groups(..) = command {
@@ -201,13 +218,9 @@ impl Shard {
                 parts.applier.preview(&image);
                 parts.context.router().answer(reply, ());
             }
-            Command::ListOffsets(items, timeout, reply) => {
-                let parts = parts.clone();
-                executor::spawn_local(async move {
-                    let replies = parts.lookups.list_offsets(items, timeout).await;
-                    parts.context.router().answer(reply, replies);
-                })
-                .detach();
+            Command::ListOffsets(items, reply) => self.list_offsets(items, None, reply),
+            Command::ListOffsetsWithin(items, timeout, reply) => {
+                self.list_offsets(items, Some(timeout), reply)
             }
             Command::EpochEnds(items, reply) => {
                 self.answer_each(items, reply, async |parts, item| {

@@ -149,7 +149,8 @@ impl Lookups {
     ) -> Result<Option<ListedOffset>, LookUpError> {
         let is_debugging = item.client == ReadClient::Debugging;
         let knows_end = match item.at {
-            OffsetAt::Earliest
+            OffsetAt::Nowhere
+            | OffsetAt::Earliest
             | OffsetAt::EarliestLocal
             | OffsetAt::LatestTiered
             | OffsetAt::EarliestPendingUpload => Ok(()),
@@ -176,6 +177,7 @@ impl Lookups {
         let stable = (item.isolation == IsolationLevel::ReadCommitted && !is_debugging)
             .then(|| partition.replica.borrow().last_stable_offset());
         let found = match item.at {
+            OffsetAt::Nowhere => None,
             OffsetAt::Earliest => Some(without_time(self.log_start(partition))),
             OffsetAt::EarliestLocal => Some(without_time(
                 evicted(partition).end.max(self.log_start(partition)),

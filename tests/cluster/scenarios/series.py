@@ -141,7 +141,8 @@ def series_match_the_traffic_through_failures_a_deletion_and_the_limit(binary: s
         limit_series(cluster, 18)
         expect(cluster, of_topic("far", partitions=1) | of_topic("near", partitions=None) | {'series_omitted{kind="topic"}': 4 * 8})
         limit_series(cluster, 3)
-        expect(cluster, {members(ODD_LABEL): 0, members("g"): None, members("joined"): 1, 'series_omitted{kind="group"}': 5})
+        # One omitted series names the member of "joined", which never sends its SyncGroup.
+        expect(cluster, {members(ODD_LABEL): 0, members("g"): None, members("joined"): 1, 'series_omitted{kind="group"}': 6})
         limit_series(cluster, 10_000)
 
         assert far.ask(coordinator, DELETE_TOPICS, 1, array([string("far")]) + int32(30_000)).content.endswith(int16(NONE))

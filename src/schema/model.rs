@@ -84,7 +84,7 @@ impl Schema {
         }
     }
 
-    /// Follows the references of `source` with `look_up`, within the [limits](crate::limits). It parses nothing, so it is safe in the broker.
+    /// Follows the references of `source` with `look_up`, within the [`limits`]. It parses nothing, so it is safe in the broker.
     /// The first reference with a given name wins, which also ends cycles.
     pub fn resolve<E: From<SchemaError>>(
         format: Format,

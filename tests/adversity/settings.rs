@@ -142,6 +142,8 @@ fn only_configs_without_a_default_are_described_as_null() {
             "admin.client.config",
             "broker.rack",
             "cluster.level.pin",
+            "remote.storage.endpoint",
+            "remote.storage.url",
             "replica.selector.class"
         ]
     );

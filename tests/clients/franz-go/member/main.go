@@ -80,7 +80,7 @@ func (m *member) listen(leave func()) {
 func (m *member) run() error {
 	o := &m.options
 	settings := []kgo.Opt{
-		kgo.SeedBrokers(o.Bootstrap),
+		kgo.SeedBrokers(strings.Split(o.Bootstrap, ",")...),
 		kgo.ConsumerGroup(o.Group),
 		kgo.ConsumeTopics(o.Topics...),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),

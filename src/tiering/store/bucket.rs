@@ -126,7 +126,7 @@ impl Bucket {
                 client.put(path, buffers.into_iter().collect()).await?;
             }
             Request::Begin { marker } => {
-                // The client cannot list multipart uploads, so the marker keeps the id for whoever must abort this one.
+                // The client cannot list multipart uploads, so the marker keeps the id that a sweep needs to abort this upload.
                 let id = client.create_multipart(path).await?;
                 client
                     .put(&self.path_of(&marker)?, id.clone().into())

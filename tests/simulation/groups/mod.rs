@@ -1,7 +1,7 @@
 //! Groups whose members use the consumer protocol and the classic protocol side by side, on a cluster under faults.
 //!
 //! Owns: what happens to the nodes (`scenario`), the members (`consumer_member`, `classic_member`), and who consumes what (`owners`).
-//! Must never know: more of a group than its members are told. Runs on: one thread for each seed. After a crash: the seed is all it takes.
+//! Must never know: more of a group than its members receive in responses. Runs on: one thread for each seed. After a crash: the seed is all it takes.
 
 mod classic_member;
 mod consumer_member;

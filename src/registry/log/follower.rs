@@ -1,6 +1,7 @@
 //! The thread that applies the topic to this node's store. One round trip to the leader serves all requests that were waiting when it began.
 
 use std::io;
+use std::num::NonZero;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -10,10 +11,12 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 
+use super::backlog::Backlog;
 use super::topic::{self, Link, TOPIC, partition};
 use crate::error::{ApiError, Code};
 use crate::metrics::Metrics;
 use crate::rules::Store;
+use crate::state::record::Record;
 use corelog_base::model::{LeaderEpoch, Offset, TopicId};
 use corelog_client::fetch::Fetched;
 use corelog_client::offsets::OffsetAt;
@@ -43,6 +46,7 @@ impl Follower {
             link,
             store,
             metrics,
+            backlog: Backlog::new(thread::available_parallelism().unwrap_or(NonZero::<usize>::MIN)),
             checked: None,
             topic: None,
             last_epoch: None,
@@ -83,6 +87,8 @@ struct Replay {
     link: Link,
     store: Arc<Store>,
     metrics: Arc<Metrics>,
+    /// Empty between two fetches.
+    backlog: Backlog,
     /// The last image in which the topic's configs were right.
     checked: Option<ImageVersion>,
     /// The topic that the store was read from.
@@ -226,13 +232,22 @@ impl Replay {
                 _ => return Err(unavailable("its log was truncated")),
             };
             let mut state = self.store.write();
+            let on_unreadable = |offset: Offset, error: serde_json::Error| {
+                self.metrics.skipped_records.fetch_add(1, Relaxed);
+                tracing::warn!(%offset, %error, "skipped an unreadable record of {TOPIC}");
+            };
             let applied = fetched.records(|record, _| {
-                if let Err(error) = state.apply(record.key.unwrap_or_default(), record.value) {
-                    self.metrics.skipped_records.fetch_add(1, Relaxed);
-                    tracing::warn!(offset = %record.offset, %error, "skipped an unreadable record of {TOPIC}");
+                let copy = Record {
+                    key: record.key.unwrap_or_default().to_vec(),
+                    value: record.value.map(<[u8]>::to_vec),
+                };
+                self.backlog.push(record.offset, copy);
+                if self.backlog.is_full() {
+                    self.backlog.apply_to(&mut state, on_unreadable);
                 }
                 ControlFlow::Continue(())
             });
+            self.backlog.apply_to(&mut state, on_unreadable);
             state.position = applied.as_ref().ok().copied().filter(|_| continues);
             let next = applied.map_err(topic::error_of)?;
             if next == position {

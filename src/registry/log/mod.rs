@@ -1,5 +1,6 @@
 //! The topic `_schemas`: following it, and committing changes to it.
 
+mod backlog;
 pub(crate) mod commit;
 pub(crate) mod follower;
 #[cfg(test)]

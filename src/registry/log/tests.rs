@@ -12,6 +12,7 @@ use crate::error::{ApiError, Code};
 use crate::rules::registration::Submission;
 use crate::rules::{Plan, Store, deletion};
 use crate::state::State;
+use crate::state::change::Change;
 use crate::state::record::Record;
 use corelog_base::model::Offset;
 use corelog_io::random::test_seed;
@@ -39,6 +40,12 @@ struct World {
 
 fn new_store() -> Arc<Store> {
     Arc::new(Store::new(Worker::in_process(), usize::MAX / 2))
+}
+
+fn apply(state: &mut State, record: &Record) {
+    if let Some(change) = Change::parse(&record.key, record.value.as_deref()).unwrap() {
+        state.apply(&record.key, change).unwrap();
+    }
 }
 
 /// Everything that clients can see of the subjects, and the next ids.
@@ -121,9 +128,7 @@ impl World {
                 );
                 self.written.insert((subject.into(), version, id));
             }
-            self.truth
-                .apply(&record.key, record.value.as_deref())
-                .unwrap();
+            apply(&mut self.truth, record);
             self.topic.push(Some(record.clone()));
         }
         true
@@ -150,7 +155,7 @@ impl World {
             state.clear();
         }
         for record in self.topic[continued.unwrap_or(0)..].iter().flatten() {
-            state.apply(&record.key, record.value.as_deref()).unwrap();
+            apply(&mut state, record);
         }
         state.position = Some(Offset(self.topic.len() as i64));
     }

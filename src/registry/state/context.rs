@@ -29,8 +29,9 @@ pub(crate) struct Stored {
     text_bytes: u32,
     pub format: Format,
     pub guid: Guid,
-    subject: Arc<str>,
-    version: i32,
+    sketch: u32,
+    pub(super) subject: Arc<str>,
+    pub(super) version: i32,
     /// Hashes of the text as Corelog prints it, without and with normalization. 0 until it has been printed.
     pub print_hashes: [AtomicU32; 2],
 }
@@ -45,6 +46,7 @@ impl Stored {
             mut text,
         } = definition;
         let text_bytes = u32::try_from(text.len()).expect("a record has less than 2 GiB");
+        let sketch = sketch(format, &text);
         if !references.is_empty() || metadata.is_some() || rule_set.is_some() {
             let rest = serde_json::to_string(&(references, metadata, rule_set));
             text.push_str(&rest.expect("all keys of maps are strings"));
@@ -54,6 +56,7 @@ impl Stored {
             text_bytes,
             format,
             guid,
+            sketch,
             subject,
             version,
             print_hashes: Default::default(),
@@ -160,7 +163,7 @@ impl Context {
                 .insert((id, old.subject.clone(), old.version));
         }
         self.by_guid_prefix.insert((prefix_of(&new.guid), id));
-        self.by_sketch.insert((sketch(new.format, new.text()), id));
+        self.by_sketch.insert((new.sketch, id));
         self.schemas.insert(id, new);
         replaced
     }
@@ -195,8 +198,7 @@ impl Context {
     fn take(&mut self, id: SchemaId) -> Option<Stored> {
         let stored = self.schemas.remove(&id)?;
         self.by_guid_prefix.remove(&(prefix_of(&stored.guid), id));
-        self.by_sketch
-            .remove(&(sketch(stored.format, stored.text()), id));
+        self.by_sketch.remove(&(stored.sketch, id));
         Some(stored)
     }
 

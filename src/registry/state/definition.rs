@@ -86,53 +86,71 @@ fn essence(value: &Value) -> Option<Value> {
 /// A hash of the set of words in a schema. It ignores layout, order, comments and the keywords that printers add or drop, so texts that two
 /// registries printed for one schema almost always have the same sketch. Different schemas may share one too.
 pub(crate) fn sketch(format: Format, text: &str) -> u32 {
-    let is_letter = |byte: &u8| byte.is_ascii_alphanumeric() || *byte == b'_';
-    let (mut rest, mut is_in_string) = (text.as_bytes(), false);
+    let (bytes, mut at, mut is_in_string) = (text.as_bytes(), 0, false);
     let mut words = Vec::with_capacity(64);
-    while let Some(first) = rest.first() {
-        let has_comments = format == Format::Protobuf && !is_in_string;
-        let length = match rest {
-            _ if is_letter(first) => {
-                let word = &rest[..rest.iter().take_while(|byte| is_letter(byte)).count()];
-                if !is_optional_word(word) {
-                    words.push(FxBuildHasher.hash_one(word));
-                }
-                word.len()
+    while let Some(&first) = bytes.get(at) {
+        if IS_LETTER[usize::from(first)] {
+            let hash;
+            (hash, at) = word_at(bytes, at);
+            if !OPTIONAL_WORDS.contains(&hash) {
+                words.push(hash);
             }
-            [b'\\', b'u', ..] => 6,
-            [b'\\', ..] => 2,
-            [b'/', b'/', ..] if has_comments => length_before(rest, b"\n"),
-            [b'/', b'*', ..] if has_comments => length_before(rest, b"*/").max(1),
+            continue;
+        }
+        at += match first {
+            b'\\' if bytes.get(at + 1) == Some(&b'u') => 6,
+            b'\\' => 2,
+            b'/' if format == Format::Protobuf && !is_in_string => match &bytes[at..] {
+                rest @ [_, b'/', ..] => length_before(rest, b"\n"),
+                rest @ [_, b'*', ..] => length_before(rest, b"*/").max(1),
+                _ => 1,
+            },
             _ => {
-                is_in_string ^= *first == b'"';
+                is_in_string ^= first == b'"';
                 1
             }
         };
-        rest = rest.get(length..).unwrap_or_default();
     }
     words.sort_unstable();
     words.dedup();
     FxBuildHasher.hash_one(&words) as u32
 }
 
+/// A table, because a load looks at every byte of every schema.
+static IS_LETTER: [bool; 256] = {
+    let (mut table, mut byte) = ([false; 256], 0_u8);
+    while byte.is_ascii() {
+        table[byte as usize] = byte.is_ascii_alphanumeric() || byte == b'_';
+        byte += 1;
+    }
+    table
+};
+
+const OPTIONAL_WORDS: [u64; 9] = [
+    word_at(b"type", 0).0,
+    word_at(b"name", 0).0,
+    word_at(b"namespace", 0).0,
+    word_at(b"order", 0).0,
+    word_at(b"ascending", 0).0,
+    word_at(b"aliases", 0).0,
+    word_at(b"syntax", 0).0,
+    word_at(b"proto2", 0).0,
+    word_at(b"0", 0).0,
+];
+
+/// The hash of the word that starts at `at`, and the position after it.
+const fn word_at(bytes: &[u8], mut at: usize) -> (u64, usize) {
+    let mut hash = 0_u64;
+    while at < bytes.len() && IS_LETTER[bytes[at] as usize] {
+        hash = hash.wrapping_mul(131).wrapping_add(bytes[at] as u64);
+        at += 1;
+    }
+    (hash, at)
+}
+
 fn length_before(bytes: &[u8], end: &[u8]) -> usize {
     let found = bytes.windows(end.len()).position(|window| window == end);
     found.unwrap_or(bytes.len())
-}
-
-fn is_optional_word(word: &[u8]) -> bool {
-    matches!(
-        word,
-        b"type"
-            | b"name"
-            | b"namespace"
-            | b"order"
-            | b"ascending"
-            | b"aliases"
-            | b"syntax"
-            | b"proto2"
-            | b"0"
-    )
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! The registry's state. It changes only by applying the records of `_schemas` in order, and a compacted topic gives the same state.
 
+pub(crate) mod change;
 pub(crate) mod context;
 pub(crate) mod definition;
 pub(crate) mod record;
@@ -13,11 +14,11 @@ use std::sync::Arc;
 use serde_json::{Map, Value};
 
 use crate::error::ApiError;
+use change::{Change, Effect};
 use context::{Context, Stored};
-use corelog_base::checked_json;
 use corelog_base::model::Offset;
 use definition::SchemaId;
-use record::{DeleteSubjectValue, IdValue, Key, Record, SchemaValue};
+use record::{IdValue, Key, Record};
 use spellings::Spellings;
 
 /// What each item takes in memory beside its texts, including the slack of maps and of the allocator.
@@ -202,54 +203,56 @@ impl State {
         self.contexts.values_mut().for_each(Context::clear);
     }
 
-    /// An unreadable record changes nothing, except that its id is never given out.
+    /// `spelling`: the key of the change's record. An unreadable schema changes nothing, except that its id is never given out.
     pub(crate) fn apply(
         &mut self,
         spelling: &[u8],
-        value: Option<&[u8]>,
+        change: Change,
     ) -> Result<(), serde_json::Error> {
-        let Some(key) = Key::parse(spelling)? else {
-            return Ok(());
-        };
-        let Some(value) = value else {
-            let had_value = match &key {
-                Key::Schema { subject, version } => self.remove_version(subject, *version),
-                Key::Config { .. } | Key::Mode { .. } => self.unset(&key),
-                Key::HighestId { context } => {
-                    self.context_mut(context).note_saved(SchemaId(0));
-                    false
-                }
-                Key::DeleteSubject { .. } | Key::ClearSubject { .. } => false,
-            };
-            self.spellings.on_tombstone(&key, spelling, had_value);
-            return Ok(());
-        };
-        match &key {
-            Key::Schema { subject, version } => match serde_json::from_slice(value) {
-                Ok(value) => self.put_version(subject, *version, value),
-                Err(error) => {
-                    let IdValue { id } = serde_json::from_slice(value)?;
-                    self.context_mut(subject::context_of(subject)).reserve(id);
-                    return Err(error);
-                }
-            },
-            Key::Config { .. } | Key::Mode { .. } => self.set(&key, checked_json::object(value)?),
-            Key::DeleteSubject { subject } => {
-                let DeleteSubjectValue { version } = serde_json::from_slice(value)?;
-                let subject = Arc::<str>::from(subject.as_str());
+        let Change { key, effect } = change;
+        match effect {
+            Effect::Tombstone => {
+                let had_value = self.remove(&key);
+                self.spellings.on_tombstone(&key, spelling, had_value);
+                return Ok(());
+            }
+            Effect::Unreadable { context, id, error } => {
+                self.context_mut(&context).reserve(id);
+                return Err(error);
+            }
+            Effect::Version {
+                id,
+                is_deleted,
+                schema,
+            } => self.put_version(id, is_deleted, schema),
+            Effect::Setting(fields) => self.set(&key, fields),
+            Effect::SoftDelete {
+                subject,
+                last_version,
+            } => {
                 let covered = self
                     .versions
-                    .range_mut((subject.clone(), 0)..=(subject, version.max(0)));
+                    .range_mut((subject.clone(), 0)..=(subject, last_version));
                 covered.for_each(|(_, (_, is_deleted))| *is_deleted = true);
             }
-            Key::ClearSubject { scope } => self.forget_deleted(scope),
-            Key::HighestId { context } => {
-                let IdValue { id } = serde_json::from_slice(value)?;
-                self.context_mut(context).note_saved(id);
-            }
+            Effect::ForgetDeleted { scope } => self.forget_deleted(&scope),
+            Effect::HighestId { context, id } => self.context_mut(&context).note_saved(id),
         }
         self.spellings.on_value(&key, spelling);
         Ok(())
+    }
+
+    /// Returns whether the state had a value for the key.
+    fn remove(&mut self, key: &Key) -> bool {
+        match key {
+            Key::Schema { subject, version } => self.remove_version(subject, *version),
+            Key::Config { .. } | Key::Mode { .. } => self.unset(key),
+            Key::HighestId { context } => {
+                self.context_mut(context).note_saved(SchemaId(0));
+                false
+            }
+            Key::DeleteSubject { .. } | Key::ClearSubject { .. } => false,
+        }
     }
 
     fn context_mut(&mut self, name: &str) -> &mut Context {
@@ -259,27 +262,27 @@ impl State {
         self.contexts.get_mut(name).expect("it was inserted above")
     }
 
-    fn put_version(&mut self, subject: &str, number: i32, value: SchemaValue) {
-        self.remove_version(subject, number);
-        let own = Arc::<str>::from(subject);
+    fn put_version(&mut self, id: SchemaId, is_deleted: bool, mut new: Stored) {
+        let (subject, number) = (new.subject.clone(), new.version);
+        self.remove_version(&subject, number);
         let sibling = self
             .versions
-            .range((own.clone(), 0)..=(own.clone(), i32::MAX))
+            .range((subject.clone(), 0)..=(subject.clone(), i32::MAX))
             .next();
-        let shared = sibling.map_or(own, |((shared, _), _)| shared.clone());
-        let (id, context_name) = (value.id, subject::context_of(subject));
+        if let Some(((shared, _), _)) = sibling {
+            new.subject = shared.clone();
+        }
         self.versions
-            .insert((shared.clone(), number), (id, value.deleted == Some(true)));
+            .insert((new.subject.clone(), number), (id, is_deleted));
         self.size_bytes += VERSION_BYTES + subject.len();
 
-        let (definition, guid) = value.into_definition();
-        let new = Stored::new(definition, guid, shared.clone(), number);
+        let context_name = subject::context_of(&subject);
         let context = self.context_mut(context_name);
         if context
             .get(id)
             .is_some_and(|old| old.has_same_definition(&new))
         {
-            return context.add_use(id, shared, number);
+            return context.add_use(id, new.subject, number);
         }
         let (size_bytes, referred) = footprint(context_name, id, &new);
         // Another registry may have given one id to two schemas. As in Confluent's, the later record wins.

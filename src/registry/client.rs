@@ -114,7 +114,12 @@ impl Client {
             None => request.body(()).map(|request| self.agent.run(request)),
         };
         let mut response =
-            (sent.map_err(|error| self.unusable(error))?).map_err(|error| self.unusable(error))?;
+            (sent.map_err(|error| self.unusable(error))?).map_err(|error| match error {
+                ureq::Error::Protocol(_) if self.url.starts_with("http://") => self.unusable(
+                    format!("{error}; if the registry uses TLS, its URL must start with https://"),
+                ),
+                _ => self.unusable(error),
+            })?;
         let bytes = response
             .body_mut()
             .with_config()

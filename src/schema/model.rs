@@ -85,7 +85,7 @@ impl Schema {
     }
 
     /// Follows the references of `source` with `look_up`, within the [`limits`]. It parses nothing, so it is safe in the broker.
-    /// The first reference with a given name wins, which also ends cycles.
+    /// Of the references with one name, the schema's own wins, and otherwise the first. That also ends cycles.
     pub fn resolve<E: From<SchemaError>>(
         format: Format,
         source: Source,
@@ -93,7 +93,15 @@ impl Schema {
     ) -> Result<Self, E> {
         let mut schema = Self::new(format, source.text);
         schema.check_size()?;
-        schema.import(&source.references, 1, &mut Vec::new(), &mut look_up)?;
+        let own = &source.references;
+        let mut look_up_own_first = |reference: &Reference| {
+            look_up(
+                own.iter()
+                    .find(|own| own.name == reference.name)
+                    .unwrap_or(reference),
+            )
+        };
+        schema.import(own, 1, &mut Vec::new(), &mut look_up_own_first)?;
         Ok(schema)
     }
 

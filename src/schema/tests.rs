@@ -187,6 +187,37 @@ fn references_are_followed_once_each_and_to_a_limited_depth() {
 }
 
 #[test]
+fn a_direct_reference_wins_over_an_indirect_one_with_its_name() {
+    let reference = |name: &str, version| Reference {
+        name: name.to_owned(),
+        subject: name.to_owned(),
+        version,
+    };
+    let look_up = |wanted: &Reference| {
+        Ok::<_, SchemaError>(Source {
+            text: format!("{}{}", wanted.subject, wanted.version),
+            references: Vec::from_iter((wanted.subject == "L").then(|| reference("M", 1))),
+        })
+    };
+    for references in [
+        vec![reference("L", 1), reference("M", 3)],
+        vec![reference("M", 3), reference("L", 1)],
+    ] {
+        let source = Source {
+            text: String::new(),
+            references,
+        };
+        let imports = Schema::resolve(Format::Avro, source, look_up)
+            .unwrap()
+            .imports;
+        assert_eq!(
+            Vec::from_iter(imports.iter().map(|import| import.text.as_str())),
+            ["M3", "L1"]
+        );
+    }
+}
+
+#[test]
 fn the_direction_decides_which_schema_reads() {
     let (old, new) = (
         Schema::new(Format::Avro, r#""int""#),

@@ -99,6 +99,14 @@ class TestRegistryTools:
         assert submit("register", breaking)["version"] == 2
         assert corelog(cluster, "schema", "compatibility", "a/b", "--reset").stdout == "BACKWARD\n"
 
+    def test_check_accepts_an_earlier_version_as_register_does(self, cluster):
+        def submit(action, text, *flags, code=0):
+            corelog(cluster, "schema", action, "widened", "-", "--type", "avro", *flags, stdin=text, code=code)
+
+        for action, text in [("register", '"int"'), ("register", '"long"'), ("check", '"int"'), ("register", '"int"')]:
+            submit(action, text)
+        submit("check", '"int"', "--version", 2, code=3)
+
     def test_schemas_are_listed_shown_and_deleted(self, cluster):
         def schema(*arguments, **options):
             return corelog(cluster, "schema", *arguments, **options).stdout
@@ -228,6 +236,7 @@ def test_the_tools_log_in_and_the_console_hides_the_schemas_of_others(binary, fo
             corelog(cluster, "produce", "orders", "--create", "-p", 0, "--value-schema", f"{subject}@1", *admin, stdin="{}\n")
 
         corelog(cluster, "schema", "list", "--tls-ca", authority, code=1)
+        assert "https://" in corelog(cluster, "schema", "list", url=Registry(cluster).url.replace("https:", "http:"), code=1).stderr
         assert corelog(cluster, "schema", "list", *alice).stdout == "orders-value\n"
         corelog(cluster, "schema", "check", "hidden", "-", *alice, stdin=avro(), code=1)
         assert corelog(cluster, "consume", "orders", "-e", "--decode", *alice, code=1).stdout == '{"Open":0}\n'

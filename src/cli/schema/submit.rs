@@ -99,14 +99,7 @@ pub(super) fn register(arguments: &SubmitArguments) -> Result<Outcome, CliError>
         Err(error) => return arguments.refused(error),
     };
     if registered.version.is_none() {
-        let found = registry.call(
-            Method::Post,
-            &format!("/subjects/{subject}?normalize={normalize}"),
-            Some(&request),
-        );
-        registered.version = found
-            .ok()
-            .and_then(|found| parsed::<Version>(found).ok()?.version);
+        registered.version = arguments.look_up(&mut registry, &request);
     }
     arguments.report(Verdict::Registered, Vec::new(), Some(registered))
 }
@@ -128,6 +121,13 @@ pub(super) fn check(
         Ok(response) => parsed(response)?,
         Err(error) => return arguments.refused(error),
     };
+    // Registering a schema that the subject has already succeeds without a check.
+    if !answer.is_compatible
+        && version.is_none()
+        && arguments.look_up(&mut registry, &request).is_some()
+    {
+        return arguments.report(Verdict::Compatible, Vec::new(), None);
+    }
     let verdict = if answer.is_compatible {
         Verdict::Compatible
     } else {
@@ -137,6 +137,17 @@ pub(super) fn check(
 }
 
 impl SubmitArguments {
+    /// The number of the subject's version that has this schema.
+    fn look_up(&self, registry: &mut Registry, request: &Value) -> Option<i32> {
+        let path = format!(
+            "/subjects/{}?normalize={}",
+            path_segment(&self.subject),
+            self.normalize
+        );
+        let found = registry.call(Method::Post, &path, Some(request)).ok()?;
+        parsed::<Version>(found).ok()?.version
+    }
+
     fn request(&self) -> Result<(Registry, Value), CliError> {
         let text = read(&self.file).map_err(|error| {
             CliError::Input(format!("cannot read {}: {error}", self.file.display()))

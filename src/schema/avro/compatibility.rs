@@ -182,9 +182,10 @@ impl<'a> Resolution<'a> {
             .iter()
             .map(|field| (&field.name, &field.schema))
             .collect();
-        for (field, default) in reader.fields.iter().zip(&definition.defaults) {
+        let fields = reader.fields.iter().zip(&definition.field_aliases);
+        for ((field, aliases), default) in fields.zip(&definition.defaults) {
             let segment = format!(".{}", field.name);
-            let mut names = [&field.name].into_iter().chain(&field.aliases);
+            let mut names = [&field.name].into_iter().chain(aliases);
             match names.find_map(|name| written.get(name).copied()) {
                 Some(written) => self.types(&field.schema, written, &segment, true)?,
                 None if default.is_some() => {}

@@ -69,7 +69,14 @@ impl<'a> Decoding<'a> {
             }
             Type::Union(union) => {
                 let branch = self.choice(union.variants(), "union branch")?;
-                if matches!(branch, Type::Null) || !schema.is_ambiguous(union.variants()) {
+                let could_be_string = self.is_at_non_finite(branch)
+                    && union
+                        .variants()
+                        .iter()
+                        .any(|other| schema.is_string_in_json(other));
+                if matches!(branch, Type::Null)
+                    || !(could_be_string || schema.is_ambiguous(union.variants()))
+                {
                     return self.value(branch, depth + 1);
                 }
                 self.json.extend(["{\"", type_name(branch), "\":"]);
@@ -79,6 +86,21 @@ impl<'a> Decoding<'a> {
             scalar => self.scalar(scalar)?,
         }
         Ok(())
+    }
+
+    /// Whether the next value is NaN or infinite, which is a string in JSON.
+    fn is_at_non_finite(&self, of: &Type) -> bool {
+        match of {
+            Type::Float => self
+                .rest
+                .first_chunk()
+                .is_some_and(|bytes| !f32::from_le_bytes(*bytes).is_finite()),
+            Type::Double => self
+                .rest
+                .first_chunk()
+                .is_some_and(|bytes| !f64::from_le_bytes(*bytes).is_finite()),
+            _ => false,
+        }
     }
 
     fn scalar(&mut self, body: &Type) -> Result<(), SchemaError> {

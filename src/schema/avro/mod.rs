@@ -35,6 +35,8 @@ struct Definition {
     body: Type,
     /// Full names.
     aliases: Vec<String>,
+    /// For each field of a record. The library would refuse an alias that is also the name of a later field.
+    field_aliases: Vec<Vec<String>>,
     /// One for each field of a record.
     defaults: Vec<Option<Json>>,
     is_imported: bool,
@@ -75,6 +77,7 @@ impl AvroSchema {
                 name: name.clone(),
                 body,
                 aliases: outline.aliases,
+                field_aliases: outline.field_aliases,
                 defaults: outline.defaults,
                 is_imported: outline.is_imported,
             };
@@ -99,16 +102,20 @@ impl AvroSchema {
         self.definition(of).map_or(of, |named| &named.body)
     }
 
+    fn is_string_in_json(&self, of: &Type) -> bool {
+        matches!(
+            self.body(of),
+            Type::String | Type::Bytes | Type::Enum(_) | Type::Fixed(_) | Type::Decimal(_)
+        )
+    }
+
     /// Whether the JSON of a value alone could belong to two of these union branches. Numbers do not count.
     fn is_ambiguous(&self, branches: &[Type]) -> bool {
         let (mut string_count, mut object_count) = (0, 0);
         for branch in branches {
             match self.body(branch) {
                 Type::Record(_) | Type::Map(_) => object_count += 1,
-                Type::String | Type::Bytes | Type::Enum(_) | Type::Fixed(_) | Type::Decimal(_) => {
-                    string_count += 1
-                }
-                _ => {}
+                _ => string_count += usize::from(self.is_string_in_json(branch)),
             }
             if string_count > 1 || object_count > 1 {
                 return true;

@@ -25,6 +25,7 @@ pub(super) struct Reprinted {
 pub(super) struct Outline {
     pub(super) body: Value,
     pub(super) aliases: Vec<String>,
+    pub(super) field_aliases: Vec<Vec<String>>,
     pub(super) defaults: Vec<Option<Json>>,
     pub(super) is_imported: bool,
 }
@@ -268,7 +269,8 @@ impl Reprinter {
                 }
             }
             let aliases = aliases(&mut rest, &owner)?;
-            all_outlines.push(json!({"name": name, "type": of.outline, "aliases": aliases}));
+            all_outlines.push(json!({"name": name, "type": of.outline}));
+            outline.field_aliases.push(aliases.clone());
             outline.defaults.push(default);
             self.store_aliases(aliases, &mut stored);
             stored.extend(rest);

@@ -29,6 +29,43 @@ fn equal_schemas_get_the_same_text() {
 }
 
 #[test]
+fn an_alias_may_be_the_name_of_another_field() {
+    let (a, b) = (
+        "{'name':'a','type':'int','aliases':['b']}",
+        "{'name':'b','type':'int'}",
+    );
+    for fields in [format!("{a},{b}"), format!("{b},{a}")] {
+        assert_eq!(stored(&avro(&fields), false), avro(&fields).text);
+    }
+}
+
+#[test]
+fn an_infinite_number_and_the_string_for_it_stay_apart_in_a_union() {
+    for (union, number) in [
+        ("['string','double']", "double"),
+        ("['float','string']", "float"),
+    ] {
+        let schema = avro(union);
+        let (encoder, decoder) = (
+            Encoder::new(&schema, None).unwrap(),
+            Decoder::new(&schema).unwrap(),
+        );
+        for json in [
+            r#""Infinity""#,
+            &format!(r#"{{"{number}":"Infinity"}}"#),
+            "1.5",
+        ] {
+            assert_eq!(
+                decoder
+                    .decode(&encoder.encode(json.as_bytes()).unwrap())
+                    .unwrap(),
+                json
+            );
+        }
+    }
+}
+
+#[test]
 fn comments_are_dropped_except_inside_strings() {
     let plain = avro(r"{'type':'int','a':'\' // é\\','b':'/* c */'}");
     let commented = format!("/*/ \" é\n*/ // [\n{} // end", plain.text);

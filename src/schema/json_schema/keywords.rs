@@ -281,15 +281,11 @@ impl Comparison<'_> {
         }
         if let Some(divisor) = reader.value["multipleOf"].as_f64() {
             let implied = (!types.contains(Types::NUMBER)).then_some(1.0);
-            // The tolerance allows for decimal fractions, such as 0.3 / 0.1.
-            let is_multiple = |step: f64| {
-                ((step / divisor).round() * divisor - step).abs() <= step * 4.0 * f64::EPSILON
-            };
             if !writer.value["multipleOf"]
                 .as_f64()
                 .into_iter()
                 .chain(implied)
-                .any(is_multiple)
+                .any(|step| is_multiple(step, divisor))
             {
                 self.report_keyword(
                     "multipleOf",
@@ -379,4 +375,9 @@ impl Bound {
             (one, other) => one.or(other),
         }
     }
+}
+
+/// The tolerance allows for decimal fractions, such as 0.3 / 0.1.
+pub(super) fn is_multiple(number: f64, divisor: f64) -> bool {
+    ((number / divisor).round() * divisor - number).abs() <= number.abs() * 4.0 * f64::EPSILON
 }

@@ -52,6 +52,7 @@ impl Comparison<'_> {
             );
             self.member(&format!("/items/{index}"), &ITEM, &read, &written)?;
         }
+        self.unevaluated_items(reader, writer)?;
         let segment = if reader_tuple.is_empty() {
             "/items"
         } else {
@@ -98,6 +99,7 @@ impl Comparison<'_> {
                 &written,
             )?;
         }
+        self.unevaluated_properties(reader, writer)?;
         let (read, written) = (
             reader.schema(&UNDECLARED_PROPERTIES),
             writer.schema(&UNDECLARED_PROPERTIES),
@@ -113,6 +115,64 @@ impl Comparison<'_> {
             &[reader.schema(&["propertyNames"])],
             &[writer.schema(&["propertyNames"])],
         )
+    }
+
+    /// A property that only a subschema of the writer declares must meet the reader's `unevaluatedProperties`.
+    fn unevaluated_properties(&mut self, reader: Node<'_>, writer: Node<'_>) -> Checked {
+        if reader.get("unevaluatedProperties").is_none() {
+            return Ok(());
+        }
+        let (readers, writers) = (
+            reader.in_place(self.findings)?,
+            writer.in_place(self.findings)?,
+        );
+        for keyword in ["properties", "patternProperties"] {
+            let declared = readers.iter().flat_map(|node| node.entries(keyword));
+            let declared: BTreeSet<&str> = declared.map(|(name, _)| name).collect();
+            let written = writers[1..].iter().flat_map(|node| node.entries(keyword));
+            for (name, schema) in written.filter(|(name, _)| !declared.contains(name)) {
+                let read = match keyword {
+                    "properties" => self.applying(reader, name),
+                    _ => Applying::to_pattern(reader, name),
+                };
+                self.member(
+                    &format!("/{keyword}/{name}"),
+                    &PROPERTY,
+                    &read,
+                    &Applying::declared(schema),
+                )?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The same for tuple items and `unevaluatedItems`.
+    fn unevaluated_items(&mut self, reader: Node<'_>, writer: Node<'_>) -> Checked {
+        if reader.get("unevaluatedItems").is_none() {
+            return Ok(());
+        }
+        let (readers, writers) = (
+            reader.in_place(self.findings)?,
+            writer.in_place(self.findings)?,
+        );
+        let declared_count = readers.iter().map(|node| tuple(*node).0.len()).max();
+        let read = Applying::at(&[], 0, tuple(reader).1);
+        for node in &writers[1..] {
+            for (index, schema) in tuple(*node)
+                .0
+                .into_iter()
+                .enumerate()
+                .skip(declared_count.unwrap_or(0))
+            {
+                self.member(
+                    &format!("/items/{index}"),
+                    &ITEM,
+                    &read,
+                    &Applying::declared(schema),
+                )?;
+            }
+        }
+        Ok(())
     }
 
     fn applying<'a>(&mut self, object: Node<'a>, name: &str) -> Applying<'a> {
@@ -262,6 +322,13 @@ impl Comparison<'_> {
 }
 
 impl<'a> Applying<'a> {
+    fn declared(schema: Node<'a>) -> Self {
+        Self {
+            schemas: vec![schema],
+            is_declared: true,
+        }
+    }
+
     fn at(tuple: &[Node<'a>], index: usize, rest: Node<'a>) -> Self {
         Self {
             schemas: vec![tuple.get(index).copied().unwrap_or(rest)],

@@ -85,6 +85,33 @@ impl<'a> Node<'a> {
         Some(self.with(self.documents.target(self.value["$ref"].as_str()?)?))
     }
 
+    /// This schema and the subschemas that apply to the same value. `unevaluatedProperties` and `unevaluatedItems` see what they declare.
+    pub(super) fn in_place(self, findings: &mut Findings) -> Result<Vec<Self>, SchemaError> {
+        let (mut found, mut seen, mut stack) = (Vec::new(), HashSet::new(), vec![self]);
+        while let Some(node) = stack.pop() {
+            if !seen.insert(node.address()) {
+                continue;
+            }
+            findings.step()?;
+            found.push(node);
+            let get = |keyword| node.get(keyword);
+            stack.extend(node.target());
+            stack.extend(["if", "then", "else"].into_iter().filter_map(get));
+            stack.extend(
+                ["allOf", "anyOf", "oneOf"]
+                    .into_iter()
+                    .filter_map(get)
+                    .flat_map(Self::items),
+            );
+            stack.extend(
+                node.entries("dependentSchemas")
+                    .into_iter()
+                    .map(|(_, schema)| schema),
+            );
+        }
+        Ok(found)
+    }
+
     /// The values of `const` or `enum`.
     pub(super) fn allowed_values(self) -> Option<&'a [Value]> {
         let single = self.value.get("const").map(std::slice::from_ref);

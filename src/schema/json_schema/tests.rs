@@ -170,6 +170,60 @@ fn a_record_is_validated_only_when_it_is_written() {
 }
 
 #[test]
+fn a_decimal_multiple_is_accepted_despite_binary_rounding() {
+    let cents = "{'type':'number','multipleOf':0.01,'maximum':100}";
+    for price in [
+        cents.to_owned(),
+        format!("{{'oneOf':[{{'type':'null'}},{cents}]}}"),
+    ] {
+        let schema = schema(&format!(
+            "'properties':{{'a':{price},'b':{{'type':'null'}}}}"
+        ));
+        for (json, expected) in [
+            (r#"{"a":19.99}"#, true),
+            (r#"{"a":-0.07}"#, true),
+            (r#"{"a":19.995}"#, false),
+            (r#"{"a":119.99}"#, false),
+            (r#"{"a":19.99,"b":1}"#, false),
+        ] {
+            assert_eq!(accepts(&schema, json), expected, "{json} with {price}");
+        }
+    }
+}
+
+#[test]
+fn a_member_that_leaves_a_subschema_becomes_unevaluated() {
+    let closed = |keywords: &str| {
+        schema(&format!(
+            "'$schema':'https://json-schema.org/draft/2020-12/schema','unevaluatedProperties':false,'unevaluatedItems':false,{keywords}"
+        ))
+    };
+    let both = "'allOf':[{'properties':{'a':{},'b':{}}}]";
+    let removed = "PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL at #/properties/b:";
+    assert_rules(
+        closed,
+        &[
+            (both, "'allOf':[{'properties':{'a':{}}}]", removed),
+            (
+                both,
+                "'allOf':[{'properties':{'a':{}}},{'properties':{'b':{}}}]",
+                "",
+            ),
+            (
+                "'$ref':'#/$defs/x','$defs':{'x':{'properties':{'b':{}}}}",
+                "'title':''",
+                removed,
+            ),
+            (
+                "'allOf':[{'prefixItems':[{},{}]}]",
+                "'allOf':[{'prefixItems':[{}]}]",
+                "ITEM_REMOVED_FROM_CLOSED_CONTENT_MODEL at #/items/1:",
+            ),
+        ],
+    );
+}
+
+#[test]
 fn scalars_may_only_loosen() {
     assert_rules(
         schema,

@@ -3,10 +3,11 @@
 use std::error::Error;
 use std::sync::OnceLock;
 
-use boon::{Compiler, Draft, SchemaIndex, Schemas, UrlLoader, ValidationError};
+use boon::{Compiler, Draft, ErrorKind, SchemaIndex, Schemas, UrlLoader, ValidationError};
 use serde_json::{Map, Value, json};
 
 use super::documents::{Documents, Place, draft_of};
+use super::keywords::is_multiple;
 use crate::error::SchemaError;
 
 const METASCHEMAS: [(Draft, &str); 5] = [
@@ -81,15 +82,39 @@ impl Validator {
     }
 
     fn violations(&self, value: &Value) -> Result<(), String> {
-        self.schemas.validate(value, self.root).map_err(|error| {
-            let mut shown = Vec::new();
-            collect_leaves(&error, &mut shown);
-            shown.join("; ")
-        })
+        match self.schemas.validate(value, self.root) {
+            Err(error) if !is_from_rounding(&error) => {
+                let mut shown = Vec::new();
+                collect_leaves(&error, &mut shown);
+                Err(shown.join("; "))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+/// `boon` divides binary fractions, so it finds that 19.99 is no multiple of 0.01.
+fn is_from_rounding(error: &ValidationError<'_, '_>) -> bool {
+    let mut causes = error.causes.iter();
+    match &error.kind {
+        ErrorKind::MultipleOf { got, want } => {
+            (got.as_f64().zip(want.as_f64())).is_some_and(|(number, divisor)| {
+                divisor.fract() != 0.0 && is_multiple(number, divisor)
+            })
+        }
+        ErrorKind::AnyOf | ErrorKind::OneOf(None) => causes.any(is_from_rounding),
+        ErrorKind::Group
+        | ErrorKind::Schema { .. }
+        | ErrorKind::Reference { .. }
+        | ErrorKind::AllOf => causes.len() > 0 && causes.all(is_from_rounding),
+        _ => false,
     }
 }
 
 fn collect_leaves(error: &ValidationError<'_, '_>, shown: &mut Vec<String>) {
+    if is_from_rounding(error) {
+        return;
+    }
     if error.causes.is_empty() && shown.len() < VIOLATIONS_SHOWN_MAX {
         shown.push(format!("at #{}: {}", error.instance_location, error.kind));
     }

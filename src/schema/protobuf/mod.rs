@@ -29,6 +29,22 @@ const FILE_NAME: &str = "default";
 /// Up to this size, an invalid schema is compiled again to find the line of the error. With line numbers, linking takes quadratic time.
 const LOCATED_BYTES_MAX: usize = 50_000;
 
+const NO_EDITIONS: &str = "; editions are not supported, so use proto2 or proto3";
+const SIMILAR_NAMES: &str =
+    "; the names of a message's fields must differ in more than case and underscores";
+
+/// A part of the parser's message, and what the user needs to know beside it.
+const HINTS: [(&str, &str); 5] = [
+    ("found 'edition'", NO_EDITIONS),
+    ("unknown syntax 'editions'", NO_EDITIONS),
+    ("camel-case name of field", SIMILAR_NAMES),
+    ("a field with JSON name ''", SIMILAR_NAMES),
+    (
+        "maximum recursion limit",
+        "; messages may be nested 31 deep",
+    ),
+];
+
 /// The schema, its imports and the built-in files. It never reads the file system.
 struct Sources {
     texts: HashMap<String, String>,
@@ -56,10 +72,9 @@ pub(crate) fn parse(schema: &Schema) -> Result<FileDescriptor, SchemaError> {
         };
         let hint = if error.is_file_not_found() {
             "; an import needs a reference with the same name"
-        } else if reason.ends_with("found 'edition'") {
-            "; editions are not supported, so use proto2 or proto3"
         } else {
-            ""
+            let found = HINTS.iter().find(|(symptom, _)| reason.contains(symptom));
+            found.map_or("", |(_, hint)| hint)
         };
         SchemaError::invalid(reason + hint)
     })
@@ -127,16 +142,10 @@ impl FileResolver for Sources {
             return Err(protox::Error::file_not_found(name));
         };
         // Text has spaces or semicolons, so it is never valid base64.
-        if let Ok(mut descriptor) = BASE64_STANDARD.decode(text.trim())
+        if let Ok(descriptor) = BASE64_STANDARD.decode(text.trim())
             && !descriptor.is_empty()
         {
-            // The last value of a field wins, so this renames the file.
-            prost::encoding::string::encode(1, &name.to_owned(), &mut descriptor);
-            return File::decode_file_descriptor_proto(descriptor.as_slice()).map_err(|error| {
-                protox::Error::new(std::io::Error::other(format!(
-                    "neither Protobuf text nor a descriptor: {error}"
-                )))
-            });
+            return decode_file(name, descriptor);
         }
         let file = File::from_source(name, text.trim_start_matches('\u{feff}'))?;
         let lacks_meta = builtin::lacks_meta_import(&text, file.file_descriptor_proto());
@@ -149,6 +158,25 @@ impl FileResolver for Sources {
             .dependency
             .extend(lacks_meta.then(|| builtin::META.to_owned()));
         Ok(descriptor.into())
+    }
+}
+
+fn decode_file(name: &str, mut descriptor: Vec<u8>) -> Result<File, protox::Error> {
+    const NAME_FIELD: u32 = 1;
+    const SYNTAX_FIELD: u32 = 12;
+    let refuse = |reason: String| protox::Error::new(std::io::Error::other(reason));
+    // The last value of a field wins, so this renames the file.
+    prost::encoding::string::encode(NAME_FIELD, &name.to_owned(), &mut descriptor);
+    let file = File::decode_file_descriptor_proto(descriptor.as_slice())
+        .map_err(|error| refuse(format!("neither Protobuf text nor a descriptor: {error}")))?;
+    match file.file_descriptor_proto().syntax.as_deref() {
+        None | Some("proto2" | "proto3") => Ok(file),
+        Some("") => {
+            prost::encoding::string::encode(SYNTAX_FIELD, &"proto2".to_owned(), &mut descriptor);
+            decode_file(name, descriptor)
+        }
+        // The linker would panic.
+        Some(other) => Err(refuse(format!("unknown syntax '{other}'"))),
     }
 }
 

@@ -1,3 +1,5 @@
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
 use prost::Message;
 use prost_reflect::{DynamicMessage, Kind, MessageDescriptor};
 use serde_json::json;
@@ -168,6 +170,26 @@ fn built_in_imports_need_no_reference() {
 }
 
 #[test]
+fn a_descriptor_has_a_supported_syntax_or_none() {
+    let with_syntax = |syntax: &str| {
+        let descriptor = prost_types::FileDescriptorProto {
+            syntax: Some(syntax.to_owned()),
+            ..Default::default()
+        };
+        Schema::new(
+            Format::Protobuf,
+            BASE64_STANDARD.encode(descriptor.encode_to_vec()),
+        )
+    };
+    assert_invalid(&with_syntax("editions"), "editions are not supported");
+    assert_invalid(&with_syntax("proto4"), "unknown syntax 'proto4'");
+    assert_eq!(
+        stored(&with_syntax(""), false),
+        stored(&with_syntax("proto2"), false)
+    );
+}
+
+#[test]
 fn invalid_schemas_are_refused_with_the_reason() {
     for (text, reason) in [
         ("\nint32 a = ;", "line 2:"),
@@ -177,6 +199,15 @@ fn invalid_schemas_are_refused_with_the_reason() {
             "editions are not supported",
         ),
         ("int32 a = 1; int32 b = 1;", "already used"),
+        ("int32 id = 1; int32 _id = 2;", "case and underscores"),
+        (
+            "2optional int32 a_b = 1; optional int32 aB = 2;",
+            "case and underscores",
+        ),
+        (
+            &("message M {".repeat(40) + &"}".repeat(40)),
+            "nested 31 deep",
+        ),
         ("import 'other.proto'; message M {}", "needs a reference"),
         ("import 'default'; message M {}", "cycle"),
     ] {

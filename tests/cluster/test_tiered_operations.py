@@ -7,11 +7,12 @@ import pytest
 from harness.local_cluster import until
 from harness.replicated import Replicated
 from harness.schema_wire import SchemaWire
-from harness.tiered_topic import CONFIGS, VALUE_BYTES, TieredTopic, directory_configs
+from harness.tiered_topic import CONFIGS, VALUE_BYTES, TieredTopic, directory_configs, value_of
 
 pytestmark = pytest.mark.long
 
-EARLIEST, DEBUGGING_REPLICA = -2, -2
+EARLIEST, MAX_TIMESTAMP, DEBUGGING_REPLICA = -2, -3, -2
+NOT_LEADER_OR_FOLLOWER = 6
 KEEP_ALL = "--set local.retention.bytes=-2"
 RACK_AWARE = ["replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector", "auto.leader.rebalance.enable=false"]
 
@@ -24,10 +25,14 @@ def segments_of(topic, node=1):
     return sorted(topic.cluster.path(node, f"data/{topic.name}-0").glob("*.log"))
 
 
-def log_start_on(topic, node):
-    topics = [{"Name": topic.name, "Partitions": [{"PartitionIndex": 0, "CurrentLeaderEpoch": -1, "Timestamp": EARLIEST}]}]
+def list_offset(topic, node, timestamp, replica=-1):
+    topics = [{"Name": topic.name, "Partitions": [{"PartitionIndex": 0, "CurrentLeaderEpoch": -1, "Timestamp": timestamp}]}]
     with SchemaWire(topic.cluster.clients[node]) as wire:
-        return wire.ask("ListOffsets", {"ReplicaId": DEBUGGING_REPLICA, "Topics": topics})["Topics"][0]["Partitions"][0]["Offset"]
+        return wire.ask("ListOffsets", {"ReplicaId": replica, "Topics": topics})["Topics"][0]["Partitions"][0]
+
+
+def log_start_on(topic, node):
+    return list_offset(topic, node, EARLIEST, DEBUGGING_REPLICA)["Offset"]
 
 
 def with_reset_follower(start_cluster, folder, *configs):
@@ -79,16 +84,18 @@ def test_with_the_copy_disabled_a_replica_that_resets_keeps_and_serves_the_whole
     topic.expect_all()
 
 
+def overwrite(segment, position=350_000):
+    with segment.open("r+b") as file:
+        file.seek(position)
+        file.write(b"damage")
+
+
+def drop_last_batches(segment):
+    with segment.open("r+b") as file:
+        file.truncate(12 + int.from_bytes(file.read(12)[8:]))
+
+
 def test_an_only_replica_serves_its_damaged_segments_from_the_store(start_cluster, folder):
-    def overwrite(segment):
-        with segment.open("r+b") as file:
-            file.seek(350_000)
-            file.write(b"damage")
-
-    def drop_last_batches(segment):
-        with segment.open("r+b") as file:
-            file.truncate(12 + int.from_bytes(file.read(12)[8:]))
-
     cluster = start_cluster(1, directory_configs(folder / "store"))
     damages = {"overwritten": overwrite, "shortened": drop_last_batches, "removed": lambda segment: segment.unlink()}
     topics = [TieredTopic(cluster, name, KEEP_ALL) for name in damages]
@@ -104,6 +111,73 @@ def test_an_only_replica_serves_its_damaged_segments_from_the_store(start_cluste
         damages[topic.name](segments_of(topic)[1])
         topic.expect_all()
         assert topic.describe()["local_start_offset"] == 0, topic.name
+
+
+def test_a_lookup_by_time_finds_the_records_of_a_damaged_segment_in_the_store(start_cluster, folder):
+    def offset_at(topic, timestamp):
+        answers = (list_offset(topic, 1, timestamp) for _ in range(3))
+        answer = next(answer for answer in answers if answer["ErrorCode"] != NOT_LEADER_OR_FOLLOWER)
+        assert answer["ErrorCode"] == 0, topic.name
+        return answer["Offset"]
+
+    cluster, now_ms = start_cluster(1, directory_configs(folder / "store")), int(time.time() * 1000)
+    overwritten, removed, absent, newest = topics = [TieredTopic(cluster, name, KEEP_ALL) for name in ("over", "removed", "absent", "new")]
+    for topic in topics:
+        producer = topic.producer()
+        for offset in range(35):
+            topic.write(1, producer=producer, timestamp=now_ms + (100 if (topic, offset) == (newest, 13) else offset))
+        await_uploaded(topic, 30)
+    cluster.script("stop", 1)
+    segments_of(absent)[1].unlink()
+    cluster.script("restart", 1)
+    for topic in topics:
+        until("the log is open", lambda topic=topic: log_start_on(topic, 1) == 0)
+    overwrite(segments_of(overwritten)[1])
+    overwrite(segments_of(newest)[1])
+    segments_of(removed)[1].unlink()
+    assert offset_at(newest, MAX_TIMESTAMP) == 13
+    for topic in (overwritten, removed, absent):
+        assert [offset_at(topic, now_ms + offset) for offset in (13, 5, 20, 34)] == [13, 5, 20, 34], topic.name
+        assert offset_at(topic, MAX_TIMESTAMP) == 34
+
+
+def test_a_consumer_gets_past_damage_that_follows_empty_batches(start_cluster, folder):
+    cluster = start_cluster(1, [*directory_configs(folder / "store"), "log.cleaner.backoff.ms=200"])
+    topic = TieredTopic(cluster, "orders", None)
+    topic.corelog.create_topic("orders", "--set segment.bytes=1048576 --set cleanup.policy=compact --set min.cleanable.dirty.ratio=0.01")
+    topic.keys[0], producer = {offset: f"key-{offset}" for offset in range(45)} | {25: "key-8", 26: "key-9"}, topic.producer()
+    for key in topic.keys[0].values():
+        producer.produce("orders", value_of(key), key, 0)
+        producer.flush()
+    topic.forget([8, 9])
+    until("the end of the first segment is compacted", lambda: topic.read([0]) == topic.keys)
+    for config in ("cleanup.policy=delete", "remote.storage.enable=true"):
+        topic.corelog.run(f"config alter --topic orders --set {config}")
+    await_uploaded(topic, 37)
+    cluster.script("stop", 1)
+    cluster.script("restart", 1)
+    until("the log is open", lambda: log_start_on(topic, 1) == 0)
+    overwrite(segments_of(topic)[1], 5000)
+    topic.expect_all()
+
+
+@pytest.mark.parametrize("is_unclean", ["false", "true"])
+def test_a_follower_takes_from_the_store_what_its_leader_cannot_read(start_cluster, folder, is_unclean):
+    cluster = start_cluster(3, [*directory_configs(folder / "store"), "auto.leader.rebalance.enable=false"])
+    topic = TieredTopic(cluster, "orders", f"-r 2 {KEEP_ALL} --set min.insync.replicas=1 --set unclean.leader.election.enable={is_unclean}")
+    topic.write(31)
+    leader = topic.describe()["leader"]
+    (follower,) = set(topic.describe()["replicas"]) - {leader}
+    cluster.script("stop", follower)
+    topic.write(14)
+    await_uploaded(topic, 40)
+    cluster.script("stop", leader)
+    cluster.script("restart", leader)
+    until("the log is open", lambda: log_start_on(topic, leader) == 0)
+    overwrite(segments_of(topic, leader)[3])
+    cluster.script("restart", follower)
+    until("the damaged leader has handed over", lambda: topic.describe()["leader"] == follower)
+    topic.expect_all()
 
 
 def test_the_health_check_names_the_partitions_whose_uploads_fail(start_cluster, folder):

@@ -2,6 +2,7 @@
 //! lead, and may replace its own log with the state in the store, which is called a *reset*.
 
 use std::cell::Cell;
+use std::ops::Range;
 use std::time::Duration;
 
 use crate::context::ShardContext;
@@ -22,9 +23,18 @@ pub fn remote_log(image: &MetadataImage, id: TopicPartition) -> Option<RemotePoi
     pointer.filter(|pointer| !pointer.is_empty())
 }
 
+/// The partition's pointer, if the store has `offset`.
+pub fn remote_log_with(
+    image: &MetadataImage,
+    id: TopicPartition,
+    offset: Offset,
+) -> Option<RemotePointer> {
+    remote_log(image, id).filter(|pointer| (pointer.start..pointer.end).contains(&offset))
+}
+
 #[derive(Debug, Default)]
 pub struct ResetState {
-    /// A leader has answered that it has evicted the records below this offset.
+    /// A leader has answered that it has evicted the records below this offset, or cannot read them.
     leader_local_start: Cell<Offset>,
     awaited_since: Cell<Option<Monotonic>>,
     has_failed: Cell<bool>,
@@ -69,25 +79,23 @@ impl HostedPartition {
         replica.log().start() < replica.log().base()
     }
 
-    /// Returns whether a consumer's retry can get the records, from another replica or from the remote store.
-    pub fn report_read_damage(&self, offset: Offset, context: &ShardContext) -> bool {
-        self.report_damage(offset, context)
-            || self.fall_back_to_store(offset, &context.newest_image())
+    /// For a read that began at the start of `read` and found damage at its end. Returns whether the client's retry can get the records,
+    /// from another replica or from the remote store.
+    pub fn report_read_damage(&self, read: Range<Offset>, context: &ShardContext) -> bool {
+        self.report_damage(read.end, context)
+            || self.fall_back_to_store(read, &context.newest_image())
     }
 
-    /// Sends the reads from `offset` to the end of its damaged segment to the store. Returns false unless the store has those records.
-    fn fall_back_to_store(&self, offset: Offset, image: &MetadataImage) -> bool {
-        let Some(pointer) = remote_log(image, self.partition) else {
+    /// Sends such reads to the store, up to the end of the damaged segment. Returns false unless the store has the damaged offset.
+    fn fall_back_to_store(&self, read: Range<Offset>, image: &MetadataImage) -> bool {
+        let (offset, replica) = (read.end, self.replica.borrow());
+        let (Some(pointer), Some(segment)) = (
+            remote_log_with(image, self.partition, offset),
+            replica.log().sealed().find(offset),
+        ) else {
             return false;
         };
-        let replica = self.replica.borrow();
-        let Some(segment) = replica.log().sealed().find(offset) else {
-            return false;
-        };
-        let damaged = offset..segment.next_offset().min(pointer.end);
-        if offset < pointer.start || damaged.is_empty() {
-            return false;
-        }
+        let damaged = read.start.max(pointer.start)..segment.next_offset().min(pointer.end);
         if self.uploads.on_damage(damaged) {
             let path = replica.log().segment_path(segment.base_offset());
             tracing::error!(path = %path.display(), %offset, "an uploaded segment is damaged; consumers get the rest of it from the remote store");
@@ -98,13 +106,28 @@ impl HostedPartition {
     /// If a read of `offset` needs the store: the offset at which the local log serves again.
     #[inline]
     pub fn remote_until(&self, offset: Offset, context: &ShardContext) -> Option<Offset> {
-        let local_start = self.replica.borrow().log().local_start();
-        if offset < local_start {
-            return Some(local_start);
-        }
-        let end = self.uploads.end_of_damage_at(offset)?;
-        let pointer = remote_log(&context.newest_image(), self.partition)?;
-        (pointer.start <= offset && end <= pointer.end).then_some(end)
+        let local = offset.max(self.replica.borrow().log().local_start());
+        let damage_end = self.uploads.end_of_damage_at(local);
+        let until = damage_end
+            .filter(|end| self.is_in_store(local..*end, context))
+            .unwrap_or(local);
+        (offset < until).then_some(until)
+    }
+
+    /// The offsets that a lookup by time searches in the store: the evicted ones, and all others up to the last known damage.
+    pub fn offsets_to_search_remotely(&self, context: &ShardContext) -> Range<Offset> {
+        let replica = self.replica.borrow();
+        let (start, local_start) = (replica.log().start(), replica.log().local_start());
+        let damage_end = self.uploads.end_of_last_damage();
+        start
+            ..damage_end
+                .filter(|end| local_start < *end && self.is_in_store(start..*end, context))
+                .unwrap_or(local_start)
+    }
+
+    fn is_in_store(&self, offsets: Range<Offset>, context: &ShardContext) -> bool {
+        remote_log_with(&context.newest_image(), self.partition, offsets.start)
+            .is_some_and(|pointer| offsets.end <= pointer.end)
     }
 
     /// For a leader: whether every in-sync follower has `offset` in one of the tiers. After tiered storage is switched off, a follower

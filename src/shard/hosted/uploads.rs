@@ -21,7 +21,7 @@ pub struct Uploads {
     wait: Cell<Duration>,
     /// During the current wait.
     has_failed: Cell<bool>,
-    /// At most one range for each segment.
+    /// At most one range ends in each segment. It starts where the first failed read began.
     damaged: RefCell<Vec<Range<Offset>>>,
     /// The last discard of the remote log, and the log end when this leader first saw it.
     discarded: Cell<Option<(u64, Offset)>>,
@@ -53,8 +53,12 @@ impl Uploads {
     #[inline]
     pub fn end_of_damage_at(&self, offset: Offset) -> Option<Offset> {
         let damaged = self.damaged.borrow();
-        let found = damaged.iter().find(|range| range.contains(&offset));
-        found.map(|range| range.end)
+        let found = damaged.iter().filter(|range| range.contains(&offset));
+        found.map(|range| range.end).max()
+    }
+
+    pub fn end_of_last_damage(&self) -> Option<Offset> {
+        self.damaged.borrow().iter().map(|range| range.end).max()
     }
 
     /// Returns whether the damage is in a further segment.

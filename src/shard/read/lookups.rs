@@ -1,9 +1,9 @@
 //! Answers queries about a partition's log: offsets by timestamp, end offsets of leader epochs, log sizes and active producers.
 
+mod by_time;
+
 use std::collections::VecDeque;
-use std::ops::Range;
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::Duration;
 
 use crate::command::{
@@ -18,16 +18,10 @@ use crate::remote::objects::RemoteObjects;
 use crate::slots::Slots;
 use corelog_base::model::limits::SLOW_CHECKS_PER_SHARD_MAX;
 use corelog_base::model::{IsolationLevel, LeaderEpoch, Offset, TimestampMs, TopicPartition};
-use corelog_base::record::InflateBounds;
 use corelog_io::clock::Monotonic;
 use corelog_io::executor::{self, Task};
 use corelog_storage::log::SegmentKey;
-use corelog_storage::reading::newest_record::{NewestOf, newest_timestamp};
-use corelog_storage::reading::reader::{FoundByTime, ReadError, TimestampedOffset, find_by_time};
-
-/// Batches whose header promises a later time than any record of theirs that reads, which a question for the newest record meets before it is
-/// answered with none.
-const MISLEADING_BATCHES_MAX: usize = 8;
+use corelog_storage::reading::reader::TimestampedOffset;
 
 /// The lookups of one request that wait for the remote store at the same time.
 const REMOTE_LOOKUPS_MAX: usize = 64;
@@ -108,10 +102,11 @@ impl Lookups {
 
     fn may_need_store(&self, item: &ListOffsetsItem) -> bool {
         matches!(item.at, OffsetAt::Timestamp(_) | OffsetAt::MaxTimestamp)
-            && self
-                .table
-                .get(item.partition)
-                .is_some_and(|partition| !evicted(&partition).is_empty())
+            && self.table.get(item.partition).is_some_and(|partition| {
+                !partition
+                    .offsets_to_search_remotely(&self.context)
+                    .is_empty()
+            })
     }
 
     fn deadline_after(&self, timeout: Option<Duration>) -> Monotonic {
@@ -180,7 +175,12 @@ impl Lookups {
             OffsetAt::Nowhere => None,
             OffsetAt::Earliest => Some(without_time(self.log_start(partition))),
             OffsetAt::EarliestLocal => Some(without_time(
-                evicted(partition).end.max(self.log_start(partition)),
+                partition
+                    .replica
+                    .borrow()
+                    .log()
+                    .local_start()
+                    .max(self.log_start(partition)),
             )),
             OffsetAt::LatestTiered => {
                 return Ok(self
@@ -253,183 +253,6 @@ impl Lookups {
             .map_or(start, |pointer| pointer.end.max(start))
     }
 
-    /// Searches the remote store first. If segments are evicted meanwhile, the search continues there.
-    async fn first_in_both_tiers(
-        &self,
-        partition: &HostedPartition,
-        timestamp: TimestampMs,
-        deadline: Option<Monotonic>,
-    ) -> Result<Option<TimestampedOffset>, LookUpError> {
-        let mut searched = Offset::ZERO;
-        loop {
-            let Range { start, end } = evicted(partition);
-            if start.max(searched) < end {
-                let search =
-                    self.remote
-                        .first_at(partition.partition, timestamp, start.max(searched)..end);
-                if let Some(found) = self.until(deadline, Box::pin(search)).await? {
-                    return Ok(Some(found));
-                }
-            }
-            searched = end;
-            let found = self.first_at(partition, timestamp).await?.record;
-            let now = evicted(partition);
-            if now.start.max(searched) >= now.end {
-                return Ok(found);
-            }
-        }
-    }
-
-    /// Searches the local log first. Whatever is evicted meanwhile is in the remote store by then.
-    async fn newest_in_both_tiers(
-        &self,
-        partition: &HostedPartition,
-        deadline: Option<Monotonic>,
-    ) -> Result<Option<TimestampedOffset>, LookUpError> {
-        let (local, evicted) = (self.newest(partition).await?, evicted(partition));
-        if evicted.is_empty() {
-            return Ok(local);
-        }
-        let least = local.map_or(TimestampMs(0), |local| local.timestamp);
-        let search = self
-            .remote
-            .newest(partition.partition, evicted.start, least);
-        Ok(self.until(deadline, Box::pin(search)).await?.or(local))
-    }
-
-    /// Callers box `search`, so that lookups in the local log do not pay for its size.
-    async fn until<T>(
-        &self,
-        deadline: Option<Monotonic>,
-        search: impl Future<Output = Result<T, PartitionError>>,
-    ) -> Result<T, PartitionError> {
-        let deadline = deadline.unwrap_or_else(|| self.deadline_after(None));
-        let result =
-            executor::timeout(deadline.since(self.context.clock().monotonic()), search).await;
-        result.unwrap_or(Err(PartitionError::TimedOut))
-    }
-
-    /// The first local record that consumers may see whose timestamp is `timestamp` or later.
-    async fn first_at(
-        &self,
-        partition: &HostedPartition,
-        timestamp: TimestampMs,
-    ) -> Result<FoundByTime, LookUpError> {
-        // Each holds a codec's window and its largest record while others have their turn.
-        let _slot = self.slots.take().await;
-        let bounds = self.context.inflate_bounds();
-        let found = self.first_within(bounds, partition, timestamp).await?;
-        // A batch that was passed over may only have needed a larger window.
-        if !found.misleading.is_empty()
-            && let Some((bounds, _reservation)) = self.context.reserve_large_inflate_bounds().await
-        {
-            return self.first_within(bounds, partition, timestamp).await;
-        }
-        Ok(found)
-    }
-
-    async fn first_within(
-        &self,
-        bounds: InflateBounds,
-        partition: &HostedPartition,
-        timestamp: TimestampMs,
-    ) -> Result<FoundByTime, LookUpError> {
-        let (views, from, below) = {
-            let replica = partition.replica.borrow();
-            let log = replica.log();
-            (
-                log.plan_time_lookup(timestamp, replica.confirmed_end()),
-                log.start(),
-                replica.high_watermark(),
-            )
-        };
-        let keys = views.iter().map(|view| view.key).collect();
-        let found = find_by_time(
-            views,
-            timestamp,
-            from,
-            below,
-            bounds,
-            self.context.read_ahead(),
-        )
-        .await;
-        found.map_err(|error| self.lookup_failed(partition, keys, error))
-    }
-
-    /// The record with the largest timestamp of those that consumers may see, the first of several.
-    async fn newest(
-        &self,
-        partition: &HostedPartition,
-    ) -> Result<Option<TimestampedOffset>, LookUpError> {
-        // The log's largest is the answer as long as it is not one that was deleted, or is not confirmed yet.
-        let of_log = partition.replica.borrow().log().max_timestamp();
-        if of_log == TimestampMs::NONE {
-            return Ok(None);
-        }
-        let mut found = self.first_at(partition, of_log).await?;
-        let mut misleading = Vec::new();
-        while found.record.is_none() {
-            misleading.append(&mut found.misleading);
-            if misleading.len() > MISLEADING_BATCHES_MAX {
-                break;
-            }
-            let slot = self.slots.take().await;
-            let large = self.context.reserve_large_inflate_bounds().await;
-            let bounds = large
-                .as_ref()
-                .map_or(self.context.inflate_bounds(), |(bounds, _)| *bounds);
-            let (segments, start, below) = {
-                let replica = partition.replica.borrow();
-                let (log, end) = (replica.log(), replica.confirmed_end());
-                (log.plan_newest(end, &misleading), log.start(), end.offset)
-            };
-            let keys = segments.iter().filter_map(NewestOf::key).collect();
-            let newest = newest_timestamp(
-                segments,
-                start,
-                below,
-                &misleading,
-                bounds,
-                self.context.read_ahead(),
-            );
-            let newest = newest.await;
-            drop((large, slot));
-            let newest = newest.map_err(|error| self.lookup_failed(partition, keys, error))?;
-            if newest == TimestampMs::NONE {
-                break;
-            }
-            found = self.first_at(partition, newest).await?;
-            found.misleading.retain(|it| !misleading.contains(it));
-            if found.misleading.is_empty() {
-                // If there is none now, the log's start has moved past it meanwhile.
-                break;
-            }
-        }
-        Ok(found.record)
-    }
-
-    fn lookup_failed(
-        &self,
-        partition: &HostedPartition,
-        keys: Vec<SegmentKey>,
-        error: ReadError,
-    ) -> LookUpError {
-        if let Some(key) = keys
-            .iter()
-            .copied()
-            .find(|key| self.context.files().is_retired(*key))
-        {
-            return LookUpError::SegmentReplaced(key);
-        }
-        tracing::error!(topic = %partition.topic, partition = %partition.partition.partition, %error, "timestamp lookup failed");
-        let start = partition.replica.borrow().log().start();
-        let from = keys.first().map_or(start, |it| it.segment.max(start));
-        if error.shortage().is_none() && partition.report_damage(from, &self.context) {
-            return LookUpError::Refused(PartitionError::NotLeader);
-        }
-        LookUpError::Refused(PartitionError::Read(Arc::new(error)))
-    }
-
     /// The largest epoch up to the one asked for, and where it ends (KIP-101, 279).
     pub async fn epoch_end(&self, item: EpochEndItem) -> EpochEndReply {
         let partition = self.table.led_in(item.partition, item.current_epoch)?;
@@ -483,12 +306,6 @@ impl Lookups {
         });
         Ok(active)
     }
-}
-
-/// The offsets that only the remote store has.
-fn evicted(partition: &HostedPartition) -> Range<Offset> {
-    let replica = partition.replica.borrow();
-    replica.log().start()..replica.log().local_start()
 }
 
 #[cfg(test)]

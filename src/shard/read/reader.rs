@@ -430,7 +430,9 @@ impl Reader {
                                 got = if is_compacted { run } else { hide(run) };
                                 break Ok(());
                             };
-                            if partition.report_read_damage(wanted.offset, &self.context) {
+                            if partition
+                                .report_read_damage(item.offset..wanted.offset, &self.context)
+                            {
                                 return progress.add(Err(PartitionError::NotLeader));
                             }
                             tracing::debug!(path = %partition.directory.path().display(), offset = %wanted.offset, %next, "records are missing at the end of a segment");
@@ -484,7 +486,7 @@ impl Reader {
             }
             Err(error)
                 if error.shortage().is_none()
-                    && partition.report_read_damage(wanted.offset, &self.context) =>
+                    && partition.report_read_damage(item.offset..wanted.offset, &self.context) =>
             {
                 progress.add(Err(PartitionError::NotLeader))
             }

@@ -3,6 +3,7 @@
 
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
+use crate::hosted::remote_end::remote_log_with;
 use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
 use corelog_base::model::{FilePosition, LogMark, Offset};
 use corelog_base::record::RecordBatchHeader;
@@ -66,7 +67,7 @@ pub async fn read(
 }
 
 /// Like `read`, for a follower that lacks the batches. With `unclean.leader.election.enable`, the follower skips a record if this replica
-/// has failed to read the record twice and no other replica is eligible.
+/// has failed to read the record twice, no other replica is eligible, and the remote store lacks the record.
 pub async fn read_or_give_up(
     context: &ShardContext,
     partition: &HostedPartition,
@@ -82,7 +83,8 @@ pub async fn read_or_give_up(
     let (start, epochs) = (replica.log().local_start(), replica.log().epochs());
     let is_lost = from >= start
         && Gapless::of(&again, from, end, epochs).is_none()
-        && !partition.report_damage(from, context);
+        && !partition.report_damage(from, context)
+        && remote_log_with(&context.newest_image(), partition.partition, from).is_none();
     Gapless::without(from, epochs)
         .filter(|_| is_lost)
         .ok_or(Unreadable::Damaged)

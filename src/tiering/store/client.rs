@@ -13,6 +13,7 @@ use object_store::gcp::{GoogleCloudStorageBuilder, GoogleConfigKey};
 use object_store::multipart::MultipartStore;
 use object_store::{Certificate, ClientConfigKey, ClientOptions, ObjectStore, RetryConfig};
 
+use corelog_base::checked_json;
 use corelog_base::config::CloudService;
 
 use super::redaction::describe;
@@ -26,6 +27,7 @@ const RETRY_TIME_MAX: Duration = Duration::from_secs(10);
 const CLIENT_TIMEOUT: &str = "1h";
 
 const CA_BUNDLE: &str = "AWS_CA_BUNDLE";
+const CONTAINER_TOKEN_FILE: &str = "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE";
 
 /// Variables of Azure's own tools, and the client's names for them.
 const ALIASES: [(&str, &str); 3] = [
@@ -44,6 +46,10 @@ pub(super) struct Environment(BTreeMap<String, String>);
 /// What the value of a variable must look like.
 enum Form {
     Url,
+    /// Of a service that issues credentials. It may have a query.
+    ProviderUrl,
+    ProviderHost,
+    ProviderPath,
     PartOfHostName,
     Line,
     Lines,
@@ -111,10 +117,22 @@ impl Environment {
         }
         let configs = self.configs("AWS_", |name: &Name| match name {
             Name::Endpoint | Name::S3Endpoint if endpoint.is_none() => Form::Url,
+            Name::MetadataEndpoint | Name::StsEndpoint | Name::ContainerCredentialsFullUri => {
+                Form::ProviderUrl
+            }
+            Name::ContainerCredentialsRelativeUri => Form::ProviderPath,
             Name::Region | Name::DefaultRegion => Form::PartOfHostName,
             Name::Client(ClientConfigKey::ProxyCaCertificate) => Form::Lines,
             _ => Form::Line,
         })?;
+        // A file that cannot be read yet only fails the requests.
+        if let Some(token) = value_of(&configs, Name::ContainerAuthorizationTokenFile)
+            .and_then(|path| fs::read_to_string(path).ok())
+        {
+            let unusable =
+                |reason| invalid(CONTAINER_TOKEN_FILE, &format!("names a file that {reason}"));
+            Form::Line.check(&token).map_err(unusable)?;
+        }
         let server = endpoint
             .or(value_of(&configs, Name::S3Endpoint))
             .or(value_of(&configs, Name::Endpoint));
@@ -154,6 +172,22 @@ impl Environment {
             }
             _ => Form::Line,
         })?;
+        for variable in ["GCE_METADATA_HOST", "GCE_METADATA_ROOT", "GCE_METADATA_IP"] {
+            self.check(variable, Form::ProviderHost)?;
+        }
+        let key_file =
+            value_of(&configs, Name::ServiceAccount).and_then(|path| fs::read_to_string(path).ok());
+        let key = value_of(&configs, Name::ServiceAccountKey).or(key_file.as_deref());
+        if let Some(key) = key.and_then(|key| checked_json::object(key.as_bytes()).ok())
+            && let Some(url) = key.get("gcs_base_url").and_then(|url| url.as_str())
+        {
+            let unusable = |reason| {
+                OpenError::Client(format!(
+                    "gcs_base_url in the key of the service account {reason}"
+                ))
+            };
+            Form::Url.check(url).map_err(unusable)?;
+        }
         let mut builder = GoogleCloudStorageBuilder::new();
         for (name, value) in configs {
             builder = builder.with_config(name, value);
@@ -165,10 +199,14 @@ impl Environment {
         use AzureConfigKey as Name;
         let configs = self.configs("AZURE_", |name: &Name| match name {
             Name::Endpoint => Form::Url,
-            Name::AccountName => Form::PartOfHostName,
+            Name::MsiEndpoint | Name::AuthorityHost | Name::FabricTokenServiceUrl => {
+                Form::ProviderUrl
+            }
+            Name::AccountName | Name::AuthorityId => Form::PartOfHostName,
             Name::Client(ClientConfigKey::ProxyCaCertificate) => Form::Lines,
             _ => Form::Line,
         })?;
+        self.check("IDENTITY_HEADER", Form::Line)?;
         let is_plain = value_of(&configs, Name::Endpoint).is_some_and(is_plain);
         let mut builder = MicrosoftAzureBuilder::new().with_allow_http(is_plain);
         for (name, value) in configs {
@@ -191,6 +229,15 @@ impl Environment {
             }
         }
         Ok(configs)
+    }
+
+    /// For a variable that the client reads itself.
+    fn check(&self, variable: &str, form: Form) -> Result<(), OpenError> {
+        let checked = self.0.get(variable).map(|value| form.check(value));
+        checked
+            .transpose()
+            .map(drop)
+            .map_err(|reason| invalid(variable, reason))
     }
 
     /// The client trusts these CAs as well as those of the system.
@@ -218,6 +265,16 @@ impl Form {
             }
             Self::Url if is_server_url(value) => Ok(value.trim_end_matches('/')),
             Self::Url => Err("must be http://host:port or https://host:port"),
+            Self::ProviderUrl if is_provider_url(value) => Ok(value),
+            Self::ProviderUrl => Err("must be a URL that starts with http:// or https://"),
+            Self::ProviderHost if is_server_url(&format!("http://{value}")) => Ok(value),
+            Self::ProviderHost => Err("must be a host name or an address, with or without a port"),
+            Self::ProviderPath
+                if value.starts_with('/') && is_provider_url(&format!("http://host{value}")) =>
+            {
+                Ok(value)
+            }
+            Self::ProviderPath => Err("must be the path of a URL, with its first '/'"),
             Self::PartOfHostName if !value.chars().all(is_of_host_name) => {
                 Err("may contain only ASCII letters, digits, '.', '_' and '-'")
             }
@@ -231,6 +288,15 @@ fn is_server_url(url: &str) -> bool {
     let rest = url.strip_prefix("http://").or(url.strip_prefix("https://"));
     rest.is_some_and(|rest| !rest.starts_with('/') && rest.chars().all(is_allowed))
         && url::Url::parse(url).is_ok()
+}
+
+fn is_provider_url(url: &str) -> bool {
+    let path_start = url.match_indices('/').nth(2).map(|(at, _)| at);
+    let (server, path) = url.split_at(path_start.unwrap_or(url.len()));
+    is_server_url(server)
+        && path
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || "/._-:~%?&=+,@".contains(c))
 }
 
 fn is_plain(url: &str) -> bool {
@@ -277,6 +343,19 @@ mod tests {
             (S3, "AWS_ENDPOINT_URL_S3", "http://key:hunter2@localhost"),
             (S3, "AWS_ENDPOINT", "http://localhost:99999"),
             (S3, "AWS_TOKEN", "hunter2\n"),
+            (S3, "AWS_METADATA_ENDPOINT", "no url"),
+            (S3, "AWS_ENDPOINT_URL_STS", "localhost:1"),
+            (
+                S3,
+                "AWS_CONTAINER_CREDENTIALS_FULL_URI",
+                "http://localhost/a b",
+            ),
+            (S3, "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", "/a b"),
+            (Azure, "AZURE_IDENTITY_ENDPOINT", "no url"),
+            (Azure, "AZURE_AUTHORITY_HOST", "no url"),
+            (Azure, "AZURE_TENANT_ID", "my tenant"),
+            (Azure, "IDENTITY_HEADER", "hunter2\n"),
+            (Google, "GCE_METADATA_HOST", "no host"),
             (Azure, "AZURE_STORAGE_ENDPOINT", "localhost:10000"),
             (Azure, "AZURE_STORAGE_ACCOUNT_NAME", "my account"),
             (Google, "GOOGLE_BASE_URL", "localhost:4443"),
@@ -286,8 +365,39 @@ mod tests {
             assert!(error.contains(&format!("variable {name} ")), "{error}");
             assert!(!error.contains(value.trim()), "{error}");
         }
+        let overridden = environment(&[("AWS_ENDPOINT_URL", "no url")]);
+        assert!(overridden.s3(Some("http://127.0.0.1:1")).is_ok());
         let bad_port = environment(&[]).s3(Some("http://127.0.0.1:99999"));
         assert!(matches!(bad_port, Err(OpenError::Endpoint)));
+    }
+
+    #[test]
+    fn a_file_that_would_fail_the_first_request_is_refused() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        for (service, name, content, expected) in [
+            (S3, CONTAINER_TOKEN_FILE, "hunter2\n", "line break"),
+            (
+                Google,
+                "GOOGLE_SERVICE_ACCOUNT",
+                r#"{"gcs_base_url": "no url"}"#,
+                "gcs_base_url",
+            ),
+        ] {
+            fs::write(&file, content).unwrap();
+            let error = refusal(service, &[(name, file.path().to_str().unwrap())]);
+            assert!(error.contains(expected), "{error}");
+        }
+    }
+
+    #[test]
+    fn the_url_of_a_credential_provider_may_have_a_path_and_a_query() {
+        for url in [
+            "http://[::1]/v1/credentials?id=a%2Fb",
+            "https://localhost/",
+            "http://localhost:1",
+        ] {
+            assert_eq!(Form::ProviderUrl.check(url), Ok(url));
+        }
     }
 
     #[test]

@@ -10,6 +10,8 @@ use rustc_hash::FxHashSet;
 
 use crate::attention::Attention;
 use crate::context::ShardContext;
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::remote_end::remote_log_with;
 use crate::hosted::table::PartitionTable;
 use crate::replication::backlog::{self, Unreadable};
 use crate::replication::leader::subscription::{Run, Subscription};
@@ -17,7 +19,7 @@ use crate::replication::leader::subscriptions::Subscriptions;
 use crate::replication::repair::requests::{Checked, RepairRequests};
 use crate::replication::throttle::Throttled;
 use corelog_base::config::ThrottleSide;
-use corelog_base::model::TopicPartition;
+use corelog_base::model::{Offset, TopicPartition};
 use corelog_io::event::Signal;
 use corelog_io::executor;
 use corelog_partition::replication::window::Lane;
@@ -188,7 +190,11 @@ impl CatchUp {
             }
             None => {
                 let read =
-                    backlog::read_or_give_up(&self.context, &partition, from, max_bytes).await?;
+                    backlog::read_or_give_up(&self.context, &partition, from, max_bytes).await;
+                if matches!(read, Err(Unreadable::Damaged)) {
+                    self.refer_to_store(&partition, ticket, from);
+                }
+                let read = read?;
                 Run {
                     bytes: read.run,
                     end: read.next,
@@ -214,6 +220,23 @@ impl CatchUp {
             }
         });
         Ok(())
+    }
+
+    /// Tells a follower to reset if only the remote store has the damaged record at `from`.
+    fn refer_to_store(&self, partition: &HostedPartition, ticket: Ticket, from: Offset) {
+        let position = self
+            .subscriptions
+            .with(ticket.partition, |subscription, _| {
+                (subscription.ticket(), subscription.next())
+            });
+        if position == Some((ticket, from))
+            && !partition.report_damage(from, &self.context)
+            && let Some(pointer) =
+                remote_log_with(&self.context.newest_image(), ticket.partition, from)
+        {
+            self.subscriptions
+                .send_cut(ticket, Cut::Evicted(pointer.end));
+        }
     }
 
     /// The lowest rate that is known to apply, in bytes per second.

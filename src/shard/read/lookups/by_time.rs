@@ -1,0 +1,253 @@
+//! Finds records by their timestamps, in the local log and in the remote store.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use super::{LookUpError, Lookups};
+use crate::command::PartitionError;
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::remote_end::remote_log_with;
+use corelog_base::model::{Offset, TimestampMs};
+use corelog_base::record::InflateBounds;
+use corelog_io::clock::Monotonic;
+use corelog_io::executor;
+use corelog_storage::log::{ReadPlan, SegmentKey};
+use corelog_storage::reading::batch_selection::Wanted;
+use corelog_storage::reading::newest_record::{NewestOf, newest_timestamp};
+use corelog_storage::reading::read_steps::ReadSteps;
+use corelog_storage::reading::reader::{
+    FoundByTime, ReadError, TimestampedOffset, find_by_time, read_batches,
+};
+
+/// Batches whose header promises a later time than any record of theirs that reads, which a question for the newest record meets before it is
+/// answered with none.
+const MISLEADING_BATCHES_MAX: usize = 8;
+
+impl Lookups {
+    /// Searches the remote store first. If segments are evicted meanwhile, the search continues there.
+    pub(super) async fn first_in_both_tiers(
+        &self,
+        partition: &HostedPartition,
+        timestamp: TimestampMs,
+        deadline: Option<Monotonic>,
+    ) -> Result<Option<TimestampedOffset>, LookUpError> {
+        let mut searched = Offset::ZERO;
+        loop {
+            let Range { start, end } = partition.offsets_to_search_remotely(&self.context);
+            if start.max(searched) < end {
+                let search =
+                    self.remote
+                        .first_at(partition.partition, timestamp, start.max(searched)..end);
+                if let Some(found) = self.until(deadline, Box::pin(search)).await? {
+                    return Ok(Some(found));
+                }
+            }
+            searched = end;
+            let found = self.first_at(partition, timestamp, searched).await?.record;
+            if let Some(missing) = self.hole_before(partition, found, searched).await
+                && partition.report_read_damage(missing..missing, &self.context)
+            {
+                return Err(PartitionError::NotLeader.into());
+            }
+            let now = partition.offsets_to_search_remotely(&self.context);
+            if now.start.max(searched) >= now.end {
+                return Ok(found);
+            }
+        }
+    }
+
+    /// The offset before the local answer, if the store has it and the local log does not. A log that was opened without one of its
+    /// segment files has such a hole, which a search by time passes without an error.
+    async fn hole_before(
+        &self,
+        partition: &HostedPartition,
+        found: Option<TimestampedOffset>,
+        from: Offset,
+    ) -> Option<Offset> {
+        let (last, plan) = {
+            let replica = partition.replica.borrow();
+            let log = replica.log();
+            let next = found.map_or(replica.high_watermark(), |found| found.offset);
+            let last = Some(next.plus(-1)).filter(|last| *last >= from.max(log.local_start()))?;
+            log.sealed()
+                .find(last)
+                .filter(|segment| segment.next_offset() == next)?;
+            remote_log_with(&self.context.newest_image(), partition.partition, last)?;
+            let wanted = Wanted {
+                offset: last,
+                max_bytes: 1,
+                first_whole: true,
+                below: next,
+            };
+            (
+                last,
+                log.plan_read(wanted, None, &mut ReadSteps::unbounded()),
+            )
+        };
+        let ReadPlan::Disk(read) = plan else {
+            return None;
+        };
+        let key = read.key;
+        let is_missing = read_batches(read, self.context.read_ahead())
+            .await
+            .is_ok_and(|run| run.is_empty());
+        (is_missing && partition.replica.borrow().log().has_segment(key)).then_some(last)
+    }
+
+    /// Searches the local log first. Whatever is evicted meanwhile is in the remote store by then.
+    pub(super) async fn newest_in_both_tiers(
+        &self,
+        partition: &HostedPartition,
+        deadline: Option<Monotonic>,
+    ) -> Result<Option<TimestampedOffset>, LookUpError> {
+        let local_from = partition.offsets_to_search_remotely(&self.context).end;
+        let local = self.newest(partition, local_from).await?;
+        let remote = partition.offsets_to_search_remotely(&self.context);
+        if remote.is_empty() {
+            return Ok(local);
+        }
+        let least = local.map_or(TimestampMs(0), |local| local.timestamp);
+        let search = self.remote.newest(partition.partition, remote.start, least);
+        Ok(self.until(deadline, Box::pin(search)).await?.or(local))
+    }
+
+    /// Callers box `search`, so that lookups in the local log do not pay for its size.
+    async fn until<T>(
+        &self,
+        deadline: Option<Monotonic>,
+        search: impl Future<Output = Result<T, PartitionError>>,
+    ) -> Result<T, PartitionError> {
+        let deadline = deadline.unwrap_or_else(|| self.deadline_after(None));
+        let result =
+            executor::timeout(deadline.since(self.context.clock().monotonic()), search).await;
+        result.unwrap_or(Err(PartitionError::TimedOut))
+    }
+
+    /// The first local record from `from` on that consumers may see whose timestamp is `timestamp` or later.
+    async fn first_at(
+        &self,
+        partition: &HostedPartition,
+        timestamp: TimestampMs,
+        from: Offset,
+    ) -> Result<FoundByTime, LookUpError> {
+        // Each holds a codec's window and its largest record while others have their turn.
+        let _slot = self.slots.take().await;
+        let bounds = self.context.inflate_bounds();
+        let found = self
+            .first_within(bounds, partition, timestamp, from)
+            .await?;
+        // A batch that was passed over may only have needed a larger window.
+        if !found.misleading.is_empty()
+            && let Some((bounds, _reservation)) = self.context.reserve_large_inflate_bounds().await
+        {
+            return self.first_within(bounds, partition, timestamp, from).await;
+        }
+        Ok(found)
+    }
+
+    async fn first_within(
+        &self,
+        bounds: InflateBounds,
+        partition: &HostedPartition,
+        timestamp: TimestampMs,
+        from: Offset,
+    ) -> Result<FoundByTime, LookUpError> {
+        let (views, from, below) = {
+            let replica = partition.replica.borrow();
+            let log = replica.log();
+            let mut views = log.plan_time_lookup(timestamp, replica.confirmed_end());
+            views.retain(|view| {
+                log.sealed()
+                    .find(view.key.segment)
+                    .is_none_or(|segment| segment.next_offset() > from)
+            });
+            (views, from.max(log.start()), replica.high_watermark())
+        };
+        let keys = views.iter().map(|view| view.key).collect();
+        let found = find_by_time(
+            views,
+            timestamp,
+            from,
+            below,
+            bounds,
+            self.context.read_ahead(),
+        )
+        .await;
+        found.map_err(|error| self.lookup_failed(partition, keys, error))
+    }
+
+    /// The record with the largest timestamp of those that consumers may see, the first of several. `None` if it is below `from`.
+    async fn newest(
+        &self,
+        partition: &HostedPartition,
+        from: Offset,
+    ) -> Result<Option<TimestampedOffset>, LookUpError> {
+        // The log's largest is the answer as long as it is not one that was deleted, or is not confirmed yet.
+        let of_log = partition.replica.borrow().log().max_timestamp();
+        if of_log == TimestampMs::NONE {
+            return Ok(None);
+        }
+        let mut found = self.first_at(partition, of_log, from).await?;
+        let mut misleading = Vec::new();
+        while found.record.is_none() {
+            misleading.append(&mut found.misleading);
+            if misleading.len() > MISLEADING_BATCHES_MAX {
+                break;
+            }
+            let slot = self.slots.take().await;
+            let large = self.context.reserve_large_inflate_bounds().await;
+            let bounds = large
+                .as_ref()
+                .map_or(self.context.inflate_bounds(), |(bounds, _)| *bounds);
+            let (segments, start, below) = {
+                let replica = partition.replica.borrow();
+                let (log, end) = (replica.log(), replica.confirmed_end());
+                (log.plan_newest(end, &misleading), log.start(), end.offset)
+            };
+            let keys = segments.iter().filter_map(NewestOf::key).collect();
+            let newest = newest_timestamp(
+                segments,
+                start,
+                below,
+                &misleading,
+                bounds,
+                self.context.read_ahead(),
+            );
+            let newest = newest.await;
+            drop((large, slot));
+            let newest = newest.map_err(|error| self.lookup_failed(partition, keys, error))?;
+            if newest == TimestampMs::NONE {
+                break;
+            }
+            found = self.first_at(partition, newest, from).await?;
+            found.misleading.retain(|it| !misleading.contains(it));
+            if found.misleading.is_empty() {
+                // If there is none now, the log's start has moved past it meanwhile.
+                break;
+            }
+        }
+        Ok(found.record)
+    }
+
+    fn lookup_failed(
+        &self,
+        partition: &HostedPartition,
+        keys: Vec<SegmentKey>,
+        error: ReadError,
+    ) -> LookUpError {
+        if let Some(key) = keys
+            .iter()
+            .copied()
+            .find(|key| self.context.files().is_retired(*key))
+        {
+            return LookUpError::SegmentReplaced(key);
+        }
+        tracing::error!(topic = %partition.topic, partition = %partition.partition.partition, %error, "timestamp lookup failed");
+        let start = partition.replica.borrow().log().start();
+        let from = keys.first().map_or(start, |it| it.segment.max(start));
+        if error.shortage().is_none() && partition.report_read_damage(from..from, &self.context) {
+            return LookUpError::Refused(PartitionError::NotLeader);
+        }
+        LookUpError::Refused(PartitionError::Read(Arc::new(error)))
+    }
+}

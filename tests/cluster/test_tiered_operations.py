@@ -136,6 +136,8 @@ def test_a_lookup_by_time_finds_the_records_of_a_damaged_segment_in_the_store(st
     overwrite(segments_of(newest)[1])
     segments_of(removed)[1].unlink()
     assert offset_at(newest, MAX_TIMESTAMP) == 13
+    newest.corelog.run("topic delete-records new --before-offset 11 --yes")
+    assert offset_at(newest, MAX_TIMESTAMP) == 13
     for topic in (overwritten, removed, absent):
         assert [offset_at(topic, now_ms + offset) for offset in (13, 5, 20, 34)] == [13, 5, 20, 34], topic.name
         assert offset_at(topic, MAX_TIMESTAMP) == 34

@@ -234,7 +234,7 @@ impl Comparison<'_> {
                 // Later pairs may have passed only because this one was assumed to pass.
                 self.assumed.truncate(assumed_count);
                 // The schema `true` is shared, so its findings would name the wrong place.
-                if writer.address() != writer.anything().address() {
+                if writer.is_written() {
                     self.failed.insert(pair, finding.clone());
                 }
             }

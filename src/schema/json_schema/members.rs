@@ -131,10 +131,17 @@ impl Comparison<'_> {
             let declared: BTreeSet<&str> = declared.map(|(name, _)| name).collect();
             let written = writers[1..].iter().flat_map(|node| node.entries(keyword));
             for (name, schema) in written.filter(|(name, _)| !declared.contains(name)) {
-                let read = match keyword {
-                    "properties" => self.applying(reader, name),
-                    _ => Applying::to_pattern(reader, name),
+                let mut applying = |node| match keyword {
+                    "properties" => self.applying(node, name),
+                    _ => Applying::to_pattern(node, name),
                 };
+                if readers[1..]
+                    .iter()
+                    .any(|node| applying(*node).schemas[0].is_written())
+                {
+                    continue;
+                }
+                let read = applying(reader);
                 self.member(
                     &format!("/{keyword}/{name}"),
                     &PROPERTY,
@@ -155,6 +162,9 @@ impl Comparison<'_> {
             reader.in_place(self.findings)?,
             writer.in_place(self.findings)?,
         );
+        if readers[1..].iter().any(|node| tuple(*node).1.is_written()) {
+            return Ok(());
+        }
         let declared_count = readers.iter().map(|node| tuple(*node).0.len()).max();
         let read = Applying::at(&[], 0, tuple(reader).1);
         for node in &writers[1..] {

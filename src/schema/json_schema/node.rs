@@ -52,6 +52,11 @@ impl<'a> Node<'a> {
         self.with(&ANYTHING)
     }
 
+    /// False for [`Self::anything`], which stands in for a missing keyword.
+    pub(super) fn is_written(self) -> bool {
+        !ptr::eq(self.value, &ANYTHING)
+    }
+
     pub(super) fn get(self, key: &str) -> Option<Self> {
         Some(self.with(self.value.get(key)?))
     }

@@ -171,6 +171,8 @@ fn a_record_is_validated_only_when_it_is_written() {
 
 #[test]
 fn a_decimal_multiple_is_accepted_despite_binary_rounding() {
+    let overlapping = schema("'oneOf':[{'multipleOf':0.01},{'multipleOf':0.01,'minimum':0}]");
+    assert!(accepts(&overlapping, "-19.99") && !accepts(&overlapping, "19.99"));
     let cents = "{'type':'number','multipleOf':0.01,'maximum':100}";
     for price in [
         cents.to_owned(),
@@ -204,6 +206,13 @@ fn a_member_that_leaves_a_subschema_becomes_unevaluated() {
         closed,
         &[
             (both, "'allOf':[{'properties':{'a':{}}}]", removed),
+            (both, "'allOf':[{'patternProperties':{'^[ab]':{}}}]", ""),
+            (both, "'allOf':[{'additionalProperties':true}]", ""),
+            (
+                "'allOf':[{'prefixItems':[{}]}]",
+                "'allOf':[{'items':{}}]",
+                "",
+            ),
             (
                 both,
                 "'allOf':[{'properties':{'a':{}}},{'properties':{'b':{}}}]",

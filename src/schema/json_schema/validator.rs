@@ -102,7 +102,8 @@ fn is_from_rounding(error: &ValidationError<'_, '_>) -> bool {
                 divisor.fract() != 0.0 && is_multiple(number, divisor)
             })
         }
-        ErrorKind::AnyOf | ErrorKind::OneOf(None) => causes.any(is_from_rounding),
+        ErrorKind::AnyOf => causes.any(is_from_rounding),
+        ErrorKind::OneOf(None) => causes.filter(|cause| is_from_rounding(cause)).count() == 1,
         ErrorKind::Group
         | ErrorKind::Schema { .. }
         | ErrorKind::Reference { .. }

@@ -115,19 +115,23 @@ impl Environment {
         if endpoint.is_some_and(|endpoint| !is_server_url(endpoint)) {
             return Err(OpenError::Endpoint);
         }
+        let uses_provider = !self.0.contains_key("AWS_ACCESS_KEY_ID");
         let configs = self.configs("AWS_", |name: &Name| match name {
             Name::Endpoint | Name::S3Endpoint if endpoint.is_none() => Form::Url,
-            Name::MetadataEndpoint | Name::StsEndpoint | Name::ContainerCredentialsFullUri => {
+            Name::MetadataEndpoint | Name::StsEndpoint | Name::ContainerCredentialsFullUri
+                if uses_provider =>
+            {
                 Form::ProviderUrl
             }
-            Name::ContainerCredentialsRelativeUri => Form::ProviderPath,
+            Name::ContainerCredentialsRelativeUri if uses_provider => Form::ProviderPath,
             Name::Region | Name::DefaultRegion => Form::PartOfHostName,
             Name::Client(ClientConfigKey::ProxyCaCertificate) => Form::Lines,
             _ => Form::Line,
         })?;
         // A file that cannot be read yet only fails the requests.
-        if let Some(token) = value_of(&configs, Name::ContainerAuthorizationTokenFile)
-            .and_then(|path| fs::read_to_string(path).ok())
+        if uses_provider
+            && let Some(token) = value_of(&configs, Name::ContainerAuthorizationTokenFile)
+                .and_then(|path| fs::read_to_string(path).ok())
         {
             let unusable =
                 |reason| invalid(CONTAINER_TOKEN_FILE, &format!("names a file that {reason}"));
@@ -197,9 +201,12 @@ impl Environment {
 
     fn azure(&self) -> Result<MicrosoftAzureBuilder, OpenError> {
         use AzureConfigKey as Name;
+        let uses_provider = !self.0.contains_key("AZURE_STORAGE_ACCOUNT_KEY");
         let configs = self.configs("AZURE_", |name: &Name| match name {
             Name::Endpoint => Form::Url,
-            Name::MsiEndpoint | Name::AuthorityHost | Name::FabricTokenServiceUrl => {
+            Name::MsiEndpoint | Name::AuthorityHost | Name::FabricTokenServiceUrl
+                if uses_provider =>
+            {
                 Form::ProviderUrl
             }
             Name::AccountName | Name::AuthorityId => Form::PartOfHostName,
@@ -365,7 +372,11 @@ mod tests {
             assert!(error.contains(&format!("variable {name} ")), "{error}");
             assert!(!error.contains(value.trim()), "{error}");
         }
-        let overridden = environment(&[("AWS_ENDPOINT_URL", "no url")]);
+        let overridden = environment(&[
+            ("AWS_ENDPOINT_URL", "no url"),
+            ("AWS_ACCESS_KEY_ID", "a"),
+            ("AWS_METADATA_ENDPOINT", "no url"),
+        ]);
         assert!(overridden.s3(Some("http://127.0.0.1:1")).is_ok());
         let bad_port = environment(&[]).s3(Some("http://127.0.0.1:99999"));
         assert!(matches!(bad_port, Err(OpenError::Endpoint)));

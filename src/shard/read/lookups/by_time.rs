@@ -11,7 +11,7 @@ use corelog_base::model::{Offset, TimestampMs};
 use corelog_base::record::InflateBounds;
 use corelog_io::clock::Monotonic;
 use corelog_io::executor;
-use corelog_storage::log::{ReadPlan, SegmentKey};
+use corelog_storage::log::{Log, ReadPlan, SegmentKey};
 use corelog_storage::reading::batch_selection::Wanted;
 use corelog_storage::reading::newest_record::{NewestOf, newest_timestamp};
 use corelog_storage::reading::read_steps::ReadSteps;
@@ -156,11 +156,7 @@ impl Lookups {
             let replica = partition.replica.borrow();
             let log = replica.log();
             let mut views = log.plan_time_lookup(timestamp, replica.confirmed_end());
-            views.retain(|view| {
-                log.sealed()
-                    .find(view.key.segment)
-                    .is_none_or(|segment| segment.next_offset() > from)
-            });
+            views.retain(|view| reaches_past(log, view.key, from));
             (views, from.max(log.start()), replica.high_watermark())
         };
         let keys = views.iter().map(|view| view.key).collect();
@@ -202,7 +198,10 @@ impl Lookups {
             let (segments, start, below) = {
                 let replica = partition.replica.borrow();
                 let (log, end) = (replica.log(), replica.confirmed_end());
-                (log.plan_newest(end, &misleading), log.start(), end.offset)
+                let mut segments = log.plan_newest(end, &misleading);
+                segments
+                    .retain(|segment| segment.key().is_none_or(|key| reaches_past(log, key, from)));
+                (segments, from.max(log.start()), end.offset)
             };
             let keys = segments.iter().filter_map(NewestOf::key).collect();
             let newest = newest_timestamp(
@@ -250,4 +249,10 @@ impl Lookups {
         }
         LookUpError::Refused(PartitionError::Read(Arc::new(error)))
     }
+}
+
+/// A search skips the other segments, because they may be damaged.
+fn reaches_past(log: &Log, key: SegmentKey, offset: Offset) -> bool {
+    let sealed = log.sealed().find(key.segment);
+    sealed.is_none_or(|segment| segment.next_offset() > offset)
 }

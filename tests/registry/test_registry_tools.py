@@ -99,14 +99,6 @@ class TestRegistryTools:
         assert submit("register", breaking)["version"] == 2
         assert corelog(cluster, "schema", "compatibility", "a/b", "--reset").stdout == "BACKWARD\n"
 
-    def test_check_accepts_an_earlier_version_as_register_does(self, cluster):
-        def submit(action, text, *flags, code=0):
-            corelog(cluster, "schema", action, "widened", "-", "--type", "avro", *flags, stdin=text, code=code)
-
-        for action, text in [("register", '"int"'), ("register", '"long"'), ("check", '"int"'), ("register", '"int"')]:
-            submit(action, text)
-        submit("check", '"int"', "--version", 2, code=3)
-
     def test_schemas_are_listed_shown_and_deleted(self, cluster):
         def schema(*arguments, **options):
             return corelog(cluster, "schema", *arguments, **options).stdout
@@ -140,6 +132,14 @@ class TestRegistryTools:
             assert f"cannot decode the value at offset {offset} of bad-0: {reason}" in done.stderr
         errors = [record["value"]["schema"]["error"] for record in page(cluster, "/api/topics/bad/records?offset=3")["records"]]
         assert "not found" in errors[0] and "at size" in errors[1]
+
+    def test_check_accepts_an_earlier_version_as_register_does(self, cluster):
+        def submit(action, text, *flags, code=0):
+            corelog(cluster, "schema", action, "widened", "-", "--type", "avro", *flags, stdin=text, code=code)
+
+        for action, text in [("register", '"int"'), ("register", '"long"'), ("check", '"int"'), ("register", '"int"')]:
+            submit(action, text)
+        submit("check", '"int"', "--version", 2, code=3)
 
     def test_the_console_lists_subjects_and_escapes_their_text(self, cluster):
         name = "<script>&x=1"

@@ -52,6 +52,12 @@ pub const ONCE_FAILED_IN_CLUSTER: &[(u64, &str)] = &[
     ),
 ];
 
+/// The same of `--tiered`.
+pub const ONCE_FAILED_WITH_TIERING: &[(u64, &str)] = &[(
+    1_614_497_376,
+    "the checker's consumer started over at each slow download",
+)];
+
 /// The same of `--copies`.
 pub const ONCE_FAILED_WITH_COPIES: &[(u64, &str)] = &[
     (56, "the checker judged by an old image"),

@@ -312,6 +312,7 @@ fn run_pinned(options: &Options) -> bool {
     let once_failed = pass_again(pinned::ONCE_FAILED, &of(Kind::Single))
         & pass_again(pinned::ONCE_FAILED_IN_CLUSTER, &of(Kind::Cluster))
         & pass_again(pinned::ONCE_FAILED_WITH_COPIES, &of(Kind::Copies))
+        & pass_again(pinned::ONCE_FAILED_WITH_TIERING, &of(Kind::Tiered))
         & pass_again(
             pinned::ONCE_FAILED_WITH_TRANSACTIONS,
             &of(Kind::Transactions),

@@ -101,13 +101,11 @@ async fn try_reading(load: &Load, name: &str, log: &[ProducerId]) -> Option<i64>
             .with_topics(vec![topic]);
         let response = way.ask(12, &request).await?;
         let answer = &response.responses[0].partitions[0];
+        // An empty response means that a download is under way. Like any consumer, this one stays at its position.
         let mut rest = answer
             .records
             .as_deref()
             .filter(|_| answer.error_code == 0)?;
-        if rest.is_empty() {
-            return None;
-        }
         while let Ok(header) = RecordBatchHeader::parse(rest) {
             let batch = rest.split_off(..header.size_bytes());
             assert!(

@@ -52,6 +52,8 @@ TRANSACTION_TIMEOUT_S = 10
 BLOCKED_S = 15
 COMMIT_INTERVAL_S = 1.0
 REJOIN_INTERVAL_S = 20.0
+# After this error, librdkafka fetches nothing until its next assignment: see docs/compatibility.md#clients.
+OFFSET_FETCH_FAILED = "Failed to fetch committed offset"
 # A request that took longer may have been repeated, and its first attempt may still arrive. Kafka's protocol fences no such
 # OffsetCommit, and its classic transaction protocol no such EndTxn.
 UNREPEATED_S = SOCKET_TIMEOUT_S / 2
@@ -213,6 +215,7 @@ class Member:
         self._workload, self._name, self._rejoins = workload, name, rejoins
         self._group = f"{workload.name}-group"
         self._assignment_count = 0
+        self._is_stranded = False
         self._positions: dict[Partition, int] = {}
         self._consumer = Consumer(
             {
@@ -254,6 +257,7 @@ class Member:
             if error := message.error():
                 if error.fatal():
                     raise KafkaException(error)
+                self._is_stranded |= OFFSET_FETCH_FAILED in error.str()
                 continue
             topic, number, offset, key, value = message.topic(), message.partition(), message.offset(), message.key(), message.value()
             assert topic is not None and number is not None and offset is not None
@@ -285,7 +289,8 @@ class Member:
                 with logging_errors(self._name):
                     self._commit()
                 committed_s = time.monotonic()
-            if self._rejoins and self._positions and time.monotonic() > joined_s + REJOIN_INTERVAL_S:
+            if self._is_stranded or (self._rejoins and self._positions and time.monotonic() > joined_s + REJOIN_INTERVAL_S):
+                self._is_stranded = False
                 self._consumer.unsubscribe()
                 self._poll()
                 self._subscribe()

@@ -101,7 +101,7 @@ async fn try_reading(load: &Load, name: &str, log: &[ProducerId]) -> Option<i64>
             .with_topics(vec![topic]);
         let response = way.ask(12, &request).await?;
         let answer = &response.responses[0].partitions[0];
-        // An empty response means that a download is under way. Like any consumer, this one stays at its position.
+        // An empty response means that a download is in progress. The consumer fetches the same offset again.
         let mut rest = answer
             .records
             .as_deref()

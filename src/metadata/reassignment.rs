@@ -92,12 +92,8 @@ impl Partition {
         assert!(!target.is_empty(), "a partition keeps at least one replica");
         let mut next = self.clone();
         next.set_target(target, nodes);
-        // A leader that an earlier target added completes the reassignment itself, once its log is synced.
-        let has_original_leader = self
-            .leader
-            .is_some_and(|leader| self.original_replicas().contains(&leader));
         if next.adding.is_empty() && next.removing.is_empty()
-            || has_original_leader && next.can_complete_reassignment(min_in_sync_count)
+            || !next.must_leader_complete() && next.can_complete_reassignment(min_in_sync_count)
         {
             next.complete_reassignment(nodes);
         }
@@ -159,6 +155,17 @@ impl Partition {
         for node in std::mem::take(&mut self.removing) {
             self.remove_replica(node, nodes);
         }
+    }
+
+    /// Whether the controller leaves the completion to the leader, even if the target replicas are in sync:
+    ///
+    /// - A leader that an earlier target added must first sync its log.
+    /// - An eligible or last-known replica may have the longest log, if the leader has lost power and is not fenced yet.
+    fn must_leader_complete(&self) -> bool {
+        let is_original = |leader| self.original_replicas().contains(&leader);
+        let mut outside_isr = self.elr.iter().chain(&self.last_known);
+        !self.leader.is_some_and(is_original)
+            || outside_isr.any(|node| self.removing.contains(node))
     }
 
     fn set_target(&mut self, target: &[NodeId], nodes: &Nodes) {

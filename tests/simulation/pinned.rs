@@ -53,10 +53,16 @@ pub const ONCE_FAILED_IN_CLUSTER: &[(u64, &str)] = &[
 ];
 
 /// The same of `--tiered`.
-pub const ONCE_FAILED_WITH_TIERING: &[(u64, &str)] = &[(
-    1_614_497_376,
-    "the checker's consumer started over at each slow download",
-)];
+pub const ONCE_FAILED_WITH_TIERING: &[(u64, &str)] = &[
+    (
+        1_614_497_376,
+        "the checker's consumer started over at each slow download",
+    ),
+    (
+        1_614_497_504,
+        "a reassignment removed the longest log after all replicas had lost power",
+    ),
+];
 
 /// The same of `--copies`.
 pub const ONCE_FAILED_WITH_COPIES: &[(u64, &str)] = &[

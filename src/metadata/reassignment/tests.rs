@@ -93,6 +93,23 @@ fn a_shrink_waits_for_a_kept_replica_that_lags() {
     assert!(completed(&with_isr(&state, &[2], &[])).is_some());
 }
 
+/// After a power loss of all replicas, the controller still lists the last one to return as the leader.
+#[test]
+fn only_the_leader_removes_an_eligible_or_last_known_replica() {
+    for loss in [Loss::Nothing, Loss::Something] {
+        let alone = Partition::new(ids(&[1, 2, 3])).changed(|state| {
+            state.drop_out(NodeId(2), loss);
+            state.drop_out(NodeId(3), loss);
+        });
+        for target in [&[1, 2][..], &[1]] {
+            let state = moved(&alone, target, 1);
+            assert!(state.removing.contains(&NodeId(3)));
+            assert!(state.counts_on(NodeId(3), Loss::Everything));
+            assert_eq!(completed(&state).unwrap().replicas, ids(target));
+        }
+    }
+}
+
 #[test]
 fn a_dead_replica_can_be_replaced_while_another_is_down() {
     let alone = with_isr(&Partition::new(ids(&[1, 4, 5])), &[], &[4, 5]);

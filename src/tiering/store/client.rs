@@ -16,6 +16,7 @@ use object_store::{Certificate, ClientConfigKey, ClientOptions, ObjectStore, Ret
 use corelog_base::checked_json;
 use corelog_base::config::CloudService;
 
+use super::container_token;
 use super::redaction::describe;
 use crate::error::OpenError;
 
@@ -27,7 +28,6 @@ const RETRY_TIME_MAX: Duration = Duration::from_secs(10);
 const CLIENT_TIMEOUT: &str = "1h";
 
 const CA_BUNDLE: &str = "AWS_CA_BUNDLE";
-const CONTAINER_TOKEN_FILE: &str = "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE";
 
 /// Variables of Azure's own tools, and the client's names for them.
 const ALIASES: [(&str, &str); 3] = [
@@ -39,6 +39,10 @@ const ALIASES: [(&str, &str); 3] = [
 pub(super) trait Client: ObjectStore + MultipartStore {}
 
 impl<T: ObjectStore + MultipartStore> Client for T {}
+
+/// Google's client reads these itself if it has no key, and does not ignore an empty value.
+const GOOGLE_METADATA_VARIABLES: [&str; 3] =
+    ["GCE_METADATA_HOST", "GCE_METADATA_ROOT", "GCE_METADATA_IP"];
 
 /// An empty variable counts as unset, because container files often pass on variables that have no value.
 pub(super) struct Environment(BTreeMap<String, String>);
@@ -63,7 +67,11 @@ impl Environment {
     }
 
     fn of(variables: impl Iterator<Item = (String, String)>) -> Self {
-        let mut set: BTreeMap<_, _> = variables.filter(|(_, value)| !value.is_empty()).collect();
+        let mut set: BTreeMap<_, _> = variables
+            .filter(|(name, value)| {
+                !value.is_empty() || GOOGLE_METADATA_VARIABLES.contains(&name.as_str())
+            })
+            .collect();
         for (alias, name) in ALIASES {
             if let Some(value) = set.remove(alias) {
                 set.entry(name.to_owned()).or_insert(value);
@@ -85,9 +93,18 @@ impl Environment {
         };
         let (client, variables) = match service {
             CloudService::S3 => {
-                let builder = self.s3(endpoint)?.with_bucket_name(bucket);
+                let builder = self
+                    .s3(endpoint)?
+                    .with_bucket_name(bucket)
+                    .with_retry(retry);
+                let client = if let Some(path) = self.container_token_file() {
+                    container_token::check(path)?;
+                    container_token::build_guarded(builder, path)
+                } else {
+                    builder.build()
+                };
                 (
-                    builder.with_retry(retry).build().map(boxed),
+                    client.map(boxed),
                     "AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and the other AWS_* variables",
                 )
             }
@@ -128,15 +145,6 @@ impl Environment {
             Name::Client(ClientConfigKey::ProxyCaCertificate) => Form::Lines,
             _ => Form::Line,
         })?;
-        // A file that cannot be read yet only fails the requests.
-        if uses_provider
-            && let Some(token) = value_of(&configs, Name::ContainerAuthorizationTokenFile)
-                .and_then(|path| fs::read_to_string(path).ok())
-        {
-            let unusable =
-                |reason| invalid(CONTAINER_TOKEN_FILE, &format!("names a file that {reason}"));
-            Form::Line.check(&token).map_err(unusable)?;
-        }
         let server = endpoint
             .or(value_of(&configs, Name::S3Endpoint))
             .or(value_of(&configs, Name::Endpoint));
@@ -167,6 +175,11 @@ impl Environment {
             .with_config(Name::Client(ClientConfigKey::Timeout), CLIENT_TIMEOUT))
     }
 
+    fn container_token_file(&self) -> Option<&str> {
+        let path = self.0.get(container_token::VARIABLE)?;
+        (!self.0.contains_key("AWS_ACCESS_KEY_ID")).then_some(path)
+    }
+
     fn google(&self) -> Result<GoogleCloudStorageBuilder, OpenError> {
         use GoogleConfigKey as Name;
         let configs = self.configs("GOOGLE_", |name: &Name| match name {
@@ -176,8 +189,19 @@ impl Environment {
             }
             _ => Form::Line,
         })?;
-        for variable in ["GCE_METADATA_HOST", "GCE_METADATA_ROOT", "GCE_METADATA_IP"] {
-            self.check(variable, Form::ProviderHost)?;
+        let has_credentials = configs.iter().any(|(name, _)| {
+            matches!(
+                name,
+                Name::ServiceAccount
+                    | Name::ServiceAccountKey
+                    | Name::ApplicationCredentials
+                    | Name::BearerToken
+            )
+        });
+        if !has_credentials {
+            for variable in GOOGLE_METADATA_VARIABLES {
+                self.check(variable, Form::ProviderHost)?;
+            }
         }
         let key_file =
             value_of(&configs, Name::ServiceAccount).and_then(|path| fs::read_to_string(path).ok());
@@ -214,6 +238,7 @@ impl Environment {
             _ => Form::Line,
         })?;
         self.check("IDENTITY_HEADER", Form::Line)?;
+        self.check("AZURITE_BLOB_STORAGE_URL", Form::Url)?;
         let is_plain = value_of(&configs, Name::Endpoint).is_some_and(is_plain);
         let mut builder = MicrosoftAzureBuilder::new().with_allow_http(is_plain);
         for (name, value) in configs {
@@ -362,6 +387,7 @@ mod tests {
             (Azure, "AZURE_AUTHORITY_HOST", "no url"),
             (Azure, "AZURE_TENANT_ID", "my tenant"),
             (Azure, "IDENTITY_HEADER", "hunter2\n"),
+            (Azure, "AZURITE_BLOB_STORAGE_URL", "localhost:10000"),
             (Google, "GCE_METADATA_HOST", "no host"),
             (Azure, "AZURE_STORAGE_ENDPOINT", "localhost:10000"),
             (Azure, "AZURE_STORAGE_ACCOUNT_NAME", "my account"),
@@ -386,7 +412,7 @@ mod tests {
     fn a_file_that_would_fail_the_first_request_is_refused() {
         let file = tempfile::NamedTempFile::new().unwrap();
         for (service, name, content, expected) in [
-            (S3, CONTAINER_TOKEN_FILE, "hunter2\n", "line break"),
+            (S3, container_token::VARIABLE, "hunter2\n", "line break"),
             (
                 Google,
                 "GOOGLE_SERVICE_ACCOUNT",
@@ -398,6 +424,28 @@ mod tests {
             let error = refusal(service, &[(name, file.path().to_str().unwrap())]);
             assert!(error.contains(expected), "{error}");
         }
+    }
+
+    #[test]
+    fn a_line_break_that_reaches_the_token_file_later_only_fails_the_requests() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let server = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let url = format!("http://{}", server.local_addr().unwrap());
+        let variables = [
+            (container_token::VARIABLE, file.path().to_str().unwrap()),
+            ("AWS_CONTAINER_CREDENTIALS_FULL_URI", &url),
+        ];
+        let client = environment(&variables).client(S3, "bucket", Some(&url));
+        let client = client.unwrap();
+        fs::write(&file, "hunter2\n").unwrap();
+        let mut runtime = tokio::runtime::Builder::new_current_thread();
+        let runtime = runtime.enable_all().build().unwrap();
+        let listed = runtime.block_on(client.list_with_delimiter(None));
+        let error = describe(&listed.unwrap_err());
+        assert!(
+            error.contains("line break") && !error.contains("hunter2"),
+            "{error}"
+        );
     }
 
     #[test]
@@ -421,6 +469,15 @@ mod tests {
         let builder = environment(&variables).s3(None).unwrap();
         for name in [AmazonS3ConfigKey::Token, AmazonS3ConfigKey::Endpoint] {
             assert_eq!(builder.get_config_value(&name), None);
+        }
+    }
+
+    #[test]
+    fn an_empty_metadata_host_is_refused_if_the_client_would_use_it() {
+        for name in GOOGLE_METADATA_VARIABLES {
+            assert!(refusal(Google, &[(name, "")]).contains(name));
+            let with_token = environment(&[(name, ""), ("GOOGLE_BEARER_TOKEN", "a")]);
+            assert!(with_token.google().is_ok());
         }
     }
 

@@ -2,6 +2,7 @@
 
 mod bucket;
 mod client;
+mod container_token;
 mod directory;
 mod objects;
 mod redaction;

@@ -1,0 +1,56 @@
+//! Guards the S3 client against the file in `AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE`.
+//!
+//! The client reads that file again for each login, and panics if the token is not valid in a header.
+
+use std::fs;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use object_store::CredentialProvider;
+use object_store::aws::{AmazonS3, AmazonS3Builder, AwsCredential, AwsCredentialProvider};
+
+use crate::error::OpenError;
+
+pub(super) const VARIABLE: &str = "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE";
+
+/// A file that cannot be read passes: the client reports that itself.
+pub(super) fn check(path: &str) -> Result<(), OpenError> {
+    if fs::read_to_string(path).is_ok_and(|token| token.contains(char::is_control)) {
+        return Err(OpenError::Variable {
+            name: VARIABLE.to_owned(),
+            reason: "names a file that contains a line break or another control character".into(),
+        });
+    }
+    Ok(())
+}
+
+/// Builds a client whose requests fail while the file at `path` does not pass [`check`].
+pub(super) fn build_guarded(
+    builder: AmazonS3Builder,
+    path: &str,
+) -> object_store::Result<AmazonS3> {
+    let guarded = GuardedProvider {
+        provider: builder.clone().build()?.credentials().clone(),
+        path: path.to_owned(),
+    };
+    builder.with_credentials(Arc::new(guarded)).build()
+}
+
+#[derive(Debug)]
+struct GuardedProvider {
+    provider: AwsCredentialProvider,
+    path: String,
+}
+
+#[async_trait]
+impl CredentialProvider for GuardedProvider {
+    type Credential = AwsCredential;
+
+    async fn get_credential(&self) -> object_store::Result<Arc<AwsCredential>> {
+        check(&self.path).map_err(|error| object_store::Error::Generic {
+            store: "S3",
+            source: error.into(),
+        })?;
+        self.provider.get_credential().await
+    }
+}

@@ -400,7 +400,9 @@ impl Window {
         let needed_end = self.size_bytes.min(position + CHUNK_BYTES_MAX as u64);
         if position < self.start || needed_end > self.start + self.bytes.len() as u64 {
             let len_bytes = WINDOW_BYTES.min(self.size_bytes - position);
-            self.bytes.resize(len_bytes as usize, 0);
+            if self.bytes.len() != len_bytes as usize {
+                self.bytes = vec![0; len_bytes as usize];
+            }
             self.file
                 .read_exact_at(&mut self.bytes, position)
                 .map_err(FileError::of("read", &self.path))?;

@@ -101,7 +101,8 @@ mod tests {
     #[test]
     fn a_shrink_and_a_new_replica_keep_the_deleted_end_and_reset_the_compacted_end() {
         let nodes = Nodes::example();
-        let single = bounded().reassigned(&ALL[..1], 1, &nodes).unwrap();
+        let mut single = bounded().reassigned(&ALL[..1], 1, &nodes).unwrap();
+        single.complete_reassignment(&nodes);
         let grown = single.reassigned(&ALL[..2], 1, &nodes).unwrap();
         assert_eq!(grown.bounds.deleted_end, bounded().bounds.deleted_end);
         assert_eq!(grown.bounds.compacted_end, Offset::ZERO);

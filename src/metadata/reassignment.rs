@@ -6,7 +6,7 @@
 //! ```
 //!
 //! - An added replica starts out, and joins the ISR like any follower that has caught up.
-//! - A replica that may hold committed records is removed only when the reassignment completes. The leader is never removed.
+//! - A replica that may hold committed records is removed only when the leader completes the reassignment. The leader is never removed.
 //! - A new target replaces the old one, and a cancellation is a reassignment to the original replicas. Both obey the rule above.
 //! - `min.insync.replicas` follows the original replication factor until the reassignment completes.
 
@@ -92,8 +92,10 @@ impl Partition {
         assert!(!target.is_empty(), "a partition keeps at least one replica");
         let mut next = self.clone();
         next.set_target(target, nodes);
-        if next.adding.is_empty() && next.removing.is_empty()
-            || !next.must_leader_complete() && next.can_complete_reassignment(min_in_sync_count)
+        let is_dispensable = |node: &NodeId| !next.may_outlast_leader(*node, nodes);
+        if next.adding.is_empty()
+            && next.removing.iter().all(is_dispensable)
+            && (next.removing.is_empty() || next.can_complete_reassignment(min_in_sync_count))
         {
             next.complete_reassignment(nodes);
         }
@@ -157,15 +159,11 @@ impl Partition {
         }
     }
 
-    /// Whether the controller leaves the completion to the leader, even if the target replicas are in sync:
-    ///
-    /// - A leader that an earlier target added must first sync its log.
-    /// - An eligible or last-known replica may have the longest log, if the leader has lost power and is not fenced yet.
-    fn must_leader_complete(&self) -> bool {
-        let is_original = |leader| self.original_replicas().contains(&leader);
-        let mut outside_isr = self.elr.iter().chain(&self.last_known);
-        !self.leader.is_some_and(is_original)
-            || outside_isr.any(|node| self.removing.contains(node))
+    /// Whether the replica on `node` may have the longest log, if the leader has just lost records and is not fenced yet. Only the
+    /// leader's own request removes such a replica.
+    fn may_outlast_leader(&self, node: NodeId, nodes: &Nodes) -> bool {
+        self.counts_on(node, Loss::Everything)
+            || self.is_witness(node) && nodes.broker(node).is_some()
     }
 
     fn set_target(&mut self, target: &[NodeId], nodes: &Nodes) {

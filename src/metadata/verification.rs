@@ -93,6 +93,10 @@ impl Partition {
         }
     }
 
+    pub(super) fn is_witness(&self, node: NodeId) -> bool {
+        self.verification.witnesses.contains(&node)
+    }
+
     /// Whether the only last-known replica needs a witness before it accepts writes.
     pub(super) fn needs_witness(&self) -> bool {
         self.last_known.len() == 1 && !self.verification.witnesses.is_empty()

@@ -1,6 +1,7 @@
 //! AlterPartitionReassignments (key 45), versions 0 and 1. KIP-455, and KIP-860 (keeping the replication factor, from 1 on).
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::alter_partition_reassignments_request::ReassignablePartition;
@@ -18,8 +19,13 @@ use corelog_base::model::limits::PARTITIONS_PER_CLUSTER_MAX;
 use corelog_base::model::{NodeId, PartitionIndex};
 use corelog_base::protocol::own_tags::KEEP_REASSIGNMENTS_IN_PROGRESS;
 use corelog_controller::{ControllerCommand, NotStored, Reassignment};
+use corelog_io::executor;
 
-/// Responds when the reassignments have started. They complete later.
+/// After this wait the response is sent, and the removals continue.
+const REMOVAL_WAIT_MAX: Duration = Duration::from_secs(1);
+const REMOVAL_POLL: Duration = Duration::from_millis(5);
+
+/// Responds when the reassignments have started. Those that copy records or move a leader complete later.
 pub async fn handle(
     context: impl AdminContext,
     request: AlterPartitionReassignmentsRequest,
@@ -65,6 +71,7 @@ pub async fn handle(
     };
     let results = context.controller().ask(command).await;
     let results = results.unwrap_or_else(|_| vec![Err(NotStored::Unconfirmed.into()); count]);
+    let _late = executor::timeout(REMOVAL_WAIT_MAX, await_removals(&context, &request)).await;
     let mut results = results.into_iter();
     let topics = request.topics.into_iter().map(|topic| {
         let partitions = topic.partitions.iter().zip(&mut results);
@@ -83,4 +90,22 @@ pub async fn handle(
     response
         .with_error_message(None)
         .with_responses(topics.collect())
+}
+
+/// Kafka removes followers before it responds. Here their leaders must ask for that, which takes a few milliseconds.
+async fn await_removals(context: &impl AdminContext, request: &AlterPartitionReassignmentsRequest) {
+    for topic in &request.topics {
+        for partition in &topic.partitions {
+            let index = PartitionIndex(partition.partition_index);
+            while is_removal_due(context, topic.name.as_str(), index) {
+                executor::sleep(REMOVAL_POLL).await;
+            }
+        }
+    }
+}
+
+fn is_removal_due(context: &impl AdminContext, topic: &str, index: PartitionIndex) -> bool {
+    let image = context.image();
+    let state = image.topic(topic).and_then(|topic| topic.partition(index));
+    state.is_some_and(|state| state.can_complete_reassignment(1))
 }

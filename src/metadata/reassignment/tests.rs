@@ -76,11 +76,12 @@ fn a_leader_is_removed_only_after_it_has_transferred_leadership() {
 }
 
 #[test]
-fn a_new_order_and_a_safe_shrink_complete_at_once() {
+fn a_new_order_and_the_removal_of_an_out_replica_complete_at_once() {
     let reordered = started(&[1, 2, 3], &[3, 2, 1]);
     assert!(!reordered.is_reassigning() && reordered.leader == Some(NodeId(1)));
     assert_eq!(reordered.history, AssignmentHistory::default());
-    let shrunk = started(&[1, 2, 3], &[1, 2]);
+    let lagging = with_isr(&Partition::new(ids(&[1, 2, 3])), &[], &[3]);
+    let shrunk = moved(&lagging, &[1, 2], 1);
     assert!(shrunk.replicas == ids(&[1, 2]) && shrunk.has_shrunk());
     assert_eq!(shrunk.reassigned(&ids(&[1, 2]), 1, &Nodes::example()), None);
 }
@@ -93,21 +94,34 @@ fn a_shrink_waits_for_a_kept_replica_that_lags() {
     assert!(completed(&with_isr(&state, &[2], &[])).is_some());
 }
 
-/// After a power loss of all replicas, the controller still lists the last one to return as the leader.
+/// The controller does not know that a leader has lost records until it fences that broker.
 #[test]
-fn only_the_leader_removes_an_eligible_or_last_known_replica() {
-    for loss in [Loss::Nothing, Loss::Something] {
-        let alone = Partition::new(ids(&[1, 2, 3])).changed(|state| {
+fn only_the_leader_removes_a_replica_that_may_have_the_longest_log() {
+    let in_sync = Partition::new(ids(&[1, 2, 3]));
+    let dropped_out = |loss| {
+        in_sync.changed(|state| {
             state.drop_out(NodeId(2), loss);
             state.drop_out(NodeId(3), loss);
-        });
+        })
+    };
+    let with_witnesses = with_isr(&in_sync, &[], &[2, 3]);
+    assert!(with_witnesses.is_witness(NodeId(3)));
+    let (eligible, last_known) = (dropped_out(Loss::Nothing), dropped_out(Loss::Something));
+    for before in [&in_sync, &eligible, &last_known, &with_witnesses] {
         for target in [&[1, 2][..], &[1]] {
-            let state = moved(&alone, target, 1);
-            assert!(state.removing.contains(&NodeId(3)));
-            assert!(state.counts_on(NodeId(3), Loss::Everything));
+            let state = moved(before, target, 1);
+            assert!(state.removing.contains(&NodeId(3)), "{before:?}");
+            assert_eq!(state.reassigned(&ids(target), 1, &Nodes::example()), None);
             assert_eq!(completed(&state).unwrap().replicas, ids(target));
         }
     }
+}
+
+#[test]
+fn a_witness_on_an_unregistered_broker_is_removed_at_once() {
+    let alone = with_isr(&Partition::new(ids(&[1, 9])), &[], &[9]);
+    assert!(alone.is_witness(NodeId(9)));
+    assert_eq!(moved(&alone, &[1], 1).replicas, ids(&[1]));
 }
 
 #[test]
@@ -189,7 +203,9 @@ fn a_fenced_single_replica_stays_the_only_one_that_can_lead() {
 /// Data directories hold these bytes.
 #[test]
 fn the_archived_layout_is_pinned() {
-    let state = moved(&started(&[1, 2, 3], &[1, 2]), &[1, 3], 1);
+    let mut shrunk = started(&[1, 2, 3], &[1, 2]);
+    shrunk.complete_reassignment(&Nodes::example());
+    let state = moved(&shrunk, &[1, 3], 1);
     let bytes = encode_records(&Vec::from_iter(MetadataRecord::setting(ID, &state)));
     assert_eq!((bytes.len(), crc32fast::hash(&bytes)), (264, 379_328_585));
 }

@@ -331,9 +331,13 @@ mod tests {
         add_silent_replica(&shard, &partition, &[1, 2]).await;
         let state = state_of(&shard, &partition);
         let state = granted(partition.partition, state, Wish::RaiseStart(Offset(2)));
-        let mut shrunk = state
-            .reassigned(&[TestShard::NODE], 1, &Nodes::example())
-            .unwrap();
+        let state = state.reassigned(&[TestShard::NODE], 1, &Nodes::example());
+        let state = state.unwrap();
+        let completion = Wish::CompleteReassignment {
+            partition_epoch: state.partition_epoch,
+            min_in_sync_count: 1,
+        };
+        let mut shrunk = granted(partition.partition, state, completion);
         assert!(!shrunk.is_replicated());
         for target in later_targets {
             shrunk = shrunk.reassigned(target, 1, &Nodes::example()).unwrap();

@@ -70,10 +70,10 @@ fn check_removal(was: &Partition, is: &Partition) -> Result<(), &'static str> {
         Err("a reassignment removes a replica before the new ones are in sync")
     } else if in_sync_count(&is.replicas) < in_sync_count(original).min(is.replicas.len()) {
         Err("a reassignment removes a replica that the ISR needs")
-    } else if removed().any(|node| {
-        (was.elr.contains(node) || was.last_known.contains(node)) && !was.removing.contains(node)
-    }) {
-        Err("the controller removes an eligible or last-known replica without the leader")
+    } else if removed()
+        .any(|node| was.counts_on(*node, Loss::Everything) && !was.removing.contains(node))
+    {
+        Err("a reassignment removes a replica with committed records without asking the leader")
     } else {
         Ok(())
     }

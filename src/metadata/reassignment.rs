@@ -193,13 +193,12 @@ impl Partition {
                 },
             );
         }
-        // Replicas that an earlier target added are dropped at once, unless they may hold committed records.
+        // Replicas that an earlier target added are dropped at once, unless they may have the longest log.
         let mut removing = self.replicas.clone();
         removing.retain(|node| !target.contains(node));
         let (removing, abandoned): (Vec<_>, Vec<_>) = removing.into_iter().partition(|node| {
             original.contains(node)
-                || self.counts_on(*node, Loss::Everything)
-                    && !Planted::CancellationLosesIsr.is_here()
+                || self.may_outlast_leader(*node, nodes) && !Planted::CancellationLosesIsr.is_here()
         });
         for node in abandoned {
             self.remove_replica(node, nodes);

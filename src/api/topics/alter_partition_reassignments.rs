@@ -106,6 +106,15 @@ async fn await_removals(context: &impl AdminContext, request: &AlterPartitionRea
 
 fn is_removal_due(context: &impl AdminContext, topic: &str, index: PartitionIndex) -> bool {
     let image = context.image();
-    let state = image.topic(topic).and_then(|topic| topic.partition(index));
-    state.is_some_and(|state| state.can_complete_reassignment(1))
+    let Some(topic) = image.topic(topic) else {
+        return false;
+    };
+    let state = topic.partition(index);
+    let Some(state) = state.filter(|state| state.is_reassigning()) else {
+        return false;
+    };
+    let config = context.config().topic_config(&topic.overrides);
+    config.is_ok_and(|config| {
+        state.can_complete_reassignment(config.min_in_sync_count(state.target_replicas().len()))
+    })
 }

@@ -118,6 +118,14 @@ fn only_the_leader_removes_a_replica_that_may_have_the_longest_log() {
 }
 
 #[test]
+fn a_cancellation_leaves_an_added_witness_to_the_leader() {
+    let joined = with_isr(&started(&[1], &[1, 2, 3]), &[2], &[]);
+    let cancelled = moved(&with_isr(&joined, &[], &[2]), &[1], 1);
+    assert_eq!(cancelled.replicas, ids(&[1, 2]));
+    assert_eq!(completed(&cancelled).unwrap().replicas, ids(&[1]));
+}
+
+#[test]
 fn a_witness_on_an_unregistered_broker_is_removed_at_once() {
     let alone = with_isr(&Partition::new(ids(&[1, 9])), &[], &[9]);
     assert!(alone.is_witness(NodeId(9)));

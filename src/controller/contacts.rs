@@ -43,6 +43,8 @@ pub(super) struct Contact {
     welcome_at: Monotonic,
     /// The latest report and its arrival time.
     disk_trouble: Option<(DiskTrouble, Monotonic)>,
+    /// The longest of the recently reported stalls, and its arrival time.
+    longest_stall: (Duration, Monotonic),
 }
 
 impl Contact {
@@ -56,6 +58,22 @@ impl Contact {
         (!self.is_gone && now.since(*at) < PRESENCE).then_some(trouble)
     }
 
+    /// A stall counts for `PRESENCE` after its last report, even if the node has reported a shorter one since. Disks that stalled together
+    /// recover at slightly different times, and the last one must not look as if it had stalled alone.
+    pub fn recent_stall(&self, now: Monotonic) -> Option<Duration> {
+        let latest = Duration::from_millis(self.disk_trouble(now)?.stall_ms);
+        Some(latest.max(self.longest_stall_at(now)))
+    }
+
+    fn longest_stall_at(&self, now: Monotonic) -> Duration {
+        let (stall, at) = self.longest_stall;
+        if now.since(at) < PRESENCE {
+            stall
+        } else {
+            Duration::ZERO
+        }
+    }
+
     fn new(identity: &Identity, now: Monotonic) -> Self {
         Self {
             identity: identity.clone(),
@@ -66,6 +84,7 @@ impl Contact {
             rival: None,
             welcome_at: now,
             disk_trouble: None,
+            longest_stall: (Duration::ZERO, now),
         }
     }
 }
@@ -163,6 +182,12 @@ impl Contacts {
         now: Monotonic,
     ) {
         if let Some(contact) = self.by_node.get_mut(&node) {
+            let stall = trouble
+                .as_ref()
+                .map(|trouble| Duration::from_millis(trouble.stall_ms));
+            if let Some(stall) = stall.filter(|stall| *stall >= contact.longest_stall_at(now)) {
+                contact.longest_stall = (stall, now);
+            }
             contact.disk_trouble = trouble.map(|trouble| (trouble, now));
         }
     }
@@ -262,6 +287,31 @@ mod tests {
             address,
             may_vote: true,
             levels: LevelSupport::UNANNOUNCED,
+        }
+    }
+
+    #[test]
+    fn a_long_stall_outlasts_the_shorter_ones_that_a_recovering_disk_reports() {
+        let (mut contacts, other) = (Contacts::default(), process(2, 2));
+        let heard = contacts.hear(&other, &process(1, 1), None, Monotonic::ZERO);
+        assert_eq!(heard, Ok(true));
+        for (at_ms, stall_ms, expected_ms) in [
+            (0, 8_000, 8_000),
+            (200, 1_300, 8_000),
+            (1_900, 1_600, 8_000),
+            (2_100, 1_700, 1_700),
+        ] {
+            let now = Monotonic::ZERO + Duration::from_millis(at_ms);
+            let trouble = DiskTrouble {
+                directory: String::new(),
+                fault: None,
+                stall_ms,
+                has_stepped_aside: false,
+                known_version: Default::default(),
+            };
+            contacts.note_disk_trouble(other.node, Some(trouble), now);
+            let stall = contacts.get(other.node).unwrap().recent_stall(now);
+            assert_eq!(stall, Some(Duration::from_millis(expected_ms)));
         }
     }
 

@@ -92,6 +92,10 @@ pub const ONCE_FAILED_WITH_COPIES: &[(u64, &str)] = &[
         18024,
         "a follower that had registered twice subscribed in its first life",
     ),
+    (
+        2_842_220_688,
+        "the last of all disks to recover from a hang had its broker fenced",
+    ),
 ];
 
 /// The same of `--transactions`.

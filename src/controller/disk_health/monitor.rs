@@ -176,9 +176,10 @@ fn others(
 ) -> Others {
     let trouble_of = |node| contacts.get(node)?.disk_trouble(now);
     let responds = |node| {
-        let is_stalled =
-            |trouble: &DiskTrouble| Duration::from_millis(trouble.stall_ms) >= shared_stall;
-        node != me && !trouble_of(node).is_some_and(is_stalled)
+        let stall = contacts
+            .get(node)
+            .and_then(|contact| contact.recent_stall(now));
+        node != me && stall.is_none_or(|stall| stall < shared_stall)
     };
     let voting = nodes.voters().filter(|voter| {
         let contact = contacts.of_member(voter);

@@ -62,6 +62,11 @@ pub const ONCE_FAILED_WITH_TIERING: &[(u64, &str)] = &[
         1_614_497_504,
         "a reassignment removed the longest log after all replicas had lost power",
     ),
+    (
+        2_649_075_398,
+        "a scan waited for the download budget once for each small segment",
+    ),
+    (2_649_075_452, "the same as 2649075398"),
 ];
 
 /// The same of `--copies`.

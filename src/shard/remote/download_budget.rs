@@ -104,6 +104,17 @@ impl DownloadBudget {
     }
 }
 
+impl Permit {
+    /// `None` if this permit has fewer bytes.
+    pub(super) fn split_off(&mut self, size_bytes: usize) -> Option<Self> {
+        self.size_bytes = self.size_bytes.checked_sub(size_bytes)?;
+        Some(Self {
+            budget: self.budget.clone(),
+            size_bytes,
+        })
+    }
+}
+
 impl Drop for Permit {
     fn drop(&mut self) {
         let used_bytes = &self.budget.0.used_bytes;

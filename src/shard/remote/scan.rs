@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use futures_lite::future::poll_once;
 
-use super::download_budget::DownloadBudget;
+use super::download_budget::{DownloadBudget, Permit};
 use super::extent::Extent;
 use super::objects::RemoteObjects;
 use crate::command::PartitionError;
@@ -90,6 +90,8 @@ pub struct Scan {
     open: VecDeque<OpenSegment>,
     /// A part of the manifest, so that a new commit does not interrupt the prefetching.
     listed: Vec<SegmentEntry>,
+    /// The unused part of the permit that the scan last waited for. Without it, each small segment would cost a wait for the budget.
+    spare: Option<Permit>,
 }
 
 struct OpenSegment {
@@ -119,6 +121,7 @@ impl Scan {
             offset,
             open: VecDeque::new(),
             listed: Vec::new(),
+            spare: None,
         }
     }
 
@@ -141,6 +144,7 @@ impl Scan {
         result.map_err(|error| {
             self.open.clear();
             self.listed.clear();
+            self.spare = None;
             self.objects.report(self.partition, self.offset, error)
         })
     }
@@ -341,11 +345,19 @@ impl Scan {
         if self.open[0].covered_end() >= needed_end {
             return Ok(());
         }
-        let _permit = match self.budget.try_take(missing_bytes(&self.open[0])) {
+        let size_bytes = missing_bytes(&self.open[0]);
+        let spare = self.spare.as_mut();
+        let permit = spare.and_then(|spare| spare.split_off(size_bytes));
+        let _permit = match permit.or_else(|| self.budget.try_take(size_bytes)) {
             Some(permit) => permit,
             None => {
+                self.spare = None;
                 self.release_extents();
-                self.budget.take(missing_bytes(&self.open[0])).await
+                let size_bytes = missing_bytes(&self.open[0]);
+                let mut whole = self.budget.take(size_bytes.max(EXTENT_BYTES_MIN)).await;
+                let permit = whole.split_off(size_bytes);
+                self.spare = Some(whole);
+                permit.expect("the permit is large enough")
             }
         };
         while self.open[0].covered_end() < needed_end {

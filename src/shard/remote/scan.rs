@@ -138,13 +138,18 @@ impl Scan {
     ) -> Result<Option<Batches>, PartitionError> {
         let result = match self.open_current().await {
             Ok(true) => self.read(window, until).await,
-            Ok(false) => return Err(PartitionError::OffsetNotAvailable),
+            Ok(false) => {
+                self.spare = None;
+                return Err(PartitionError::OffsetNotAvailable);
+            }
             Err(error) => Err(error),
         };
+        if result.is_err() || self.offset >= until {
+            self.spare = None;
+        }
         result.map_err(|error| {
             self.open.clear();
             self.listed.clear();
-            self.spare = None;
             self.objects.report(self.partition, self.offset, error)
         })
     }

@@ -45,6 +45,7 @@ const GOOGLE_METADATA_VARIABLES: [&str; 3] =
     ["GCE_METADATA_HOST", "GCE_METADATA_ROOT", "GCE_METADATA_IP"];
 
 /// An empty variable counts as unset, because container files often pass on variables that have no value.
+/// The exceptions are [`GOOGLE_METADATA_VARIABLES`].
 pub(super) struct Environment(BTreeMap<String, String>);
 
 /// What the value of a variable must look like.

@@ -21,7 +21,7 @@
 use std::collections::VecDeque;
 
 use crate::marks::{JournalRange, Reach};
-use corelog_base::model::limits::{CHUNK_BYTES_MAX, PAGE_BYTES};
+use corelog_base::model::limits::{CHUNK_BYTES_MAX, PAGE_BYTES, SECTOR_BYTES};
 use corelog_base::model::{FilePosition, LogMark, Offset};
 use corelog_io::chunk::{Chunk, ChunkPool, ChunkSlice, OpenChunk};
 use corelog_io::reached::Reached;
@@ -122,6 +122,8 @@ pub struct Appender {
     in_segment_bytes: u64,
     /// Everything below was passed to the journal, or is left to segment writes.
     covered_bytes: u64,
+    /// The end of the last journal entry.
+    journaled_bytes: u64,
     /// Acks wait for the segment writes below.
     awaited_bytes: u64,
     /// The open chunk is frozen early if it holds bytes below.
@@ -157,6 +159,7 @@ impl Appender {
             frozen_bytes: 0,
             in_segment_bytes: 0,
             covered_bytes: 0,
+            journaled_bytes: 0,
             awaited_bytes: 0,
             write_back_bytes: 0,
             bypass_bytes: 0,
@@ -285,6 +288,9 @@ impl Appender {
 
     /// Returns the uncovered bytes, which the caller must write to the journal. If they are `threshold_bytes` or more, it returns only
     /// the partial last page, and leaves the rest to the segment. While such a write is in flight, the next one gathers.
+    ///
+    /// The range also repeats the covered bytes of its first sector, except those that are in the journal or were in the log at its opening.
+    /// Otherwise replay could leave zeros before the entry in that sector, and recovery would report a torn write as damage.
     pub fn take_for_journal(&mut self, threshold_bytes: u64) -> Option<JournalRange> {
         assert!(threshold_bytes >= PAGE_BYTES as u64);
         // The entry could not be acknowledged yet, and after a kill it would follow a hole that looks like damage.
@@ -300,8 +306,14 @@ impl Appender {
             self.bypass_bytes = self.frozen_bytes;
             Reached::JournalBypassed.count();
         }
-        let start_bytes = std::mem::replace(&mut self.covered_bytes, self.end.bytes);
-        (start_bytes < self.end.bytes).then_some(JournalRange {
+        if self.uncovered_bytes() == 0 {
+            return None;
+        }
+        let in_sector_bytes = (self.end.mark.position.0 - self.uncovered_bytes()) % SECTOR_BYTES;
+        let sector_start_bytes = self.covered_bytes.saturating_sub(in_sector_bytes);
+        let start_bytes = sector_start_bytes.max(self.journaled_bytes);
+        (self.covered_bytes, self.journaled_bytes) = (self.end.bytes, self.end.bytes);
+        Some(JournalRange {
             start_bytes,
             end: self.end,
         })

@@ -283,7 +283,6 @@ mod tests {
 
     #[test]
     fn a_checkpoint_is_written_over_another_within_a_sector() {
-        const SECTOR_BYTES: usize = 512;
         let dir = tempfile::tempdir().unwrap();
         let mut written = checkpoint();
         written.write(dir.path()).unwrap();
@@ -293,7 +292,7 @@ mod tests {
         written.overwrite(dir.path()).unwrap();
         assert_eq!(PartitionCheckpoint::read(dir.path()).unwrap(), Ok(written));
         assert_eq!(written.encode().len(), length);
-        assert!(length <= SECTOR_BYTES);
+        assert!(length as u64 <= corelog_base::model::limits::SECTOR_BYTES);
     }
 
     #[test]

@@ -39,6 +39,10 @@ pub const ONCE_FAILED: &[(u64, &str)] = &[
         271_853_219,
         "a directory that did not answer passed for missing",
     ),
+    (
+        2_268_807_518,
+        "replay filled part of a sector, so recovery reported a torn write as damage",
+    ),
 ];
 
 /// The same of `--cluster`.

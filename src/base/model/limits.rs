@@ -7,6 +7,10 @@ pub const TOPIC_NAME_BYTES_MAX: usize = 249;
 /// O_DIRECT's unit: every file position, length and buffer address of a segment write is a multiple.
 pub const PAGE_BYTES: usize = 4096;
 
+/// A crash tears a write only at multiples of this size.
+#[doc(hidden)]
+pub const SECTOR_BYTES: u64 = 512;
+
 /// The largest chunk: the unit in which the tail of a log is filled, written, cached and sent. A fuller tail
 /// goes on in the next chunk.
 pub const CHUNK_BYTES_MAX: usize = 512 * 1024;

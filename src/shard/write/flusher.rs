@@ -26,6 +26,7 @@ use crate::write::queue::WriteQueue;
 use crate::write::segment_writer::SegmentWriter;
 use crate::write::syncer::Syncer;
 use crate::write::write_back::{Next, WriteBack};
+use corelog_base::model::limits::SECTOR_BYTES;
 use corelog_io::executor;
 use corelog_io::reached::Reached;
 use corelog_storage::appender::Urgency;
@@ -227,7 +228,8 @@ impl Flusher {
                     break;
                 };
                 let bypass_bytes = self.bypass_bytes(&partition);
-                let entry_bytes = ENTRY_HEAD_BYTES + new_bytes.min(bypass_bytes) as usize;
+                let part_bytes_max = new_bytes.min(bypass_bytes) + SECTOR_BYTES;
+                let entry_bytes = ENTRY_HEAD_BYTES + part_bytes_max as usize;
                 if block.size_bytes() + entry_bytes > journal.ring().block_bytes_max() {
                     journal.submit(
                         std::mem::take(&mut block),

@@ -223,6 +223,14 @@ impl<'a> SegmentWriter<'a> {
             return Ok(());
         }
         let is_intact = read.trust == Trust::Intact;
+        // An entry may start below the recovery point, where recovery would not find the damage that it brings.
+        let skipped_bytes = match self.placement.from {
+            (from_segment, from) if !is_intact && from_segment == segment => {
+                from.0.saturating_sub(position.0)
+            }
+            _ => 0,
+        };
+        let position = position.plus(skipped_bytes);
         if (segment, position) != (self.segment, self.start.plus(self.gathered.len() as u64))
             || is_intact != self.doubtful_ends.is_empty()
             || self.gathered.len() >= SCAN_BUFFER_BYTES
@@ -230,7 +238,8 @@ impl<'a> SegmentWriter<'a> {
             self.flush()?;
             (self.segment, self.start) = (segment, position);
         }
-        self.gathered.extend_from_slice(read.bytes);
+        self.gathered
+            .extend_from_slice(&read.bytes[skipped_bytes as usize..]);
         if !is_intact {
             self.doubtful_ends.push(self.gathered.len());
         }

@@ -43,7 +43,7 @@ impl Log {
         self.appender.bypass_full_chunks(threshold_bytes);
     }
 
-    /// The log's next journal entry, which is shorter than `threshold_bytes`.
+    /// The log's next journal entry, which is shorter than `threshold_bytes` plus one sector.
     pub fn take_for_journal(&mut self, threshold_bytes: u64) -> Option<JournalPart> {
         let range = self.appender.take_for_journal(threshold_bytes)?;
         let (end, len_bytes) = (range.end.mark, range.end.bytes - range.start_bytes);

@@ -203,8 +203,9 @@ impl Recovery<'_> {
             .unwrap_or(0);
         let is_cut_short = lacks_synced
             || ends_at_damage(&self.path_of(replay.last_segment), last_bytes, &replay.end)?;
-        self.set_tail_aside(&replay, is_cut_short)?;
-        self.cut_behind(&replay)?;
+        let has_data_after = is_cut_short || self.has_distant_data(&replay)?;
+        self.set_tail_aside(&replay, has_data_after)?;
+        self.cut_behind(&replay, has_data_after)?;
         sealed.append(&mut replay.sealed);
         let log_start_offset =
             self.settle_log_start(checkpoint.as_ref().ok(), &mut sealed, &mut replay)?;
@@ -400,7 +401,7 @@ impl Recovery<'_> {
 
     /// Makes the files end where the log does. What is cut is gone for good before anything is appended in its place: else a power
     /// cut could bring back an old batch that happens to continue a new one.
-    fn cut_behind(&mut self, replay: &Replay) -> Result<(), FileError> {
+    fn cut_behind(&mut self, replay: &Replay, has_data_after: bool) -> Result<(), FileError> {
         let ScanEnd {
             position,
             next_offset: log_end_offset,
@@ -442,7 +443,8 @@ impl Recovery<'_> {
         if !replay.unreachable.is_empty() {
             dir::sync_dir(self.dir)?;
         }
-        self.truncate(replay.last_segment, position.0, bad_batch.is_some())?;
+        let drops_data = has_data_after || bad_batch.is_some();
+        self.truncate(replay.last_segment, position.0, drops_data)?;
         for sealed in &replay.sealed {
             // Whoever reads this segment later takes its length for its end.
             self.truncate(sealed.base_offset, sealed.size_bytes, true)?;

@@ -3,10 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use corelog_base::model::limits::PAGE_BYTES;
-
-/// What a device writes whole or not at all.
-const SECTOR_BYTES: usize = 512;
+use corelog_base::model::limits::{PAGE_BYTES, SECTOR_BYTES};
 
 const PAGE: u64 = PAGE_BYTES as u64;
 
@@ -127,7 +124,7 @@ impl Content {
         let end = position + bytes.len() as u64;
         let mut at = *position;
         while at < end {
-            let next = (at / SECTOR_BYTES as u64 + 1) * SECTOR_BYTES as u64;
+            let next = (at / SECTOR_BYTES + 1) * SECTOR_BYTES;
             let next = next.min(end);
             if is_kept() {
                 let part = (at - position) as usize..(next - position) as usize;

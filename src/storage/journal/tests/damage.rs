@@ -129,3 +129,13 @@ fn releasing_a_rings_free_space_keeps_its_entries() {
     assert_eq!(data.replay(), []);
     assert_eq!(data.text(A, 0), "abc");
 }
+
+#[test]
+fn case_19_an_unverified_entry_changes_nothing_below_the_recovery_point() {
+    let mut data = Data::new();
+    data.write(appending(A, 0, 0, "abcdef"));
+    fs::write(data.segment(A, 0), "a\0x").unwrap();
+    data.checkpoint(0, 3);
+    fs::remove_file(Manifest::path(data.path())).unwrap();
+    assert_eq!(replay(&data, true), b"a\0xdef");
+}

@@ -89,25 +89,29 @@ impl Recovery<'_> {
         }
     }
 
+    /// Whether an only replica's last segment has data after a long run of zeros at the log's end.
+    pub(super) fn has_distant_data(&self, replay: &Replay) -> Result<bool, FileError> {
+        match (self.repair, self.files.segments.get(&replay.last_segment)) {
+            (Repair::Salvage { .. }, Some(&size_bytes)) => {
+                let path = self.path_of(replay.last_segment);
+                has_distant_data(&path, size_bytes, replay.end.position.0)
+            }
+            _ => Ok(false),
+        }
+    }
+
     /// Keeps what `cut_behind` is about to remove, unless it is only an interrupted write. A full disk does not keep the log closed for
     /// this: the bytes were not known to be synced, or a leader restores them.
     pub(super) fn set_tail_aside(
         &self,
         replay: &Replay,
-        is_cut_short: bool,
+        has_data_after: bool,
     ) -> Result<(), FileError> {
         let (set_aside, end) = (SetAside::of_partition(self.dir), replay.end);
         let reason = format!("recovery truncated the log at offset {}", end.next_offset);
         let keep = || {
-            let (path, is_only_replica) = (
-                self.path_of(replay.last_segment),
-                matches!(self.repair, Repair::Salvage { .. }),
-            );
-            if let Some(&size_bytes) = self.files.segments.get(&replay.last_segment)
-                && (is_cut_short
-                    || is_only_replica && has_distant_data(&path, size_bytes, end.position.0)?)
-            {
-                set_aside.copy_tail(&path, end.position, &reason)?;
+            if has_data_after && self.files.segments.contains_key(&replay.last_segment) {
+                set_aside.copy_tail(&self.path_of(replay.last_segment), end.position, &reason)?;
             }
             for &base_offset in &replay.unreachable {
                 if !holds_nothing(self.dir, base_offset, self.files.segments[&base_offset])? {

@@ -2,19 +2,23 @@ use std::fs;
 use std::path::PathBuf;
 
 use super::*;
+use crate::appender::{Appender, Urgency};
 use crate::checkpoint::CHECKPOINT_FILE;
 use crate::recovery::recover::{
     Recovered, RecoveryError, RecoveryRules, recover, recover_only_replica,
 };
 use crate::set_aside;
+use corelog_base::model::limits::{PAGE_BYTES, SECTOR_BYTES};
 use corelog_base::model::{
-    CoordinatorEpoch, Marker, PartitionIndex, ProducerEpoch, ProducerId, Sequence, TimestampMs,
-    TopicId, TransactionOutcome,
+    CoordinatorEpoch, LogMark, Marker, PartitionIndex, ProducerEpoch, ProducerId, Sequence,
+    TimestampMs, TopicId, TransactionOutcome,
 };
 use corelog_base::record::encode::BatchBuilder;
 use corelog_base::record::header::{Attributes, stamp};
 use corelog_base::record::marker;
+use corelog_io::chunk::ChunkPool;
 use corelog_io::fault_point::planned::{self, Fault};
+use corelog_io::file_error::SYNC_LOG;
 
 const PARTITION: TopicPartition = TopicPartition {
     topic: TopicId(uuid::Uuid::from_u128(7)),
@@ -393,4 +397,66 @@ fn a_crash_or_a_full_disk_at_any_change_of_a_salvage_loses_nothing_more() {
             has_met
         });
     }
+}
+
+/// The file after a crash. The journal has the first and the last batch. The batches between them went to the segment in one write, of
+/// which the disk has the sectors whose bits are set in `kept_sectors`.
+fn torn_between_entries(log: &TestLog, kept_sectors: u32) -> Vec<u8> {
+    let start = LogMark::segment_start(Offset::ZERO);
+    let mut appender = Appender::new(ChunkPool::new(0), start, Box::new([]));
+    let (mut file, mut whole, mut entries) = (vec![0; PAGE_BYTES], Vec::new(), Vec::new());
+    for (offset, (_, _, batch)) in log.batches.iter().enumerate() {
+        let is_last = offset == log.batches.len() - 1;
+        if is_last {
+            appender.write_back(Urgency::Awaited);
+            let write = appender.next_write().unwrap();
+            for (at, byte) in write.chunk.bytes().iter().enumerate() {
+                if kept_sectors & (1 << (at as u64 / SECTOR_BYTES)) != 0 {
+                    file[at] = *byte;
+                }
+            }
+        }
+        appender.append(batch, &[], Offset(offset as i64 + 1));
+        whole.extend(batch);
+        if offset == 0 || is_last {
+            entries.extend(appender.take_for_journal(PAGE_BYTES as u64));
+        }
+    }
+    for entry in entries {
+        let bytes = entry.start_bytes as usize..entry.end.bytes as usize;
+        file[bytes.clone()].copy_from_slice(&whole[bytes]);
+    }
+    file
+}
+
+#[test]
+fn a_torn_write_before_a_journal_entry_leaves_a_prefix_and_no_gap() {
+    for value_bytes in (10..400).step_by(13) {
+        for kept_sectors in 0..8 {
+            let log = TestLog::unsynced(vec![data(&vec![7; value_bytes]); 4], 4);
+            fs::write(log.path(0), torn_between_entries(&log, kept_sectors)).unwrap();
+            let (end, lost) = log.recover();
+            let after_end: Vec<_> = (end as usize..4).collect();
+            assert!(end >= 1, "the first batch was acknowledged");
+            assert_eq!(lost, after_end, "{value_bytes} bytes, {kept_sectors:b}");
+        }
+    }
+}
+
+#[test]
+fn a_truncation_that_drops_data_after_zeros_is_synced() {
+    let mut is_synced = false;
+    planned::for_each_change(|at| {
+        let log = TestLog::checkpointed(plain(8), 4);
+        let mut file = fs::read(log.path(4)).unwrap();
+        file.resize(2 * PAGE_BYTES, 0);
+        file.resize(3 * PAGE_BYTES, 7);
+        fs::write(log.path(4), file).unwrap();
+        let fault = Fault::Fails(std::io::ErrorKind::Other);
+        let (recovered, has_met) = planned::with(at, fault, || log.try_recover());
+        is_synced |= matches!(recovered, Err(RecoveryError::File(error))
+            if error.operation == SYNC_LOG && error.path == log.path(4));
+        has_met
+    });
+    assert!(is_synced);
 }

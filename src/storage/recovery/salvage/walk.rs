@@ -18,14 +18,13 @@ use crate::flipped_bit::{Crc, FlippedBit};
 use crate::recovery::scan::ScanStart;
 use crate::recovery::truncation::log_path;
 use crate::segment::segment_name::SegmentFileKind;
-use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
+use corelog_base::model::limits::{RECORD_BATCH_HEADER_BYTES, SECTOR_BYTES};
 use corelog_base::model::{LeaderEpoch, Marker, Offset, ProducerId};
 use corelog_base::record::RecordBatchHeader;
 use corelog_base::record::header::{CRC_COVERS_FROM, MAGIC};
 use corelog_base::record::marker::{self, MARKER_BYTES_MAX};
 use corelog_io::file_error::FileError;
 
-const SECTOR_BYTES: u64 = 512;
 const HEADER_BYTES: u64 = RECORD_BATCH_HEADER_BYTES as u64;
 const LENGTH_AT: usize = 8;
 const MAGIC_AT: usize = 16;

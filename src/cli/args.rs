@@ -155,7 +155,7 @@ pub(super) enum LogCommand {
     },
     /// Check every CRC, the order of offsets and leader epochs, both indexes, the state files and the journal.
     ///
-    /// After a crash, this may report an incomplete batch at the end of a log. The broker truncates it at its next start.
+    /// After a crash, this may report an incomplete batch or an unfinished segment roll. The broker repairs both at its next start.
     Verify {
         /// A segment file, a partition's directory, or a broker's data directory.
         #[arg(value_name = "DIR|FILE")]

@@ -5,7 +5,7 @@ use super::block::{
 };
 use super::ring::{BlockSequence, RingId};
 use crate::flipped_bit::{Crc, FlippedBit};
-use corelog_base::model::limits::{CHUNK_BYTES_MAX, PAGE_BYTES};
+use corelog_base::model::limits::{CHUNK_BYTES_MAX, PAGE_BYTES, SECTOR_BYTES};
 use corelog_base::record::RecordBatchHeader;
 use corelog_io::checksum_frame::checksum;
 
@@ -95,7 +95,12 @@ impl<'a> DamagedBlock<'a> {
                     || self.is_cut_short() && end + ENTRY_HEAD_BYTES > self.bytes.len()
                     || self.append_at(end).is_some();
                 let intact_bytes = intact_batch_bytes(present);
-                if is_delimited && (follows_entry || intact_bytes > 0) {
+                let continues_batch = || {
+                    let has_neighbour = is_delimited || follows_entry;
+                    starts_at_inner_sector(&append)
+                        && self.is_batch_tail(start_bytes, present, has_neighbour)
+                };
+                if is_delimited && (follows_entry || intact_bytes > 0) || continues_batch() {
                     (append, present.len())
                 } else {
                     (append, intact_bytes)
@@ -114,6 +119,17 @@ impl<'a> DamagedBlock<'a> {
         appends
     }
 
+    /// Whether `present`, at `start_bytes`, is the end of a batch followed only by intact batches. If no batch follows, only an adjacent
+    /// entry shows that this is an append. Recovery checks the CRC of the completed batch in the segment.
+    fn is_batch_tail(&self, start_bytes: usize, present: &[u8], has_neighbour: bool) -> bool {
+        let tail_end = (0..present.len()).find(|at| {
+            intact_batch_bytes(&present[*at..]) > 0 || self.append_at(start_bytes + at).is_some()
+        });
+        tail_end.map_or(has_neighbour, |at| {
+            at + intact_batch_bytes(&present[at..]) == present.len()
+        })
+    }
+
     /// The append whose head is at `at`, and its declared length, if they fit into the block.
     fn append_at(&self, at: usize) -> Option<(Entry<usize>, usize)> {
         let append = take_append(&mut self.bytes.get(at..)?)?;
@@ -126,6 +142,12 @@ impl<'a> DamagedBlock<'a> {
         let fits = len_bytes > 0 && at + ENTRY_HEAD_BYTES + len_bytes <= self.length;
         fits.then_some((append, len_bytes))
     }
+}
+
+/// Only such an append can start inside a batch.
+fn starts_at_inner_sector(append: &Entry<usize>) -> bool {
+    matches!(append, Entry::Append { position, .. }
+        if position.0 > 0 && position.0.is_multiple_of(SECTOR_BYTES))
 }
 
 /// The length of the whole batches at the start of `bytes` whose CRCs are right.

@@ -139,3 +139,61 @@ fn case_19_an_unverified_entry_changes_nothing_below_the_recovery_point() {
     fs::remove_file(Manifest::path(data.path())).unwrap();
     assert_eq!(replay(&data, true), b"a\0xdef");
 }
+
+/// Where the entry of `write_between_others` starts.
+const INSIDE_BATCH: usize = 512;
+
+/// One acknowledged block with the end of `A`'s `log` between two entries of `B`. `A`'s segment has the start of the log.
+/// Returns the positions of the three heads.
+fn write_between_others(data: &mut Data, log: &[u8]) -> [u64; 3] {
+    let other = [batch(98), batch(99)].concat();
+    fs::write(data.segment(A, 0), &log[..INSIDE_BATCH]).unwrap();
+    let mut block = BlockBuilder::default();
+    let heads = [
+        (B, 0, &other[..]),
+        (A, INSIDE_BATCH, &log[INSIDE_BATCH..]),
+        (B, other.len(), &other[..]),
+    ]
+    .map(|(partition, position, bytes)| {
+        let head = block.size_bytes() as u64 - 4;
+        let mut run = ByteRun::starting_at(FilePosition(position as u64));
+        run.push(bytes.to_vec().into());
+        block.append(partition, Offset(0), run);
+        head
+    });
+    let position = data.write(block).0;
+    data.store_header(RingPlace::default());
+    heads.map(|head| position + head)
+}
+
+#[test]
+fn case_05_an_entry_that_starts_inside_a_batch_survives_a_damaged_neighbour() {
+    let large = BatchBuilder::new().record(TimestampMs(1), None, Some(&[7; 3 * PAGE_BYTES]));
+    let large = large.build();
+    let large_then_small = [large.clone(), batch(1)].concat();
+    // With 5 batches, the entry has only the end of the last one.
+    for log in [batches(5), batches(7), large, large_then_small] {
+        for neighbour in [0, 2] {
+            let mut data = Data::new();
+            let heads = write_between_others(&mut data, &log);
+            overwrite(&data.ring_path(), heads[neighbour], &[0xa5]);
+            let case = format!("{} bytes, neighbour {neighbour}", log.len());
+            assert!(replay(&data, true) == log, "{case}");
+        }
+    }
+}
+
+#[test]
+fn case_05_an_entry_that_starts_inside_a_batch_takes_no_batch_of_another_entry() {
+    let log = batches(7);
+    let entry_bytes = log.len() - INSIDE_BATCH;
+    let too_long = (entry_bytes + 41 + batch(98).len()) as u32;
+    let mut stale = [vec![3; 10], batch(50)].concat();
+    stale.resize(entry_bytes + 41, 3);
+    for (in_entry, damage) in [(37, too_long.to_le_bytes().to_vec()), (41, stale)] {
+        let mut data = Data::new();
+        let heads = write_between_others(&mut data, &log);
+        overwrite(&data.ring_path(), heads[1] + in_entry, &damage);
+        assert!(log.starts_with(&replay(&data, true)), "byte {in_entry}");
+    }
+}

@@ -159,19 +159,23 @@ fn a_topic_may_be_deleted_or_changed_while_its_batches_are_checked() {
         .with_topic_names(vec![topic_name("t")])
         .with_timeout_ms(30_000);
     assert_eq!(client.ask(4, &request).responses[0].error_code, 0);
-    // Answered in order: some may be in the log, what comes after is too large by now, or its topic is gone.
+    // In order: acknowledged, valid but not yet written at the deletion, too large after the change, and checked after the deletion.
     let codes: Vec<i16> = (0..5)
         .map(|id| receive(&mut pipeline, id).error_code)
         .collect();
     const UNKNOWN_TOPIC_OR_PARTITION: i16 = 3;
     const MESSAGE_TOO_LARGE: i16 = 10;
-    let rank = |code: &i16| {
-        [0, MESSAGE_TOO_LARGE, UNKNOWN_TOPIC_OR_PARTITION]
-            .iter()
-            .position(|it| it == code)
-    };
-    assert!(codes.iter().all(|code| rank(code).is_some()), "{codes:?}");
-    assert!(codes.is_sorted_by_key(rank), "{codes:?}");
+    let stages = [
+        0,
+        UNKNOWN_TOPIC_OR_PARTITION,
+        MESSAGE_TOO_LARGE,
+        UNKNOWN_TOPIC_OR_PARTITION,
+    ];
+    let mut rest = codes.iter().peekable();
+    for stage in stages {
+        while rest.next_if_eq(&&stage).is_some() {}
+    }
+    assert_eq!(rest.next(), None, "{codes:?}");
     assert_eq!(try_create_topic(&mut client, "t", 1, &[]), 0);
     assert_eq!(produce(&mut client, "t", batch_of(&[b"new"])).unwrap(), 0);
     assert_eq!(log_end(&mut client, "t"), 1);

@@ -30,7 +30,9 @@ impl Bucket {
             Request::Get {
                 range: Some(range), ..
             } => Expected::Bytes(range.end),
-            Request::Get { .. } | Request::Copy { .. } | Request::Delete => Expected::Object,
+            Request::Get { .. } | Request::Size | Request::Copy { .. } | Request::Delete => {
+                Expected::Object
+            }
             _ => Expected::Bucket,
         };
         let response = self.send(key, request).await;
@@ -48,6 +50,7 @@ impl Bucket {
             } => {
                 return Ok(Response::Bytes(client.get_range(path, range).await?));
             }
+            Request::Size => return Ok(Response::Size(client.head(path).await?.size)),
             Request::Put {
                 buffers,
                 memory: _memory,

@@ -91,6 +91,8 @@ impl Directory {
             Request::Get {
                 range: Some(range), ..
             } => return read_range(&path, range).map(Response::Bytes),
+            // Opening the file checks its permissions, and makes NFS ask its server.
+            Request::Size => return Ok(Response::Size(File::open(path)?.metadata()?.len())),
             Request::Put { buffers, memory } => {
                 self.write_whole(key, |file| {
                     let _lock = memory.is_some().then(|| self.lock_copy(key));

@@ -7,8 +7,10 @@ mod directory;
 mod objects;
 mod redaction;
 mod request;
+mod schema_barrier;
 #[cfg(any(test, feature = "simulation"))]
 pub(crate) mod simulated;
+mod standing;
 #[cfg(test)]
 mod tests;
 mod threads;
@@ -29,6 +31,8 @@ use crate::error::{Failure, OpenError, StoreError};
 use crate::format::Damage;
 use crate::key::Key;
 use request::{Request, Response};
+pub use standing::{Access, Standing};
+pub use schema_barrier::{SchemaBarrier, SchemaWaiter};
 use threads::Threads;
 pub use upload::Upload;
 
@@ -111,8 +115,10 @@ pub struct Store(Arc<Shared>);
 
 struct Shared {
     url: String,
+    standing: Standing,
     backend: Backend,
     sizes: Sizes,
+    schema_barrier: SchemaBarrier,
     /// One permit for each part that uploads may hold.
     upload_memory: Arc<Semaphore>,
 }
@@ -156,8 +162,10 @@ impl Store {
     fn new(url: String, backend: Backend, sizes: Sizes, part_count: usize) -> Self {
         Self(Arc::new(Shared {
             url,
+            standing: Standing::default(),
             backend,
             sizes,
+            schema_barrier: SchemaBarrier::default(),
             upload_memory: Arc::new(Semaphore::new(part_count.max(1))),
         }))
     }
@@ -169,6 +177,11 @@ impl Store {
             #[cfg(any(test, feature = "simulation"))]
             Backend::Simulated(_) => {}
         }
+    }
+
+    /// What the broker may do in this store. The caller enforces it.
+    pub fn standing(&self) -> &Standing {
+        &self.0.standing
     }
 
     /// How messages name an object or a folder.
@@ -235,6 +248,14 @@ impl Store {
         Ok(bytes)
     }
 
+    /// The size of an object in bytes. The answer has no body, so a missing bucket looks like a missing object.
+    pub async fn size_of(&self, key: &Key) -> Result<u64, StoreError> {
+        match self.call("find", key, Request::Size).await? {
+            Response::Size(size_bytes) => Ok(size_bytes),
+            _ => unreachable!("the request is answered with a size"),
+        }
+    }
+
     /// The next objects in `folder` and its subfolders, after the key `after`.
     pub async fn list(&self, folder: &Key, after: Option<&Key>) -> Result<Listing, StoreError> {
         let count_max = self.0.sizes.listing_objects_max;
@@ -294,7 +315,7 @@ impl Store {
         }
     }
 
-    pub(crate) fn error(&self, operation: &'static str, key: &Key, failure: Failure) -> StoreError {
+    pub fn error(&self, operation: &'static str, key: &Key, failure: Failure) -> StoreError {
         StoreError {
             operation,
             object: self.url_of(key),

@@ -32,6 +32,7 @@ pub(super) enum Request {
         range: Option<Range<u64>>,
         is_data: bool,
     },
+    Size,
     Put {
         buffers: Vec<Bytes>,
         /// The upload memory that the buffers of a data object use.
@@ -65,6 +66,7 @@ pub(super) enum Request {
 pub(super) enum Response {
     Done,
     Bytes(Bytes),
+    Size(u64),
     /// The store's name for an upload or a part.
     Id(String),
     Objects(Vec<Listed>),
@@ -86,7 +88,7 @@ impl Request {
     pub fn class(&self) -> Class {
         match self {
             Self::Get { is_data: true, .. } => Class::Download,
-            Self::Get { .. } | Self::Put { memory: None, .. } => Class::Metadata,
+            Self::Get { .. } | Self::Size | Self::Put { memory: None, .. } => Class::Metadata,
             Self::Delete | Self::List { .. } | Self::Folders => Class::Cleanup,
             Self::Put { .. }
             | Self::Begin { .. }
@@ -103,7 +105,7 @@ impl Request {
             Self::Put { buffers, .. } | Self::Part { buffers, .. } => {
                 buffers.iter().map(|buffer| buffer.len() as u64).sum()
             }
-            Self::Begin { .. } | Self::Delete => 0,
+            Self::Size | Self::Begin { .. } | Self::Delete => 0,
             Self::List { .. } | Self::Folders => return 2 * DEADLINE,
             Self::Complete { .. } | Self::Copy { .. } => return LONG_DEADLINE,
         };

@@ -80,6 +80,7 @@ impl Drop for Travelling {
             // No upload completes after a failed part.
             Request::Part { .. }
             | Request::Get { .. }
+            | Request::Size
             | Request::List { .. }
             | Request::Folders => return,
         }
@@ -246,6 +247,7 @@ impl State {
                     [range.start, range.end].map(|at| at.min(bytes.len() as u64) as usize);
                 return Ok(Response::Bytes(bytes.slice(start..end)));
             }
+            Request::Size => return Ok(Response::Size(self.bytes_of(&key)?.len() as u64)),
             Request::Put { buffers, .. } => (key, buffers.concat().into()),
             Request::Begin { marker } => (marker, Bytes::new()),
             Request::Part {

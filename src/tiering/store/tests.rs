@@ -49,6 +49,7 @@ fn an_upload_of_any_size_is_read_back_and_leaves_nothing_else() {
             }
             upload.finish().await.unwrap();
             assert_eq!(store.get(&key).await.unwrap(), bytes);
+            assert_eq!(store.size_of(&key).await, Ok(size_bytes as u64));
             assert_eq!(all_keys(&store, "").await, [key]);
         }
     });
@@ -69,6 +70,7 @@ fn a_missing_or_short_object_is_named_in_the_error() {
         }
         store.delete(&key).await.unwrap();
         store.delete(&key).await.unwrap();
+        assert!(store.size_of(&key).await.unwrap_err().is_not_found());
         let error = store.get(&key).await.unwrap_err();
         assert!(
             error.is_not_found() && error.to_string().contains("a/short"),

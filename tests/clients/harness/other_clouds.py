@@ -143,9 +143,10 @@ class _GoogleHandler(http.server.BaseHTTPRequestHandler):
         for name, value in (self._answer_headers | {"Content-Length": str(len(content))}).items():
             self.send_header(name, value)
         self.end_headers()
-        self.wfile.write(content)
+        if self.command != "HEAD":
+            self.wfile.write(content)
 
-    do_PUT = do_POST = do_DELETE = do_GET
+    do_HEAD = do_PUT = do_POST = do_DELETE = do_GET
 
     def _answer(self, body: bytes) -> Answer:
         url = urllib.parse.urlsplit(self.path)

@@ -8,14 +8,21 @@ import tempfile
 CHECKOUT = pathlib.Path(__file__).resolve().parents[2]
 
 # Oldest first.
-RELEASES = ("bd5ae46", "e9d3564", "5df8be1c")
+RELEASES = ("bd5ae46", "e9d3564", "5df8be1c", "9d6cf59b")
 # The highest cluster level of each release that can form a cluster.
-CLUSTER_LEVELS = {"e9d3564": 1, "5df8be1c": 3}
+CLUSTER_LEVELS = {"e9d3564": 1, "5df8be1c": 3, "9d6cf59b": 5}
+# The highest level of this checkout.
+NEWEST_LEVEL = 6
 
 
 def has_features(commit: str) -> bool:
     """Whether the release has the journal, transactions, ACLs and SCRAM users, which features.py writes and checks."""
     return RELEASES.index(commit) >= RELEASES.index("5df8be1c")
+
+
+def has_level_5(commit: str) -> bool:
+    """Whether the release has tiered storage, the schema registry and the consumer protocol, which level_5.py writes and checks."""
+    return CLUSTER_LEVELS.get(commit, 0) >= 5
 
 
 def build(commit: str) -> pathlib.Path:

@@ -1,7 +1,7 @@
 """What the data directories in tests/releases hold: `write` stores it through a released broker, `check` reads it back.
 
 The archives are fixed, so never change what is written here. Add new content for a new release only.
-The archives of 5df8be1c and later also hold the state of scripts/releases/features.py.
+The archives of 5df8be1c and later also hold the state of scripts/releases/features.py, and from 9d6cf59b on that of level_5.py.
 """
 
 import collections
@@ -12,10 +12,10 @@ import releases
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource, NewPartitions, NewTopic
 from harness.local_cluster import WAIT_S
-from releases import features
+from releases import features, level_5
 
 ARCHIVES = pathlib.Path(__file__).resolve().parents[1] / "releases"
-NODE_COUNTS = {"bd5ae46": 1, "e9d3564": 3, "5df8be1c": 3}
+NODE_COUNTS = {"bd5ae46": 1, "e9d3564": 3, "5df8be1c": 3, "9d6cf59b": 3}
 
 # The archives get older, and nothing in them may expire.
 SETTINGS = ["offsets.retention.minutes=2147483647", "group.initial.rebalance.delay.ms=0", "log.cleaner.backoff.ms=100"]
@@ -47,8 +47,9 @@ def records(topic, partition):
     ]
 
 
-def broker_configs(release):
-    return [*SETTINGS, *features.CONFIGS, "log.journal.bytes=16777216"] if releases.has_features(release) else SETTINGS
+def broker_configs(release, folder):
+    of_features = [*features.CONFIGS, "log.journal.bytes=16777216"] if releases.has_features(release) else []
+    return [*SETTINGS, *of_features, *(level_5.configs(folder) if releases.has_level_5(release) else [])]
 
 
 def archive(release, stop):

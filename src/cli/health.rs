@@ -11,7 +11,7 @@ use super::cluster_arguments::ClusterArguments;
 use super::escape::printable;
 use super::exit::{CliError, Outcome};
 use super::{print, tell, to_json};
-use crate::client::cluster::Cluster;
+use crate::client::cluster::{Cluster, Topics};
 use crate::health::detailed::{
     self, ClusterState, HealthReport, Problem, ProblemKind, StalledUploads, StopReport,
 };
@@ -29,12 +29,12 @@ const PARTITIONS_SHOWN_MAX: usize = 8;
 pub(super) const HEALTH_HELP: &str = "\
 Verdicts:
   healthy      all brokers and voters are up, and all replicas are in sync
-  degraded     all requests can succeed, but a node is down, a disk hangs or is offline, or a partition is under-replicated
+  degraded     all requests can succeed, but a node is down, a disk or the remote store fails, or a partition is under-replicated
   unavailable  a partition has no leader, is read-only or is below min.insync.replicas, or there is no active controller
 
 In JSON, each entry of problems has a kind, a summary, nodes, partitions and remedies. A partition is listed only under its worst problem, and a \
 replica that a move is adding does not count as missing. The kinds are:
-  degraded     under_replicated, brokers_down, voters_down, disk_unwritable
+  degraded     under_replicated, brokers_down, voters_down, disk_unwritable, store_unusable, store_conflict
   unavailable  offline, unverified_leader, under_min_isr, no_controller
 
 The kind uploads_stalled is a warning, which changes neither the verdict nor the exit code. It lists the tiered partitions whose next upload has \
@@ -60,6 +60,9 @@ pub(super) struct HealthArguments {
     /// Accept these effects of the stop (comma-separated): single_replica, last_in_sync_replica, at_min_isr, quorum_loss.
     #[arg(long, value_name = "KIND", requires = "can_stop", value_delimiter = ',', value_parser = ProblemKind::parse_allowed)]
     allow: Vec<ProblemKind>,
+    /// Leave out store_unusable and store_conflict, for a rolling restart that repairs the access to the remote store.
+    #[arg(long)]
+    ignore_store: bool,
     /// Print JSON, with all affected partitions.
     #[arg(long)]
     json: bool,
@@ -81,6 +84,7 @@ pub(super) fn run(arguments: &HealthArguments) -> Result<Outcome, CliError> {
         let mut cluster = arguments.cluster.connect()?;
         let state = cluster.detailed_cluster_state()?;
         let mut report = check(&state, &cluster.node_faults()?, arguments)?;
+        report.add_store_faults(&mut cluster, &state, arguments);
         report.add_stalled_uploads(&mut cluster, &state);
         report
     };
@@ -140,6 +144,9 @@ fn wait(arguments: &HealthArguments) -> Result<Report, CliError> {
             Ok((state, faults, mut cluster)) => {
                 let mut report = check(&state, &faults, arguments)?;
                 if report.passes() || is_late {
+                    report.add_store_faults(&mut cluster, &state, arguments);
+                }
+                if report.passes() || is_late {
                     report.add_stalled_uploads(&mut cluster, &state);
                 }
                 connection = state.controller.map(|_| cluster);
@@ -176,6 +183,44 @@ fn wait(arguments: &HealthArguments) -> Result<Report, CliError> {
 }
 
 impl Report {
+    /// A broker that does not answer is only mentioned, because the metadata says whether it is down.
+    fn add_store_faults(
+        &mut self,
+        cluster: &mut Cluster,
+        state: &ClusterState,
+        arguments: &HealthArguments,
+    ) {
+        let (Self::Health(report), Some(_)) = (self, state.controller) else {
+            return;
+        };
+        if arguments.ignore_store {
+            return;
+        }
+        let brokers = match cluster.needs_store() {
+            Ok(false) => return,
+            needed => needed.and_then(|_| cluster.metadata(Topics::None)),
+        };
+        let brokers = match brokers {
+            Ok(metadata) => metadata.brokers,
+            Err(error) => return tell(&format!("cannot check the remote store: {error}")),
+        };
+        let known_count = report.problems.len();
+        for broker in brokers {
+            match cluster.store_fault(&broker) {
+                Ok(None) => {}
+                Ok(Some(fault)) => report.add_store_fault(broker.node, &fault),
+                Err(error) => tell(&format!(
+                    "cannot check the remote store of broker {}: {error}",
+                    broker.node
+                )),
+            }
+        }
+        arguments
+            .cluster
+            .flags()
+            .add_to(&mut report.problems[known_count..]);
+    }
+
     /// The verdict does not depend on the answers, so a request that fails is only mentioned.
     fn add_stalled_uploads(&mut self, cluster: &mut Cluster, state: &ClusterState) {
         let (Self::Health(report), Some(_)) = (self, state.controller) else {

@@ -10,7 +10,8 @@ use super::cluster::Cluster;
 use super::error::ClientError;
 use super::metadata::{Broker, TopicMetadata, TopicPartition, topic_name};
 use corelog_base::model::Offset;
-use corelog_base::protocol::own_tags::{REMOTE_BYTES, RESERVED_BYTES};
+use corelog_base::protocol::own_tags::{REMOTE_BYTES, RESERVED_BYTES, STORE_FAULT};
+use corelog_metadata::health::detailed::StoreFault;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LogDirs {
@@ -76,6 +77,24 @@ impl Cluster {
             .with_topics(topics)
             .with_unknown_tagged_field(REMOTE_BYTES, Default::default());
         self.log_dirs_with_tiers(broker, &request)
+    }
+
+    /// Whether a topic is tiered, or objects remain to be deleted. Releases up to 0.2.0 say no.
+    #[doc(hidden)]
+    pub fn needs_store(&mut self) -> Result<bool, ClientError> {
+        let response = self.ask(&self.contact(), |connection| {
+            connection.call(&asking_for_store_fault())
+        })?;
+        Ok(response.unknown_tagged_fields.contains_key(&STORE_FAULT))
+    }
+
+    #[doc(hidden)]
+    pub fn store_fault(&mut self, broker: &Broker) -> Result<Option<StoreFault>, ClientError> {
+        let response = self.ask(&broker.address, |connection| {
+            connection.call(&asking_for_store_fault())
+        })?;
+        let value = response.unknown_tagged_fields.get(&STORE_FAULT);
+        Ok(value.and_then(|value| StoreFault::decode(&String::from_utf8_lossy(value))))
     }
 
     /// A directory that has failed counts as having no usable space.
@@ -157,6 +176,12 @@ impl Cluster {
         }
         Ok((dirs, tiers))
     }
+}
+
+fn asking_for_store_fault() -> DescribeLogDirsRequest {
+    DescribeLogDirsRequest::default()
+        .with_topics(Some(Vec::new()))
+        .with_unknown_tagged_field(STORE_FAULT, Default::default())
 }
 
 fn asking_for_reserve() -> DescribeLogDirsRequest {

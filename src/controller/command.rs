@@ -12,9 +12,10 @@ use corelog_base::model::{
     BrokerEpoch, NodeId, PartitionIndex, ProducerId, ScramCredential, ScramMechanism, TopicId,
     TopicPartition,
 };
+use corelog_metadata::store_identity::StoreIdentity;
 use corelog_metadata::{
-    Acl, AclFilter, DirectoryId, Petition, QuotaEntity, Registration, RemotePointer, RemoteRequest,
-    Topic,
+    Acl, AclFilter, DirectoryId, MetadataImage, Petition, QuotaEntity, Registration, RemotePointer,
+    RemoteRequest, Topic,
 };
 
 /// A callback that delivers a result to the requester, on any core.
@@ -109,6 +110,13 @@ pub enum ControllerCommand {
         validate_only: bool,
         reply: SecurityReply<()>,
     },
+    /// Catches up with the active controller, and records `identity` if it follows the current one. The reply is the resulting image, or
+    /// `None` if the outcome is unknown.
+    #[doc(hidden)]
+    UpdateStoreIdentity {
+        identity: Option<Box<StoreIdentity>>,
+        reply: Reply<Option<Arc<MetadataImage>>>,
+    },
 }
 
 /// The maximum number of topics or resources in one command, as in Kafka. Larger commands are rejected because planning blocks Raft.
@@ -131,6 +139,7 @@ impl ControllerCommand {
             | Self::Reassign { .. }
             | Self::Petitions { .. }
             | Self::ChangeRemoteLogs { .. }
+            | Self::UpdateStoreIdentity { .. }
             | Self::AllocateProducerId { .. }
             | Self::Register { .. }
             | Self::RaiseLevel { .. }
@@ -159,6 +168,7 @@ impl ControllerCommand {
                 reply,
             } => reply(vec![Err(why.into()); reassignments.len()]),
             Self::Petitions { reply, .. } | Self::ChangeRemoteLogs { reply, .. } => reply(()),
+            Self::UpdateStoreIdentity { reply, .. } => reply(None),
             Self::AllocateProducerId { reply } => reply(Err(why.into())),
             Self::Register { reply, .. } => reply(Err(why)),
             Self::RaiseLevel { reply, .. } => reply(Err(why.into())),

@@ -16,6 +16,7 @@ use super::remote::{RemoteRecord, RemoteTable};
 use super::replica_counts::ReplicaCounts;
 use super::scram_credentials::ScramCredentials;
 use super::security::SecurityTables;
+use super::store_identity::StoreIdentity;
 use super::topic::Topic;
 use super::topic_table::TopicTable;
 use corelog_base::config::{BrokerConfig, ConfigError, Overrides};
@@ -53,6 +54,7 @@ pub struct MetadataImage {
     group_configs: Arc<GroupConfigs>,
     next_producer_id: ProducerId,
     remote: RemoteTable,
+    store_identity: Option<Arc<StoreIdentity>>,
     security: SecurityTables,
 }
 
@@ -96,6 +98,7 @@ impl MetadataImage {
             group_configs: Arc::default(),
             next_producer_id: ProducerId(0),
             remote: RemoteTable::default(),
+            store_identity: None,
             security: SecurityTables::default(),
         }
     }
@@ -201,6 +204,12 @@ impl MetadataImage {
         self.next_producer_id
     }
 
+    /// `None` until the cluster first uses a remote store at a level that has identities.
+    #[doc(hidden)]
+    pub fn store_identity(&self) -> Option<&StoreIdentity> {
+        self.store_identity.as_deref()
+    }
+
     pub(super) fn remote(&self) -> &RemoteTable {
         &self.remote
     }
@@ -267,6 +276,8 @@ impl MetadataImage {
         records.extend(partitions.flat_map(|(id, it)| MetadataRecord::extending(id, it)));
         records.extend(self.group_configs.to_records());
         records.extend(self.remote.to_records().into_iter().map(Into::into));
+        let identity = self.store_identity().cloned().map(Box::new);
+        records.extend(identity.map(MetadataRecord::StoreIdentitySet));
         records.push(MetadataRecord::ProducerIdsAllocated {
             next_producer_id: self.next_producer_id.0,
         });
@@ -375,6 +386,10 @@ impl MetadataImage {
                 };
                 self.remote
                     .apply(record, self.topics.by_id(topic).map(Arc::as_ref));
+                Ok(())
+            }
+            MetadataRecord::StoreIdentitySet(identity) => {
+                self.store_identity = Some(identity.clone().into());
                 Ok(())
             }
             MetadataRecord::Security(record) => {

@@ -18,12 +18,15 @@ pub enum ClusterLevel {
     DiskFaults = 4,
     /// Adds tiered storage, the consumer group protocol of KIP-848 with group configs, and tagged fields in replication messages.
     Tiering = 5,
+    /// Adds the identity of the remote store.
+    StoreIdentity = 6,
 }
 
 impl ClusterLevel {
     /// The name in ApiVersions and UpdateFeatures. Kafka has no feature of this name, so clients draw no conclusions from the number.
     pub const FEATURE_NAME: &str = "corelog.level";
 
+    /// The levels of release 0.2.0. [`Self::all`] also has the later ones.
     pub const ALL: [Self; 5] = [
         Self::Replication,
         Self::Reassignment,
@@ -32,11 +35,16 @@ impl ClusterLevel {
         Self::Tiering,
     ];
     pub const OLDEST: Self = Self::ALL[0];
-    pub const NEWEST: Self = Self::ALL[Self::ALL.len() - 1];
+    pub const NEWEST: Self = Self::StoreIdentity;
+
+    /// Oldest first.
+    pub fn all() -> impl DoubleEndedIterator<Item = Self> {
+        Self::ALL.into_iter().chain([Self::StoreIdentity])
+    }
 
     /// Returns `None` if this release does not know the level.
     pub fn from_number(number: u16) -> Option<Self> {
-        Self::ALL.into_iter().find(|level| level.number() == number)
+        Self::all().find(|level| level.number() == number)
     }
 
     pub const fn number(self) -> u16 {
@@ -56,6 +64,7 @@ impl ClusterLevel {
             Self::Security => 5,
             Self::DiskFaults => 6,
             Self::Tiering => 7,
+            Self::StoreIdentity => 8,
         }
     }
 }
@@ -108,8 +117,7 @@ impl LevelSupport {
 
     /// The highest level at which this node would form a new cluster.
     pub fn initial_level(self) -> ClusterLevel {
-        ClusterLevel::ALL
-            .into_iter()
+        ClusterLevel::all()
             .rfind(|level| level.number() <= self.newest.min(self.pin))
             .unwrap_or(ClusterLevel::OLDEST)
     }

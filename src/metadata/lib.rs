@@ -34,6 +34,8 @@ mod remote;
 mod replica_counts;
 mod scram_credentials;
 mod security;
+#[doc(hidden)]
+pub mod store_identity;
 mod topic;
 mod topic_table;
 mod update;

@@ -11,6 +11,7 @@ use super::partition::{Candidate, Partition};
 use super::reassignment::AssignmentHistory;
 use super::remote::RemoteRecord;
 use super::security::SecurityRecord;
+use super::store_identity::StoreIdentity;
 use super::verification::Verification;
 use corelog_base::model::{NodeId, Offset, TopicPartition};
 use corelog_io::archive;
@@ -94,6 +95,9 @@ pub enum MetadataRecord {
     /// Since layout version 7.
     #[doc(hidden)]
     GroupSettingsReplaced(Box<GroupSettingsRecord>),
+    /// Since layout version 8.
+    #[doc(hidden)]
+    StoreIdentitySet(Box<StoreIdentity>),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
@@ -146,13 +150,13 @@ impl MetadataRecord {
             Self::VerificationSet { .. } | Self::BoundsSet { .. } => 6,
             Self::Remote(_) => 7,
             Self::GroupSettingsReplaced(_) => 7,
+            Self::StoreIdentitySet(_) => 8,
         }
     }
 
     /// The lowest cluster level at which this record may be written.
     pub fn level(&self) -> ClusterLevel {
-        ClusterLevel::ALL
-            .into_iter()
+        ClusterLevel::all()
             .find(|level| level.layout_version() >= self.layout_version())
             .expect("the newest level has the newest layout")
     }

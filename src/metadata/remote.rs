@@ -207,6 +207,37 @@ impl MetadataImage {
         deletions.map(|(topic, below_sequence)| (*topic, *below_sequence))
     }
 
+    pub fn tiered_partitions(&self) -> impl Iterator<Item = TopicPartition> {
+        let tiered = self.topics().filter(|topic| topic.is_tiered());
+        tiered
+            .flat_map(|topic| topic.partitions_from(0))
+            .map(|(id, _)| id)
+    }
+
+    /// Whether a topic is tiered, or objects remain to be deleted.
+    pub fn needs_store(&self) -> bool {
+        !self.remote().deletions.is_empty() || self.tiered_partitions().next().is_some()
+    }
+
+    pub fn has_remote_pointers(&self) -> bool {
+        self.remote()
+            .buckets
+            .iter()
+            .any(|bucket| !bucket.is_empty())
+    }
+
+    /// Changes with every commit.
+    pub fn remote_digest(&self) -> u64 {
+        let pointers = self
+            .remote()
+            .buckets
+            .iter()
+            .flat_map(|bucket| bucket.values());
+        pointers.fold(0, |digest, pointer| {
+            digest.wrapping_add(pointer.manifest.nonce)
+        })
+    }
+
     /// The partitions whose pointer differs from the one in `earlier`, including those that have lost theirs.
     pub fn remote_changes_since(&self, earlier: &Self) -> Vec<TopicPartition> {
         let (old, new) = (&earlier.remote().buckets, &self.remote().buckets);

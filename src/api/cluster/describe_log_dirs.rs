@@ -14,7 +14,8 @@ use crate::admin_context::AdminContext;
 use crate::context::ApiContext;
 use crate::reply::{PendingReply, Reply, RequestId};
 use corelog_base::model::{PartitionIndex, TopicPartition};
-use corelog_base::protocol::own_tags::{REMOTE_BYTES, RESERVED_BYTES};
+use corelog_base::protocol::own_tags::{REMOTE_BYTES, RESERVED_BYTES, STORE_FAULT};
+use corelog_metadata::health::detailed::StoreFault;
 use corelog_shard::command::{Command, LogSize, Tiers};
 
 pub fn dispatch(
@@ -22,10 +23,18 @@ pub fn dispatch(
     id: RequestId,
     request: DescribeLogDirsRequest,
 ) -> PendingReply {
+    let wants_fault = request.unknown_tagged_fields.contains_key(&STORE_FAULT);
+    // The health check must not wait for a stuck shard.
+    let wants_sizes = !wants_fault
+        || request
+            .topics
+            .as_ref()
+            .is_none_or(|topics| !topics.is_empty());
     let calls: Vec<_> = context
         .shard
         .router()
         .shards()
+        .filter(|_| wants_sizes)
         .map(|shard| context.shard.call(shard, Command::LogSizes))
         .collect();
     let context = context.clone();
@@ -57,7 +66,15 @@ pub fn dispatch(
             result = result.with_error_code(ResponseError::KafkaStorageError.code());
         }
         let code = result.error_code;
-        let response = DescribeLogDirsResponse::default().with_results(vec![result]);
+        let mut response = DescribeLogDirsResponse::default().with_results(vec![result]);
+        if wants_fault && context.image().needs_store() {
+            let fault = match context.shard.store() {
+                Some(store) => store.standing().fault(context.shard.clock().monotonic()),
+                None => Some(StoreFault::unconfigured()),
+            };
+            let value = fault.map(|fault| fault.encode()).unwrap_or_default();
+            response = response.with_unknown_tagged_field(STORE_FAULT, value.into());
+        }
         Ok(Reply::of(&id, &response)?.with_error_codes([code]))
     })
 }

@@ -12,6 +12,8 @@ use super::values::Values;
 const ENABLE: &str = "remote.log.storage.system.enable";
 const URL: &str = "remote.storage.url";
 const ENDPOINT: &str = "remote.storage.endpoint";
+const READ_ONLY: &str = "remote.storage.read.only";
+const TAKEOVER: &str = "remote.storage.takeover";
 
 const URL_FORMS: &str =
     "s3://bucket/prefix, gs://bucket/prefix, az://container/prefix or file:///directory";
@@ -23,6 +25,14 @@ pub(super) const REMOTE_STORE_SETTINGS: &[Setting] = &[
     Setting::string(ENDPOINT, "").unset().check(Check::Form(|raw| parse_endpoint(raw).map(drop))).doc(
         "The server of an s3:// store that is not Amazon's, such as https://s3.example.com:9000. Requests use path-style addresses, and \
          plain HTTP if the URL says so. Kafka has no such config.",
+    ),
+    Setting::boolean(READ_ONLY, "false").doc(
+        "Whether this broker only reads the remote store, and uploads, evicts and deletes nothing. Set it on every node of a copy of a \
+         cluster. Kafka has no such config.",
+    ),
+    Setting::string(TAKEOVER, "").unset().online().low().doc(
+        "A token from corelog cluster health, with which this broker makes its store the cluster's although the identity check fails. \
+         That deletes what only another copy of the cluster has uploaded. A token works once. Kafka has no such config.",
     ),
     Setting::string(URL, "").unset().check(Check::Form(|raw| parse_url(raw).map(drop))).doc(
         "The object store of tiered storage: s3://bucket/prefix, gs://bucket/prefix, az://container/prefix or file:///directory. It must be \
@@ -102,6 +112,19 @@ impl BrokerConfig {
     #[doc(hidden)]
     pub fn remote_store(&self) -> Option<StoreAddress> {
         read(&Values::new(self.layers())).ok().flatten()
+    }
+
+    #[doc(hidden)]
+    pub fn is_store_read_only(&self) -> bool {
+        matches!(
+            Values::new(self.layers()).parsed(READ_ONLY, parse_boolean),
+            Ok(true)
+        )
+    }
+
+    #[doc(hidden)]
+    pub fn store_takeover_token(&self) -> Option<String> {
+        Values::new(self.layers()).text(TAKEOVER)
     }
 }
 

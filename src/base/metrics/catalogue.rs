@@ -110,6 +110,7 @@ catalogue! {
         ShortageRetries => ("shortage_retries", "Operations retried because file descriptors or kernel memory ran out"),
         DescriptorRefusals => ("descriptor_refusals", "Times that a segment file could not be opened because file descriptors ran out"),
         DiskErrors => ("disk_errors", "Disk operations that failed or transferred too few bytes"),
+        RemoteObjectsRepaired => ("remote_objects_repaired", "Missing or damaged manifests, pages and indexes that were recovered and written again"),
     }
 }
 
@@ -177,6 +178,10 @@ catalogue! {
         DirectIo => ("direct_io", "1 if this shard's segments use O_DIRECT, 0 if the file system does not support it"),
         ClockHeldMs => ("clock_held_ms", "Milliseconds of a forward clock jump that time-based retention is currently ignoring"),
         LogDirectoriesOffline => ("log_directories_offline", "Log directories that are offline after an I/O error"),
+        RemoteStoreUnusable => ("remote_store_unusable", "1 if this broker lacks the cluster's remote store, cannot reach it, or misses objects in it; \
+             one shard reports for the whole broker"),
+        RemoteStoreConflict => ("remote_store_conflict", "1 if another copy of the cluster may be using the remote store, which stops uploads and \
+             deletions; one shard reports for the whole broker"),
     }
 }
 

@@ -22,6 +22,11 @@ pub const RESERVED_BYTES: i32 = 10_010;
 #[doc(hidden)]
 pub const REMOTE_BYTES: i32 = 10_011;
 
+/// An empty field of a DescribeLogDirs request. If the cluster needs a remote store, the response then has a field with this tag. Its value
+/// is empty, or says why this broker cannot use the store.
+#[doc(hidden)]
+pub const STORE_FAULT: i32 = 10_015;
+
 /// An empty field of each member that holds up a rebalance, in a ConsumerGroupDescribe response and from version 5 of DescribeGroups.
 #[doc(hidden)]
 pub const HOLDS_UP_REBALANCE: i32 = 10_020;

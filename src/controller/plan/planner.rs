@@ -118,6 +118,9 @@ impl Planner {
                 };
                 requests.iter().filter_map(grant).collect()
             }
+            ControllerCommand::UpdateStoreIdentity { identity, .. } => {
+                Vec::from_iter(identity.as_ref().and_then(|identity| identity.grant(image)))
+            }
             ControllerCommand::AllocateProducerId { .. } => feasible([next_block(image)])
                 .map(|it| MetadataRecord::ProducerIdsAllocated {
                     next_producer_id: it.end,
@@ -163,6 +166,7 @@ impl Planner {
                 ControllerCommand::AllocateProducerId { .. }
                     | ControllerCommand::Petitions { .. }
                     | ControllerCommand::ChangeRemoteLogs { .. }
+                    | ControllerCommand::UpdateStoreIdentity { .. }
             );
         let reply = match command {
             ControllerCommand::CreateTopics { topics, reply, .. } => {
@@ -229,6 +233,9 @@ impl Planner {
             }
             ControllerCommand::Petitions { reply, .. }
             | ControllerCommand::ChangeRemoteLogs { reply, .. } => with((), reply),
+            ControllerCommand::UpdateStoreIdentity { reply, .. } => {
+                with(outcome.clone().ok(), reply)
+            }
             ControllerCommand::AllocateProducerId { reply } => {
                 with(self.next_producer_id(image, outcome), reply)
             }

@@ -42,6 +42,7 @@ const GATED: &[(&str, ClusterLevel, Option<&str>)] = &[
         ClusterLevel::DiskFaults,
         None,
     ),
+    ("remote.storage.takeover", ClusterLevel::StoreIdentity, None),
     ("hot.keys.visible", ClusterLevel::Reassignment, None),
     (
         "leader.replication.throttled.rate",

@@ -60,6 +60,22 @@ impl Metadata {
         }
     }
 
+    /// Survives a rename and a reboot, and differs in a copy of the file. A block-level snapshot keeps it.
+    #[doc(hidden)]
+    pub fn creation_stamp(&self) -> u64 {
+        match &self.0 {
+            Source::Real(metadata) => {
+                let created = metadata
+                    .created()
+                    .unwrap_or(UNIX_EPOCH)
+                    .duration_since(UNIX_EPOCH);
+                metadata.ino() ^ created.unwrap_or_default().as_nanos() as u64
+            }
+            #[cfg(feature = "simulation")]
+            Source::Simulated(_) => 0,
+        }
+    }
+
     /// How many names the file has.
     pub fn link_count(&self) -> u64 {
         match &self.0 {

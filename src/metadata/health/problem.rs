@@ -31,6 +31,9 @@ pub enum ProblemKind {
     SingleReplica,
     LastInSyncReplica,
     AtMinIsr,
+    // The following kinds are a broker's faults with the remote store.
+    StoreUnusable,
+    StoreConflict,
 }
 
 impl ProblemKind {

@@ -172,6 +172,7 @@ macro_rules! convert_kinds {
                     $(detailed::ProblemKind::$kind => Self::$kind,)*
                     detailed::ProblemKind::UnverifiedLeader => Self::UnderMinIsr,
                     detailed::ProblemKind::UploadsStalled => Self::DiskNearlyFull,
+                    detailed::ProblemKind::StoreUnusable | detailed::ProblemKind::StoreConflict => Self::DiskUnwritable,
                 }
             }
         }

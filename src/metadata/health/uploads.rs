@@ -1,5 +1,5 @@
 //! Adds stalled uploads to a health report. They are a warning, which leaves the verdict unchanged: the records are safe on the replicas'
-//! disks, and a rolling restart need not wait for the store.
+//! disks, and the store may only be slow.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -52,10 +52,16 @@ fn stall_problem(nodes: &BTreeSet<NodeId>, stall: Duration) -> Problem {
         ),
         nodes: nodes.iter().map(|node| node.0).collect(),
         partitions: Vec::new(),
-        remedies: vec![Remedy::new(
-            "find the store's error in the broker's log",
-            "journalctl --unit corelog --grep remote",
-        )],
+        remedies: vec![
+            Remedy::new(
+                "find the store's error in the broker's log",
+                "journalctl --unit corelog --grep remote",
+            ),
+            Remedy::new(
+                "until uploads continue, grow the disks or slow the producers; delete-records or a lower retention would delete the records in the store first",
+                "corelog quota set --client-id CLIENT --producer-byte-rate BYTES",
+            ),
+        ],
     }
 }
 

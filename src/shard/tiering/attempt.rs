@@ -2,6 +2,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
+use std::time::Duration;
 
 use crate::tiering::led_log::LedLog;
 use crate::tiering::store_access::StoreAccess;
@@ -12,9 +13,15 @@ use corelog_io::executor;
 use corelog_metadata::{ManifestId, RemotePointer};
 use corelog_tiering::{Key, Object, ObjectId, StoreError, fresh_id};
 
+/// For how long an attempt keeps what it has sent while the store fails. The partition's retention waits meanwhile.
+pub const OUTAGE_MAX: Duration = Duration::from_secs(300);
+
+/// How often an attempt that waits for the store checks whether it may continue.
+pub const WATCH_INTERVAL: Duration = Duration::from_millis(250);
+
 #[derive(Debug, thiserror::Error)]
 pub enum UploadError {
-    /// The role, the topic or the log has changed. That is no failure of the store.
+    /// The role, the topic, the log or the right to write has changed. That is no failure of the upload.
     #[error("the attempt is out of date")]
     Stale,
     #[error(transparent)]
@@ -44,6 +51,7 @@ pub struct Attempt {
     written: RefCell<Vec<Object>>,
     has_failed_upload: Cell<bool>,
     has_segment_to_commit: Cell<bool>,
+    has_paused: Cell<bool>,
     failure_count: Cell<u32>,
 }
 
@@ -58,6 +66,7 @@ impl Attempt {
             written: RefCell::default(),
             has_failed_upload: Cell::new(false),
             has_segment_to_commit: Cell::new(false),
+            has_paused: Cell::new(false),
             failure_count: Cell::new(0),
         })
     }
@@ -82,9 +91,36 @@ impl Attempt {
     }
 
     pub fn check(&self) -> Result<(), UploadError> {
-        (self.log.is_led() && self.is_allowed())
+        (self.log.is_led() && self.is_allowed() && self.access.store.standing().may_write())
             .then_some(())
             .ok_or(UploadError::Stale)
+    }
+
+    /// An outage also fails the check of the store's identity. That pauses the uploads, and does not discard them.
+    pub async fn await_right_to_write(&self) -> Result<(), UploadError> {
+        let mut waited = Duration::ZERO;
+        while self.check().is_err() && self.log.is_led() && self.is_allowed() && waited < OUTAGE_MAX
+        {
+            self.has_paused.set(true);
+            executor::sleep(WATCH_INTERVAL).await;
+            waited += WATCH_INTERVAL;
+        }
+        self.check()
+    }
+
+    /// Before a pause, objects may have gone to another store, such as the directory below a missing mount. Looks for the pages and
+    /// manifests, and for the objects of the `committed` segments.
+    pub async fn find_objects_after_pause(&self, committed: &[Object]) -> Result<(), UploadError> {
+        if !self.has_paused.get() {
+            return Ok(());
+        }
+        let mut objects = self.written.borrow().clone();
+        objects.retain(|object| !matches!(object, Object::Data { .. } | Object::Index { .. }));
+        for object in objects.iter().chain(committed) {
+            let key = self.log.location.key(*object);
+            self.access.store.size_of(&key).await?;
+        }
+        Ok(())
     }
 
     /// The key of an object that is about to be written.
@@ -132,6 +168,9 @@ impl Attempt {
         call: impl AsyncFn() -> Result<T, StoreError>,
     ) -> Result<T, UploadError> {
         loop {
+            if self.has_segment_to_commit.get() {
+                self.await_right_to_write().await?;
+            }
             self.check()?;
             match call().await {
                 Ok(value) => return Ok(value),

@@ -17,7 +17,8 @@ use corelog_tiering::{Key, StoreError};
 /// The topics whose objects are deleted at a time. Further topics wait.
 const TOPICS_MAX: usize = 4;
 
-/// The time between the two passes over a topic. It is longer than a request to the store may take.
+/// The time between the two passes over a topic. Uploads are cancelled when their broker learns of the deletion, so this covers only
+/// the requests that have left by then.
 const LATE_UPLOAD_MAX: Duration = Duration::from_secs(300);
 
 /// Each further broker joins in this much later, in case those before it cannot reach the store.
@@ -107,13 +108,15 @@ async fn run(access: Rc<StoreAccess>, slots: Slots, (topic, below_sequence): Del
     }
 }
 
-/// A partition's manifests are listed before its segments, so a restore never finds a manifest whose segments are gone.
+/// A partition's manifests are listed before its segments, so a restore finds a manifest without segments only if its deletion failed.
 async fn delete_objects(
     access: &StoreAccess,
     (topic, below_sequence): Deletion,
 ) -> Result<(), StoreError> {
     let folder = Key::of_topic(access.context.image().cluster_id(), topic);
-    let mut after = None;
+    access.await_right_to_delete().await;
+    access.confirm_identity().await?;
+    let (mut after, mut result) = (None, Ok(()));
     loop {
         let listing = access.store.list(&folder, after.as_ref()).await?;
         let mut keys = Vec::new();
@@ -125,10 +128,11 @@ async fn delete_objects(
             keys.extend(is_garbage.then_some(listed.key));
             executor::yield_if_needed().await;
         }
-        access.delete(&keys).await?;
+        result = result.and(access.delete(&keys).await);
         after = listing.next;
         if after.is_none() {
-            return Ok(());
+            // Another store would have no objects either.
+            return result.and(access.confirm_identity().await);
         }
     }
 }

@@ -2,23 +2,39 @@
 
 use std::cell::RefCell;
 use std::rc::Rc;
+use std::time::Duration;
 
 use rustc_hash::FxHashSet;
 
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
+use crate::slots::Slots;
+use crate::tiering::evidence::find_copies;
+use crate::tiering::manifests::is_lost;
+use crate::tiering::store_access::StoreAccess;
 use crate::upkeep::eviction::{Evictor, evictable_end};
 use crate::write::preparer::Preparer;
 use corelog_base::model::Offset;
 use corelog_io::executor;
+use corelog_io::planted::Planted;
+use corelog_metadata::health::detailed::StoreFault;
 use corelog_storage::log::LogId;
 use corelog_storage::retention::{DueSegments, RetentionRules};
+use corelog_tiering::{Failure, StoreError};
 
 /// An active segment is rolled only after this long without an append, or after `local.retention.ms` if that is shorter. Otherwise a
 /// producer of old timestamps would get a segment for each check.
 const IDLE_MS_MAX: u64 = 5_000;
 
+/// The replicas that look for their records in the store at a time. Further replicas wait.
+const SEARCHES_MAX: usize = 16;
+
+/// A missing copy is reported until this long after the next search for it is due.
+const REPORT_GRACE: Duration = Duration::from_secs(5);
+
 pub struct LocalRetention {
+    access: Rc<StoreAccess>,
+    searches: Slots,
     context: Rc<ShardContext>,
     preparer: Rc<Preparer>,
     evictor: Rc<Evictor>,
@@ -28,12 +44,14 @@ pub struct LocalRetention {
 
 impl LocalRetention {
     pub fn new(
-        context: &Rc<ShardContext>,
+        access: &Rc<StoreAccess>,
         preparer: &Rc<Preparer>,
         evictor: &Rc<Evictor>,
     ) -> Rc<Self> {
         Rc::new(Self {
-            context: context.clone(),
+            access: access.clone(),
+            searches: Slots::new(SEARCHES_MAX),
+            context: access.context.clone(),
             preparer: preparer.clone(),
             evictor: evictor.clone(),
             running: RefCell::default(),
@@ -54,7 +72,8 @@ impl LocalRetention {
     }
 
     async fn apply(&self, partition: &Rc<HostedPartition>) {
-        if let Some(end) = self.due_end(partition)
+        let (stored_end, searched) = self.stored_end(partition).await;
+        if let Some(end) = self.due_end(partition).min(stored_end)
             && let Err(error) = self.evictor.evict_below(partition, end).await
             && partition.check_usable().is_ok()
         {
@@ -64,14 +83,76 @@ impl LocalRetention {
         self.preparer
             .roll_if(partition, |partition| self.is_roll_due(partition))
             .await;
+        if let Err(error) = searched {
+            self.report(partition, &error);
+            executor::sleep(self.access.config().retry_backoff_max).await;
+        }
+    }
+
+    /// The offset up to which this broker finds the due records in its store, and why it finds no more.
+    async fn stored_end(
+        &self,
+        partition: &HostedPartition,
+    ) -> (Option<Offset>, Result<(), StoreError>) {
+        if Planted::EvictedBeforeCommit.is_here() || self.due_end(partition).is_none() {
+            return (self.due_end(partition), Ok(()));
+        }
+        let _slot = self.searches.take().await;
+        if let Err(error) = self.access.confirm_identity().await {
+            return (None, Err(error));
+        }
+        let current_pointer = || {
+            self.context
+                .newest_image()
+                .remote_pointer(partition.partition)
+                .copied()
+        };
+        let Some((end, pointer)) = self.due_end(partition).zip(current_pointer()) else {
+            return (None, Ok(()));
+        };
+        let mut offsets = {
+            let replica = partition.replica.borrow();
+            replica.log().local_start().max(replica.log().start())..end
+        };
+        let location = self.context.store_location(partition.partition);
+        match find_copies(&self.access, location, pointer, &mut offsets).await {
+            // A later commit has deleted the object.
+            Err(error) if error.is_not_found() && current_pointer() != Some(pointer) => {
+                (Some(offsets.start), Ok(()))
+            }
+            searched => (Some(offsets.start), searched),
+        }
+    }
+
+    /// The identity check reports a store that fails as a whole.
+    fn report(&self, partition: &HostedPartition, error: &StoreError) {
+        let (topic, index) = (&partition.topic, partition.partition.partition);
+        if !is_lost(error) && !matches!(error.failure, Failure::Denied(_)) {
+            return tracing::warn!(%topic, partition = %index, %error, "cannot check the remote copies; segments stay on disk, retrying");
+        }
+        let config = self.access.config();
+        let until = self.context.clock().monotonic()
+            + config.retry_backoff_max
+            + config.task_interval
+            + REPORT_GRACE;
+        let fault = StoreFault::unusable(format!(
+            "{error}, so the uploaded segments of {topic}-{index} stay on disk"
+        ));
+        self.access
+            .store
+            .standing()
+            .report_missing_copy(fault, until);
     }
 
     /// The end of the sealed segments that are in the store and past the local retention.
     fn due_end(&self, partition: &HostedPartition) -> Option<Offset> {
         let rules = self.rules(partition)?;
+        if !self.access.store.standing().may_write() {
+            return None;
+        }
         let below = evictable_end(partition, &self.context);
         let replica = partition.replica.borrow();
-        let due = DueSegments::of(replica.log(), rules, below, self.context.judging_time());
+        let due = DueSegments::to_evict(replica.log(), rules, below, self.context.judging_time());
         (!due.bases().is_empty() && due.start() > replica.log().start()).then_some(due.start())
     }
 
@@ -85,14 +166,13 @@ impl LocalRetention {
                 && log.end().offset > log.start()
                 && idle_ms
                     .is_ok_and(|idle_ms| idle_ms >= rules.ms.unwrap_or(u64::MAX).min(IDLE_MS_MAX))
-                && DueSegments::of(log, rules, replica.high_watermark(), now).is_active_due()
+                && DueSegments::to_evict(log, rules, replica.high_watermark(), now).is_active_due()
         })
     }
 
     fn rules(&self, partition: &HostedPartition) -> Option<RetentionRules> {
         let config = partition.config.get();
-        let applies = config.tiering.is_enabled
-            && !config.tiering.is_copy_disabled
+        let applies = !config.keeps_whole_log()
             && partition.check_usable().is_ok()
             && !self.context.is_stopping();
         applies.then(|| RetentionRules {

@@ -7,7 +7,9 @@
 mod attempt;
 mod commit;
 mod deletions;
+mod evidence;
 mod garbage;
+mod identity;
 mod led_log;
 mod local_retention;
 mod manifests;

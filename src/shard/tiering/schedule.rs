@@ -9,8 +9,10 @@ use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::table::PartitionTable;
 use crate::tiering::deletions::TopicDeletions;
+use crate::tiering::identity;
 use crate::tiering::led_log::LedLog;
 use crate::tiering::local_retention::LocalRetention;
+use crate::tiering::manifests::run_repairs;
 use crate::tiering::store_access::StoreAccess;
 use crate::tiering::sweep::sweep;
 use crate::tiering::uploader::Uploader;
@@ -20,7 +22,6 @@ use crate::write::preparer::Preparer;
 use corelog_base::metrics::{Gauge, TieredSample};
 use corelog_base::model::TopicPartition;
 use corelog_io::executor;
-use corelog_metadata::MetadataImage;
 
 pub struct Tiering {
     access: Rc<StoreAccess>,
@@ -40,11 +41,12 @@ impl Tiering {
         retention: &Rc<Retention>,
         evictor: &Rc<Evictor>,
     ) -> Option<Rc<Self>> {
+        let access = StoreAccess::new(context, context.store()?.clone());
         Some(Rc::new(Self {
-            access: StoreAccess::new(context, context.store()?.clone()),
             table: table.clone(),
             retention: retention.clone(),
-            local_retention: LocalRetention::new(context, preparer, evictor),
+            local_retention: LocalRetention::new(&access, preparer, evictor),
+            access,
             uploaders: RefCell::default(),
         }))
     }
@@ -53,18 +55,17 @@ impl Tiering {
     pub async fn run(self: Rc<Self>) {
         let context = &self.access.context;
         let _sweeps = executor::spawn_background(self.clone().run_sweeps());
+        let _repairs = executor::spawn_background(run_repairs(self.access.clone()));
         let deletions = context
             .is_first()
             .then(|| TopicDeletions::new(&self.access));
-        let mut has_objects = false;
+        let _identity = context
+            .is_first()
+            .then(|| executor::spawn_local(identity::run(self.access.clone())));
         loop {
             executor::sleep(self.access.config().task_interval).await;
             if context.is_stopping() {
                 return;
-            }
-            if !has_objects && has_any_pointer(&context.committed_image()) {
-                self.access.store.expect_objects();
-                has_objects = true;
             }
             self.access.observe_appends();
             self.check_partitions().await;
@@ -120,7 +121,10 @@ impl Tiering {
             executor::sleep(self.access.config().task_interval).await;
             let now = self.access.context.clock().monotonic();
             for log in self.led_logs() {
-                if log.is_sweep_due(now) && log.is_led() {
+                if log.is_sweep_due(now)
+                    && log.is_led()
+                    && self.access.store.standing().may_delete()
+                {
                     sweep(&self.access, &log).await;
                 }
             }
@@ -151,11 +155,4 @@ impl Tiering {
         }
         samples
     }
-}
-
-fn has_any_pointer(image: &MetadataImage) -> bool {
-    let tiered = image.topics().filter(|topic| topic.is_tiered());
-    tiered
-        .flat_map(|topic| topic.partitions_from(0))
-        .any(|(id, _)| image.remote_pointer(id).is_some())
 }

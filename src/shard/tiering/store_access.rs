@@ -11,7 +11,8 @@ use corelog_base::config::RemoteLogConfig;
 use corelog_base::metrics::Counter;
 use corelog_base::model::limits::READ_BLOCK_BYTES;
 use corelog_io::{executor, random};
-use corelog_tiering::{Key, Store, StoreError};
+use corelog_tiering::identity::is_own_store;
+use corelog_tiering::{Failure, Key, Store, StoreError};
 
 /// Each upload holds one read beside the store's upload memory. Further uploads wait.
 const UPLOADS_MAX: usize = 16;
@@ -24,6 +25,10 @@ const GARBAGE_LISTS_MAX: usize = 4096;
 
 /// The objects that one task deletes at a time.
 const DELETIONS_IN_FLIGHT_MAX: usize = 16;
+
+/// The waits between attempts to confirm the store's identity. Another broker's new claim can reach the store before it reaches this
+/// broker's metadata.
+const CONFIRM_WAITS_MS: [u64; 3] = [50, 250, 1_000];
 
 pub struct StoreAccess {
     pub context: Rc<ShardContext>,
@@ -89,21 +94,43 @@ impl StoreAccess {
         Ok(())
     }
 
-    /// Stops at the first failure.
+    /// Checks that the store is the cluster's right now, since a mount can disappear between two periodic checks.
+    pub async fn confirm_identity(&self) -> Result<(), StoreError> {
+        for wait_ms in CONFIRM_WAITS_MS {
+            if self.store.standing().may_write() && is_own_store(&self.store, self).await? {
+                return Ok(());
+            }
+            executor::sleep(Duration::from_millis(wait_ms)).await;
+        }
+        let failure = Failure::Other("its identity is not confirmed".into());
+        Err(self.store.error("use", &Key::default(), failure))
+    }
+
+    /// The wait has no limit. The health check reports its reason.
+    pub async fn await_right_to_delete(&self) {
+        while !self.store.standing().may_delete() {
+            executor::sleep(self.config().task_interval).await;
+        }
+    }
+
+    /// Tries every key, and returns the first failure. Pauses while the identity check allows no deletions, as in an outage.
     pub async fn delete(&self, keys: &[Key]) -> Result<(), StoreError> {
+        let mut result = Ok(());
         for together in keys.chunks(DELETIONS_IN_FLIGHT_MAX) {
+            self.await_right_to_delete().await;
             let start = |key: &Key| {
                 let (store, key) = (self.store.clone(), key.clone());
                 executor::spawn_local(async move { store.delete(&key).await })
             };
             for deletion in together.iter().map(start).collect::<Vec<_>>() {
-                deletion.await?;
+                let deleted = deletion.await;
                 self.context
                     .metrics()
-                    .count(Counter::RemoteObjectsDeleted, 1);
+                    .count(Counter::RemoteObjectsDeleted, deleted.is_ok().into());
+                result = result.and(deleted);
             }
         }
-        Ok(())
+        result
     }
 
     pub fn report_delete_failure(&self, error: &StoreError) {

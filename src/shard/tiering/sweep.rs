@@ -8,7 +8,7 @@ use corelog_base::model::LeaderEpoch;
 use corelog_io::executor;
 use corelog_io::planted::Planted;
 use corelog_metadata::RemotePointer;
-use corelog_tiering::{ObjectId, StoreError};
+use corelog_tiering::{Object, ObjectId, StoreError};
 
 /// Judges by one metadata image. That is safe however old the image has become, because what it shows to be garbage stays garbage.
 pub async fn sweep(access: &StoreAccess, log: &LedLog) {
@@ -52,10 +52,11 @@ async fn delete_garbage(
 ) -> Result<(), StoreError> {
     let loader = ManifestLoader::new(access, log.location);
     let manifest = match pointer {
-        Some(pointer) => Some(loader.manifest(pointer.manifest).await?),
+        Some(pointer) => Some(loader.mirrored_manifest(pointer).await?),
         None => None,
     };
     let (folder, mut after, mut has_waited) = (log.location.folder(), None, false);
+    let mut result = Ok(());
     while log.is_led() {
         let listing = access.store.list(&folder, after.as_ref()).await?;
         let mut garbage = Vec::new();
@@ -64,6 +65,21 @@ async fn delete_garbage(
             let Some(found) = listed.key.parse() else {
                 continue;
             };
+            // Manifests are listed first, so nothing is deleted before this.
+            if let Object::Manifest(id) = found.object
+                && id.sequence
+                    > access
+                        .context
+                        .newest_image()
+                        .next_remote_sequence(log.partition.partition)
+            {
+                access
+                    .store
+                    .standing()
+                    .raise_suspicion(log.partition.partition);
+                log.request_sweep();
+                return result;
+            }
             if next.may_add(found.object.id()) {
                 if !log.is_uploader_running() {
                     log.request_commit(next.sequence);
@@ -84,14 +100,15 @@ async fn delete_garbage(
         }
         if !garbage.is_empty() && !std::mem::replace(&mut has_waited, true) {
             executor::sleep(READERS_GRACE).await;
+            access.confirm_identity().await?;
         }
-        access.delete(&garbage).await?;
+        result = result.and(access.delete(&garbage).await);
         after = listing.next;
         if after.is_none() {
             break;
         }
     }
-    Ok(())
+    result
 }
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
 //! Measures the log directory's file system periodically, to notice deletions and the writes of other programs. One shard does this for the
-//! whole broker, and also makes the disk report when the controller asks for one.
+//! whole broker, makes the disk report when the controller asks for one, and reports a missing remote store.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -47,6 +47,13 @@ impl DiskWatch {
                     space.used_bytes,
                     sizes,
                 ));
+            }
+            // With a store, the identity check sets this gauge.
+            if self.context.store().is_none() {
+                let is_needed = self.context.committed_image().needs_store();
+                self.context
+                    .metrics()
+                    .set_gauge(Gauge::RemoteStoreUnusable, is_needed.into());
             }
             if round.is_multiple_of(FILE_CHECK_INTERVAL) {
                 self.count_set_aside_files().await;

@@ -17,7 +17,7 @@ use crate::console::survey::{Coverage, Nodes, Surveyed};
 use corelog_base::metrics::Gauge;
 use corelog_metadata::health::Verdict;
 use corelog_metadata::health::detailed::{
-    self, AffectedPartition, ClusterState, HealthReport, Problem, ProblemKind,
+    self, AffectedPartition, ClusterState, HealthReport, Problem, ProblemKind, StoreFault,
 };
 
 /// A problem names this many topics, and this many partitions of each. A link leads to the rest.
@@ -49,6 +49,21 @@ pub fn build(context: &Context, survey: Option<&Surveyed<Nodes>>) -> Result<Over
     health.add_disks(&nodes.iter().filter_map(NodeRow::disk_state).collect());
     let node = context.console.node.config.node_id;
     let shards = node_summary::shards(context, None).iter();
+    for (gauge, is_conflict) in [
+        (Gauge::RemoteStoreUnusable, false),
+        (Gauge::RemoteStoreConflict, true),
+    ] {
+        if shards.clone().any(|shard| shard.gauge(gauge) > 0) {
+            let fault = StoreFault::unusable("corelog cluster health shows the reason");
+            health.add_store_fault(
+                node,
+                &StoreFault {
+                    is_conflict,
+                    ..fault
+                },
+            );
+        }
+    }
     let stall_seconds = shards
         .map(|shard| shard.gauge(Gauge::RemoteUploadStallSeconds))
         .max();

@@ -1,0 +1,35 @@
+//! Decides whether a broker's store is the cluster's, and whether another copy of the cluster uses it. `README.md` in this folder has the
+//! protocol.
+
+mod audit;
+mod check;
+mod markers;
+mod obstacle;
+mod sites;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+
+use corelog_io::clock::Monotonic;
+use corelog_metadata::MetadataImage;
+use corelog_metadata::store_identity::StoreIdentity;
+
+pub use check::IdentityCheck;
+pub use markers::is_own_store;
+
+/// What the check needs from its broker.
+pub trait Broker {
+    fn now(&self) -> Monotonic;
+
+    fn image(&self) -> Arc<MetadataImage>;
+
+    /// Catches up with the controller, and records `identity` if it follows the current one. `None` if no controller has answered.
+    fn update(
+        &self,
+        identity: Option<StoreIdentity>,
+    ) -> impl Future<Output = Option<Arc<MetadataImage>>>;
+
+    /// The value of `remote.storage.takeover`.
+    fn takeover_token(&self) -> Option<String>;
+}

@@ -1,0 +1,62 @@
+//! Why an identity check does not pass.
+
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+
+use corelog_metadata::MetadataImage;
+use corelog_metadata::health::detailed::StoreFault;
+
+use crate::StoreError;
+
+/// The texts are URLs in the store.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Obstacle {
+    /// The metadata has changed during the check, or no controller has answered.
+    #[error("the check must be repeated")]
+    Undecided,
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    #[error("{0} is not the store that holds this cluster's objects")]
+    OtherStore(String),
+    #[error(
+        "only {vote_count} of the {broker_count} registered brokers see {store}, and the cluster's store needs a majority"
+    )]
+    NoMajority {
+        store: String,
+        vote_count: usize,
+        broker_count: usize,
+    },
+    #[error(
+        "the metadata cannot account for {0}, so another copy of this cluster has used the store"
+    )]
+    Unaccounted(String),
+    #[error(
+        "it has other addresses and another data directory than before, so it may belong to a copy of the cluster"
+    )]
+    UnknownSite,
+}
+
+impl Obstacle {
+    /// Whether it can occur for a moment in a healthy cluster.
+    pub fn may_pass(&self) -> bool {
+        !matches!(self, Self::OtherStore(_) | Self::Unaccounted(_))
+    }
+
+    /// A takeover makes a new claim, so a token works only once, and only for the obstacle that the operator has seen.
+    pub fn takeover_token(&self, image: &MetadataImage) -> Option<String> {
+        if matches!(self, Self::Undecided | Self::Store(_)) {
+            return None;
+        }
+        let claim = image.store_identity().map(|identity| identity.latest.nonce);
+        let hash =
+            BuildHasherDefault::<DefaultHasher>::default().hash_one((claim, self.to_string()));
+        Some(format!("{hash:016x}"))
+    }
+
+    pub fn to_fault(&self, image: &MetadataImage) -> StoreFault {
+        StoreFault {
+            is_conflict: matches!(self, Self::Unaccounted(_) | Self::UnknownSite),
+            reason: self.to_string(),
+            takeover_token: self.takeover_token(image),
+        }
+    }
+}

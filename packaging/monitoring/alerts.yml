@@ -275,12 +275,35 @@ groups:
           summary: "{{ $labels.instance }}: over {{ $value | humanize }}B wait for their upload, and the lag grows"
           runbook: docs/operations.md#remote-store
 
+      - alert: CorelogStoreUnusable
+        expr: max by (job, instance) (corelog_remote_store_unusable) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot use the remote store"
+          runbook: docs/operations.md#wrong-store
+
+      - alert: CorelogStoreConflict
+        expr: max by (job, instance) (corelog_remote_store_conflict) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }}: another copy of the cluster may be using the remote store"
+          runbook: docs/operations.md#copy-of-a-cluster
+
       - alert: CorelogRemoteReadsFailing
         expr: sum by (job, instance) (rate(corelog_remote_read_errors_total[5m])) > 0
         for: 10m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} cannot read from the remote store"
+          runbook: docs/operations.md#remote-store
+
+      - alert: CorelogSchemaBackupFailing
+        expr: max by (job, instance) (corelog_schema_registry_backup_failing) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot back up the schemas to the remote store"
           runbook: docs/operations.md#remote-store
 
       - alert: CorelogRemoteDeletesFailing

@@ -41,7 +41,7 @@ use corelog_io::net::{self, NetError};
 use corelog_io::page_toucher;
 use corelog_io::periodic_thread::PeriodicThread;
 use corelog_io::tls::TlsError;
-use corelog_registry::{RegistryError, RegistryServer};
+use corelog_registry::{RegistryError, RegistryServer, SchemaBackup};
 use corelog_server::connection_rules::RulesError;
 use corelog_storage::cache::CacheBudget;
 use corelog_storage::journal::stored::JournalError;
@@ -121,6 +121,7 @@ pub struct Broker {
 struct Running {
     admin: AdminServer,
     registry: Option<RegistryServer>,
+    schema_backup: Option<SchemaBackup>,
     lock: DirLock,
     ended: Answer<Result<(), StopError>>,
 }
@@ -187,6 +188,9 @@ impl Broker {
         if let Some(registry) = &registry {
             config.note_in_force("schema.registry.listener", registry.address());
         }
+        let schema_backup = (store.as_ref())
+            .map(|store| SchemaBackup::start(&config, &cluster, store, registry.as_ref()))
+            .transpose()?;
         let admin = start_admin(&mut config, |listener| {
             AdminServer::start_with_registry(
                 listener,
@@ -242,6 +246,7 @@ impl Broker {
             running: Mutex::new(Some(Running {
                 admin,
                 registry,
+                schema_backup,
                 lock,
                 ended: events.ended,
             })),
@@ -284,6 +289,7 @@ impl Broker {
         let Some(Running {
             admin,
             registry,
+            schema_backup,
             lock,
             ended,
         }) = running
@@ -291,7 +297,7 @@ impl Broker {
             return Ok(());
         };
         let stopped = ended.wait().expect("the controller answers");
-        drop((admin, registry));
+        drop((admin, registry, schema_backup));
         stopped?;
         drop(lock);
         Ok(())

@@ -29,6 +29,7 @@ pub(crate) struct Metrics {
     pub conflicts: AtomicU64,
     pub skipped_records: AtomicU64,
     pub is_following: AtomicBool,
+    pub is_backup_failing: AtomicBool,
 }
 
 impl Metrics {
@@ -88,6 +89,11 @@ impl Metrics {
                 "available",
                 "0 if this node's last attempt to read _schemas failed",
                 self.is_following.load(Relaxed).into(),
+            ),
+            gauge(
+                "backup_failing",
+                "1 if this broker's last attempt to back up _schemas to the remote store failed",
+                self.is_backup_failing.load(Relaxed).into(),
             ),
             gauge("schemas", "Schema ids in use", schema_count),
             gauge(

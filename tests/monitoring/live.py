@@ -36,6 +36,7 @@ SETTINGS = [
     "group.initial.rebalance.delay.ms=0",
     "offsets.topic.num.partitions=3",
     "log.journal.bytes=16777216",
+    "schema.registry.listener=127.0.0.1:0",
     f"log.tail.cache.bytes={CACHE_BYTES}",
 ]
 TOPICS = {

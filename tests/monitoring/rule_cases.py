@@ -231,11 +231,29 @@ CASES = {
         shards("remote_upload_lag_bytes", "20000000000+1x40", 0),
         nodes("remote_upload_lag_bytes", "90000000000-1000000000x40", "0+100000000x40"),
     ),
+    "CorelogStoreUnusable": Case(
+        "a cannot use the remote store",
+        NODE,
+        shards("remote_store_unusable", "1x40", 0),
+        shards("remote_store_unusable", "0x37 1x2", "1x30 0x9"),
+    ),
+    "CorelogStoreConflict": Case(
+        "a: another copy of the cluster may be using the remote store",
+        NODE,
+        shards("remote_store_conflict", "0x39 1", 0),
+        shards("remote_store_conflict", "1x30 0x9", 0),
+    ),
     "CorelogRemoteReadsFailing": Case(
         "a cannot read from the remote store",
         NODE,
         shards("remote_read_errors_total", RISING, 0),
         shards("remote_read_errors_total", ONCE, LONG_AGO),
+    ),
+    "CorelogSchemaBackupFailing": Case(
+        "a cannot back up the schemas to the remote store",
+        NODE,
+        nodes("schema_registry_backup_failing", 1, 0),
+        nodes("schema_registry_backup_failing", "0x34 1x5", "1x30 0x9"),
     ),
     "CorelogRemoteDeletesFailing": Case(
         "a cannot delete objects from the remote store",

@@ -45,16 +45,16 @@ const TOPIC_CONFIGS: [(&str, &str); 9] = [
 const TOPIC_AUTHORIZATION_FAILED: ErrorCode = ErrorCode(29);
 const INVALID_REPLICATION_FACTOR: ErrorCode = ErrorCode(38);
 
-pub(super) fn partition() -> TopicPartition {
+pub(crate) fn partition() -> TopicPartition {
     TopicPartition::new(TOPIC, 0)
 }
 
-fn partition_in(image: &MetadataImage) -> Option<&Partition> {
+pub(crate) fn partition_in(image: &MetadataImage) -> Option<&Partition> {
     image.topic(TOPIC)?.partition(PartitionIndex(0))
 }
 
 /// Changes whenever the log may have been replaced or truncated. `None` if there is no topic.
-pub(super) fn epoch_in(image: &MetadataImage) -> Option<(TopicId, LeaderEpoch)> {
+pub(crate) fn epoch_in(image: &MetadataImage) -> Option<(TopicId, LeaderEpoch)> {
     Some((image.topic(TOPIC)?.id, partition_in(image)?.leader_epoch))
 }
 
@@ -132,7 +132,7 @@ pub(super) fn wanted_replicas(image: &MetadataImage, config: &BrokerConfig) -> O
 
 /// One thread's Kafka client. It connects when it is needed, and again after every failure and leader change.
 pub(crate) struct Link {
-    pub(super) config: Arc<BrokerConfig>,
+    pub(crate) config: Arc<BrokerConfig>,
     cluster: ClusterWatch,
     client: Option<Cluster>,
     epoch: Option<(TopicId, LeaderEpoch)>,
@@ -151,7 +151,7 @@ impl Link {
         }
     }
 
-    pub(super) fn image(&self) -> Result<Arc<MetadataImage>, ApiError> {
+    pub(crate) fn image(&self) -> Result<Arc<MetadataImage>, ApiError> {
         let view = self.cluster.view();
         let view =
             view.ok_or_else(|| Code::Unavailable.with("This node has not joined its cluster."))?;
@@ -187,7 +187,7 @@ impl Link {
         Ok(answer)
     }
 
-    pub(super) fn ask<T>(
+    pub(crate) fn ask<T>(
         &mut self,
         question: impl FnOnce(&mut Cluster) -> Result<T, ClientError>,
     ) -> Result<T, ApiError> {
@@ -248,7 +248,7 @@ impl Link {
     }
 }
 
-fn new_topic(replication_factor: i16) -> NewTopic {
+pub(crate) fn new_topic(replication_factor: i16) -> NewTopic {
     NewTopic {
         name: TOPIC.to_owned(),
         partitions: Some(1),

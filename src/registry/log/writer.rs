@@ -119,7 +119,7 @@ impl Writer {
     }
 }
 
-fn batch_of(records: &[Record]) -> Vec<u8> {
+pub(crate) fn batch_of(records: &[Record]) -> Vec<u8> {
     let now = SystemTime::now()
         .duration_since(UNIX_EPOCH)
         .unwrap_or_default();

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde_json::{Map, Value};
 
 use super::context::Stored;
-use super::definition::SchemaId;
+use super::definition::{Guid, SchemaId};
 use super::record::{DeleteSubjectValue, IdValue, Key, SchemaValue};
 use super::subject;
 use corelog_base::checked_json;
@@ -53,6 +53,14 @@ impl Change {
         };
         let effect = value.map_or(Ok(Effect::Tombstone), |value| effect_of(&key, value))?;
         Ok(Some(Self { key, effect }))
+    }
+
+    /// The context, id and GUID of the schema that it stores.
+    pub(crate) fn schema(&self) -> Option<(&str, SchemaId, Guid)> {
+        let Effect::Version { id, schema, .. } = &self.effect else {
+            return None;
+        };
+        Some((subject::context_of(&schema.subject), *id, schema.guid))
     }
 }
 

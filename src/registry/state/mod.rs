@@ -169,6 +169,10 @@ impl State {
         Some(serde_json::from_str(text).expect("`set` wrote this JSON"))
     }
 
+    pub(crate) fn setting_keys(&self) -> impl Iterator<Item = &Key> {
+        self.settings.keys()
+    }
+
     pub(crate) fn tombstones(&self, key: &Key) -> Vec<Record> {
         self.spellings.tombstones(key)
     }

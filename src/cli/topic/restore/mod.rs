@@ -1,6 +1,7 @@
 //! `corelog topic restore`: creates a topic from the objects that a cluster has left in a remote store.
 
 mod copy;
+mod schemas;
 mod source;
 mod workers;
 
@@ -13,6 +14,7 @@ use futures_lite::future::block_on;
 use indicatif::DecimalBytes;
 use serde::Serialize;
 
+use corelog_registry::Renaming;
 use corelog_tiering::restore::{
     Marker, Missing, PartitionRestore, RestoreRequest, StoredTopic, Stores, TopicFolder,
 };
@@ -48,7 +50,7 @@ pub(in crate::cli) struct RestoreArguments {
     #[arg(value_name = "TOPIC", required_unless_present = "list")]
     topic: Option<String>,
     /// List the topics in the store instead. With --from, no cluster is needed.
-    #[arg(long, conflicts_with_all = ["topic_id", "new_name", "replication_factor", "set", "allow_missing"])]
+    #[arg(long, conflicts_with_all = ["topic_id", "new_name", "replication_factor", "set", "allow_missing", "skip_schemas"])]
     list: bool,
     /// The store to read, such as s3://bucket/prefix [default: the brokers' remote.storage.url]
     #[arg(long, value_name = "URL")]
@@ -68,9 +70,12 @@ pub(in crate::cli) struct RestoreArguments {
     /// Set a topic config, overriding the stored one; may be repeated.
     #[arg(long, value_name = "NAME=VALUE", value_parser = parse_assignment)]
     set: Vec<(String, String)>,
-    /// Restore even if segments are missing or the newest manifest is damaged. Reads of missing segments fail.
+    /// Restore even if segments are lost (their reads fail) or a log start offset is lost (deleted records may return).
     #[arg(long)]
     allow_missing: bool,
+    /// Do not restore the old cluster's schemas. Records with schema ids may then decode with the wrong schema.
+    #[arg(long)]
+    skip_schemas: bool,
     /// Print JSON.
     #[arg(long)]
     json: bool,
@@ -98,6 +103,7 @@ pub(super) fn run(arguments: &RestoreArguments) -> Result<Outcome, CliError> {
     let stored = stored.ok_or_else(|| {
         CliError::Input(format!("topic '{name}' has been deleted from the store"))
     })?;
+    source::check_description(&stored, arguments.allow_missing)?;
     let topic = target.adapt(stored.description, new_name, arguments);
 
     // Whatever the cluster would refuse is refused before anything is copied.
@@ -107,6 +113,12 @@ pub(super) fn run(arguments: &RestoreArguments) -> Result<Outcome, CliError> {
     };
     cluster = arguments.cluster.connect()?;
     cluster.restore_topic(&new_topic(&topic), trial.encode().into(), true)?;
+    // Before the copying, so that no client takes one of the ids meanwhile.
+    let renaming = Renaming {
+        from: name,
+        to: topic.name.as_str(),
+    };
+    let schemas = schemas::restore(arguments, &stores, (source.cluster, target.id), renaming)?;
     let marker = block_on(Marker::find_or_create(
         stores.target(),
         target.id,
@@ -128,7 +140,7 @@ pub(super) fn run(arguments: &RestoreArguments) -> Result<Outcome, CliError> {
     create(&mut cluster, &topic, &request, &marker, stores.target())?;
     warn_of_retention(&mut cluster, &topic, &plans);
 
-    let restored = Restored::of(&topic, source, folder, &plans);
+    let restored = Restored::of(&topic, source, folder, &plans, schemas);
     print(&if arguments.json {
         to_json(&restored)
     } else {
@@ -247,6 +259,10 @@ fn plan(
     })?;
     let plans: Vec<_> = plans.into_iter().flatten().collect();
     for plan in &plans {
+        for remark in &plan.remarks {
+            let index = plan.source.partition.partition;
+            tell(&format!("partition {index}: {remark}"));
+        }
         if let Some(warning) = &plan.warning {
             let (index, end) = (plan.source.partition.partition, plan.manifest.end());
             tell(&format!(
@@ -346,6 +362,8 @@ struct Restored {
     size_bytes: u64,
     configs: BTreeMap<String, String>,
     partitions: Vec<RestoredPartition>,
+    /// Null if the topic was restored without schemas.
+    added_schema_versions: Option<usize>,
 }
 
 #[derive(Debug, Serialize)]
@@ -361,6 +379,7 @@ impl Restored {
         source: TopicFolder,
         target: TopicFolder,
         plans: &[PartitionRestore],
+        added_schema_versions: Option<usize>,
     ) -> Self {
         let pointers = plans
             .iter()
@@ -383,6 +402,7 @@ impl Restored {
             size_bytes: pointers.values().map(|pointer| pointer.size_bytes).sum(),
             configs: new_topic(topic).settings.into_iter().collect(),
             partitions: partitions.collect(),
+            added_schema_versions,
         }
     }
 }
@@ -396,6 +416,9 @@ impl fmt::Display for Restored {
             DecimalBytes(self.size_bytes),
             self.source_cluster_id
         )?;
+        if let Some(count) = self.added_schema_versions {
+            write!(f, "\n  schema versions added: {count}")?;
+        }
         self.partitions.iter().try_for_each(|restored| {
             write!(
                 f,

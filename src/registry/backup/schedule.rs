@@ -1,0 +1,215 @@
+//! The broker's thread that decides when the backup is updated. It needs no registry on its node.
+
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::mpsc::Receiver;
+use std::sync::{Arc, Weak};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use super::upload::{Upload, Uploader, check_standing};
+use super::{BackupError, topic_reader};
+use crate::log::topic::{Link, TOPIC, epoch_in, partition_in};
+use crate::metrics::Metrics;
+use crate::rest::{RegistryError, RegistryServer};
+use corelog_base::config::BrokerConfig;
+use corelog_base::model::{LeaderEpoch, Offset, TopicId};
+use corelog_controller::ClusterWatch;
+use corelog_metadata::MetadataImage;
+use corelog_tiering::{SchemaWaiter, Store, StoreError};
+
+/// How often the topic's leader looks for changes.
+const LEADER_INTERVAL: Duration = Duration::from_millis(200);
+
+/// How often the other brokers with a registry do, in case the leader cannot upload. Also the pause after a failure.
+const STANDBY_INTERVAL: Duration = Duration::from_secs(2);
+
+/// How long commits wait for a topic that cannot be read. It outlasts a failover. Waiting for ever would fill the disks.
+const UNREADABLE_WAIT_MAX: Duration = Duration::from_secs(10);
+
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The thread ends after this is dropped, and nothing waits for it.
+pub struct SchemaBackup {
+    _alive: Arc<()>,
+}
+
+impl SchemaBackup {
+    /// From now on, this node commits segments to `store` only after their schemas. The thread inherits the caller's CPU affinity.
+    pub fn start(
+        config: &BrokerConfig,
+        cluster: &ClusterWatch,
+        store: &Store,
+        registry: Option<&RegistryServer>,
+    ) -> Result<Self, RegistryError> {
+        let schedule = Schedule {
+            link: Link::new(Arc::new(config.clone()), cluster.clone()),
+            store: store.clone(),
+            registry: registry.map(|server| server.registry().metrics.clone()),
+            stored: None,
+            attempted_at: Instant::now(),
+            repaired_at: None,
+            may_delete: false,
+            warned_at: None,
+            unreadable_since: None,
+        };
+        let alive = Arc::new(());
+        let (handle, queue) = (Arc::downgrade(&alive), store.schema_barrier().enable());
+        let builder = thread::Builder::new().name("schema-backup".to_owned());
+        builder
+            .spawn(move || schedule.run(&queue, &handle))
+            .map_err(RegistryError::Thread)?;
+        Ok(Self { _alive: alive })
+    }
+}
+
+struct Schedule {
+    link: Link,
+    store: Store,
+    /// The metrics of this node's registry, if it has one.
+    registry: Option<Arc<Metrics>>,
+    /// The log that the store had at the last attempt, and its end. `None` after a failure.
+    stored: Option<((TopicId, LeaderEpoch), Offset)>,
+    attempted_at: Instant,
+    repaired_at: Option<Instant>,
+    /// As of the last step.
+    may_delete: bool,
+    warned_at: Option<Instant>,
+    unreadable_since: Option<Instant>,
+}
+
+/// Other topics of this name cannot be a registry's.
+fn has_schemas(image: &MetadataImage) -> bool {
+    (image.topic(TOPIC)).is_some_and(|topic| topic.partition_count() == 1 && !topic.is_tiered())
+}
+
+impl Schedule {
+    fn run(mut self, queue: &Receiver<SchemaWaiter>, handle: &Weak<()>) {
+        // At most one for each partition that this node leads.
+        let mut waiters = Vec::new();
+        while handle.strong_count() > 0 {
+            waiters.extend(queue.recv_timeout(LEADER_INTERVAL));
+            waiters.extend(queue.try_iter());
+            let Ok(image) = self.link.image() else {
+                continue;
+            };
+            let outcome = self.step(&image, !waiters.is_empty());
+            let may_be_failover =
+                (self.unreadable_since).is_some_and(|since| since.elapsed() < UNREADABLE_WAIT_MAX);
+            if !may_be_failover {
+                for waiter in waiters.drain(..) {
+                    waiter.send(outcome.clone());
+                }
+            }
+            self.repair_if_due(&image);
+        }
+    }
+
+    fn leads(&self, image: &MetadataImage) -> bool {
+        partition_in(image).and_then(|partition| partition.leader) == Some(self.link.config.node_id)
+    }
+
+    fn is_due(&self, image: &MetadataImage, is_awaited: bool) -> bool {
+        let has_paused = self.attempted_at.elapsed() >= STANDBY_INTERVAL;
+        if self.unreadable_since.is_some() {
+            return has_paused;
+        }
+        let is_healthy = self.warned_at.is_none();
+        let leads = self.leads(image);
+        is_awaited || (leads && is_healthy) || (has_paused && (leads || self.registry.is_some()))
+    }
+
+    /// An unreadable topic is no error here: it sets `unreadable_since`.
+    fn step(&mut self, image: &MetadataImage, is_awaited: bool) -> Result<(), StoreError> {
+        let standing = check_standing(&self.store, image.cluster_id());
+        if !has_schemas(image) || standing.is_err() {
+            (self.stored, self.unreadable_since) = (None, None);
+            self.report(None);
+            return if has_schemas(image) { standing } else { Ok(()) };
+        }
+        if !self.is_due(image, is_awaited) {
+            return Ok(());
+        }
+        let outcome = self.catch_up(image);
+        self.attempted_at = Instant::now();
+        self.report(outcome.as_ref().err());
+        let since = self.unreadable_since.take();
+        match outcome {
+            Ok(()) => {}
+            Err(BackupError::Store(error)) => return Err(error),
+            Err(_) => self.unreadable_since = since.or(Some(self.attempted_at)),
+        }
+        Ok(())
+    }
+
+    fn catch_up(&mut self, image: &MetadataImage) -> Result<(), BackupError> {
+        let log = epoch_in(image).expect("the topic exists");
+        let stored = self.stored.take();
+        let end = self.with_upload(image, |upload| {
+            let end = topic_reader::end(upload.client)?;
+            if stored == Some((log, end)) {
+                return Ok(end);
+            }
+            upload.catch_up()
+        })?;
+        self.stored = Some((log, end));
+        Ok(())
+    }
+
+    fn repair_if_due(&mut self, image: &MetadataImage) {
+        // Superseded pages have stayed while the node could not delete.
+        let may_delete = self.store.standing().may_delete();
+        if may_delete && !self.may_delete {
+            self.repaired_at = None;
+        }
+        self.may_delete = may_delete;
+        let interval = self.link.config.remote_log.sweep_interval;
+        let is_due = self.repaired_at.is_none_or(|at| at.elapsed() >= interval);
+        if is_due && self.stored.is_some() && self.leads(image) {
+            let repair = |upload: &mut Upload<'_>| upload.catch_up().and_then(|_| upload.repair());
+            if let Err(error) = self.with_upload(image, repair) {
+                tracing::warn!(%error, "cannot check the backup of {TOPIC}");
+            }
+            self.repaired_at = Some(Instant::now());
+        }
+    }
+
+    fn with_upload<T>(
+        &mut self,
+        image: &MetadataImage,
+        work: impl FnOnce(&mut Upload<'_>) -> Result<T, BackupError>,
+    ) -> Result<T, BackupError> {
+        let (topic, _) = epoch_in(image).expect("the topic exists");
+        if partition_in(image).is_some_and(|partition| partition.leader.is_none()) {
+            return Err(BackupError::Topic("it has no leader".into()));
+        }
+        let answer = self.link.ask(|client| {
+            let mut upload = Upload {
+                store: &self.store,
+                client,
+                cluster: image.cluster_id(),
+                topic,
+                uploader: Uploader::Broker,
+            };
+            match work(&mut upload) {
+                // The link connects again after such an error.
+                Err(BackupError::Client(error)) => Err(error),
+                outcome => Ok(outcome),
+            }
+        });
+        answer.map_err(|error| BackupError::Topic(error.message))?
+    }
+
+    fn report(&mut self, error: Option<&BackupError>) {
+        if let Some(metrics) = &self.registry {
+            metrics.is_backup_failing.store(error.is_some(), Relaxed);
+        }
+        match error {
+            None => self.warned_at = None,
+            Some(_) if (self.warned_at).is_some_and(|at| at.elapsed() < WARNING_INTERVAL) => {}
+            Some(error) => {
+                self.warned_at = Some(Instant::now());
+                tracing::warn!(%error, "cannot back up the schemas to the remote store; retrying");
+            }
+        }
+    }
+}

@@ -1,5 +1,7 @@
 //! The errors of the store. None of them contains credentials.
 
+use corelog_io::checksum_frame::FrameDamage;
+
 use crate::format::Damage;
 
 /// A call that failed. After a failed write or deletion, the change may still have happened, or happen later.
@@ -24,8 +26,18 @@ pub enum Failure {
     TimedOut { seconds: u64 },
     #[error("too many calls are waiting for the store")]
     Busy,
+    /// The store would answer the same request in the same way.
+    #[error("{0}")]
+    Refused(String),
     #[error("{0}")]
     Other(String),
+}
+
+impl Failure {
+    /// Whether a retry may succeed.
+    pub fn may_pass(&self) -> bool {
+        matches!(self, Self::TimedOut { .. } | Self::Busy | Self::Other(_))
+    }
 }
 
 impl StoreError {
@@ -33,8 +45,24 @@ impl StoreError {
         self.failure == Failure::NotFound
     }
 
+    /// Whether the object is missing or damaged. An intact object in a later release's format is not lost, and must not be replaced.
+    pub fn is_lost(&self) -> bool {
+        match self.failure {
+            Failure::Damaged(Damage::Frame(FrameDamage::Version { .. })) => false,
+            _ => self.is_not_found() || self.is_damage(),
+        }
+    }
+
     pub fn is_damage(&self) -> bool {
         matches!(self.failure, Failure::Damaged(_))
+    }
+}
+
+/// `None` if the object is lost.
+pub(crate) fn unless_lost<T>(read: Result<T, StoreError>) -> Result<Option<T>, StoreError> {
+    match read {
+        Err(error) if error.is_lost() => Ok(None),
+        read => read.map(Some),
     }
 }
 

@@ -3,74 +3,87 @@
 use std::path::Path;
 use std::time::Instant;
 
-use bytes::Bytes;
 use futures_lite::future::block_on;
 
-use corelog_tiering::{Key, Store, StoreResources};
+use corelog_tiering::{DamagedUpload, Key, Store, StoreError, StoreResources};
 
 use super::report::Finding;
-use crate::config::StoreAddress;
+use crate::config::{CloudService, StoreAddress};
 use crate::io::random;
 
 const CHECK: &str = "remote store";
 
-/// More than one part, so that the check includes a multipart upload.
-const OBJECT_BYTES: usize = 9 << 20;
-
 pub(super) fn check(address: &StoreAddress) -> Finding {
     let (fix, new_folders): (_, Vec<&Path>) = match address {
         StoreAddress::Directory(root) => (
-            "mount the directory of remote.storage.url, and let the broker's user write to it",
+            "mount the directory of remote.storage.url, and let the broker's user write to it"
+                .to_owned(),
             root.ancestors()
                 .take_while(|folder| !folder.exists())
                 .collect(),
         ),
-        StoreAddress::Bucket { .. } => (
-            "create the bucket, check remote.storage.url and remote.storage.endpoint, and export credentials that may write, read, list and delete",
+        StoreAddress::Bucket { service, .. } => (
+            format!(
+                "create the bucket, check remote.storage.url and remote.storage.endpoint, and export credentials with {}",
+                permissions_of(*service)
+            ),
             Vec::new(),
         ),
     };
     let started = Instant::now();
     let opened = Store::open(address, StoreResources::OF_TOOL).map_err(|error| error.to_string());
-    let checked =
-        opened.and_then(|store| block_on(try_requests(&store)).map_err(|error| error.to_string()));
+    let checked = opened.and_then(|store| {
+        block_on(try_requests(&store, address)).map_err(|error| error.to_string())
+    });
     for folder in new_folders {
         // The broker may run as another user, so it must create its directory itself.
         let _ = std::fs::remove_dir(folder);
     }
     let elapsed_ms = started.elapsed().as_millis();
     match checked {
-        Ok(()) => Finding::ok(
+        Ok(Some(DamagedUpload::Accepted)) => Finding::warn(
             CHECK,
-            format!("{address}: wrote, read, listed and deleted an object in {elapsed_ms} ms"),
+            format!(
+                "{address} has accepted an upload that does not match its checksum, so damage in transit would go unnoticed"
+            ),
+            "use a server that verifies Content-MD5, or at least an https:// endpoint",
+        ),
+        Ok(_) => Finding::ok(
+            CHECK,
+            format!(
+                "{address}: wrote, read, listed, copied and deleted an object, and aborted an upload, in {elapsed_ms} ms"
+            ),
         ),
         Err(reason) => Finding::fail(CHECK, reason, fix),
     }
 }
 
-async fn try_requests(store: &Store) -> Result<(), Box<dyn std::error::Error>> {
+/// `None` for a directory, which has no checksums.
+async fn try_requests(
+    store: &Store,
+    address: &StoreAddress,
+) -> Result<Option<DamagedUpload>, StoreError> {
     let folder = Key::new(format!("preflight-{}", random::uuid()));
-    // Some servers deny a write to a missing bucket, or create the bucket. A listing reports that it is missing.
-    store.list(&folder, None).await?;
-    let key = folder.join("object");
-    let content = Bytes::from(random::secret_bytes::<1000>().repeat(OBJECT_BYTES / 1000));
-    let mut upload = store.upload(key.clone());
-    upload.write(content.clone()).await?;
-    upload.finish().await?;
-    let range = OBJECT_BYTES / 2..content.len() - 1;
-    let read = store
-        .get_range(&key, range.start as u64..range.end as u64)
-        .await;
-    let listing = store.list(&folder, None).await;
-    store.delete(&key).await?;
-    let url = store.url_of(&key);
-    if read? != content[range] {
-        return Err(format!("a read of {url} returned other bytes than were written").into());
+    store.check_requests(&folder).await?;
+    match address {
+        StoreAddress::Directory(_) => Ok(None),
+        StoreAddress::Bucket { .. } => store
+            .check_checksums(&folder.join("damaged"))
+            .await
+            .map(Some),
     }
-    if !listing?.objects.iter().any(|object| object.key == key) {
-        return Err(format!("a listing did not show {url} after it was written").into());
+}
+
+fn permissions_of(service: CloudService) -> &'static str {
+    match service {
+        CloudService::S3 => {
+            "s3:ListBucket, s3:GetObject, s3:PutObject, s3:DeleteObject and s3:AbortMultipartUpload"
+        }
+        CloudService::Google => {
+            "storage.objects.{list,get,create,delete} and storage.multipartUploads.{create,abort}"
+        }
+        CloudService::Azure => "the permissions to list, read, write and delete blobs",
     }
-    Ok(())
 }
 
 #[cfg(test)]

@@ -1,11 +1,14 @@
 //! Uploads one sealed segment, or its rest, as a data object and an index object.
 
+use std::cell::Cell;
 use std::ops::Range;
 use std::time::Duration;
 
+use futures_lite::FutureExt;
+
 use crate::paid_until::Background;
 use crate::replication::backlog::{self, Unreadable};
-use crate::tiering::attempt::{Attempt, UploadError};
+use crate::tiering::attempt::{Attempt, OUTAGE_MAX, UploadError, WATCH_INTERVAL};
 use crate::upkeep::sealed_state::SealedState;
 use corelog_base::model::limits::{READ_BLOCK_BYTES, RECORD_BATCH_HEADER_BYTES};
 use corelog_base::model::{Offset, TimestampMs};
@@ -14,7 +17,7 @@ use corelog_io::executor;
 use corelog_partition::replication::gapless::Gapless;
 use corelog_storage::leader_epochs::LeaderEpochs;
 use corelog_storage::reading::byte_run::ByteRun;
-use corelog_tiering::{Object, SegmentEntry, SegmentIndexBuilder};
+use corelog_tiering::{Object, SegmentEntry, SegmentIndexBuilder, Store};
 
 /// The wait before a read is repeated that lacked a file descriptor or memory.
 const READ_RETRY: Duration = Duration::from_millis(100);
@@ -33,11 +36,56 @@ pub async fn upload(
     state: SealedState,
     written_at: TimestampMs,
 ) -> Result<Uploaded, UploadError> {
+    attempt.check()?;
+    let store = attempt.access.store.retrying_for(OUTAGE_MAX);
+    let is_worth_keeping = Cell::new(false);
+    let transfer = transfer(
+        attempt,
+        &store,
+        &is_worth_keeping,
+        offsets,
+        state,
+        written_at,
+    );
+    transfer
+        .or(async { Err(watch(attempt, &store, &is_worth_keeping).await) })
+        .await
+}
+
+/// Reports the failures that the store's client retries. Returns when the upload must be cancelled: a transfer has no deadline, and must not
+/// complete long after its topic's deletion.
+async fn watch(attempt: &Attempt, store: &Store, is_worth_keeping: &Cell<bool>) -> UploadError {
+    loop {
+        executor::sleep(WATCH_INTERVAL).await;
+        if !is_wanted(attempt) {
+            return UploadError::Stale;
+        }
+        match store.take_retried_error() {
+            Some(error) if is_worth_keeping.get() => attempt.report(&error.into()),
+            Some(error) => return error.into(),
+            None => {}
+        }
+    }
+}
+
+fn is_wanted(attempt: &Attempt) -> bool {
+    attempt.log.is_led()
+        && attempt.is_allowed()
+        && !attempt.log.partition.config.get().tiering.is_copy_disabled
+}
+
+/// Sets `is_worth_keeping` once a new start would cost more than the retry of one request.
+async fn transfer(
+    attempt: &Attempt,
+    store: &Store,
+    is_worth_keeping: &Cell<bool>,
+    offsets: Range<Offset>,
+    state: SealedState,
+    written_at: TimestampMs,
+) -> Result<Uploaded, UploadError> {
     let access = &attempt.access;
     let (id, start) = (attempt.fresh_id(), offsets.start);
-    let mut data = access
-        .store
-        .upload(attempt.begin_object(Object::Data { start, id }));
+    let mut data = store.upload(attempt.begin_object(Object::Data { start, id }));
     let part_bytes = access.store.part_bytes() as u64;
     let mut index = SegmentIndexBuilder::new(id, start);
     let (mut next, mut unpaced_bytes) = (start, 0);
@@ -58,6 +106,7 @@ pub async fn upload(
             } else {
                 part_bytes
             };
+            is_worth_keeping.update(|is| is || unpaced_bytes > part_bytes);
             unpaced_bytes -= paced_bytes;
             access.admit_upload(paced_bytes).await;
         }
@@ -70,12 +119,15 @@ pub async fn upload(
             .pace(Background::Upload, size_bytes)
             .await;
     }
-    attempt.check()?;
+    attempt.await_right_to_write().await?;
     data.finish().await?;
+    is_worth_keeping.set(true);
     let (entry, object) = index.finish(offsets.end, &state.aborted, &state.producers, written_at);
     access.count_upload(entry.span.size_bytes);
     let key = attempt.begin_object(entry.index());
-    access.put(&key, object).await?;
+    let index_bytes = object.len() as u64;
+    store.put(&key, object).await?;
+    access.count_upload(index_bytes);
     Ok(Uploaded {
         entry,
         epochs: state.epochs,
@@ -86,7 +138,7 @@ pub async fn upload(
 async fn read(attempt: &Attempt, from: Offset) -> Result<Gapless, UploadError> {
     let (context, partition) = (&attempt.access.context, &attempt.log.partition);
     loop {
-        attempt.check()?;
+        attempt.await_right_to_write().await?;
         if partition.config.get().tiering.is_copy_disabled {
             return Err(UploadError::Stale);
         }

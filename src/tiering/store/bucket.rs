@@ -1,18 +1,42 @@
 //! Performs requests on S3, Google Cloud Storage or Azure Blob Storage, through the crate `object_store`.
 
+use std::mem;
+use std::ops::Range;
+use std::time::Duration;
+
+use bytes::Bytes;
 use futures_lite::StreamExt;
-use object_store::ObjectStoreExt;
 use object_store::multipart::PartId;
 use object_store::path::Path;
+use object_store::{GetOptions, GetResult, ObjectStoreExt, PutOptions};
+use tokio::time::{Instant, sleep, timeout};
 
 use corelog_base::model::TimestampMs;
 
 use super::Listed;
+use super::checksum::{DAMAGED_UPLOAD, FlipBit};
 use super::client::Client;
-use super::redaction::{Expected, failure_of};
-use super::request::{Request, Response};
+use super::redaction::{Expected, describe, failure_of};
+use super::request::{IDLE_MAX, LONG_IDLE_MAX, Multipart, Request, Response};
+use super::transport::IncompleteCopy;
 use crate::error::Failure;
 use crate::key::Key;
+
+const PENDING_COPY_INTERVAL: Duration = Duration::from_millis(500);
+
+/// What the failed attempts of a request have achieved.
+#[derive(Default)]
+pub(super) struct Partial {
+    /// The start of the range that is being read.
+    received: Vec<u8>,
+    upload_id: Option<String>,
+}
+
+impl Partial {
+    pub fn received_bytes(&self) -> usize {
+        self.received.len()
+    }
+}
 
 pub(super) struct Bucket {
     client: Box<dyn Client>,
@@ -25,8 +49,14 @@ impl Bucket {
         Self { client, prefix }
     }
 
-    pub async fn perform(&self, key: &Key, request: Request) -> Result<Response, Failure> {
-        let expected = match &request {
+    /// Makes one attempt.
+    pub async fn perform(
+        &self,
+        key: &Key,
+        request: &Request,
+        partial: &mut Partial,
+    ) -> Result<Response, Failure> {
+        let expected = match request {
             Request::Get {
                 range: Some(range), ..
             } => Expected::Bytes(range.end),
@@ -35,11 +65,23 @@ impl Bucket {
             }
             _ => Expected::Bucket,
         };
-        let response = self.send(key, request).await;
-        response.map_err(|error| failure_of(&error, expected))
+        let response = self.send(key, request, partial).await;
+        response.map_err(|error| match failure_of(&error, expected) {
+            Failure::Other(text)
+                if text == DAMAGED_UPLOAD && matches!(request, Request::PutDamaged) =>
+            {
+                Failure::Refused(text)
+            }
+            failure => failure,
+        })
     }
 
-    async fn send(&self, key: &Key, request: Request) -> object_store::Result<Response> {
+    async fn send(
+        &self,
+        key: &Key,
+        request: &Request,
+        partial: &mut Partial,
+    ) -> object_store::Result<Response> {
         let (client, path) = (&*self.client, &self.path_of(key)?);
         match request {
             Request::Get { range: None, .. } => {
@@ -48,20 +90,29 @@ impl Bucket {
             Request::Get {
                 range: Some(range), ..
             } => {
-                return Ok(Response::Bytes(client.get_range(path, range).await?));
+                return self
+                    .read_rest(path, range, &mut partial.received)
+                    .await
+                    .map(Response::Bytes);
             }
-            Request::Size => return Ok(Response::Size(client.head(path).await?.size)),
-            Request::Put {
-                buffers,
-                memory: _memory,
-            } => {
-                client.put(path, buffers.into_iter().collect()).await?;
+            Request::Size => return self.size_of(path).await.map(Response::Size),
+            Request::Put { buffers, .. } => {
+                client.put(path, buffers.iter().cloned().collect()).await?;
+            }
+            Request::PutDamaged => {
+                let mut options = PutOptions::default();
+                options.extensions.insert(FlipBit);
+                client.put_opts(path, "damaged".into(), options).await?;
             }
             Request::Begin { marker } => {
+                let id = match partial.upload_id.clone() {
+                    Some(id) => id,
+                    None => client.create_multipart(path).await?,
+                };
+                partial.upload_id = Some(id.clone());
                 // The client cannot list multipart uploads, so the marker keeps the id that a sweep needs to abort this upload.
-                let id = client.create_multipart(path).await?;
                 client
-                    .put(&self.path_of(&marker)?, id.clone().into())
+                    .put(&self.path_of(marker)?, id.clone().into())
                     .await?;
                 return Ok(Response::Id(id));
             }
@@ -69,36 +120,28 @@ impl Bucket {
                 upload,
                 index,
                 buffers,
-                _memory,
                 ..
             } => {
-                let payload = buffers.into_iter().collect();
-                let part = client.put_part(path, &upload.id, index, payload).await?;
+                let payload = buffers.iter().cloned().collect();
+                let part = client.put_part(path, &upload.id, *index, payload).await?;
                 return Ok(Response::Id(part.content_id));
             }
-            Request::Complete { upload, parts } => {
-                let parts = parts.into_iter().map(|content_id| PartId { content_id });
-                client
-                    .complete_multipart(path, &upload.id, parts.collect())
-                    .await?;
-                // A marker that stays is swept.
-                let _ = client.delete(&self.path_of(&upload.marker)?).await;
-            }
-            Request::Copy { to } => client.copy(path, &self.path_of(&to)?).await?,
+            Request::Complete {
+                upload,
+                parts,
+                size_bytes,
+            } => self.complete(path, upload, parts, *size_bytes).await?,
+            Request::Copy { to } => self.copy(path, &self.path_of(to)?).await?,
             Request::Delete => {
                 if let Some(target) = key.upload_target() {
-                    let id = client.get(path).await?.bytes().await?;
-                    let id = String::from_utf8_lossy(&id).into_owned();
-                    match client.abort_multipart(&self.path_of(&target)?, &id).await {
-                        Ok(()) | Err(object_store::Error::NotFound { .. }) => {}
-                        Err(error) => return Err(error),
-                    }
+                    self.abort(path, &self.path_of(&target)?).await?;
                 }
                 client.delete(path).await?;
             }
+            Request::DeleteWithoutAbort => client.delete(path).await?,
             Request::List { after, count_max } => {
                 return self
-                    .list(path, after, count_max)
+                    .list(path, after.clone(), *count_max)
                     .await
                     .map(Response::Objects);
             }
@@ -112,6 +155,116 @@ impl Bucket {
             }
         }
         Ok(Response::Done)
+    }
+
+    /// Objects that are read in ranges never change, so a download continues after the bytes that it has.
+    async fn read_rest(
+        &self,
+        path: &Path,
+        range: &Range<u64>,
+        received: &mut Vec<u8>,
+    ) -> object_store::Result<Bytes> {
+        let rest = range.start + received.len() as u64..range.end;
+        if !rest.is_empty() {
+            let options = GetOptions::new().with_range(Some(rest));
+            let response = self.client.get_opts(path, options).await?;
+            received.reserve_exact((response.range.end - response.range.start) as usize);
+            let mut pieces = response.into_stream();
+            while let Some(piece) = pieces.try_next().await? {
+                received.extend_from_slice(&piece);
+            }
+        }
+        Ok(mem::take(received).into())
+    }
+
+    async fn head(&self, path: &Path) -> object_store::Result<GetResult> {
+        self.client
+            .get_opts(path, GetOptions::new().with_head(true))
+            .await
+    }
+
+    async fn size_of(&self, path: &Path) -> object_store::Result<u64> {
+        let found = self.head(path).await?;
+        if found.extensions.get::<IncompleteCopy>().is_some() {
+            return Err(object_store::Error::NotFound {
+                path: path.to_string(),
+                source: "its copy is incomplete".into(),
+            });
+        }
+        Ok(found.meta.size)
+    }
+
+    async fn complete(
+        &self,
+        path: &Path,
+        upload: &Multipart,
+        parts: &[String],
+        size_bytes: u64,
+    ) -> object_store::Result<()> {
+        let parts = parts
+            .iter()
+            .cloned()
+            .map(|content_id| PartId { content_id });
+        match self
+            .client
+            .complete_multipart(path, &upload.id, parts.collect())
+            .await
+        {
+            Ok(_) => expect_size(self.size_of(path).await?, size_bytes)?,
+            // An attempt whose answer was lost has completed the upload.
+            Err(error)
+                if describe(&error).contains("NoSuchUpload")
+                    && self.size_of(path).await? == size_bytes => {}
+            Err(error) => return Err(error),
+        }
+        // A marker that stays is swept.
+        let _ = timeout(IDLE_MAX, self.client.delete(&self.path_of(&upload.marker)?)).await;
+        Ok(())
+    }
+
+    /// After a failure the marker must stay, because nothing else can find the upload's parts.
+    async fn abort(&self, marker: &Path, target: &Path) -> object_store::Result<()> {
+        let id = self.client.get(marker).await?.bytes().await?;
+        let id = String::from_utf8_lossy(&id).into_owned();
+        match self.client.abort_multipart(target, &id).await {
+            Err(object_store::Error::NotFound { .. }) => Ok(()),
+            result => result,
+        }
+    }
+
+    async fn copy(&self, from: &Path, to: &Path) -> object_store::Result<()> {
+        match self.client.copy(from, to).await {
+            // Azure is still working on the copy of an earlier attempt.
+            Err(error) if describe(&error).contains("PendingCopyOperation") => {}
+            result => result?,
+        }
+        let (mut last_progress, mut moved_at) = (String::new(), Instant::now());
+        loop {
+            let mut copy = match self.head(to).await {
+                Err(object_store::Error::NotFound { .. }) => {
+                    return Err(incomplete(
+                        "the store has accepted the copy, but does not have it",
+                    ));
+                }
+                found => found?,
+            };
+            match copy.extensions.remove::<IncompleteCopy>() {
+                None => return expect_size(copy.meta.size, self.size_of(from).await?),
+                Some(IncompleteCopy::Failed) => {
+                    return Err(incomplete("the copy has failed in the store"));
+                }
+                Some(IncompleteCopy::Pending { progress }) if progress != last_progress => {
+                    (last_progress, moved_at) = (progress, Instant::now());
+                }
+                Some(IncompleteCopy::Pending { .. }) if moved_at.elapsed() < LONG_IDLE_MAX => {}
+                Some(IncompleteCopy::Pending { .. }) => {
+                    return Err(incomplete(
+                        "the copy is pending in the store, and makes no progress",
+                    ));
+                }
+            }
+            sleep(PENDING_COPY_INTERVAL).await;
+        }
     }
 
     async fn list(
@@ -148,6 +301,22 @@ impl Bucket {
 
     fn key_of(&self, path: &Path) -> Option<Key> {
         path.as_ref().strip_prefix(&self.prefix).map(Key::new)
+    }
+}
+
+fn expect_size(found_bytes: u64, expected_bytes: u64) -> object_store::Result<()> {
+    if found_bytes == expected_bytes {
+        return Ok(());
+    }
+    Err(incomplete(&format!(
+        "the new object has {found_bytes} bytes instead of {expected_bytes}"
+    )))
+}
+
+fn incomplete(reason: &str) -> object_store::Error {
+    object_store::Error::Generic {
+        store: "bucket",
+        source: reason.into(),
     }
 }
 

@@ -4,7 +4,6 @@
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
-use std::time::Duration;
 use std::{env, fs};
 
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
@@ -18,14 +17,12 @@ use corelog_base::config::CloudService;
 
 use super::container_token;
 use super::redaction::describe;
+use super::signer::Signer;
+use super::transport::Connector;
 use crate::error::OpenError;
 
-/// Retries within one call. The callers retry with their own backoff after that.
-const RETRIES_MAX: usize = 3;
-const RETRY_TIME_MAX: Duration = Duration::from_secs(10);
-
-/// Each request has a shorter deadline of its own, so the client's default of 30 s must not apply.
-const CLIENT_TIMEOUT: &str = "1h";
+/// A request may take any time while it makes progress, so the client's default of 30 s must not apply.
+const CLIENT_TIMEOUT: &str = "30days";
 
 const CA_BUNDLE: &str = "AWS_CA_BUNDLE";
 
@@ -87,9 +84,9 @@ impl Environment {
         bucket: &str,
         endpoint: Option<&str>,
     ) -> Result<Box<dyn Client>, OpenError> {
+        // `retry.rs` repeats requests.
         let retry = RetryConfig {
-            max_retries: RETRIES_MAX,
-            retry_timeout: RETRY_TIME_MAX,
+            max_retries: 0,
             ..RetryConfig::default()
         };
         let (client, variables) = match service {
@@ -98,28 +95,43 @@ impl Environment {
                     .s3(endpoint)?
                     .with_bucket_name(bucket)
                     .with_retry(retry);
-                let client = if let Some(path) = self.container_token_file() {
-                    container_token::check(path)?;
-                    container_token::build_guarded(builder, path)
-                } else {
-                    builder.build()
-                };
+                let token_file = self.container_token_file();
+                token_file.map(container_token::check).transpose()?;
+                // Only a client that is built reveals which credentials it has chosen.
+                let client = builder.clone().build().and_then(|first| {
+                    let mut provider = first.credentials().clone();
+                    if let Some(path) = token_file {
+                        provider = container_token::guard(provider, path);
+                    }
+                    let connector = Connector(Signer::S3(provider.clone()));
+                    builder
+                        .with_credentials(provider)
+                        .with_http_connector(connector)
+                        .build()
+                });
                 (
                     client.map(boxed),
                     "AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and the other AWS_* variables",
                 )
             }
             CloudService::Google => {
-                let builder = self.google()?.with_bucket_name(bucket);
+                let builder = self
+                    .google()?
+                    .with_bucket_name(bucket)
+                    .with_http_connector(Connector(Signer::Google));
                 (
                     builder.with_retry(retry).build().map(boxed),
                     "the file that GOOGLE_APPLICATION_CREDENTIALS names, and the other GOOGLE_* variables",
                 )
             }
             CloudService::Azure => {
-                let builder = self.azure()?.with_container_name(bucket);
+                let builder = self.azure()?.with_container_name(bucket).with_retry(retry);
+                let client = builder.clone().build().and_then(|first| {
+                    let connector = Connector(Signer::Azure(first.credentials().clone()));
+                    builder.with_http_connector(connector).build()
+                });
                 (
-                    builder.with_retry(retry).build().map(boxed),
+                    client.map(boxed),
                     "AZURE_STORAGE_ACCOUNT_NAME, AZURE_STORAGE_ACCOUNT_KEY and the other AZURE_* variables",
                 )
             }
@@ -169,7 +181,7 @@ impl Environment {
                 .with_virtual_hosted_style_request(false)
                 .with_allow_http(is_plain);
         }
-        // Hashing the payload would cost more CPU than the rest of an upload. Every batch and every other object has a CRC.
+        // Some servers do not verify the signature's hash of the payload. The signature covers the upload's checksum instead.
         Ok(builder
             .with_unsigned_payload(true)
             .with_disable_bulk_delete(true)
@@ -507,6 +519,21 @@ mod tests {
         let values = [AzureConfigKey::AccountName, AzureConfigKey::AccessKey]
             .map(|name| builder.get_config_value(&name).unwrap());
         assert_eq!(values, ["a", "a2V5"]);
+    }
+
+    #[test]
+    fn a_google_credential_file_for_an_external_account_is_refused() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&file, r#"{"type": "external_account"}"#).unwrap();
+        let variables = [
+            (
+                "GOOGLE_APPLICATION_CREDENTIALS",
+                file.path().to_str().unwrap(),
+            ),
+            ("GOOGLE_BASE_URL", "http://127.0.0.1:1"),
+        ];
+        let error = refusal(Google, &variables);
+        assert!(error.contains("external_account"), "{error}");
     }
 
     #[test]

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use object_store::CredentialProvider;
-use object_store::aws::{AmazonS3, AmazonS3Builder, AwsCredential, AwsCredentialProvider};
+use object_store::aws::{AwsCredential, AwsCredentialProvider};
 
 use crate::error::OpenError;
 
@@ -24,16 +24,10 @@ pub(super) fn check(path: &str) -> Result<(), OpenError> {
     Ok(())
 }
 
-/// Builds a client whose requests fail while the file at `path` does not pass [`check`].
-pub(super) fn build_guarded(
-    builder: AmazonS3Builder,
-    path: &str,
-) -> object_store::Result<AmazonS3> {
-    let guarded = GuardedProvider {
-        provider: builder.clone().build()?.credentials().clone(),
-        path: path.to_owned(),
-    };
-    builder.with_credentials(Arc::new(guarded)).build()
+/// A provider that fails while the file at `path` does not pass [`check`].
+pub(super) fn guard(provider: AwsCredentialProvider, path: &str) -> AwsCredentialProvider {
+    let path = path.to_owned();
+    Arc::new(GuardedProvider { provider, path })
 }
 
 #[derive(Debug)]

@@ -18,6 +18,7 @@ use bytes::Bytes;
 use corelog_base::model::TimestampMs;
 
 use super::Listed;
+use super::progress::Progress;
 use super::request::{Request, Response};
 use crate::error::Failure;
 use crate::key::Key;
@@ -27,6 +28,12 @@ const CREATE_ATTEMPTS_MAX: usize = 8;
 
 /// The files that are being filled with records at once, for each thread of the store. Further uploads wait; their syncs do not.
 const COPIES_PER_THREAD: usize = 2;
+
+/// A read or write shows progress after each this many bytes.
+const PIECE_BYTES: usize = 256 * 1024;
+
+/// A copy is synced after each this many bytes, because one long sync would show no progress.
+const COPY_PIECE_BYTES: u64 = 8 << 20;
 
 pub(super) struct Directory {
     root: PathBuf,
@@ -52,10 +59,15 @@ impl Directory {
         self.has_seen_root.store(true, Ordering::Relaxed);
     }
 
-    pub fn perform(&self, key: &Key, request: Request) -> Result<Response, Failure> {
+    pub fn perform(
+        &self,
+        key: &Key,
+        request: Request,
+        progress: &Progress,
+    ) -> Result<Response, Failure> {
         let performed = self
             .check_root(&request)
-            .and_then(|()| self.run(key, request));
+            .and_then(|()| self.run(key, request, progress));
         performed.map_err(|error| match error.kind() {
             ErrorKind::NotFound if self.root.is_dir() => Failure::NotFound,
             ErrorKind::NotFound => Failure::Other("the store's directory does not exist".into()),
@@ -84,21 +96,22 @@ impl Directory {
         Ok(())
     }
 
-    fn run(&self, key: &Key, request: Request) -> io::Result<Response> {
+    fn run(&self, key: &Key, request: Request, progress: &Progress) -> io::Result<Response> {
         let path = self.path_of(key);
         match request {
             Request::Get { range: None, .. } => return Ok(Response::Bytes(fs::read(path)?.into())),
             Request::Get {
                 range: Some(range), ..
-            } => return read_range(&path, range).map(Response::Bytes),
+            } => return read_range(&path, range, progress).map(Response::Bytes),
             // Opening the file checks its permissions, and makes NFS ask its server.
             Request::Size => return Ok(Response::Size(File::open(path)?.metadata()?.len())),
             Request::Put { buffers, memory } => {
                 self.write_whole(key, |file| {
                     let _lock = memory.is_some().then(|| self.lock_copy(key));
-                    buffers.iter().try_for_each(|buffer| file.write_all(buffer))
+                    write_all(file, &buffers, progress)
                 })?;
             }
+            Request::PutDamaged => {}
             Request::Begin { marker } => {
                 self.create(&marker)?;
                 return Ok(Response::Id(String::new()));
@@ -115,20 +128,30 @@ impl Directory {
                     .open(self.path_of(&upload.marker))?;
                 file.seek(SeekFrom::Start(position))?;
                 let lock = self.lock_copy(key);
-                buffers
-                    .iter()
-                    .try_for_each(|buffer| file.write_all(buffer))?;
+                write_all(&mut file, &buffers, progress)?;
                 drop(lock);
                 // Only the descriptor that wrote is sure to learn of a failed write-back. This also bounds the dirty pages.
                 file.sync_data()?;
                 return Ok(Response::Id(String::new()));
             }
-            Request::Complete { upload, .. } => self.publish(&upload.marker, key)?,
-            Request::Copy { to } => {
-                let mut source = File::open(path)?;
-                self.write_whole(&to, |file| io::copy(&mut source, file).map(drop))?;
+            Request::Complete {
+                upload, size_bytes, ..
+            } => {
+                expect_size(&File::open(self.path_of(&upload.marker))?, size_bytes)?;
+                self.publish(&upload.marker, key)?;
             }
-            Request::Delete => {
+            Request::Copy { to } => {
+                let source = File::open(path)?;
+                self.write_whole(&to, |file| {
+                    while io::copy(&mut (&source).take(COPY_PIECE_BYTES), file)? == COPY_PIECE_BYTES
+                    {
+                        file.sync_data()?;
+                        progress.advance();
+                    }
+                    expect_size(file, source.metadata()?.len())
+                })?;
+            }
+            Request::Delete | Request::DeleteWithoutAbort => {
                 fs::remove_file(&path)?;
                 // A manifest that came back after a power cut could be chosen by a restore.
                 let _ = path.parent().map(sync);
@@ -285,7 +308,7 @@ impl Directory {
 }
 
 /// The result is shorter if the file ends before the range does.
-fn read_range(path: &Path, range: Range<u64>) -> io::Result<Bytes> {
+fn read_range(path: &Path, range: Range<u64>, progress: &Progress) -> io::Result<Bytes> {
     let mut file = File::open(path)?;
     let length = range
         .end
@@ -293,8 +316,28 @@ fn read_range(path: &Path, range: Range<u64>) -> io::Result<Bytes> {
         .saturating_sub(range.start);
     file.seek(SeekFrom::Start(range.start))?;
     let mut bytes = vec![0; length as usize];
-    file.read_exact(&mut bytes)?;
+    for piece in bytes.chunks_mut(PIECE_BYTES) {
+        file.read_exact(piece)?;
+        progress.advance();
+    }
     Ok(bytes.into())
+}
+
+fn write_all(file: &mut File, buffers: &[Bytes], progress: &Progress) -> io::Result<()> {
+    for piece in buffers.iter().flat_map(|buffer| buffer.chunks(PIECE_BYTES)) {
+        file.write_all(piece)?;
+        progress.advance();
+    }
+    Ok(())
+}
+
+fn expect_size(file: &File, expected_bytes: u64) -> io::Result<()> {
+    match file.metadata()?.len() {
+        found_bytes if found_bytes == expected_bytes => Ok(()),
+        found_bytes => Err(io::Error::other(format!(
+            "the new file has {found_bytes} bytes instead of {expected_bytes}"
+        ))),
+    }
 }
 
 fn sync(folder: &Path) -> io::Result<()> {

@@ -1,12 +1,17 @@
-//! Access to the object store. Every call has a deadline, and dropping its future is safe: the request may still complete.
+//! Access to the object store. A call fails if it makes no progress. Dropping its future cancels it, but it may still take effect.
 
 mod bucket;
+mod check;
+mod checksum;
 mod client;
 mod container_token;
 mod directory;
 mod objects;
 mod redaction;
+mod progress;
 mod request;
+mod retry;
+mod signer;
 mod schema_barrier;
 #[cfg(any(test, feature = "simulation"))]
 pub(crate) mod simulated;
@@ -14,12 +19,15 @@ mod standing;
 #[cfg(test)]
 mod tests;
 mod threads;
+mod transport;
+mod uplink;
 mod upload;
 
 use std::fmt;
 use std::ops::Range;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::Semaphore;
@@ -33,6 +41,8 @@ use crate::key::Key;
 use request::{Request, Response};
 pub use standing::{Access, Standing};
 pub use schema_barrier::{SchemaBarrier, SchemaWaiter};
+pub use check::DamagedUpload;
+use retry::LongRetries;
 use threads::Threads;
 pub use upload::Upload;
 
@@ -111,7 +121,7 @@ impl Listing {
 
 /// A handle for any thread. The store's threads exit when the last clone is dropped, and nothing waits for them.
 #[derive(Clone)]
-pub struct Store(Arc<Shared>);
+pub struct Store(Arc<Shared>, Option<Arc<LongRetries>>);
 
 struct Shared {
     url: String,
@@ -160,14 +170,26 @@ impl Store {
     }
 
     fn new(url: String, backend: Backend, sizes: Sizes, part_count: usize) -> Self {
-        Self(Arc::new(Shared {
+        let shared = Shared {
             url,
             standing: Standing::default(),
             backend,
             sizes,
             schema_barrier: SchemaBarrier::default(),
             upload_memory: Arc::new(Semaphore::new(part_count.max(1))),
-        }))
+        };
+        Self(Arc::new(shared), None)
+    }
+
+    /// A handle whose requests are each repeated for up to `time_max` while their failures may pass. The simulated store repeats nothing.
+    pub fn retrying_for(&self, time_max: Duration) -> Self {
+        Self(self.0.clone(), Some(Arc::new(LongRetries::new(time_max))))
+    }
+
+    /// The latest failure that would have ended a call without [`retrying_for`](Self::retrying_for).
+    pub fn take_retried_error(&self) -> Option<StoreError> {
+        let (key, failure) = self.1.as_ref()?.take_latest()?;
+        Some(self.error("transfer", &key, failure))
     }
 
     /// The caller knows that the store has objects. From now on a missing directory is an outage, and no write creates it.
@@ -248,7 +270,7 @@ impl Store {
         Ok(bytes)
     }
 
-    /// The size of an object in bytes. The answer has no body, so a missing bucket looks like a missing object.
+    /// The size of an object in bytes. The answer has no body, so a missing bucket looks like a missing object. So does an incomplete copy.
     pub async fn size_of(&self, key: &Key) -> Result<u64, StoreError> {
         match self.call("find", key, Request::Size).await? {
             Response::Size(size_bytes) => Ok(size_bytes),
@@ -282,13 +304,14 @@ impl Store {
 
     /// Deletes an object, or aborts the unfinished upload that was listed under `key`. It succeeds if there is neither.
     pub async fn delete(&self, key: &Key) -> Result<(), StoreError> {
-        match self.call("delete", key, Request::Delete).await {
+        let operation = key.upload_target().map_or("delete", |_| "abort the multipart upload");
+        match self.call(operation, key, Request::Delete).await {
             Err(error) if !error.is_not_found() => Err(error),
             _ => Ok(()),
         }
     }
 
-    /// Copies an object inside the store, without downloading it.
+    /// Copies an object inside the store, without downloading it. On success the copy is complete, and has the size of its source.
     pub async fn copy(&self, from: &Key, to: &Key) -> Result<(), StoreError> {
         let to = to.clone();
         self.call("copy", from, Request::Copy { to })
@@ -309,7 +332,7 @@ impl Store {
     /// A real request starts at once. A simulated one starts when the future is polled.
     fn submit(&self, key: Key, request: Request) -> Call {
         match &self.0.backend {
-            Backend::Threads(threads) => threads.submit(key, request),
+            Backend::Threads(threads) => threads.submit(key, request, self.1.clone()),
             #[cfg(any(test, feature = "simulation"))]
             Backend::Simulated(store) => Box::pin(store.clone().perform(key, request)),
         }

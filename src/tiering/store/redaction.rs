@@ -29,17 +29,40 @@ pub(super) fn failure_of(error: &object_store::Error, expected: Expected) -> Fai
     let text = describe(error);
     let is_missing_bucket = text.contains("NoSuchBucket") || text.contains("ContainerNotFound");
     match (error, expected) {
-        _ if is_missing_bucket => Failure::Other(format!("the bucket does not exist ({text})")),
+        _ if is_missing_bucket => Failure::Refused(format!("the bucket does not exist ({text})")),
         (NotFound { .. }, Expected::Object | Expected::Bytes(_)) => Failure::NotFound,
         (PermissionDenied { .. } | Unauthenticated { .. }, _) => Failure::Denied(text),
         _ if text.starts_with("HTTP 401") || text.starts_with("HTTP 403") => Failure::Denied(text),
         (_, Expected::Bytes(expected_bytes)) if text.starts_with("HTTP 416") => {
             Damage::TooShort { expected_bytes }.into()
         }
-        _ if text.contains("UnknownIssuer") => Failure::Other(format!(
+        _ if text.contains("UnknownIssuer") => Failure::Refused(format!(
             "{text}; name the file of the server's CA in AWS_CA_BUNDLE (S3 only) or SSL_CERT_FILE"
         )),
+        _ if text.contains("configured region")
+            || text.contains("AuthorizationHeaderMalformed") =>
+        {
+            Failure::Refused(format!("{text}; set AWS_REGION to the bucket's region"))
+        }
+        _ if is_final(&text) => Failure::Refused(text),
         _ => Failure::Other(text),
+    }
+}
+
+fn is_final(text: &str) -> bool {
+    let status = text
+        .strip_prefix("HTTP ")
+        .and_then(|rest| rest.get(..3)?.parse::<u16>().ok());
+    let passing_codes = [
+        "RequestTimeout",
+        "IncompleteBody",
+        "OperationAborted",
+        "ExpiredToken",
+    ];
+    match status {
+        Some(408 | 429) => false,
+        Some(300..=499 | 501 | 507) => !passing_codes.iter().any(|code| text.contains(code)),
+        _ => false,
     }
 }
 
@@ -130,6 +153,21 @@ mod tests {
         assert_eq!(
             failure("<Code>NoSuchBucket</Code>", Expected::Bytes(1)),
             "the bucket does not exist (HTTP 404 Not Found, NoSuchBucket)"
+        );
+    }
+
+    #[test]
+    fn throttling_and_broken_connections_may_pass_but_a_bad_request_or_a_full_store_does_not() {
+        let passing = [
+            "HTTP 503, SlowDown",
+            "HTTP 429",
+            "HTTP 400, RequestTimeout",
+            "connection reset",
+        ];
+        assert_eq!(passing.map(is_final), [false; 4]);
+        assert_eq!(
+            ["HTTP 404, NoSuchUpload", "HTTP 507"].map(is_final),
+            [true; 2]
         );
     }
 

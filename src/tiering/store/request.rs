@@ -9,14 +9,11 @@ use tokio::sync::OwnedSemaphorePermit;
 use super::Listed;
 use crate::key::Key;
 
-/// The deadline of a request that moves no data.
-const DEADLINE: Duration = Duration::from_secs(15);
+/// A request that has moved no bytes for this long has timed out.
+pub(super) const IDLE_MAX: Duration = Duration::from_secs(15);
 
-/// A transfer gets one more second for each this many bytes.
-const SLOWEST_BYTES_PER_SECOND: u64 = 512 * 1024;
-
-/// The deadline of a request for which the store may process a whole segment, or many keys.
-const LONG_DEADLINE: Duration = Duration::from_secs(120);
+/// The same for a request for which the store may process a whole segment.
+pub(super) const LONG_IDLE_MAX: Duration = Duration::from_secs(120);
 
 /// A multipart upload that has begun.
 #[derive(Clone, Debug)]
@@ -38,6 +35,8 @@ pub(super) enum Request {
         /// The upload memory that the buffers of a data object use.
         memory: Option<OwnedSemaphorePermit>,
     },
+    /// Writes a few bytes that do not match their checksum. Only a bucket can refuse them.
+    PutDamaged,
     Begin {
         marker: Key,
     },
@@ -51,11 +50,13 @@ pub(super) enum Request {
     Complete {
         upload: Multipart,
         parts: Vec<String>,
+        size_bytes: u64,
     },
     Copy {
         to: Key,
     },
     Delete,
+    DeleteWithoutAbort,
     List {
         after: Option<Key>,
         count_max: usize,
@@ -88,8 +89,12 @@ impl Request {
     pub fn class(&self) -> Class {
         match self {
             Self::Get { is_data: true, .. } => Class::Download,
-            Self::Get { .. } | Self::Size | Self::Put { memory: None, .. } => Class::Metadata,
-            Self::Delete | Self::List { .. } | Self::Folders => Class::Cleanup,
+            Self::Get { .. } | Self::Size | Self::PutDamaged | Self::Put { memory: None, .. } => {
+                Class::Metadata
+            }
+            Self::Delete | Self::DeleteWithoutAbort | Self::List { .. } | Self::Folders => {
+                Class::Cleanup
+            }
             Self::Put { .. }
             | Self::Begin { .. }
             | Self::Part { .. }
@@ -98,18 +103,27 @@ impl Request {
         }
     }
 
-    /// It counts from the moment when the request leaves its queue, and includes retries.
-    pub fn deadline(&self) -> Duration {
-        let size_bytes = match self {
-            Self::Get { range, .. } => range.as_ref().map_or(0, |range| range.end - range.start),
+    pub fn body_bytes(&self) -> u64 {
+        match self {
             Self::Put { buffers, .. } | Self::Part { buffers, .. } => {
                 buffers.iter().map(|buffer| buffer.len() as u64).sum()
             }
-            Self::Size | Self::Begin { .. } | Self::Delete => 0,
-            Self::List { .. } | Self::Folders => return 2 * DEADLINE,
-            Self::Complete { .. } | Self::Copy { .. } => return LONG_DEADLINE,
-        };
-        DEADLINE + Duration::from_secs(size_bytes / SLOWEST_BYTES_PER_SECOND)
+            _ => 0,
+        }
+    }
+
+    /// For how long the request may move no bytes. The `Uplink` decides that for large writes to a bucket.
+    pub fn idle_max(&self) -> Duration {
+        match self {
+            Self::Complete { .. } | Self::Copy { .. } => LONG_IDLE_MAX,
+            Self::List { .. }
+            | Self::Folders
+            | Self::Part { .. }
+            | Self::Put {
+                memory: Some(_), ..
+            } => 2 * IDLE_MAX,
+            _ => IDLE_MAX,
+        }
     }
 }
 

@@ -29,6 +29,9 @@ const UPLOAD_PART_COUNT: usize = 4;
 /// A late change lands within this many further calls.
 const LATE_CALLS_MAX: u64 = 60;
 
+/// A transfer on a narrow link learns its share of the link again after this time.
+const LINK_STEP: Duration = Duration::from_millis(100);
+
 /// Each share is a probability for every call.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct StoreFaults {
@@ -36,12 +39,51 @@ pub struct StoreFaults {
     pub delay_max: Duration,
     /// The call fails and has no effect.
     pub error_share: f64,
-    /// The call fails at its deadline and has no effect.
+    /// The call times out and has no effect.
     pub hang_share: f64,
     /// The call takes effect and then fails.
     pub lost_answer_share: f64,
     /// The call fails, and takes effect some calls later. So does a call whose node dies before the request arrives.
     pub late_share: f64,
+    /// The bodies of all requests and responses share a link of this speed.
+    pub link_bytes_per_second: Option<u64>,
+    /// Every call that needs this permission is denied.
+    pub missing_permission: Option<StorePermission>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StorePermission {
+    Read,
+    Write,
+    List,
+    Delete,
+    Abort,
+}
+
+impl StorePermission {
+    pub const ALL: [Self; 5] = [
+        Self::Read,
+        Self::Write,
+        Self::List,
+        Self::Delete,
+        Self::Abort,
+    ];
+
+    fn needed_for(key: &Key, request: &Request) -> &'static [Self] {
+        match request {
+            Request::Get { .. } | Request::Size => &[Self::Read],
+            Request::Put { .. }
+            | Request::PutDamaged
+            | Request::Begin { .. }
+            | Request::Part { .. } => &[Self::Write],
+            Request::Complete { .. } | Request::Copy { .. } => &[Self::Read, Self::Write],
+            Request::Delete if key.upload_target().is_some() => {
+                &[Self::Read, Self::Abort, Self::Delete]
+            }
+            Request::Delete | Request::DeleteWithoutAbort => &[Self::Delete],
+            Request::List { .. } | Request::Folders => &[Self::List],
+        }
+    }
 }
 
 /// A clone is the same store.
@@ -53,6 +95,8 @@ struct State {
     faults: StoreFaults,
     objects: BTreeMap<Key, (Bytes, TimestampMs)>,
     call_count: u64,
+    /// Each transfer on the narrow link holds a clone.
+    link_users: Arc<()>,
     /// Each with the number of the call before which it lands.
     late: Vec<(u64, Sent)>,
 }
@@ -76,11 +120,13 @@ impl Drop for Travelling {
             Request::Begin { .. }
             | Request::Complete { .. }
             | Request::Copy { .. }
-            | Request::Delete => {}
+            | Request::Delete
+            | Request::DeleteWithoutAbort => {}
             // No upload completes after a failed part.
             Request::Part { .. }
             | Request::Get { .. }
             | Request::Size
+            | Request::PutDamaged
             | Request::List { .. }
             | Request::Folders => return,
         }
@@ -97,6 +143,7 @@ impl SimulatedStore {
             faults: StoreFaults::default(),
             objects: BTreeMap::new(),
             call_count: 0,
+            link_users: Arc::default(),
             late: Vec::new(),
         })))
     }
@@ -151,12 +198,19 @@ impl SimulatedStore {
                 return failure("error");
             }
             Fate::Hang => {
-                let deadline = request.deadline();
-                sleep(deadline).await;
-                let seconds = deadline.as_secs();
+                sleep(request.idle_max()).await;
+                let seconds = request.idle_max().as_secs();
                 return Err(Failure::TimedOut { seconds });
             }
             Fate::Answer | Fate::LostAnswer | Fate::Late => {}
+        }
+        self.pass_link(request.body_bytes()).await;
+        let missing = self.lock().faults.missing_permission;
+        if let Some(missing) =
+            missing.filter(|missing| StorePermission::needed_for(&key, &request).contains(missing))
+        {
+            pause(outward).await;
+            return Err(Failure::Denied(format!("simulated lack of {missing:?}")));
         }
         let at = Clock::system().now();
         let mut travelling = Travelling(self.clone(), Some(Sent { key, request, at }));
@@ -169,7 +223,26 @@ impl SimulatedStore {
         if fate == Fate::LostAnswer {
             return failure("lost answer");
         }
+        if let Ok(Response::Bytes(bytes)) = &response {
+            self.pass_link(bytes.len() as u64).await;
+        }
         response
+    }
+
+    async fn pass_link(&self, size_bytes: u64) {
+        let (users, mut left_bytes) = (self.lock().link_users.clone(), size_bytes as f64);
+        loop {
+            let Some(link_rate) = self.lock().faults.link_bytes_per_second else {
+                return;
+            };
+            let rate = link_rate as f64 / (Arc::strong_count(&users) - 1) as f64;
+            let step_bytes = rate * LINK_STEP.as_secs_f64();
+            if left_bytes < step_bytes {
+                return pause(Duration::from_secs_f64(left_bytes / rate)).await;
+            }
+            sleep(LINK_STEP).await;
+            left_bytes -= step_bytes;
+        }
     }
 }
 
@@ -264,7 +337,8 @@ impl State {
                 (key, bytes)
             }
             Request::Copy { to } => (to, self.bytes_of(&key)?),
-            Request::Delete => {
+            Request::PutDamaged => return Ok(Response::Done),
+            Request::Delete | Request::DeleteWithoutAbort => {
                 self.objects.remove(&key);
                 return Ok(Response::Done);
             }

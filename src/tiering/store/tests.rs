@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use futures_lite::future::block_on;
 
-use super::simulated::{SimulatedStore, StoreFaults};
+use super::simulated::{SimulatedStore, StoreFaults, StorePermission};
 use super::*;
 
 fn directory_store(root: &std::path::Path) -> Store {
@@ -137,6 +137,23 @@ fn a_directory_that_disappears_is_an_outage_and_is_not_recreated() {
         std::fs::rename(&moved, &root).unwrap();
         assert_eq!(store.get(&key).await.unwrap(), "x");
     });
+}
+
+#[test]
+fn the_check_of_a_store_finds_each_missing_permission_and_leaves_nothing_that_it_may_delete() {
+    for missing in StorePermission::ALL {
+        let simulated = SimulatedStore::new(1);
+        simulated.set_faults(StoreFaults {
+            missing_permission: Some(missing),
+            ..StoreFaults::default()
+        });
+        let error = block_on(simulated.connect().check_requests(&Key::new("a"))).unwrap_err();
+        assert!(matches!(error.failure, Failure::Denied(_)), "{error}");
+        assert_eq!(
+            simulated.keys().is_empty(),
+            missing != StorePermission::Delete
+        );
+    }
 }
 
 #[test]

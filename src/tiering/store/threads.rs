@@ -3,13 +3,15 @@
 use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread::Builder;
 use std::time::Duration;
 
+use futures_lite::FutureExt;
+use futures_lite::future::pending;
 use tokio::runtime::{self, Handle};
-use tokio::sync::{Semaphore, oneshot};
-use tokio::time::timeout;
+use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
+use tokio::time::sleep;
 
 use corelog_base::config::StoreAddress;
 use corelog_io::answer::{AnswerSender, answer};
@@ -18,7 +20,10 @@ use super::Call;
 use super::bucket::Bucket;
 use super::client::Environment;
 use super::directory::Directory;
+use super::progress::Progress;
 use super::request::{Request, Response};
+use super::retry::{self, LongRetries};
+use super::uplink::Uplink;
 use crate::error::{Failure, OpenError};
 use crate::key::Key;
 
@@ -28,10 +33,10 @@ const IN_FLIGHT_MAX: [usize; 4] = [64, 32, 32, 16];
 /// The requests of one class that are queued or in flight. Further ones fail with [`Failure::Busy`].
 const QUEUED_MAX: usize = 16 * 1024;
 
-/// A request that has been queued for this long fails with [`Failure::Busy`].
-const QUEUE_DEADLINE: Duration = Duration::from_secs(30);
+/// A queued request checks this often whether the store hangs, and then fails with [`Failure::Busy`].
+const QUEUE_CHECK_INTERVAL: Duration = Duration::from_secs(30);
 
-/// For a directory's files and for name resolution, of each thread.
+/// For a directory's files, checksums and name resolution, of each thread.
 const BLOCKING_THREADS_MAX: usize = 64;
 
 /// A busy shard on the same core gets three times the share of a store thread.
@@ -45,7 +50,7 @@ pub(super) fn descriptor_count(thread_count: usize) -> u64 {
 pub(super) struct Threads {
     threads: Vec<Thread>,
     next: AtomicUsize,
-    queues: [Queue; 4],
+    queues: [Arc<Queue>; 4],
 }
 
 struct Thread {
@@ -58,18 +63,30 @@ struct Thread {
 /// Each thread has a client of its own, because a connection belongs to the runtime that opened it.
 #[derive(Clone)]
 enum Client {
-    Bucket(Arc<Bucket>),
+    Bucket(Arc<Bucket>, Arc<Uplink>),
     Directory(Arc<Directory>),
 }
 
 struct Queue {
     places: Arc<Semaphore>,
-    in_flight: Arc<Semaphore>,
+    in_flight: Semaphore,
+    /// Whether the last request that ended has timed out. Otherwise the store is at most slow, and queued requests wait.
+    has_timed_out: AtomicBool,
+}
+
+/// A request on a thread of the store.
+struct Job {
+    key: Key,
+    request: Request,
+    long_retries: Option<Arc<LongRetries>>,
+    /// Closes when the caller drops its future. `None` if the request continues then.
+    caller: Option<oneshot::Receiver<Infallible>>,
+    sender: AnswerSender<Result<Response, Failure>>,
 }
 
 impl Threads {
     pub fn start(address: &StoreAddress, thread_count: usize) -> Result<Self, OpenError> {
-        let mut directory = None;
+        let (mut directory, uplink) = (None, Arc::<Uplink>::default());
         let mut new_client = || match address {
             StoreAddress::Directory(root) => {
                 let shared = directory
@@ -83,15 +100,20 @@ impl Threads {
                 endpoint,
             } => Environment::of_process()
                 .client(*service, bucket, endpoint.as_deref())
-                .map(|client| Client::Bucket(Arc::new(Bucket::new(client, prefix)))),
+                .map(|client| {
+                    Client::Bucket(Arc::new(Bucket::new(client, prefix)), uplink.clone())
+                }),
         };
         let threads = (0..thread_count).map(|index| Thread::start(index, new_client()?));
         Ok(Self {
             threads: threads.collect::<Result<_, _>>()?,
             next: AtomicUsize::new(0),
-            queues: IN_FLIGHT_MAX.map(|in_flight_max| Queue {
-                places: Arc::new(Semaphore::new(QUEUED_MAX)),
-                in_flight: Arc::new(Semaphore::new(in_flight_max * thread_count)),
+            queues: IN_FLIGHT_MAX.map(|in_flight_max| {
+                Arc::new(Queue {
+                    places: Arc::new(Semaphore::new(QUEUED_MAX)),
+                    in_flight: Semaphore::new(in_flight_max * thread_count),
+                    has_timed_out: AtomicBool::new(false),
+                })
             }),
         })
     }
@@ -104,22 +126,34 @@ impl Threads {
         }
     }
 
-    pub fn submit(&self, key: Key, request: Request) -> Call {
+    pub fn submit(
+        &self,
+        key: Key,
+        request: Request,
+        long_retries: Option<Arc<LongRetries>>,
+    ) -> Call {
         let queue = &self.queues[request.class() as usize];
         let Ok(place) = queue.places.clone().try_acquire_owned() else {
             return Box::pin(async { Err(Failure::Busy) });
         };
         let thread = &self.threads[self.next.fetch_add(1, Ordering::Relaxed) % self.threads.len()];
-        let (client, in_flight) = (thread.client.clone(), queue.in_flight.clone());
-        let (sender, response) = answer();
+        let (client, queue) = (thread.client.clone(), queue.clone());
+        let ((sender, response), (waiting, caller)) = (answer(), oneshot::channel());
+        // An upload that has begun must get its marker, and nothing waits for the abort of a dropped upload.
+        let outlives_caller = matches!(request, Request::Begin { .. } | Request::Delete);
+        let job = Job {
+            key,
+            long_retries: long_retries.filter(|_| !outlives_caller),
+            caller: (!outlives_caller).then_some(caller),
+            request,
+            sender,
+        };
         thread.runtime.spawn(async move {
             let _place = place;
-            match timeout(QUEUE_DEADLINE, in_flight.acquire()).await {
-                Ok(_permit) => client.perform(key, request, sender).await,
-                Err(_) => sender.send(Err(Failure::Busy)),
-            }
+            job.run(client, &queue).await;
         });
-        Box::pin(async {
+        Box::pin(async move {
+            let _waiting = waiting;
             let closed = |_| Err(Failure::Other("the store's client has stopped".into()));
             response.await.unwrap_or_else(closed)
         })
@@ -151,36 +185,88 @@ impl Thread {
     }
 }
 
-impl Client {
-    /// Answers by the request's deadline. Returns when the request's resources are free.
-    async fn perform(
-        self,
-        key: Key,
-        request: Request,
-        sender: AnswerSender<Result<Response, Failure>>,
-    ) {
-        let deadline = request.deadline();
-        // A blocking call cannot be cancelled. It keeps its place, so a hung file system cannot collect threads and buffers.
-        let is_blocking = matches!(self, Self::Directory(_));
-        let mut work = pin!(async {
-            match self {
-                Self::Bucket(bucket) => bucket.perform(&key, request).await,
-                Self::Directory(directory) => {
-                    let call =
-                        tokio::task::spawn_blocking(move || directory.perform(&key, request));
-                    let stopped =
-                        |error: tokio::task::JoinError| Err(Failure::Other(error.to_string()));
-                    call.await.unwrap_or_else(stopped)
+impl Queue {
+    async fn enter(&self) -> Result<SemaphorePermit<'_>, Failure> {
+        let give_up = async {
+            loop {
+                sleep(QUEUE_CHECK_INTERVAL).await;
+                if self.has_timed_out.load(Ordering::Relaxed) {
+                    return Err(Failure::Busy);
                 }
             }
-        });
-        if let Ok(response) = timeout(deadline, &mut work).await {
-            return sender.send(response);
+        };
+        let permit = async { self.in_flight.acquire().await.map_err(|_| Failure::Busy) };
+        permit.or(give_up).await
+    }
+}
+
+impl Job {
+    /// Returns when the request's resources are free, which may be after its answer.
+    async fn run(self, client: Client, queue: &Queue) {
+        let Self {
+            key,
+            request,
+            long_retries,
+            mut caller,
+            sender,
+        } = self;
+        let _permit = match cancellation(&mut caller).or(queue.enter()).await {
+            Ok(permit) => permit,
+            Err(failure) => return sender.send(Err(failure)),
+        };
+        let answer = |response| {
+            let has_timed_out = matches!(response, Err(Failure::TimedOut { .. }));
+            queue.has_timed_out.store(has_timed_out, Ordering::Relaxed);
+            sender.send(response);
+        };
+        let long_retries = long_retries.as_deref();
+        match client {
+            Client::Bucket(bucket, uplink) => {
+                let work = retry::perform(&bucket, &uplink, (&key, &request), long_retries);
+                answer(cancellation(&mut caller).or(work).await);
+            }
+            Client::Directory(directory) => {
+                perform_blocking(directory, (&key, request), long_retries, answer).await;
+            }
         }
-        let seconds = deadline.as_secs();
-        sender.send(Err(Failure::TimedOut { seconds }));
-        if is_blocking {
-            let _late = work.await;
-        }
+    }
+}
+
+async fn cancellation<T>(caller: &mut Option<oneshot::Receiver<Infallible>>) -> Result<T, Failure> {
+    let Some(caller) = caller else {
+        return pending().await;
+    };
+    let _closed = caller.await;
+    Err(Failure::Other("the call was cancelled".into()))
+}
+
+/// A blocking call cannot be cancelled, so long retries wait for it instead. After a timeout it keeps its place, so a hung file system
+/// cannot collect threads and buffers.
+async fn perform_blocking(
+    directory: Arc<Directory>,
+    (key, request): (&Key, Request),
+    long_retries: Option<&LongRetries>,
+    answer: impl FnOnce(Result<Response, Failure>),
+) {
+    let (progress, idle_max) = (Progress::start(), request.idle_max());
+    let call = tokio::task::spawn_blocking({
+        let (key, progress) = (key.clone(), progress.clone());
+        move || directory.perform(&key, request, &progress)
+    });
+    let mut work = pin!(async {
+        let stopped = |error: tokio::task::JoinError| Err(Failure::Other(error.to_string()));
+        call.await.unwrap_or_else(stopped)
+    });
+    let mut response = (&mut work).or(progress.time_out(|| idle_max)).await;
+    if let (Err(failure @ Failure::TimedOut { .. }), Some(retries)) = (&response, long_retries) {
+        retries.record(key, failure.clone());
+        response = (&mut work)
+            .or(progress.time_out(|| idle_max + retries.time_max))
+            .await;
+    }
+    let is_running = matches!(response, Err(Failure::TimedOut { .. }));
+    answer(response);
+    if is_running {
+        let _late = work.await;
     }
 }

@@ -18,6 +18,7 @@ use crate::key::Key;
 pub struct Upload {
     store: Store,
     key: Key,
+    size_bytes: u64,
     /// The part that is being filled, and the right to hold it.
     buffers: Vec<Bytes>,
     buffered_bytes: usize,
@@ -33,6 +34,7 @@ impl Upload {
         Self {
             store,
             key,
+            size_bytes: 0,
             buffers: Vec::new(),
             buffered_bytes: 0,
             memory: None,
@@ -45,6 +47,7 @@ impl Upload {
     /// Appends `bytes`. Waits while the broker's upload memory is used up, or too many parts of this upload are in flight.
     pub async fn write(&mut self, mut bytes: Bytes) -> Result<(), StoreError> {
         let part_bytes = self.store.0.sizes.part_bytes;
+        self.size_bytes += bytes.len() as u64;
         while !bytes.is_empty() {
             if self.buffered_bytes == part_bytes {
                 self.send_part()
@@ -77,7 +80,11 @@ impl Upload {
                 self.send_part().await?;
                 self.await_parts(0).await?;
                 let parts = mem::take(&mut self.parts);
-                Request::Complete { upload, parts }
+                Request::Complete {
+                    upload,
+                    parts,
+                    size_bytes: self.size_bytes,
+                }
             }
         };
         self.store.submit(self.key.clone(), request).await?;
@@ -134,6 +141,7 @@ impl Upload {
 
 impl Drop for Upload {
     fn drop(&mut self) {
+        self.in_flight.clear();
         if let Some(upload) = self.multipart.take() {
             // If this fails, the upload stays in the listings, where a sweep finds it.
             drop(self.store.submit(upload.marker, Request::Delete));

@@ -1,11 +1,13 @@
 """A tiered topic that librdkafka writes and reads, and that remembers what it must contain."""
 
+import contextlib
 import json
 import os
 import pathlib
 import random
 import subprocess
 import time
+from collections.abc import Iterator
 from typing import Any
 
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
@@ -23,6 +25,16 @@ def directory_configs(store: pathlib.Path) -> list[str]:
     return ["remote.log.storage.system.enable=true", f"remote.storage.url=file://{store}", *QUICK]
 
 
+@contextlib.contextmanager
+def store_outage(store: pathlib.Path) -> Iterator[None]:
+    """Every request to the directory fails within the context."""
+    away = store.rename(store.with_suffix(".away"))
+    try:
+        yield
+    finally:
+        away.rename(store)
+
+
 def log_of(cluster: LocalCluster, node: int = 1) -> str:
     return cluster.path(node, "broker.log").read_text()
 
@@ -33,7 +45,7 @@ def preflight(binary: str, folder: pathlib.Path, configs: list[str], **environme
     done = subprocess.run(command, env=os.environ | environment, capture_output=True, text=True, check=False)
     assert done.stdout, done.stderr
     (finding,) = (check for check in json.loads(done.stdout)["checks"] if check["check"] == "remote store")
-    assert finding["status"] == "ok" or done.returncode == 3
+    assert finding["status"] != "fail" or done.returncode == 3
     return finding
 
 

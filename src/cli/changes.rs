@@ -8,6 +8,7 @@ use crate::client::error::ClientError;
 
 use super::escape::printable;
 use super::exit::{CliError, Outcome};
+use super::remote_deletion::RemoteDeletion;
 
 /// What became of each thing that was to be changed. One that is refused does not keep the others from being tried.
 #[derive(Debug, Default)]
@@ -20,13 +21,25 @@ pub(super) struct Changes {
 struct Change {
     name: String,
     result: String,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    remote_deletions: Vec<RemoteDeletion>,
 }
 
 impl Changes {
     pub(super) fn done(&mut self, name: &str, result: impl Into<String>) {
+        self.done_deleting(name, result, Vec::new());
+    }
+
+    pub(super) fn done_deleting(
+        &mut self,
+        name: &str,
+        result: impl Into<String>,
+        remote_deletions: Vec<RemoteDeletion>,
+    ) {
         self.done.push(Change {
             name: name.to_owned(),
             result: result.into(),
+            remote_deletions,
         });
     }
 

@@ -11,8 +11,9 @@ use super::assignment::parse_assignment;
 use super::changes::Changes;
 use super::cluster_arguments::ClusterArguments;
 use super::exit::{CliError, Outcome};
+use super::remote_deletion::announce_config_change;
 use super::table::{Align, Table};
-use super::{list_settings, print, to_json};
+use super::{help, list_settings, print, to_json};
 
 #[derive(Args, Debug)]
 #[command(args_conflicts_with_subcommands = true)]
@@ -35,6 +36,7 @@ enum ConfigCommand {
     /// Show the configs of a topic, a group or a running broker.
     Describe(DescribeArguments),
     /// Change configs of a topic, a group or a running broker.
+    #[command(after_long_help = help::REMOTE_DELETIONS)]
     Alter(AlterArguments),
 }
 
@@ -78,6 +80,9 @@ struct AlterArguments {
     /// Reset a config to its default; may be repeated.
     #[arg(long, value_name = "NAME")]
     unset: Vec<String>,
+    /// Only check the change, and show what it would delete from the remote store.
+    #[arg(long, conflicts_with = "group")]
+    dry_run: bool,
     /// Print JSON.
     #[arg(long)]
     json: bool,
@@ -149,7 +154,15 @@ fn alter(arguments: &AlterArguments) -> Result<Outcome, CliError> {
     let settings = changes_of(kind, &arguments.set, &arguments.unset)?;
     let mut cluster = arguments.cluster.connect()?;
     let mut changes = Changes::default();
+    let deletions = match &subject {
+        Subject::Resource(resource) => announce_config_change(&mut cluster, resource, &settings),
+        Subject::Group(_) => Vec::new(),
+    };
     let (name, result) = match subject {
+        Subject::Resource(resource) if arguments.dry_run => (
+            resource.to_string(),
+            cluster.validate_configs(&resource, &settings),
+        ),
         Subject::Resource(resource) => (
             resource.to_string(),
             cluster.alter_configs(&resource, &settings),
@@ -160,7 +173,10 @@ fn alter(arguments: &AlterArguments) -> Result<Outcome, CliError> {
         ),
     };
     match result {
-        Ok(()) => changes.done(&name, "settings changed"),
+        Ok(()) if arguments.dry_run => {
+            changes.done_deleting(&name, "dry run, not changed", deletions)
+        }
+        Ok(()) => changes.done_deleting(&name, "settings changed", deletions),
         Err(error) => changes.refused(error),
     }
     changes.finish(arguments.json)

@@ -101,6 +101,11 @@ pub(super) const DELETE_RECORDS: &str = "\
 The command refuses the whole request for an internal topic, a topic whose cleanup.policy is only compact, an offset beyond a partition's end, or \
 a time in the future. In JSON, each partition's state is planned, deleted, unchanged or failed. After a failure, it is safe to repeat the same offset.";
 
+pub(super) const REMOTE_DELETIONS: &str = "\
+Before the command changes a tiered topic, it says on stderr what that deletes from the remote store, even while the store is down. In JSON, \
+remote_deletions then lists the partitions with their extent: all, part, at_most (for retention) or unknown (no leader answered). A known extent has \
+start_offset, end_offset (exclusive), the leader's local_start_offset, and bytes, which may be null.";
+
 pub(super) const RESTORE: &str = "\
 The command copies the topic's objects into the cluster's own store and then creates the topic. It never changes the source. After an interruption, \
 run it again: it continues with the objects that are not copied yet.

@@ -34,6 +34,7 @@ mod quota;
 mod reassign;
 mod recovery_bar;
 mod registry;
+mod remote_deletion;
 mod run_broker;
 mod schema;
 mod signals;

@@ -283,7 +283,47 @@ impl Cluster {
         resource: &Resource,
         changes: &[ConfigChange],
     ) -> Result<(), ClientError> {
-        self.alter_target(&Target::of(resource), changes)
+        self.alter_target(&Target::of(resource), changes, false)
+    }
+
+    /// Fails as `alter_configs` would, but changes nothing.
+    #[doc(hidden)]
+    pub fn validate_configs(
+        &mut self,
+        resource: &Resource,
+        changes: &[ConfigChange],
+    ) -> Result<(), ClientError> {
+        self.alter_target(&Target::of(resource), changes, true)
+    }
+
+    /// The name and the value of the config that applies once `name` is deleted from the resource.
+    #[doc(hidden)]
+    pub fn inherited_config(
+        &mut self,
+        resource: &Resource,
+        name: &str,
+    ) -> Result<Option<(String, String)>, ClientError> {
+        let own = match resource {
+            Resource::Topic(_) => ConfigSource::Topic,
+            Resource::Broker(_) => ConfigSource::Broker,
+        };
+        let wanted = DescribeConfigsResource::default()
+            .with_resource_type(resource.type_id())
+            .with_resource_name(text(&resource.name()))
+            .with_configuration_keys(Some(vec![text(name)]));
+        let request = DescribeConfigsRequest::default()
+            .with_resources(vec![wanted])
+            .with_include_synonyms(true);
+        let address = self.broker_for(&Target::of(resource))?;
+        let response = self.ask(&address, |broker| broker.call(&request))?;
+        let configs = response
+            .results
+            .into_iter()
+            .flat_map(|result| result.configs);
+        Ok(configs
+            .flat_map(|config| config.synonyms)
+            .filter(|synonym| ConfigSource::of(synonym.source) != own)
+            .find_map(|synonym| Some((synonym.name.to_string(), synonym.value?.to_string()))))
     }
 
     #[doc(hidden)]
@@ -292,19 +332,22 @@ impl Cluster {
         group: &str,
         changes: &[ConfigChange],
     ) -> Result<(), ClientError> {
-        self.alter_target(&Target::of_group(group), changes)
+        self.alter_target(&Target::of_group(group), changes, false)
     }
 
     fn alter_target(
         &mut self,
         target: &Target,
         changes: &[ConfigChange],
+        validate_only: bool,
     ) -> Result<(), ClientError> {
         let wanted = AlterConfigsResource::default()
             .with_resource_type(target.type_id)
             .with_resource_name(text(&target.name))
             .with_configs(changes.iter().map(ConfigChange::to_wire).collect());
-        let request = IncrementalAlterConfigsRequest::default().with_resources(vec![wanted]);
+        let request = IncrementalAlterConfigsRequest::default()
+            .with_resources(vec![wanted])
+            .with_validate_only(validate_only);
         let about = &target.about;
         self.until_ready(|cluster| {
             let address = cluster.broker_for(target)?;

@@ -1,6 +1,7 @@
 //! Looks up a partition's earliest offset, its latest offset, or the offset for a timestamp.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{ApiKey, BrokerId, ListOffsetsRequest};
@@ -36,6 +37,17 @@ impl OffsetAt {
     }
 }
 
+const EARLIEST_LOCAL_TIMESTAMP: i64 = -4;
+const LATEST_TIERED_TIMESTAMP: i64 = -5;
+
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TierOffsets {
+    /// Empty if the remote store has no record from the log start on.
+    pub remote: Range<Offset>,
+    pub local_start: Offset,
+}
+
 impl Cluster {
     /// Each partition's offset; None: no record is as young as that.
     pub fn offsets(
@@ -67,7 +79,7 @@ impl Cluster {
         self.until_ready(|cluster| {
             let mut offsets = BTreeMap::new();
             for (leader, partitions) in cluster.by_leader(partitions)? {
-                let request = list_offsets_request(&partitions, at, isolation);
+                let request = list_offsets_request(&partitions, at.timestamp(), isolation);
                 let found = cluster.ask(&leader, |broker| list_offsets(broker, &request))?;
                 offsets.extend(found);
             }
@@ -90,12 +102,48 @@ impl Cluster {
         partitions: &[&TopicPartition],
         at: OffsetAt,
     ) -> Result<Vec<(TopicPartition, Offset)>, ClientError> {
-        let request = list_offsets_request(partitions, at, self.isolation());
+        let mut offsets = self.listed_on(broker, partitions, at.timestamp())?;
+        offsets.retain(|(_, offset)| *offset >= Offset::ZERO);
+        Ok(offsets)
+    }
+
+    /// Like `offsets_on`. The leader needs no access to the store for these offsets.
+    #[doc(hidden)]
+    pub fn tier_offsets_on(
+        &mut self,
+        leader: &Broker,
+        partitions: &[&TopicPartition],
+    ) -> Result<BTreeMap<TopicPartition, TierOffsets>, ClientError> {
+        let mut list = |timestamp| {
+            self.listed_on(leader, partitions, timestamp)
+                .map(BTreeMap::from_iter)
+        };
+        let starts = list(OffsetAt::Earliest.timestamp())?;
+        let local_starts = list(EARLIEST_LOCAL_TIMESTAMP)?;
+        let lasts = list(LATEST_TIERED_TIMESTAMP)?;
+        let offsets = starts.into_iter().filter_map(|(name, start)| {
+            let offsets = TierOffsets {
+                remote: start..Offset(lasts.get(&name)?.0.saturating_add(1)),
+                local_start: *local_starts.get(&name)?,
+            };
+            Some((name, offsets))
+        });
+        Ok(offsets.collect())
+    }
+
+    /// A partition without such an offset has -1.
+    fn listed_on(
+        &mut self,
+        broker: &Broker,
+        partitions: &[&TopicPartition],
+        timestamp: i64,
+    ) -> Result<Vec<(TopicPartition, Offset)>, ClientError> {
+        let request = list_offsets_request(partitions, timestamp, self.isolation());
         let response = self.ask(&broker.address, |connection| connection.call(&request))?;
         let mut offsets = Vec::new();
         for topic in &response.topics {
             for result in &topic.partitions {
-                if result.error_code == 0 && result.offset >= 0 {
+                if result.error_code == 0 {
                     let name = TopicPartition::new(&topic.name, result.partition_index);
                     offsets.push((name, Offset(result.offset)));
                 }
@@ -107,14 +155,14 @@ impl Cluster {
 
 fn list_offsets_request(
     partitions: &[&TopicPartition],
-    at: OffsetAt,
+    timestamp: i64,
     isolation: IsolationLevel,
 ) -> ListOffsetsRequest {
     let asked = |(partition, ()): &(i32, ())| {
         ListOffsetsPartition::default()
             .with_partition_index(*partition)
             .with_current_leader_epoch(-1)
-            .with_timestamp(at.timestamp())
+            .with_timestamp(timestamp)
     };
     let topics = by_topic(partitions.iter().map(|&at| (at, ())))
         .into_iter()

@@ -7,6 +7,7 @@ use super::super::changes::Changes;
 use super::super::config::changes_of;
 use super::super::exit::{CliError, Outcome};
 use super::super::reassign::partitions::change_replication_factor;
+use super::super::remote_deletion::announce_config_change;
 use super::AlterArguments;
 
 pub(super) fn run(arguments: &AlterArguments) -> Result<Outcome, CliError> {
@@ -30,8 +31,10 @@ pub(super) fn run(arguments: &AlterArguments) -> Result<Outcome, CliError> {
     let mut changes = Changes::default();
     // What can still be refused comes first: partitions cannot be taken away again.
     if !settings.is_empty() {
-        match cluster.alter_configs(&Resource::Topic(topic.clone()), &settings) {
-            Ok(()) => changes.done(topic, "settings changed"),
+        let resource = Resource::Topic(topic.clone());
+        let deletions = announce_config_change(&mut cluster, &resource, &settings);
+        match cluster.alter_configs(&resource, &settings) {
+            Ok(()) => changes.done_deleting(topic, "settings changed", deletions),
             Err(error) => {
                 changes.refused(error);
                 return changes.finish(options.json);

@@ -8,11 +8,12 @@ use serde::Serialize;
 use crate::cli::cluster_arguments::ClusterArguments;
 use crate::cli::exit::{CliError, Outcome};
 use crate::cli::partition_choice::PartitionChoice;
+use crate::cli::remote_deletion::{RemoteDeletion, announce_record_deletion, is_tiered};
 use crate::cli::table::{Align, Table};
 use crate::cli::time::{now, parse_time};
-use crate::cli::{print, to_json};
+use crate::cli::{print, tell, to_json};
 use crate::client::cluster::Cluster;
-use crate::client::configs::Resource;
+use crate::client::configs::{ConfigEntry, Resource};
 use crate::client::metadata::TopicPartition;
 use crate::client::offsets::OffsetAt;
 use crate::model::{Offset, TimestampMs};
@@ -51,6 +52,9 @@ struct Deletion {
     new_start_offset: i64,
     end_offset: i64,
     state: State,
+    /// At most one, in the same form as other commands print it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    remote_deletions: Vec<RemoteDeletion>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -73,10 +77,26 @@ pub(super) fn run(arguments: &DeleteRecordsArguments) -> Result<Outcome, CliErro
     }
     let mut cluster = arguments.cluster.connect()?;
     let partitions = PartitionChoice::resolve(&arguments.topics, &mut cluster)?;
+    let mut tiered = BTreeSet::new();
     for topic in BTreeSet::from_iter(partitions.iter().map(|name| &name.topic)) {
-        check_topic(&mut cluster, topic)?;
+        if is_tiered(&check_topic(&mut cluster, topic)?) {
+            tiered.insert(topic);
+        }
     }
-    let mut plan = plan(&mut cluster, &partitions, arguments)?;
+    let mut plan = plan(&mut cluster, &partitions, arguments).inspect_err(|_| {
+        if arguments.before_time.is_some() && !tiered.is_empty() {
+            tell("nothing was deleted; --before-time needs the remote store, from which it would delete the oldest records first");
+        }
+    })?;
+    let new_starts = plan
+        .iter()
+        .filter(|(name, row)| row.state == State::Planned && tiered.contains(&name.topic))
+        .map(|(name, row)| (name.clone(), Offset(row.new_start_offset)));
+    for deletion in announce_record_deletion(&mut cluster, new_starts) {
+        if let Some(row) = plan.get_mut(&TopicPartition::new(&deletion.topic, deletion.partition)) {
+            row.remote_deletions.push(deletion);
+        }
+    }
     let mut outcome = Ok(());
     if arguments.yes {
         let mut before = BTreeMap::new();
@@ -87,8 +107,14 @@ pub(super) fn run(arguments: &DeleteRecordsArguments) -> Result<Outcome, CliErro
             before.insert(name.clone(), Offset(row.new_start_offset));
             row.state = State::Failed;
         }
+        // After tiering is switched off, a replica that is down may have records before the earliest offset that the leader reports.
+        for (name, row) in &plan {
+            if row.start_offset > 0 && arguments.before_offset == Some(row.start_offset) {
+                before.insert(name.clone(), Offset(row.start_offset));
+            }
+        }
         outcome = cluster.delete_records(&before, |name, start| {
-            if let Some(row) = plan.get_mut(name) {
+            if let Some(row) = plan.get_mut(name).filter(|row| row.state == State::Failed) {
                 (row.new_start_offset, row.state) = (start.0, State::Deleted);
             }
         });
@@ -108,8 +134,8 @@ pub(super) fn run(arguments: &DeleteRecordsArguments) -> Result<Outcome, CliErro
     Ok(Outcome::Done)
 }
 
-/// Refuses what the broker would refuse, so that a dry run does not promise it.
-fn check_topic(cluster: &mut Cluster, topic: &str) -> Result<(), CliError> {
+/// Refuses what the broker would refuse, so that a dry run does not promise it. Returns the topic's configs.
+fn check_topic(cluster: &mut Cluster, topic: &str) -> Result<Vec<ConfigEntry>, CliError> {
     if cluster.topic(topic)?.is_internal {
         return Err(CliError::Input(format!(
             "{topic} is an internal topic, whose records cannot be deleted"
@@ -123,7 +149,7 @@ fn check_topic(cluster: &mut Cluster, topic: &str) -> Result<(), CliError> {
                 "{topic} has cleanup.policy={policy}; records can be deleted only if the policy includes delete"
             )))
         }
-        _ => Ok(()),
+        _ => Ok(configs),
     }
 }
 
@@ -163,6 +189,7 @@ fn plan(
             } else {
                 State::Unchanged
             },
+            remote_deletions: Vec::new(),
         };
         Ok((name.clone(), deletion))
     };

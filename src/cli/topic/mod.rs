@@ -32,10 +32,11 @@ pub(super) enum TopicCommand {
     /// Add partitions to a topic, or change its configs or its replication factor.
     #[command(after_help = format!("--replication-factor moves replicas. {MOVE_HELP}"))]
     Alter(AlterArguments),
-    /// Delete topics and all their records.
+    /// Delete topics and all their records, including those in the remote store.
+    #[command(after_long_help = help::REMOTE_DELETIONS)]
     Delete(DeleteArguments),
     /// Delete the oldest records of partitions. This is a dry run unless --yes is given.
-    #[command(after_long_help = help::DELETE_RECORDS)]
+    #[command(after_long_help = format!("{}\n\n{}", help::DELETE_RECORDS, help::REMOTE_DELETIONS))]
     DeleteRecords(DeleteRecordsArguments),
     /// Show the hottest partitions, shards and keys of a topic.
     #[command(after_long_help = help::HOT)]
@@ -118,6 +119,9 @@ pub(super) struct DeleteArguments {
     /// Succeed if a topic does not exist.
     #[arg(long)]
     if_exists: bool,
+    /// Only show what would be deleted from the remote store.
+    #[arg(long)]
+    dry_run: bool,
     /// Print JSON.
     #[arg(long)]
     json: bool,

@@ -23,8 +23,8 @@ pub enum DataDirectoryError {
         source: io::Error,
     },
     #[error(
-        "{path} is missing, but {evidence} shows that the data directory was in use. Restore the \
-         file from a backup, or move the data away",
+        "{path} is missing, but {evidence} shows that the data directory was in use. Put it back, \
+         or move the data away. With an older backup, a single node deletes the topics created since",
         path = .path.display(), evidence = .evidence.display()
     )]
     MetadataMissing { path: PathBuf, evidence: PathBuf },

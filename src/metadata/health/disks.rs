@@ -72,7 +72,11 @@ fn disk_problem(kind: ProblemKind, summary: String, nodes: &[NodeId]) -> Problem
         remedies: vec![
             Remedy::new("find the large topics", "corelog topic list"),
             Remedy::new(
-                "limit the size of each partition of a large topic",
+                "for a tiered topic, keep less on disk; this loses no records, but frees space only while the remote store is reachable",
+                "corelog config alter --topic TOPIC --set local.retention.bytes=BYTES",
+            ),
+            Remedy::new(
+                "for a topic that is not tiered, limit the size of each partition; its oldest records are lost",
                 "corelog config alter --topic TOPIC --set retention.bytes=BYTES",
             ),
         ],

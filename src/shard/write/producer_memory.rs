@@ -177,7 +177,7 @@ impl ProducerMemory {
             tracing::warn!(
                 index_bytes,
                 limit_bytes,
-                "the memory for aborted transactions is full: the partitions with the most of them refuse new transactions; shorten their retention or give the broker more memory"
+                "the memory for aborted transactions is full: the partitions with the most of them refuse new transactions; give the broker more memory, or lower local.retention.ms of a tiered topic; a lower retention.ms also helps, but deletes records"
             );
         }
     }

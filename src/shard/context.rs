@@ -12,6 +12,7 @@ use crate::disk_scheduler::DiskScheduler;
 use crate::follower_reads::FollowerReads;
 use crate::lease::ShardLease;
 use crate::log_dir::LogDir;
+use crate::lost_objects::LostObjects;
 use crate::memory_share::{CacheLoans, MemoryShare};
 use crate::open_ring::OpenRing;
 use crate::pinned_buffers::PinnedBuffers;
@@ -70,6 +71,7 @@ pub struct ShardContext {
     new_roles: Attention,
     reviews: Attention,
     resets: Attention,
+    lost_objects: LostObjects,
     memory: MemoryShare,
     budgets: SharedBudgets,
     continuing: ContinuingProducers,
@@ -118,6 +120,7 @@ impl ShardContext {
             new_roles: Attention::default(),
             reviews: Attention::default(),
             resets: Attention::default(),
+            lost_objects: LostObjects::default(),
             retention_clock: RefCell::default(),
             send_turns: SendTurns::new(clock.clone()),
             follower_reads: FollowerReads::default(),
@@ -343,6 +346,10 @@ impl ShardContext {
     /// Those that may need the state at the end of their remote log.
     pub(super) fn resets(&self) -> &Attention {
         &self.resets
+    }
+
+    pub(super) fn lost_objects(&self) -> &LostObjects {
+        &self.lost_objects
     }
 
     pub(super) fn files(&self) -> &OpenFiles {

@@ -30,6 +30,7 @@ mod lease;
 pub mod lifecycle;
 pub mod log_dir;
 pub mod long_poll;
+mod lost_objects;
 pub mod memory_share;
 pub mod open_ring;
 mod paid_until;

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! <cluster id>/<topic id>/<partition>/manifests/<id>.manifest
+//!                                    /mirrors/<id>.mirror
 //!                                    /pages/<id>.page
 //!                                    /segments/<start offset>-<id>.log
 //!                                    /segments/<start offset>-<id>.index
@@ -115,7 +116,7 @@ pub struct ParsedKey {
 }
 
 /// Names one attempt to write an object: the commit that it is for, the writer's leader epoch and a nonce. No two attempts share an id, so an
-/// object never changes.
+/// object changes only when it is repaired.
 pub type ObjectId = ManifestId;
 
 pub fn fresh_id(epoch: LeaderEpoch, sequence: u64) -> ObjectId {
@@ -139,6 +140,8 @@ fn parse_id(text: &str) -> Option<ObjectId> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Object {
     Manifest(ObjectId),
+    /// A second copy of the manifest with this id.
+    Mirror(ObjectId),
     Page(ObjectId),
     /// The record batches of the segment that begins at `start`.
     Data {
@@ -155,6 +158,7 @@ impl Object {
     pub fn id(self) -> ObjectId {
         match self {
             Self::Manifest(id)
+            | Self::Mirror(id)
             | Self::Page(id)
             | Self::Data { id, .. }
             | Self::Index { id, .. } => id,
@@ -169,6 +173,7 @@ impl Object {
         };
         match extension {
             "manifest" => parse_id(stem).map(Self::Manifest),
+            "mirror" => parse_id(stem).map(Self::Mirror),
             "page" => parse_id(stem).map(Self::Page),
             "log" => of_segment().map(|(start, id)| Self::Data { start, id }),
             "index" => of_segment().map(|(start, id)| Self::Index { start, id }),
@@ -193,6 +198,14 @@ impl Location {
         self.folder().join("manifests")
     }
 
+    pub(crate) fn mirrors_folder(self) -> Key {
+        self.folder().join("mirrors")
+    }
+
+    pub(crate) fn segments_folder(self) -> Key {
+        self.folder().join("segments")
+    }
+
     pub fn key(self, object: Object) -> Key {
         let ObjectId {
             sequence,
@@ -202,6 +215,7 @@ impl Location {
         let id = format!("{sequence:012}-{:010}-{nonce:016x}", epoch.0);
         self.folder().join(match object {
             Object::Manifest(_) => format!("manifests/{id}.manifest"),
+            Object::Mirror(_) => format!("mirrors/{id}.mirror"),
             Object::Page(_) => format!("pages/{id}.page"),
             Object::Data { start, .. } => format!("segments/{:020}-{id}.log", start.0),
             Object::Index { start, .. } => format!("segments/{:020}-{id}.index", start.0),
@@ -209,7 +223,7 @@ impl Location {
     }
 }
 
-fn nonce() -> u64 {
+pub(crate) fn nonce() -> u64 {
     let (high, low) = random::uuid().as_u64_pair();
     high ^ low
 }
@@ -237,7 +251,7 @@ mod tests {
                 partition: TopicPartition { topic: TopicId(uuid::Uuid::from_u128(!bits)), partition: PartitionIndex(index) },
             };
             let (id, start) = (fresh_id(LeaderEpoch(epoch), sequence), Offset(start));
-            for object in [Object::Manifest(id), Object::Page(id), Object::Data { start, id }, Object::Index { start, id }] {
+            for object in [Object::Manifest(id), Object::Mirror(id), Object::Page(id), Object::Data { start, id }, Object::Index { start, id }] {
                 let key = location.key(object);
                 prop_assert_eq!(key.parse(), Some(ParsedKey { location, object, is_unfinished: false }));
                 prop_assert_eq!(key.for_upload().parse(), Some(ParsedKey { location, object, is_unfinished: true }));

@@ -7,7 +7,9 @@
 
 mod error;
 mod format;
+pub mod identity;
 mod key;
+mod rebuild;
 pub mod restore;
 mod store;
 
@@ -17,6 +19,7 @@ pub use format::{
     SegmentIndexBuilder, Span, TopicDescription,
 };
 pub use key::{Key, Location, Object, ObjectId, ParsedKey, fresh_id};
+pub use rebuild::Rebuild;
 #[cfg(any(test, feature = "simulation"))]
-pub use store::simulated::{SimulatedStore, StoreFaults};
-pub use store::{Listed, Listing, Store, StoreResources, Upload};
+pub use store::simulated::{SimulatedStore, StoreFaults, StorePermission};
+pub use store::{DamagedUpload, Access, Standing, Listed, Listing, SchemaBarrier, SchemaWaiter, Store, StoreResources, Upload};

@@ -147,12 +147,12 @@ class TestOneBroker:
         topic.await_readable(0, 2)
 
     @pytest.mark.long
-    def test_a_lost_manifest_stops_eviction_until_its_records_are_deleted(self, cluster):
+    def test_a_manifest_that_cannot_be_rebuilt_stops_eviction_until_its_records_are_deleted(self, cluster):
         topic = Tiered(cluster, "lost")
         topic.write(2)
         topic.await_tiers(remote=[0], local=[1])
-        for manifest in topic.objects("*.manifest"):
-            manifest.unlink()
+        for lost in [*topic.objects("*.log"), *topic.objects("*.mirror"), *topic.objects("*.manifest")]:
+            lost.unlink()
         errors = cluster.of_shards(1, "remote_upload_errors_total")
         topic.write(1)
         until("the commit fails", lambda: cluster.of_shards(1, "remote_upload_errors_total") > errors)

@@ -7,8 +7,10 @@
 //! After a crash: nothing to recover.
 
 pub(super) mod download_budget;
+pub(super) mod evidence;
 mod extent;
 mod failure_log;
 mod object_cache;
 pub(super) mod objects;
+pub(super) mod recovery;
 pub(super) mod scan;

@@ -6,12 +6,13 @@ use std::sync::Arc;
 
 use super::failure_log::FailureLog;
 use super::object_cache::ObjectCache;
+use super::recovery::{Loaded, Recovery};
 use crate::command::PartitionError;
 use crate::context::ShardContext;
 use crate::hosted::remote_end::remote_log;
 use corelog_base::metrics::Counter;
 use corelog_base::model::{Offset, TopicPartition};
-use corelog_metadata::{ManifestId, RemotePointer};
+use corelog_metadata::RemotePointer;
 use corelog_tiering::{
     Failure, Location, Manifest, Object, Page, PageEntry, SegmentEntry, SegmentIndex, Store,
     StoreError,
@@ -54,12 +55,12 @@ impl RemoteObjects {
     async fn manifest(
         &self,
         partition: TopicPartition,
-        id: ManifestId,
+        pointer: RemotePointer,
     ) -> Result<Rc<Manifest>, StoreError> {
-        let read = async move |store: Store, location| store.read_manifest(location, id).await;
+        let read = async move |recovery: &Recovery<'_>| recovery.manifest(pointer).await;
         self.get(
             partition,
-            Object::Manifest(id),
+            Object::Manifest(pointer.manifest),
             read,
             Manifest::memory_bytes,
         )
@@ -71,7 +72,7 @@ impl RemoteObjects {
         partition: TopicPartition,
         entry: PageEntry,
     ) -> Result<Rc<Page>, StoreError> {
-        let read = async move |store: Store, location| store.read_page(location, entry).await;
+        let read = async move |recovery: &Recovery<'_>| recovery.page(entry).await;
         self.get(partition, entry.object(), read, Page::memory_bytes)
             .await
     }
@@ -82,7 +83,7 @@ impl RemoteObjects {
         segment: &SegmentEntry,
     ) -> Result<Rc<SegmentIndex>, StoreError> {
         let segment = *segment;
-        let read = async move |store: Store, location| store.read_index(location, &segment).await;
+        let read = async move |recovery: &Recovery<'_>| recovery.index(&segment).await;
         self.get(partition, segment.index(), read, SegmentIndex::memory_bytes)
             .await
     }
@@ -95,12 +96,12 @@ impl RemoteObjects {
         search: impl AsyncFn(&Manifest) -> Result<Option<T>, StoreError>,
     ) -> Result<Option<T>, StoreError> {
         while let Some(pointer) = self.pointer(partition) {
-            let found = match self.manifest(partition, pointer.manifest).await {
+            let found = match self.manifest(partition, pointer).await {
                 Ok(manifest) => search(&manifest).await,
                 Err(error) => Err(error),
             };
             match found {
-                Err(error) if error.is_not_found() && self.pointer(partition) != Some(pointer) => {}
+                Err(error) if error.is_lost() && self.pointer(partition) != Some(pointer) => {}
                 found => return found,
             }
         }
@@ -181,14 +182,15 @@ impl RemoteObjects {
         &self,
         partition: TopicPartition,
         object: Object,
-        read: impl AsyncFnOnce(Store, Location) -> Result<T, StoreError> + 'static,
+        read: impl AsyncFnOnce(&Recovery<'_>) -> Result<Loaded<T>, StoreError> + 'static,
         memory_bytes: fn(&T) -> usize,
     ) -> Result<Rc<T>, StoreError> {
         let (store, location) = self.store_for(partition, object)?;
-        let metrics = self.context.metrics().clone();
+        let context = self.context.clone();
         let load = async move {
-            metrics.count(Counter::RemoteDownloadRequests, 1);
-            let value = read(store, location).await?;
+            context.metrics().count(Counter::RemoteDownloadRequests, 1);
+            let recovery = Recovery::new(&context, &store, location);
+            let value = recovery.repair_later(read(&recovery).await?);
             let size_bytes = memory_bytes(&value);
             Ok((Rc::new(value) as Rc<dyn Any>, size_bytes))
         };

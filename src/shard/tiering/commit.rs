@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
+use futures_lite::future::zip;
+
 use crate::tiering::attempt::{Attempt, UploadError};
 use crate::tiering::garbage::{Garbage, objects_of};
-use crate::tiering::manifests::{ManifestLoader, is_lost};
+use crate::tiering::manifests::{ManifestLoader, has_mirrors, is_lost};
 use crate::tiering::segment_upload::Uploaded;
 use corelog_base::metrics::Counter;
 use corelog_controller::ControllerCommand;
@@ -23,7 +25,7 @@ pub async fn load_previous(
     let Some(previous) = attempt.previous else {
         return Ok(None);
     };
-    match loader.manifest(previous.manifest).await {
+    match loader.manifest(previous).await {
         Err(error) if is_lost(&error) && attempt.log.remote_end(attempt.previous).is_none() => {
             attempt.log.request_sweep();
             Ok(None)
@@ -41,6 +43,11 @@ pub async fn commit(
     written: impl FnOnce(&Manifest),
 ) -> Result<(), UploadError> {
     let (access, log) = (&attempt.access, &attempt.log);
+    if !uploaded.is_empty() {
+        attempt
+            .persist(async || access.store.await_schemas().await)
+            .await?;
+    }
     let load = async || {
         let slot = access.manifests.take().await;
         Ok((slot, trimmed(attempt, &topic).await?))
@@ -57,10 +64,12 @@ pub async fn commit(
             .persist(async || access.put(&key, page.encode()).await)
             .await?;
     }
-    let key = attempt.begin_object(Object::Manifest(manifest.id));
+    write_manifest(attempt, &manifest).await?;
     attempt
-        .persist(async || access.put(&key, manifest.encode()).await)
+        .persist(async || access.confirm_identity().await)
         .await?;
+    let kept: Vec<_> = kept.iter().map(|segment| segment.entry).collect();
+    attempt.find_objects_after_pause(&objects_of(&kept)).await?;
     let pointer = manifest.pointer();
     written(&manifest);
     drop((manifest, slot));
@@ -88,6 +97,21 @@ pub async fn commit(
     }
 }
 
+async fn write_manifest(attempt: &Attempt, manifest: &Manifest) -> Result<(), UploadError> {
+    let write = async |object| {
+        let key = attempt.begin_object(object);
+        attempt
+            .persist(async || attempt.access.put(&key, manifest.encode()).await)
+            .await
+    };
+    let original = write(Object::Manifest(manifest.id));
+    if !has_mirrors(&attempt.access) {
+        return original.await;
+    }
+    let (original, mirror) = zip(original, write(Object::Mirror(manifest.id))).await;
+    original.and(mirror)
+}
+
 /// The next manifest before any segment is added, and what it no longer refers to.
 async fn trimmed(
     attempt: &Attempt,
@@ -99,6 +123,9 @@ async fn trimmed(
     let (mut manifest, mut garbage) = (Manifest::new(id, topic.clone(), start), Garbage::default());
     if let Some(mut previous) = previous {
         garbage.objects.push(Object::Manifest(previous.id));
+        garbage
+            .objects
+            .extend(has_mirrors(&attempt.access).then_some(Object::Mirror(previous.id)));
         garbage.dropped = previous
             .drop_below(start, async |entry| loader.page(entry).await)
             .await?;

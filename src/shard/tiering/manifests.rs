@@ -1,15 +1,25 @@
-//! Loads a partition's manifest and pages for the leader's own work. They bypass the consumers' cache, which a sweep would flush.
+//! Loads a partition's manifest, pages and indexes for uploads, evictions and sweeps, and writes a lost one again. They bypass the
+//! consumers' cache, which a sweep would flush.
 
 use std::cell::RefCell;
 use std::rc::Rc;
 
+use crate::lost_objects::Derived;
+use crate::remote::recovery::{Loaded, Loss, Recovery, is_needed};
 use crate::tiering::store_access::StoreAccess;
 use corelog_base::metrics::Counter;
-use corelog_tiering::{Location, Manifest, ObjectId, Page, PageEntry, StoreError};
+use corelog_io::executor;
+use corelog_metadata::{ClusterLevel, RemotePointer};
+use corelog_tiering::identity::Broker;
+use corelog_tiering::{
+    Failure, Location, Manifest, Object, Page, PageEntry, SegmentEntry, SegmentIndex, StoreError,
+};
 
+/// Whatever it returns is intact in the store.
 pub struct ManifestLoader<'a> {
     access: &'a StoreAccess,
     location: Location,
+    recovery: Recovery<'a>,
     last_page: RefCell<Option<Rc<Page>>>,
 }
 
@@ -18,13 +28,40 @@ impl<'a> ManifestLoader<'a> {
         Self {
             access,
             location,
+            recovery: Recovery::new(&access.context, &access.store, location),
             last_page: RefCell::default(),
         }
     }
 
-    pub async fn manifest(&self, id: ObjectId) -> Result<Manifest, StoreError> {
-        self.count_request();
-        self.access.store.read_manifest(self.location, id).await
+    pub async fn manifest(&self, pointer: RemotePointer) -> Result<Manifest, StoreError> {
+        self.count(Counter::RemoteDownloadRequests);
+        self.repaired(self.recovery.manifest(pointer).await?).await
+    }
+
+    /// Also writes the manifest's mirror, if it is lost or an earlier release has made the commit.
+    pub async fn mirrored_manifest(&self, pointer: RemotePointer) -> Result<Manifest, StoreError> {
+        let manifest = self.manifest(pointer).await?;
+        if has_mirrors(self.access) {
+            self.count(Counter::RemoteDownloadRequests);
+            let mirror = self
+                .access
+                .store
+                .read_mirror(self.location, manifest.id)
+                .await;
+            // A store that is full must still be swept.
+            if mirror.is_err_and(|error| error.is_lost())
+                && let Err(error) = self
+                    .write(
+                        &Derived::Manifest(pointer),
+                        Object::Mirror(manifest.id),
+                        manifest.encode(),
+                    )
+                    .await
+            {
+                tracing::warn!(%error, "cannot write the mirror of a manifest; the next sweep tries again");
+            }
+        }
+        Ok(manifest)
     }
 
     pub async fn page(&self, entry: PageEntry) -> Result<Rc<Page>, StoreError> {
@@ -32,18 +69,84 @@ impl<'a> ManifestLoader<'a> {
         if let Some(page) = last.filter(|page| page.id() == entry.id) {
             return Ok(page);
         }
-        self.count_request();
-        let page = Rc::new(self.access.store.read_page(self.location, entry).await?);
+        self.count(Counter::RemoteDownloadRequests);
+        let page = Rc::new(self.repaired(self.recovery.page(entry).await?).await?);
         self.last_page.replace(Some(page.clone()));
         Ok(page)
     }
 
-    fn count_request(&self) {
-        self.access
-            .context
-            .metrics()
-            .count(Counter::RemoteDownloadRequests, 1);
+    pub async fn index(&self, segment: &SegmentEntry) -> Result<SegmentIndex, StoreError> {
+        self.count(Counter::RemoteDownloadRequests);
+        self.repaired(self.recovery.index(segment).await?).await
     }
+
+    async fn repaired<T>(&self, loaded: Loaded<T>) -> Result<T, StoreError> {
+        if let Some(Loss {
+            lost,
+            error,
+            content,
+        }) = loaded.loss
+        {
+            if !self.write(&lost, lost.object(), content.into()).await? {
+                return Err(error);
+            }
+            self.count(Counter::RemoteObjectsRepaired);
+            tracing::warn!(%error, "repaired a lost object of the remote store");
+        }
+        Ok(loaded.value)
+    }
+
+    /// Returns false if the remote log no longer has `part`. Only current metadata can tell a loss from a later commit's deletion.
+    async fn write(
+        &self,
+        part: &Derived,
+        object: Object,
+        content: Vec<u8>,
+    ) -> Result<bool, StoreError> {
+        let key = self.location.key(object);
+        let image = self.access.update(None).await.ok_or_else(|| {
+            let failure = Failure::Other("the controller does not answer".into());
+            self.access.store.error("repair", &key, failure)
+        })?;
+        if !is_needed(&image, self.location.partition, part) {
+            return Ok(false);
+        }
+        self.access.confirm_identity().await?;
+        self.access.put(&key, content).await?;
+        Ok(true)
+    }
+
+    fn count(&self, counter: Counter) {
+        self.access.context.metrics().count(counter, 1);
+    }
+}
+
+/// Repairs the objects that readers have found lost, one at a time.
+pub async fn run_repairs(access: Rc<StoreAccess>) {
+    let (context, losses) = (&access.context, access.context.lost_objects());
+    loop {
+        executor::sleep(access.config().task_interval).await;
+        while access.store.standing().may_write()
+            && let Some((partition, lost)) = losses.next_repair()
+        {
+            let loader = ManifestLoader::new(&access, context.store_location(partition));
+            let failure = match lost {
+                Derived::Manifest(pointer) => loader.manifest(pointer).await.err(),
+                Derived::Page(entry) => loader.page(entry).await.err(),
+                Derived::Index(segment) => loader.index(&segment).await.err(),
+            };
+            if let Some(error) = failure.filter(|error| !is_lost(error)) {
+                tracing::warn!(%error, "cannot repair a lost object of the remote store; retrying");
+                losses.request_repair(partition, lost);
+                executor::sleep(access.config().retry_backoff_max).await;
+            }
+        }
+    }
+}
+
+/// An earlier release would never delete a mirror.
+pub fn has_mirrors(access: &StoreAccess) -> bool {
+    access.context.newest_image().level() >= ClusterLevel::StoreIdentity
 }
 
 /// Whether no retry will read the object.

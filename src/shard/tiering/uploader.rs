@@ -78,7 +78,9 @@ impl Uploader {
         let since = self.waiting_since.get().unwrap_or(now);
         self.waiting_since
             .set((!backlog.ready.is_empty()).then_some(since));
-        if !self.log.is_uploader_running() && now >= self.retry_at.get() {
+        if !self.access.store.standing().may_write() {
+            self.log.partition.uploads.on_failure();
+        } else if !self.log.is_uploader_running() && now >= self.retry_at.get() {
             let attempt = Attempt::new(&self.access, &self.log);
             if !backlog.ready.is_empty()
                 || self.needs_manifest(&attempt)
@@ -314,12 +316,7 @@ impl Uploader {
     fn description(&self) -> Option<TopicDescription> {
         let image = self.access.context.newest_image();
         let topic = image.topic_by_id(self.log.partition.partition.topic)?;
-        Some(TopicDescription {
-            name: topic.name.clone(),
-            partition_count: topic.partition_count(),
-            replication_factor: topic.replication_factor(),
-            configs: topic.overrides.clone(),
-        })
+        Some(TopicDescription::of(topic))
     }
 
     fn remember(&self, manifest: &Manifest) {

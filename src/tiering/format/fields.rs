@@ -21,12 +21,25 @@ pub enum Damage {
     TooShort { expected_bytes: u64 },
     #[error("the batch at position {position} has a wrong length, offset or CRC")]
     Batch { position: FilePosition },
+    #[error("no intact segment ends at offset {end}")]
+    Gap { end: Offset },
+    #[error("the segments in the store are not the committed ones")]
+    OtherSegments,
+    #[error("the other objects do not show which of its transactions were aborted")]
+    UnknownOutcome,
 }
 
 impl From<TryGetError> for Damage {
     fn from(_: TryGetError) -> Self {
         FrameDamage::Body.into()
     }
+}
+
+pub(super) const FRAME_HEAD_BYTES: usize = 16;
+
+/// The length that the checksum frame at the start of `object` declares, with its head.
+pub(super) fn frame_bytes(object: &[u8]) -> Option<usize> {
+    Some(FRAME_HEAD_BYTES + object.get(8..12)?.get_u32_le() as usize)
 }
 
 pub(super) fn put_list<T>(body: &mut Vec<u8>, items: &[T], mut put: impl FnMut(&T, &mut Vec<u8>)) {

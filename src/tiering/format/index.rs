@@ -19,10 +19,11 @@ use corelog_storage::leader_epochs::LeaderEpochs;
 use corelog_storage::transactions::aborted_index::AbortedTransaction;
 
 use super::fields::{
-    Damage, expect_id, put_epochs, put_id, put_list, take_epochs, take_list, take_offset,
+    Damage, expect_id, frame_bytes, put_epochs, put_id, put_list, take_epochs, take_list,
+    take_offset,
 };
 use super::page::{SegmentEntry, Span};
-use crate::key::ObjectId;
+use crate::key::{Object, ObjectId};
 
 const FRAME: ChecksumFrame = ChecksumFrame {
     magic: *b"CLRI",
@@ -123,11 +124,35 @@ impl SegmentIndex {
 
     /// `frame` is the first `entry.index_bytes` of the index object.
     pub fn decode(frame: &[u8], entry: &SegmentEntry) -> Result<Self, Damage> {
+        Self::decode_frame(frame, entry.id, entry.span)
+    }
+
+    /// Decodes a whole index object whose segment has an unknown end. Also returns the lengths of the frame and the producer snapshot.
+    pub(crate) fn decode_without_entry(
+        object: &[u8],
+        id: ObjectId,
+        start: Offset,
+        size_bytes: u64,
+    ) -> Result<(Self, [u32; 2]), Damage> {
+        let (frame, producers) =
+            object.split_at(frame_bytes(object).unwrap_or(0).min(object.len()));
+        let span = Span {
+            end: Offset(i64::MAX),
+            size_bytes,
+            ..SegmentIndexBuilder::new(id, start).span()
+        };
+        Ok((
+            Self::decode_frame(frame, id, span)?,
+            [frame, producers].map(|part| part.len() as u32),
+        ))
+    }
+
+    fn decode_frame(frame: &[u8], id: ObjectId, span: Span) -> Result<Self, Damage> {
         let body = FRAME.unwrap(frame)?;
         let body = &mut body.as_slice();
-        expect_id(body, entry.id)?;
+        expect_id(body, id)?;
         let index = Self {
-            span: entry.span,
+            span,
             rows: take_list(body, |body| {
                 Ok(Row {
                     relative_offset: body.try_get_u32_le()?,
@@ -145,7 +170,6 @@ impl SegmentIndex {
             })?,
             epochs: take_epochs(body)?,
         };
-        let span = entry.span;
         let is_inside = |row: &Row| {
             u64::from(row.position) < span.size_bytes
                 && i64::from(row.relative_offset) < span.end.since(span.start)
@@ -160,7 +184,7 @@ impl SegmentIndex {
 }
 
 /// Builds the index from the headers of the batches, as they are uploaded.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct SegmentIndexBuilder {
     id: ObjectId,
     index: SegmentIndex,
@@ -182,6 +206,27 @@ impl SegmentIndexBuilder {
             epochs: LeaderEpochs::default(),
         };
         Self { id, index }
+    }
+
+    /// A builder that has the batches before the last point of `index`.
+    pub(crate) fn at_last_point(id: ObjectId, mut index: SegmentIndex) -> Self {
+        let point = index.point_after(index.rows.len());
+        (index.span.end, index.span.size_bytes) = (point.offset, point.position.0);
+        index.span.max_timestamp = index
+            .rows
+            .last()
+            .map_or(TimestampMs::NONE, |row| row.max_timestamp_before);
+        Self { id, index }
+    }
+
+    pub(crate) fn data(&self) -> Object {
+        let (start, id) = (self.index.span.start, self.id);
+        Object::Data { start, id }
+    }
+
+    /// Whether the batches so far have the points and the leader epochs of `index`.
+    pub(crate) fn agrees_with(&self, index: &SegmentIndex) -> bool {
+        self.index.rows == index.rows && self.index.epochs == index.epochs
     }
 
     /// What has been added so far.

@@ -7,7 +7,7 @@ use bytes::{Buf, BufMut};
 use corelog_base::config::Overrides;
 use corelog_base::model::{LeaderEpoch, Offset, TimestampMs, TopicName};
 use corelog_io::checksum_frame::{ChecksumFrame, FrameDamage};
-use corelog_metadata::RemotePointer;
+use corelog_metadata::{RemotePointer, Topic};
 use corelog_storage::leader_epochs::LeaderEpochs;
 
 use super::fields::{
@@ -17,7 +17,7 @@ use super::fields::{
 use super::page::{Page, PageEntry, SegmentEntry, Span};
 use crate::key::ObjectId;
 
-const FRAME: ChecksumFrame = ChecksumFrame {
+pub(super) const FRAME: ChecksumFrame = ChecksumFrame {
     magic: *b"CLRM",
     version: 1,
 };
@@ -29,6 +29,17 @@ pub struct TopicDescription {
     pub partition_count: i32,
     pub replication_factor: i16,
     pub configs: Overrides,
+}
+
+impl TopicDescription {
+    pub fn of(topic: &Topic) -> Self {
+        Self {
+            name: topic.name.clone(),
+            partition_count: topic.partition_count(),
+            replication_factor: topic.replication_factor(),
+            configs: topic.overrides.clone(),
+        }
+    }
 }
 
 /// ```text
@@ -73,6 +84,17 @@ impl Manifest {
             end: log_start,
             pages: Vec::new(),
             segments: Vec::new(),
+        }
+    }
+
+    /// Replaces all entries. They must follow the manifest's rules.
+    pub(crate) fn with_segments(self, pages: Vec<PageEntry>, segments: Vec<SegmentEntry>) -> Self {
+        let end = segments.last().map_or(self.log_start, |last| last.span.end);
+        Self {
+            end,
+            pages,
+            segments,
+            ..self
         }
     }
 
@@ -233,12 +255,11 @@ impl Manifest {
         FRAME.wrap(&body)
     }
 
-    pub fn decode(object: &[u8], id: ObjectId) -> Result<Self, Damage> {
-        let body = FRAME.unwrap(object)?;
-        let body = &mut body.as_slice();
+    /// The fields before the leader epochs.
+    pub(super) fn take_head(body: &mut &[u8], id: ObjectId) -> Result<Self, Damage> {
         expect_id(body, id)?;
         let take_config = |body: &mut &[u8]| Ok((take_text(body)?, take_text(body)?));
-        let manifest = Self {
+        let head = Self {
             id,
             written_at: TimestampMs(body.try_get_i64_le()?),
             topic: TopicDescription {
@@ -249,14 +270,29 @@ impl Manifest {
             },
             log_start: take_offset(body)?,
             end: take_offset(body)?,
+            epochs: LeaderEpochs::default(),
+            pages: Vec::new(),
+            segments: Vec::new(),
+        };
+        if head.end.min(head.log_start) < Offset::ZERO {
+            return Err(Damage::Order);
+        }
+        Ok(head)
+    }
+
+    pub fn decode(object: &[u8], id: ObjectId) -> Result<Self, Damage> {
+        let body = FRAME.unwrap(object)?;
+        let body = &mut body.as_slice();
+        let head = Self::take_head(body, id)?;
+        let manifest = Self {
             epochs: take_epochs(body)?,
             pages: take_list(body, PageEntry::take)?,
             segments: take_list(body, SegmentEntry::take)?,
+            ..head
         };
         let end = Span::check_adjacent(manifest.spans())?;
         let has_last_segment = manifest.pages.is_empty() || !manifest.segments.is_empty();
-        let is_negative = manifest.end.min(manifest.log_start) < Offset::ZERO;
-        if end.is_some_and(|end| end != manifest.end) || !has_last_segment || is_negative {
+        if end.is_some_and(|end| end != manifest.end) || !has_last_segment {
             return Err(Damage::Order);
         }
         Ok(manifest)

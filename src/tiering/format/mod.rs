@@ -6,6 +6,7 @@ mod fields;
 mod index;
 mod manifest;
 mod page;
+mod remains;
 mod search;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -15,3 +16,4 @@ pub(crate) use fields::{put_id, take_id};
 pub use index::{IndexPoint, SegmentIndex, SegmentIndexBuilder};
 pub use manifest::{Dropped, Manifest, TopicDescription};
 pub use page::{Page, PageEntry, SegmentEntry, Span};
+pub(crate) use remains::Remains;

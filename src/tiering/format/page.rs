@@ -136,7 +136,7 @@ pub struct PageEntry {
 
 impl PageEntry {
     /// Panics without segments.
-    pub(super) fn of(id: ObjectId, segments: &[SegmentEntry]) -> Self {
+    pub(crate) fn of(id: ObjectId, segments: &[SegmentEntry]) -> Self {
         let span = Span::of_all(segments.iter().map(|segment| segment.span));
         Self {
             id,
@@ -176,6 +176,10 @@ pub struct Page {
 }
 
 impl Page {
+    pub(crate) fn new(id: ObjectId, segments: Vec<SegmentEntry>) -> Self {
+        Self { id, segments }
+    }
+
     pub fn id(&self) -> ObjectId {
         self.id
     }
@@ -197,15 +201,20 @@ impl Page {
         FRAME.wrap(&body)
     }
 
-    pub fn decode(object: &[u8], entry: &PageEntry) -> Result<Self, Damage> {
+    pub(crate) fn decode_segments(
+        object: &[u8],
+        id: ObjectId,
+    ) -> Result<Vec<SegmentEntry>, Damage> {
         let body = FRAME.unwrap(object)?;
         let body = &mut body.as_slice();
-        expect_id(body, entry.id)?;
-        let page = Self {
-            id: entry.id,
-            segments: take_list(body, SegmentEntry::take)?,
-        };
-        Span::check_adjacent(page.segments.iter().map(|segment| segment.span))?;
+        expect_id(body, id)?;
+        let segments = take_list(body, SegmentEntry::take)?;
+        Span::check_adjacent(segments.iter().map(|segment| segment.span))?;
+        Ok(segments)
+    }
+
+    pub fn decode(object: &[u8], entry: &PageEntry) -> Result<Self, Damage> {
+        let page = Self::new(entry.id, Self::decode_segments(object, entry.id)?);
         let segments = page.segments(entry);
         if segments.is_empty() || PageEntry::of(entry.id, segments) != *entry {
             return Err(Damage::OtherObject);

@@ -131,7 +131,7 @@ impl Manifest {
         load: impl AsyncFnMut(PageEntry) -> Result<P, E>,
     ) -> Result<bool, E> {
         Ok(match object {
-            Object::Manifest(id) => id == self.id,
+            Object::Manifest(id) | Object::Mirror(id) => id == self.id,
             Object::Page(id) => self.pages.iter().any(|page| page.id == id),
             Object::Data { start, id } | Object::Index { start, id } => {
                 let segment = self.segment_at(start, load).await?;

@@ -6,10 +6,12 @@ use corelog_base::model::{PartitionIndex, TimestampMs, TopicId, TopicPartition};
 use corelog_metadata::ClusterId;
 
 use super::for_each_listed;
+use super::lost_manifest::LostManifest;
 use super::marker::Marker;
-use crate::error::StoreError;
-use crate::format::{Manifest, TopicDescription};
-use crate::key::{Key, Location};
+use crate::error::{StoreError, unless_lost};
+use crate::format::{Manifest, Remains, TopicDescription};
+use crate::key::{Key, Location, Object, ObjectId};
+use crate::rebuild::{Inventory, Rebuild};
 use crate::store::Store;
 
 /// A running cluster may replace a manifest between the listing and the read.
@@ -79,26 +81,36 @@ impl TopicFolder {
         Ok(partitions)
     }
 
-    /// Summarizes the newest manifests of the first `partitions_max` partitions that have one. `None` if no partition has. Damaged
-    /// manifests are passed over, unless there are no others.
+    /// Summarizes the newest manifests of the first `partitions_max` partitions that have one. A partition whose manifest is lost
+    /// contributes what is left of it, and the size of its data objects. `None` if the folder has nothing to restore.
     pub async fn describe(
         self,
         store: &Store,
         partitions_max: usize,
     ) -> Result<Option<StoredTopic>, StoreError> {
-        let (mut summaries, mut damage) = (Vec::new(), None);
+        let (mut summaries, mut readable_count) = (Vec::new(), 0);
         for partition in self.partitions(store).await? {
-            if summaries.len() == partitions_max {
+            if readable_count == partitions_max {
                 break;
             }
-            let manifests = Manifests::read(store, self.location(partition)).await?;
-            summaries.extend(manifests.readable.first().map(StoredTopic::of));
-            damage = damage.or(manifests.damage);
+            let location = self.location(partition);
+            let manifests = Manifests::read(store, location).await?;
+            if let Some(newest) = manifests.readable.first() {
+                summaries.push(StoredTopic::of(newest));
+                readable_count += 1;
+            } else if !self.is_unfinished_restore {
+                let objects = Rebuild { store, location };
+                let inventory = Inventory::of_partition(objects).await?;
+                let lost = manifests
+                    .lost
+                    .or_else(|| LostManifest::missing(objects, &inventory));
+                summaries.extend(lost.map(|lost| StoredTopic {
+                    size_bytes: inventory.size_bytes(),
+                    ..StoredTopic::of(&lost.head(location))
+                }));
+            }
         }
-        match (StoredTopic::merge(summaries), damage) {
-            (None, Some(damage)) => Err(damage),
-            (topic, _) => Ok(topic),
-        }
+        Ok(StoredTopic::merge(summaries))
     }
 }
 
@@ -117,6 +129,11 @@ impl StoredTopic {
             written_at: manifest.written_at,
             size_bytes: manifest.size_bytes(),
         }
+    }
+
+    /// No manifest vouches for the name, and the rest of the description consists of defaults.
+    pub fn is_description_lost(&self) -> bool {
+        self.written_at == TimestampMs::NONE
     }
 
     /// Takes the configs of the newest manifest. A topic never loses partitions, so the largest count is right whatever the clocks say.
@@ -142,8 +159,10 @@ impl StoredTopic {
 pub(super) struct Manifests {
     /// The newest first.
     pub readable: Vec<Manifest>,
-    /// About a damaged manifest that no readable one supersedes.
-    pub damage: Option<StoreError>,
+    /// The newest damaged manifest without an intact mirror, unless a readable one supersedes it.
+    pub lost: Option<LostManifest>,
+    /// Why a mirror was read instead of the newest manifest.
+    pub mirrored: Option<StoreError>,
 }
 
 impl Manifests {
@@ -159,27 +178,70 @@ impl Manifests {
 
     async fn read_once(store: &Store, location: Location) -> Result<Self, StoreError> {
         let mut ids = Vec::new();
-        for_each_listed(store, &location.manifests_folder(), |listed| {
-            let whole = listed.key.parse().filter(|key| !key.is_unfinished);
-            ids.extend(whole.map(|key| key.object.id()));
-        })
-        .await?;
+        for folder in [location.manifests_folder(), location.mirrors_folder()] {
+            for_each_listed(store, &folder, |listed| {
+                let whole = listed.key.parse().filter(|key| !key.is_unfinished);
+                ids.extend(whole.map(|key| key.object.id()));
+            })
+            .await?;
+        }
         ids.sort_unstable_by_key(|id| Reverse(*id));
-        let (mut readable, mut damage) = (Vec::<Manifest>::new(), None);
+        ids.dedup();
+        let (mut readable, mut lost, mut mirrored) = (Vec::<Manifest>::new(), None, None);
         // Only the newest commit can be unconfirmed, so the manifests before its predecessor are superseded.
         let oldest_sequence = ids.first().map_or(0, |id| id.sequence.saturating_sub(1));
         for id in ids.into_iter().filter(|id| id.sequence >= oldest_sequence) {
-            let is_superseded = readable.iter().any(|newer| newer.id.sequence > id.sequence);
-            match store.read_manifest(location, id).await {
-                Ok(manifest) => readable.push(manifest),
-                Err(error) if is_superseded && (error.is_damage() || error.is_not_found()) => {}
-                Err(error) if error.is_damage() => damage = damage.or(Some(error)),
-                Err(error) => return Err(error),
+            let is_superseded = lost.is_some()
+                || readable
+                    .iter()
+                    .any(|newer| (newer.id.sequence, newer.id.epoch) > (id.sequence, id.epoch));
+            let error = match store.read_manifest(location, id).await {
+                Err(error) if error.is_lost() => error,
+                manifest => {
+                    readable.push(manifest?);
+                    continue;
+                }
+            };
+            match store.read_mirror(location, id).await {
+                Ok(manifest) => {
+                    mirrored = mirrored.or((!is_superseded).then_some(error));
+                    readable.push(manifest);
+                }
+                Err(of_mirror) if !of_mirror.is_lost() => return Err(of_mirror),
+                Err(_) if is_superseded => {}
+                Err(of_mirror) if of_mirror.is_not_found() && error.is_not_found() => {
+                    return Err(error);
+                }
+                Err(of_mirror) => {
+                    let error = if error.is_damage() { error } else { of_mirror };
+                    let remains = read_remains(store, location, id).await?;
+                    lost = Some(LostManifest { id, error, remains });
+                }
             }
         }
         readable.sort_by_key(|manifest| {
             Reverse((manifest.id.sequence, manifest.id.epoch, manifest.written_at))
         });
-        Ok(Self { readable, damage })
+        Ok(Self {
+            readable,
+            lost,
+            mirrored,
+        })
     }
+}
+
+/// Of the manifest or of its mirror, whichever is better.
+async fn read_remains(
+    store: &Store,
+    location: Location,
+    id: ObjectId,
+) -> Result<Option<Remains>, StoreError> {
+    let mut found = Vec::new();
+    for object in [Object::Mirror(id), Object::Manifest(id)] {
+        let bytes = unless_lost(store.get(&location.key(object)).await)?;
+        found.extend(bytes.and_then(|bytes| Remains::of(&bytes, id)));
+    }
+    Ok(found
+        .into_iter()
+        .max_by_key(|remains| remains.is_head_intact))
 }

@@ -2,6 +2,8 @@
 //! broker to create the topic with the copied manifests. The source's objects are only read.
 
 mod catalogue;
+mod copy;
+mod lost_manifest;
 mod marker;
 mod partition;
 mod request;
@@ -9,8 +11,9 @@ mod request;
 mod tests;
 
 pub use catalogue::{StoredTopic, TopicFolder, topic_folders};
+pub use copy::Stores;
 pub use marker::Marker;
-pub use partition::{Missing, PartitionRestore, Stores};
+pub use partition::{Missing, PartitionRestore, Remark};
 pub use request::RestoreRequest;
 
 use crate::error::StoreError;

@@ -1,20 +1,17 @@
-//! Chooses the manifest from which one partition is restored, and copies its objects.
+//! Chooses the manifest from which one partition is restored, and recovers it and its pages if they are lost.
 
 use std::collections::BTreeMap;
 
-use corelog_base::model::TimestampMs;
-
 use super::catalogue::Manifests;
 use super::for_each_listed;
+use super::lost_manifest::LostManifest;
 use crate::error::{Failure, StoreError};
-use crate::format::{Damage, Manifest, SegmentEntry, TopicDescription};
-use crate::key::{Location, Object, ObjectId, fresh_id};
+use crate::format::{Damage, Manifest, Page, PageEntry, SegmentEntry};
+use crate::key::{Location, Object};
+use crate::rebuild::{Inventory, Rebuild};
 use crate::store::Store;
 
-/// One read of a copy between two stores.
-const DOWNLOAD_BYTES: u64 = 8 << 20;
-
-/// What a restore does about a damaged manifest, or a segment whose objects are missing or too short.
+/// What a restore does about a missing or damaged segment, and about a manifest whose log start offset is lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Missing {
     Fail,
@@ -22,36 +19,19 @@ pub enum Missing {
     Allow,
 }
 
-pub struct Stores {
-    pub source: Store,
-    /// `None` if the new cluster uses the source's store, which then copies the objects itself.
-    pub other_target: Option<Store>,
-}
-
-impl Stores {
-    pub fn target(&self) -> &Store {
-        self.other_target.as_ref().unwrap_or(&self.source)
-    }
-
-    pub async fn copy(
-        &self,
-        from: Location,
-        to: Location,
-        (object, size_bytes): (Object, u64),
-    ) -> Result<(), StoreError> {
-        let (from, to) = (from.key(object), to.key(object));
-        let Some(target) = &self.other_target else {
-            return self.source.copy(&from, &to).await;
-        };
-        let mut upload = target.upload(to);
-        for start in (0..size_bytes).step_by(DOWNLOAD_BYTES as usize) {
-            let range = start..size_bytes.min(start + DOWNLOAD_BYTES);
-            upload
-                .write(self.source.get_range(&from, range).await?)
-                .await?;
-        }
-        upload.finish().await
-    }
+/// What the operator should know about the source of a restore.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Remark {
+    #[error("a lost object was recovered from the others: {0}")]
+    Recovered(StoreError),
+    #[error(
+        "the manifest was rebuilt without its log start offset, so deleted records that were still in the store are restored too: {0}"
+    )]
+    UnknownStart(StoreError),
+    #[error(
+        "it starts empty, because its first upload seems unfinished (--allow-missing restores that upload): {0}"
+    )]
+    Uncommitted(StoreError),
 }
 
 /// The size of each whole object in a partition's folder.
@@ -72,61 +52,113 @@ pub struct PartitionRestore {
     pub manifest: Manifest,
     /// The first problem that was passed over: in a newer manifest, or with [`Missing::Allow`].
     pub warning: Option<StoreError>,
-    /// The manifest's pages, data and indexes.
-    objects: Vec<(Object, u64)>,
+    pub remarks: Vec<Remark>,
+    pub(super) missing: Missing,
+    /// The manifest's pages, except those that are lost for good.
+    pub(super) pages: Vec<Page>,
+    /// The segments whose data object exists, with its size.
+    segments: Vec<(SegmentEntry, u64)>,
 }
 
 impl PartitionRestore {
-    /// Chooses the newest manifest whose objects all exist. `None` if the partition has never committed a manifest.
+    /// Chooses the newest manifest whose segments all exist. `None` if the partition has neither a manifest nor a segment.
     pub async fn plan(
         store: &Store,
         source: Location,
         missing: Missing,
     ) -> Result<Option<Self>, StoreError> {
-        let Manifests { readable, damage } = Manifests::read(store, source).await?;
-        // An older manifest could revive the records that the damaged one has deleted.
-        if let Some(damage) = damage
-            .clone()
-            .filter(|_| missing == Missing::Fail || readable.is_empty())
-        {
-            return Err(damage);
-        }
-        let sizes = sizes_in(store, source).await?;
-        let Some(log_start) = readable.iter().map(|manifest| manifest.log_start).max() else {
-            // All objects of the first commit have one sequence number. Another number proves that there was a manifest.
-            let sequences = || sizes.keys().map(|object| object.id().sequence);
-            if sequences().min() == sequences().max() || missing == Missing::Allow {
-                return Ok(None);
-            }
-            return Err(store.error(
-                "find a manifest in",
-                &source.manifests_folder(),
-                Failure::NotFound,
-            ));
+        let objects = Rebuild {
+            store,
+            location: source,
         };
-        let mut newest: Option<Result<Self, StoreError>> = None;
-        for mut manifest in readable {
-            let checked = match manifest
-                .drop_below(log_start, async |page| store.read_page(source, page).await)
+        // Before the manifests, so that the commits of a running cluster do not look like lost manifests.
+        let inventory = Inventory::of_partition(objects).await?;
+        let Manifests {
+            mut readable,
+            lost,
+            mirrored,
+        } = Manifests::read(store, source).await?;
+        let (mut remarks, mut pages) =
+            (Vec::from_iter(mirrored.map(Remark::Recovered)), Vec::new());
+        // A segment proves that the commit before its own has happened.
+        let is_newer = |lost: &LostManifest| {
+            readable
+                .first()
+                .is_none_or(|newest| newest.id.sequence + 1 < lost.id.sequence)
+        };
+        if let Some(lost) =
+            lost.or_else(|| LostManifest::missing(objects, &inventory).filter(is_newer))
+        {
+            if lost.error.is_not_found()
+                && !inventory.has_several_commits()
+                && missing == Missing::Fail
+            {
+                readable = vec![lost.head(source)];
+                remarks.push(Remark::Uncommitted(lost.error));
+            } else {
+                let replacement = lost
+                    .replace(objects, inventory, readable.first(), missing)
+                    .await?;
+                let remark = if replacement.is_exact {
+                    Remark::Recovered
+                } else {
+                    Remark::UnknownStart
+                };
+                remarks.push(remark(lost.error));
+                readable.insert(0, replacement.manifest);
+                pages = replacement.pages;
+            }
+        }
+        let plan = Self::choose(objects, readable, &pages, missing).await?;
+        Ok(plan.map(|mut plan| {
+            plan.remarks.extend(remarks);
+            plan
+        }))
+    }
+
+    /// `manifests` has the newest first, and `rebuilt` the pages of that one if it was rebuilt.
+    async fn choose(
+        objects: Rebuild<'_>,
+        manifests: Vec<Manifest>,
+        mut rebuilt: &[Page],
+        missing: Missing,
+    ) -> Result<Option<Self>, StoreError> {
+        let sizes = sizes_in(objects.store, objects.location).await?;
+        let log_start = manifests
+            .iter()
+            .map(|manifest| manifest.log_start)
+            .max()
+            .unwrap_or_default();
+        let mut newest: Option<Self> = None;
+        for mut manifest in manifests {
+            let mut plan = Self {
+                source: objects.location,
+                manifest: manifest.clone(),
+                warning: None,
+                remarks: Vec::new(),
+                missing,
+                pages: Vec::new(),
+                segments: Vec::new(),
+            };
+            match manifest
+                .drop_below(log_start, async |entry| {
+                    plan.load(objects, entry, rebuilt).await
+                })
                 .await
             {
-                Ok(_) => Self::check(store, source, manifest, &sizes).await,
-                Err(error) => Err(error),
-            };
-            match checked {
-                Ok(plan) if plan.warning.is_none() => {
-                    let skipped =
-                        newest.and_then(|newest| newest.map_or_else(Some, |newest| newest.warning));
-                    return Ok(Some(Self {
-                        warning: damage.or(skipped),
-                        ..plan
-                    }));
-                }
-                Err(error) if !error.is_not_found() && !error.is_damage() => return Err(error),
-                incomplete => newest = newest.or(Some(incomplete)),
+                Err(error) if !error.is_lost() => return Err(error),
+                _ => manifest.log_start = log_start,
             }
+            plan.manifest = manifest;
+            plan.find_segments(objects, &sizes, std::mem::take(&mut rebuilt))
+                .await?;
+            if plan.warning.is_none() {
+                plan.warning = newest.and_then(|skipped| skipped.warning);
+                return Ok(Some(plan));
+            }
+            newest.get_or_insert(plan);
         }
-        match newest.transpose()? {
+        match newest {
             Some(Self {
                 warning: Some(error),
                 ..
@@ -135,76 +167,65 @@ impl PartitionRestore {
         }
     }
 
-    /// Finds the manifest's objects among `sizes`. The warning names the first that is missing.
-    async fn check(
-        store: &Store,
-        source: Location,
-        manifest: Manifest,
+    async fn load(
+        &mut self,
+        objects: Rebuild<'_>,
+        entry: PageEntry,
+        rebuilt: &[Page],
+    ) -> Result<Page, StoreError> {
+        if let Some(page) = rebuilt.iter().find(|page| page.id() == entry.id) {
+            return Ok(page.clone());
+        }
+        match objects.store.read_page(self.source, entry).await {
+            Err(error) if error.is_lost() => {
+                let page = objects.page(entry).await?;
+                self.remarks.push(Remark::Recovered(error));
+                self.remarks.dedup();
+                Ok(page)
+            }
+            page => page,
+        }
+    }
+
+    /// The warning names the first object that is missing or too short. A lost index is rebuilt when it is copied.
+    async fn find_segments(
+        &mut self,
+        objects: Rebuild<'_>,
         sizes: &Sizes,
-    ) -> Result<Self, StoreError> {
-        let (mut objects, mut warning) = (Vec::new(), None);
-        let mut expect = |object: Object, expected_bytes: u64| {
-            let found = sizes.get(&object).copied();
-            objects.extend(found.map(|size_bytes| (object, size_bytes)));
+        rebuilt: &[Page],
+    ) -> Result<(), StoreError> {
+        let (mut segments, manifest) = (Vec::<SegmentEntry>::new(), self.manifest.clone());
+        for entry in manifest.pages() {
+            match self.load(objects, *entry, rebuilt).await {
+                Ok(page) => {
+                    segments.extend(page.segments(entry));
+                    self.pages.push(page);
+                }
+                Err(error) if error.is_lost() => self.warning = self.warning.take().or(Some(error)),
+                Err(error) => return Err(error),
+            }
+        }
+        for segment in segments.iter().chain(manifest.recent_segments()) {
+            let (found, expected_bytes) =
+                (sizes.get(&segment.data()).copied(), segment.span.size_bytes);
+            self.segments
+                .extend(found.map(|size_bytes| (*segment, size_bytes)));
             let failure = match found {
                 None => Failure::NotFound,
                 Some(size_bytes) if size_bytes < expected_bytes => {
                     Damage::TooShort { expected_bytes }.into()
                 }
-                Some(_) => return,
+                Some(_) => continue,
             };
-            warning.get_or_insert_with(|| store.error("restore", &source.key(object), failure));
-        };
-        let objects_of = |segment: &SegmentEntry| {
-            [
-                (segment.data(), segment.span.size_bytes),
-                (segment.index(), segment.index_bytes.into()),
-            ]
-        };
-        for entry in manifest.pages() {
-            let page = store.read_page(source, *entry).await?;
-            expect(entry.object(), 0);
-            for (object, size_bytes) in page.segments(entry).iter().flat_map(objects_of) {
-                expect(object, size_bytes);
-            }
+            let key = self.source.key(segment.data());
+            self.warning
+                .get_or_insert_with(|| objects.store.error("restore", &key, failure));
         }
-        for (object, size_bytes) in manifest.recent_segments().iter().flat_map(objects_of) {
-            expect(object, size_bytes);
-        }
-        Ok(Self {
-            source,
-            manifest,
-            warning,
-            objects,
-        })
+        Ok(())
     }
 
-    /// The objects, with their sizes, that no earlier attempt has copied to `target`.
-    pub async fn uncopied(
-        &self,
-        store: &Store,
-        target: Location,
-    ) -> Result<Vec<(Object, u64)>, StoreError> {
-        let copied = sizes_in(store, target).await?;
-        let is_uncopied =
-            |(object, size_bytes): &&(Object, u64)| copied.get(object) != Some(size_bytes);
-        Ok(self.objects.iter().filter(is_uncopied).copied().collect())
-    }
-
-    /// Writes the new topic's manifest, after all objects are copied.
-    pub async fn write_manifest(
-        &self,
-        store: &Store,
-        target: Location,
-        topic: &TopicDescription,
-        now: TimestampMs,
-    ) -> Result<ObjectId, StoreError> {
-        let mut manifest = self.manifest.clone();
-        // The sequence number stays, so that a sweep treats the copied objects as it treats the topic's own.
-        manifest.id = fresh_id(manifest.id.epoch, manifest.id.sequence);
-        (manifest.topic, manifest.written_at) = (topic.clone(), now);
-        manifest.forget_producers();
-        store.write_manifest(target, &manifest).await?;
-        Ok(manifest.id)
+    /// The segments to copy, each with the size of its data object.
+    pub fn segments(&self) -> &[(SegmentEntry, u64)] {
+        &self.segments
     }
 }

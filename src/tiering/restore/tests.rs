@@ -85,11 +85,11 @@ fn a_copy_has_every_segment_and_no_producers_and_leaves_the_source_unchanged() {
                 other_target,
             };
             let (plan, store) = (source.plan(Missing::Fail).await.unwrap(), stores.target());
-            for object in plan.uncopied(store, target).await.unwrap() {
-                stores.copy(source.location, target, object).await.unwrap();
+            for segment in plan.segments() {
+                assert_eq!(stores.copy_segment(&plan, target, *segment).await, Ok(None));
             }
-            assert_eq!(plan.uncopied(store, target).await.unwrap(), []);
-            plan.write_manifest(store, target, &topic("new", 2), TimestampMs(1))
+            stores
+                .write_manifest(&plan, target, &topic("new", 2), TimestampMs(1))
                 .await
                 .unwrap();
             let copy = PartitionRestore::plan(store, target, Missing::Fail)
@@ -145,7 +145,7 @@ fn an_incomplete_manifest_yields_to_its_predecessor_but_keeps_its_log_start() {
 fn a_missing_segment_fails_the_restore_unless_it_is_allowed() {
     block_on(async {
         let source = Source::new().await;
-        let missing = source.remove(source.segments[1].index());
+        let missing = source.remove(source.segments[1].data());
         assert!(
             source
                 .plan(Missing::Fail)
@@ -162,7 +162,7 @@ fn a_missing_segment_fails_the_restore_unless_it_is_allowed() {
 }
 
 #[test]
-fn a_damaged_or_lost_newest_manifest_fails_the_restore() {
+fn a_manifest_whose_log_start_is_lost_fails_the_restore_unless_it_is_allowed() {
     block_on(async {
         let source = Source::new().await;
         let key = source.location.key(Object::Manifest(id(5)));
@@ -177,7 +177,7 @@ fn a_damaged_or_lost_newest_manifest_fails_the_restore() {
         );
         assert_eq!(
             source.plan(Missing::Allow).await.unwrap().manifest.end(),
-            Offset(40)
+            Offset(50)
         );
         for sequence in 1..=5 {
             source.remove(Object::Manifest(id(sequence)));

@@ -17,6 +17,15 @@ impl Store {
         self.checked(&key, Manifest::decode(&self.get(&key).await?, id))
     }
 
+    pub async fn read_mirror(
+        &self,
+        location: Location,
+        id: ObjectId,
+    ) -> Result<Manifest, StoreError> {
+        let key = location.key(Object::Mirror(id));
+        self.checked(&key, Manifest::decode(&self.get(&key).await?, id))
+    }
+
     pub async fn read_page(
         &self,
         location: Location,

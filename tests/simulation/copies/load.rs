@@ -8,13 +8,14 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use corelog::io::clock::Clock;
 use corelog::io::executor::sleep;
 use corelog::io::random::up_to;
 use corelog::io::simulation::NodeId;
 use corelog::metadata::{MetadataImage, Partition};
 use corelog::model::{Offset, PartitionIndex, TopicId, TopicPartition};
-use corelog_tiering::SimulatedStore;
+use corelog_tiering::{Key, SimulatedStore};
 use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::MetadataRequest;
 use kafka_protocol::messages::fetch_response::PartitionData;
@@ -91,6 +92,8 @@ pub struct Load {
     pub transactions: RefCell<Ledger>,
     /// Only with `--tiered`.
     pub store: OnceCell<SimulatedStore>,
+    /// The original content of the objects that the scenario has damaged in the store.
+    pub lost_objects: RefCell<BTreeMap<Key, Bytes>>,
     pub is_over: Cell<bool>,
     pub counts: RefCell<Counts>,
 }
@@ -125,6 +128,7 @@ impl Load {
             uses_transactions: Cell::new(false),
             transactions: RefCell::default(),
             store: OnceCell::new(),
+            lost_objects: RefCell::default(),
             is_over: Cell::new(false),
             counts: RefCell::default(),
         }

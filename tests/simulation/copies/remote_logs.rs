@@ -53,7 +53,7 @@ impl RemoteLogs {
         before: Option<RemotePointer>,
     ) -> Result<(), String> {
         let location = location(&load.image(), load.partition(topic));
-        let (segments, _) = objects_of(store, location, pointer)?;
+        let (segments, _) = objects_of(store, location, pointer, &load.lost_objects.borrow())?;
         if before.is_some_and(|before| pointer.start < before.start) {
             return Err("the remote log revives deleted records".into());
         }
@@ -111,13 +111,22 @@ pub fn some_garbage(store: &SimulatedStore, image: &MetadataImage) -> Result<Opt
     let mut referenced = BTreeSet::new();
     for (id, _) in image.topics().flat_map(|topic| topic.partitions_from(0)) {
         if let Some(pointer) = image.remote_pointer(id) {
-            referenced.extend(objects_of(store, location(image, id), *pointer)?.1);
+            referenced
+                .extend(objects_of(store, location(image, id), *pointer, &BTreeMap::new())?.1);
         }
     }
     Ok(store
         .keys()
         .into_iter()
-        .find(|key| !referenced.contains(key)))
+        .find(|key| !referenced.contains(key) && !is_of_cluster(key)))
+}
+
+/// The store's identity and the registry's state belong to no partition.
+fn is_of_cluster(key: &Key) -> bool {
+    matches!(
+        key.to_string().split('/').nth(1),
+        Some("identity" | "schemas")
+    )
 }
 
 fn location(image: &MetadataImage, partition: TopicPartition) -> Location {
@@ -131,19 +140,27 @@ fn read(store: &SimulatedStore, location: Location, object: Object) -> Result<By
     found.ok_or_else(|| format!("a committed object is missing: {key}"))
 }
 
-/// The segments of a remote log, and the keys of all its objects.
+/// The segments of a remote log, and the keys of all its objects. `originals` stands in for the objects that the scenario has damaged.
 fn objects_of(
     store: &SimulatedStore,
     location: Location,
     pointer: RemotePointer,
+    originals: &BTreeMap<Key, Bytes>,
 ) -> Result<(Vec<SegmentEntry>, Vec<Key>), String> {
+    let original = |object| match originals.get(&location.key(object)) {
+        Some(bytes) => Ok(bytes.clone()),
+        None => read(store, location, object),
+    };
     let damaged = |damage| format!("a committed object is damaged: {damage}");
-    let mut objects = vec![Object::Manifest(pointer.manifest)];
-    let manifest = read(store, location, objects[0])?;
+    let mut objects = vec![
+        Object::Manifest(pointer.manifest),
+        Object::Mirror(pointer.manifest),
+    ];
+    let manifest = original(objects[0])?;
     let manifest = Manifest::decode(&manifest, pointer.manifest).map_err(damaged)?;
     let mut segments = Vec::new();
     for entry in manifest.pages() {
-        let page = Page::decode(&read(store, location, entry.object())?, entry).map_err(damaged)?;
+        let page = Page::decode(&original(entry.object())?, entry).map_err(damaged)?;
         segments.extend(page.segments(entry));
         objects.push(entry.object());
     }

@@ -1,4 +1,4 @@
-//! Copies the objects of a topic, and reports the progress on stderr.
+//! Copies and verifies the objects of a topic, and reports the progress on stderr.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -22,33 +22,40 @@ pub(super) fn copy_topic(
     topic: &TopicDescription,
 ) -> Result<RestoreRequest, StoreError> {
     let target_of = |plan: &PartitionRestore| target.location(plan.source.partition.partition);
-    let uncopied = map_all(plans, async |plan| {
-        plan.uncopied(stores.target(), target_of(plan)).await
-    })?;
     let copies = plans
         .iter()
-        .zip(uncopied)
-        .flat_map(|(plan, objects)| objects.into_iter().map(move |object| (plan, object)));
+        .flat_map(|plan| plan.segments().iter().map(move |segment| (plan, *segment)));
     let copies: Vec<_> = copies.collect();
     let total = DecimalBytes(copies.iter().map(|(_, (_, size_bytes))| size_bytes).sum());
     let progress = Mutex::new((0, Instant::now()));
-    map_all(&copies, async |&(plan, object)| {
-        stores.copy(plan.source, target_of(plan), object).await?;
+    let copied = map_all(&copies, async |&(plan, segment)| {
+        if let Some(damage) = stores.copy_segment(plan, target_of(plan), segment).await? {
+            let (index, span) = (plan.source.partition.partition, segment.0.span);
+            tell(&format!(
+                "partition {index}: reads of the offsets {} to {} may fail: {damage}",
+                span.start,
+                span.end.plus(-1)
+            ));
+        }
         let (copied_bytes, reported_at) =
             &mut *progress.lock().unwrap_or_else(PoisonError::into_inner);
-        *copied_bytes += object.1;
+        *copied_bytes += segment.1;
         if reported_at.elapsed() >= PROGRESS_INTERVAL {
             *reported_at = Instant::now();
             tell(&format!(
-                "copied {} of {total}",
+                "copied and verified {} of {total}",
                 DecimalBytes(*copied_bytes)
             ));
         }
         Ok(())
-    })?;
+    });
+    if copied.as_ref().is_err_and(StoreError::is_lost) {
+        tell("the source has a missing or damaged object; --allow-missing restores what is left");
+    }
+    copied?;
     let manifests = map_all(plans, async |plan| {
-        let id = plan
-            .write_manifest(stores.target(), target_of(plan), topic, now())
+        let id = stores
+            .write_manifest(plan, target_of(plan), topic, now())
             .await?;
         Ok((plan.source.partition.partition, id))
     })?;

@@ -27,6 +27,7 @@ struct Listed {
 
 pub(super) fn list(store: &Store, name: Option<&str>, as_json: bool) -> Result<Outcome, CliError> {
     let topics = describe_all(store, &block_on(topic_folders(store))?, usize::MAX)?;
+    tell_of_lost_descriptions(&topics);
     let listed = topics.iter().map(|(folder, topic)| Listed {
         name: topic.description.name.to_string(),
         topic_id: folder.topic.to_string(),
@@ -86,7 +87,13 @@ pub(super) fn find(store: &Store, name: &str, id: Option<&str>) -> Result<TopicF
     let mut folders = block_on(topic_folders(store))?;
     folders.retain(|folder| id.map_or(!folder.is_unfinished_restore, |id| is_named_by(folder, id)));
     let mut topics = describe_all(store, &folders, 1)?;
-    topics.retain(|(_, topic)| topic.description.name.as_str() == name);
+    let is_wanted = |(_, topic): &(TopicFolder, StoredTopic)| {
+        topic.description.name.as_str() == name || id.is_some() && topic.is_description_lost()
+    };
+    if !topics.iter().any(is_wanted) {
+        tell_of_lost_descriptions(&topics);
+    }
+    topics.retain(is_wanted);
     let url = store.url_of(&Default::default());
     match &topics[..] {
         [(folder, _)] => Ok(*folder),
@@ -115,12 +122,40 @@ pub(super) fn find(store: &Store, name: &str, id: Option<&str>) -> Result<TopicF
     }
 }
 
+fn tell_of_lost_descriptions(topics: &[(TopicFolder, StoredTopic)]) {
+    for (folder, _) in topics
+        .iter()
+        .filter(|(_, topic)| topic.is_description_lost())
+    {
+        let id = folder.topic;
+        tell(&format!(
+            "the topic with the id {id} has no readable manifest; unless it was deleted, restore it under any name with --topic-id={id} --allow-missing"
+        ));
+    }
+}
+
+/// A topic without a description is restored only on request.
+pub(super) fn check_description(topic: &StoredTopic, allows_missing: bool) -> Result<(), CliError> {
+    if !topic.is_description_lost() {
+        return Ok(());
+    }
+    if !allows_missing {
+        return Err(CliError::Input(
+            "the topic has no readable manifest; --allow-missing restores what is left".into(),
+        ));
+    }
+    tell(
+        "the topic's configs and partition count are lost: it gets the partitions that are in the store, unlimited retention, and the configs of --set",
+    );
+    Ok(())
+}
+
 /// Other commands print the hyphenated form in JSON.
 fn is_named_by(folder: &TopicFolder, id: &str) -> bool {
     folder.topic.to_string() == id || folder.topic.0.to_string() == id
 }
 
-/// A topic whose manifests are all damaged is reported and left out.
+/// A topic whose manifests have the format of a later release is reported and left out.
 fn describe_all(
     store: &Store,
     folders: &[TopicFolder],
@@ -139,6 +174,9 @@ fn describe_all(
 }
 
 fn time_of(time: TimestampMs) -> String {
+    if time == TimestampMs::NONE {
+        return "unknown".into();
+    }
     let time = jiff::Timestamp::from_second(time.0 / 1000);
     time.unwrap_or_default().to_string()
 }

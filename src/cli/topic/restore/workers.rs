@@ -6,13 +6,15 @@ use std::time::Duration;
 
 use futures_lite::future::block_on;
 
-use corelog_tiering::{Failure, StoreError};
+use corelog_tiering::StoreError;
 
 const WORKER_COUNT: usize = 16;
 
-/// A restore may make millions of calls, so one that fails is repeated.
-const ATTEMPTS_MAX: usize = 3;
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// A restore may make millions of calls, so one that fails is repeated. That includes a copy that does not verify.
+const ATTEMPTS_MAX: usize = 5;
+
+/// It doubles with each attempt, so that a restore outlasts throttling.
+const RETRY_PAUSE_MIN: Duration = Duration::from_secs(1);
 
 /// The results in the order of `items`. After an error, no further item is begun.
 pub(super) fn map_all<I: Sync, T: Send>(
@@ -49,12 +51,9 @@ pub(super) fn map_all<I: Sync, T: Send>(
 }
 
 fn with_retries<T>(call: impl AsyncFn() -> Result<T, StoreError>) -> Result<T, StoreError> {
-    for _ in 1..ATTEMPTS_MAX {
+    for retry in 0..ATTEMPTS_MAX - 1 {
         match block_on(call()) {
-            Err(StoreError {
-                failure: Failure::TimedOut { .. } | Failure::Busy | Failure::Other(_),
-                ..
-            }) => thread::sleep(RETRY_PAUSE),
+            Err(error) if error.failure.may_pass() => thread::sleep(RETRY_PAUSE_MIN * (1 << retry)),
             result => return result,
         }
     }

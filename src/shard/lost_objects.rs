@@ -1,0 +1,82 @@
+//! The manifests, pages and indexes that the shard has found missing or damaged in the remote store.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, VecDeque};
+
+use crate::slots::{Slot, Slots};
+use corelog_base::model::TopicPartition;
+use corelog_io::clock::Monotonic;
+use corelog_metadata::RemotePointer;
+use corelog_tiering::{Object, PageEntry, SegmentEntry};
+
+/// A rebuild holds a listing of its partition. Further rebuilds wait.
+const REBUILDS_MAX: usize = 4;
+
+/// The repairs that wait, and the failed rebuilds that are remembered. A later read finds further objects again.
+const OBJECTS_MAX: usize = 1024;
+
+/// An object that can be recovered, with what it must add up to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Derived {
+    Manifest(RemotePointer),
+    Page(PageEntry),
+    Index(SegmentEntry),
+}
+
+impl Derived {
+    pub fn object(&self) -> Object {
+        match self {
+            Self::Manifest(pointer) => Object::Manifest(pointer.manifest),
+            Self::Page(entry) => entry.object(),
+            Self::Index(segment) => segment.index(),
+        }
+    }
+}
+
+pub struct LostObjects {
+    rebuilds: Slots,
+    /// A reader has recovered them only in its memory.
+    unrepaired: RefCell<VecDeque<(TopicPartition, Derived)>>,
+    /// When each failed rebuild may be repeated.
+    postponed: RefCell<BTreeMap<(TopicPartition, Object), Monotonic>>,
+}
+
+impl Default for LostObjects {
+    fn default() -> Self {
+        Self {
+            rebuilds: Slots::new(REBUILDS_MAX),
+            unrepaired: RefCell::default(),
+            postponed: RefCell::default(),
+        }
+    }
+}
+
+impl LostObjects {
+    pub async fn admit_rebuild(&self) -> Slot {
+        self.rebuilds.take().await
+    }
+
+    pub fn is_postponed(&self, partition: TopicPartition, object: Object, now: Monotonic) -> bool {
+        let mut postponed = self.postponed.borrow_mut();
+        postponed.retain(|_, until| now < *until);
+        postponed.contains_key(&(partition, object))
+    }
+
+    pub fn postpone(&self, partition: TopicPartition, object: Object, until: Monotonic) {
+        let mut postponed = self.postponed.borrow_mut();
+        if postponed.len() < OBJECTS_MAX {
+            postponed.insert((partition, object), until);
+        }
+    }
+
+    pub fn request_repair(&self, partition: TopicPartition, lost: Derived) {
+        let mut unrepaired = self.unrepaired.borrow_mut();
+        if unrepaired.len() < OBJECTS_MAX && !unrepaired.contains(&(partition, lost)) {
+            unrepaired.push_back((partition, lost));
+        }
+    }
+
+    pub fn next_repair(&self) -> Option<(TopicPartition, Derived)> {
+        self.unrepaired.borrow_mut().pop_front()
+    }
+}

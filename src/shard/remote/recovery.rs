@@ -1,0 +1,163 @@
+//! Reads a manifest, a page or an index, and recovers it in memory if it is lost. `tiering::manifests` writes it again.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use crate::context::ShardContext;
+use crate::lost_objects::Derived;
+use corelog_base::model::TopicPartition;
+use corelog_metadata::{MetadataImage, RemotePointer};
+use corelog_tiering::{
+    Location, Manifest, Page, PageEntry, Rebuild, SegmentEntry, SegmentIndex, Store, StoreError,
+    TopicDescription,
+};
+
+/// A rebuild that has failed for lack of objects is repeated after this multiple of its duration, within these limits.
+const PAUSE_FACTOR: u32 = 10;
+const PAUSE_MIN: Duration = Duration::from_secs(5);
+const PAUSE_MAX: Duration = Duration::from_secs(600);
+
+pub struct Recovery<'a> {
+    context: &'a ShardContext,
+    objects: Rebuild<'a>,
+}
+
+pub struct Loaded<T> {
+    pub value: T,
+    /// Set if the store does not have the value.
+    pub loss: Option<Loss>,
+}
+
+pub struct Loss {
+    pub lost: Derived,
+    pub error: StoreError,
+    /// What the object should contain.
+    pub content: Bytes,
+}
+
+impl<'a> Recovery<'a> {
+    pub fn new(context: &'a ShardContext, store: &'a Store, location: Location) -> Self {
+        let objects = Rebuild { store, location };
+        Self { context, objects }
+    }
+
+    pub async fn manifest(&self, pointer: RemotePointer) -> Result<Loaded<Manifest>, StoreError> {
+        let Rebuild { store, location } = self.objects;
+        let recover = async || {
+            let mirror = store.read_mirror(location, pointer.manifest).await;
+            let topic = self
+                .context
+                .newest_image()
+                .topic_by_id(location.partition.topic)
+                .map(|topic| TopicDescription::of(topic));
+            let manifest = match (mirror, topic) {
+                (Err(error), Some(topic)) if error.is_lost() => {
+                    let mut manifest = self.objects.manifest(pointer, topic).await?;
+                    manifest.written_at = self.context.stamping_time();
+                    manifest
+                }
+                (mirror, _) => mirror?,
+            };
+            let content = manifest.encode().into();
+            Ok((manifest, content))
+        };
+        let read = store.read_manifest(location, pointer.manifest).await;
+        self.or_recover(read, Derived::Manifest(pointer), recover)
+            .await
+    }
+
+    pub async fn page(&self, entry: PageEntry) -> Result<Loaded<Page>, StoreError> {
+        let recover = async || {
+            let page = self.objects.page(entry).await?;
+            let content = page.encode().into();
+            Ok((page, content))
+        };
+        let read = self
+            .objects
+            .store
+            .read_page(self.objects.location, entry)
+            .await;
+        self.or_recover(read, Derived::Page(entry), recover).await
+    }
+
+    pub async fn index(&self, segment: &SegmentEntry) -> Result<Loaded<SegmentIndex>, StoreError> {
+        let read = self
+            .objects
+            .store
+            .read_index(self.objects.location, segment)
+            .await;
+        self.or_recover(read, Derived::Index(*segment), async || {
+            self.objects.index(segment).await
+        })
+        .await
+    }
+
+    /// For a reader, which does not wait for the repair.
+    pub fn repair_later<T>(&self, loaded: Loaded<T>) -> T {
+        if let Some(Loss { lost, error, .. }) = loaded.loss {
+            tracing::warn!(%error, "recovered a lost object of the remote store in memory");
+            self.context
+                .lost_objects()
+                .request_repair(self.objects.location.partition, lost);
+        }
+        loaded.value
+    }
+
+    /// Returns the error of `read` if the object cannot be recovered, or if a later commit may have deleted it.
+    async fn or_recover<T>(
+        &self,
+        read: Result<T, StoreError>,
+        lost: Derived,
+        recover: impl AsyncFnOnce() -> Result<(T, Bytes), StoreError>,
+    ) -> Result<Loaded<T>, StoreError> {
+        let (partition, losses) = (self.objects.location.partition, self.context.lost_objects());
+        let now = || self.context.clock().monotonic();
+        let is_due = || {
+            is_needed(&self.context.newest_image(), partition, &lost)
+                && !losses.is_postponed(partition, lost.object(), now())
+        };
+        let error = match read {
+            Err(error) if error.is_lost() && is_due() => error,
+            read => return read.map(|value| Loaded { value, loss: None }),
+        };
+        let _slot = losses.admit_rebuild().await;
+        let started_at = now();
+        // Boxed, so that the future of every ordinary read stays small.
+        match Box::pin(recover()).await {
+            Ok((value, content)) => Ok(Loaded {
+                value,
+                loss: Some(Loss {
+                    lost,
+                    error,
+                    content,
+                }),
+            }),
+            Err(reason) if reason.is_lost() => {
+                if is_due() {
+                    tracing::warn!(%error, %reason, "cannot recover a lost object of the remote store from the others");
+                    let pause =
+                        (now().since(started_at) * PAUSE_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX);
+                    losses.postpone(partition, lost.object(), now() + pause);
+                }
+                Err(error)
+            }
+            Err(outage) => Err(outage),
+        }
+    }
+}
+
+/// Whether the object is part of the remote log in `image`.
+pub fn is_needed(image: &MetadataImage, partition: TopicPartition, object: &Derived) -> bool {
+    let is_discarded = image
+        .last_remote_discard(partition.topic)
+        .is_some_and(|first| object.object().id().sequence < first);
+    image
+        .remote_pointer(partition)
+        .is_some_and(|current| match object {
+            Derived::Manifest(pointer) => pointer == current,
+            Derived::Page(PageEntry { span, .. }) | Derived::Index(SegmentEntry { span, .. }) => {
+                span.end > current.start && !is_discarded
+            }
+        })
+}

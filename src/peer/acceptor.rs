@@ -189,7 +189,12 @@ impl Acceptor {
             Err(end) => end,
         };
         if let StreamEnd::Refused(refusal) = end {
-            self.refusals.note(source, &refusal);
+            // Peers learn of a broker from its registration, which precedes the start of its shards. They connect again.
+            if matches!(refusal, Refusal::Shard(_)) && self.shards.borrow().is_empty() {
+                self.refusals.note_expected(source, &refusal);
+            } else {
+                self.refusals.note(source, &refusal);
+            }
             let _closed = write_verdict(&mut writer, Err(refusal)).await;
         }
         self.connections.borrow_mut().remove(&number);

@@ -93,6 +93,13 @@ struct Counts {
 }
 
 impl RefusalCounts {
+    /// Counts a refusal that is no fault.
+    pub(crate) fn note_expected(&self, from: IpAddr, refusal: &Refusal) {
+        let mut counts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        *counts.by_reason.entry(refusal.reason()).or_default() += 1;
+        tracing::debug!(%from, %refusal, "a peer connected before the shards started");
+    }
+
     /// Counts it, and logs the first of its kind from that peer.
     pub fn note(&self, from: IpAddr, refusal: &Refusal) {
         let node = match refusal {

@@ -35,9 +35,11 @@ use corelog_base::record::header::RecordBatchHeader;
 use corelog_base::record::validate::ValidBatch;
 use corelog_io::chunk::ChunkPool;
 
+mod newest_batches;
 mod read_plan;
 mod writes;
 
+use newest_batches::NewestBatches;
 pub use read_plan::{
     Ahead, BatchPlace, Floor, ReadPlace, ReadPlan, Readable, SegmentRead, SegmentView,
 };
@@ -119,6 +121,7 @@ pub struct Log {
     sealed: SealedSegments,
     active: ActiveSegment,
     appender: Appender,
+    newest_batches: NewestBatches,
     tail: TailCache,
     epochs: LeaderEpochs,
     marks: LogMarks,
@@ -177,6 +180,7 @@ impl Log {
             marks: LogMarks::new(appender.end()),
             opened_at: end,
             appender,
+            newest_batches: NewestBatches::default(),
             tail: TailCache::default(),
             epochs: found.epochs,
             directory,
@@ -331,6 +335,8 @@ impl Log {
         );
         self.epochs.assign(epoch, base_offset);
         self.active.on_append(&header, now);
+        self.newest_batches
+            .append(&[header], self.uncovered_bytes());
         self.appender.append(
             &stamped,
             &batch[RECORD_BATCH_HEADER_BYTES..],
@@ -361,6 +367,8 @@ impl Log {
             (end.position, end.offset) = (self.active.size(), header.next_offset());
             on_batch(header, end);
         }
+        self.newest_batches
+            .append(&run.headers, self.uncovered_bytes());
         self.appender.adopt(&run.head, run.chunks, end.offset);
         assert_eq!(
             self.end(),

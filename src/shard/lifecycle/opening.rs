@@ -42,7 +42,8 @@ use corelog_storage::journal::stored::{ReplayTarget, StoredJournal};
 use corelog_storage::local_start::cover_lost_prefix;
 use corelog_storage::log::{Log, LogId, LogSettings};
 use corelog_storage::recovery::recover::{
-    FoundLog, Recovered, RecoveryError, RecoveryRules, recover, recover_only_tiered_replica,
+    FoundLog, LostEntries, Recovered, RecoveryError, RecoveryRules, recover,
+    recover_with_lost_entries,
 };
 use corelog_storage::segment::active_segment::RollRules;
 use corelog_storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
@@ -195,11 +196,16 @@ impl PartitionToOpen {
         }
     }
 
-    /// Whether the ring that held the partition's entries is damaged.
-    fn may_have_lost_entries(&self, journal: &StoredJournal) -> bool {
+    /// `None` unless the ring that held the partition's entries is damaged.
+    fn lost_entries(&self, journal: &StoredJournal) -> Option<LostEntries> {
         let is_own = |(shard, count)| placement::owner_of(self.partition, count) == shard;
         let mut losses = journal.losses().iter();
-        journal.may_cover(self.partition) && losses.any(|loss| loss.ring.is_none_or(is_own))
+        let ring = losses.find(|loss| loss.ring.is_none_or(is_own))?.ring;
+        let lost = match self.occasion {
+            Occasion::Creation | Occasion::Truncation { .. } => LostEntries::default(),
+            _ => journal.lost_entries(self.partition, ring.map(|(shard, _)| shard)),
+        };
+        journal.may_cover(self.partition).then_some(lost)
     }
 
     /// Where a replicated log should begin, if it begins later: it has lost segments. Only the first recovery after that can tell by itself.
@@ -279,11 +285,11 @@ impl PartitionToOpen {
         let mut recovered = if self.state().is_replicated() {
             recover(&directory, *partition, &rules)?
         } else {
-            let mut recovered = recover_only_tiered_replica(
+            let mut recovered = recover_with_lost_entries(
                 &directory,
                 *partition,
                 &rules,
-                self.may_have_lost_entries(journal),
+                self.lost_entries(journal),
                 self.remote.as_ref().map(|remote| remote.end),
             )?;
             let transactions = recovered.producers.transactions_mut();

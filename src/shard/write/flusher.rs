@@ -230,7 +230,7 @@ impl Flusher {
                 let bypass_bytes = self.bypass_bytes(&partition);
                 let part_bytes_max = new_bytes.min(bypass_bytes) + SECTOR_BYTES;
                 let entry_bytes = ENTRY_HEAD_BYTES + part_bytes_max as usize;
-                if block.size_bytes() + entry_bytes > journal.ring().block_bytes_max() {
+                if block.size_bytes() + entry_bytes > journal.block_bytes_max() {
                     journal.submit(
                         std::mem::take(&mut block),
                         std::mem::take(&mut ranges),
@@ -240,9 +240,10 @@ impl Flusher {
                 }
                 // Without an entry, the partition has a segment write to wait for, whose completion brings it back.
                 let mut replica = partition.replica.borrow_mut();
-                if let Some(part) = replica.log_mut().take_for_journal(bypass_bytes) {
-                    block.append(partition.partition, part.segment, part.bytes);
-                    ranges.push((partition.clone(), part.range));
+                let log = replica.log_mut();
+                if let Some(range) = log.add_to_block(&mut block, partition.partition, bypass_bytes)
+                {
+                    ranges.push((partition.clone(), range));
                     self.write_back.on_journaled(&partition);
                 }
             }

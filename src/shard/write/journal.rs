@@ -24,6 +24,7 @@ use corelog_io::{blocking, executor};
 use corelog_storage::journal::block::BlockBuilder;
 use corelog_storage::journal::ring::{BlockSequence, Ring, RingPlace};
 use corelog_storage::journal::rings::JournalInUse;
+use corelog_storage::journal::summary::RecentSummaries;
 use corelog_storage::marks::JournalRange;
 
 /// At the limit, appends gather for later blocks. So on a slow disk more partitions reach the size at which they bypass the journal.
@@ -55,6 +56,7 @@ pub struct Journal {
     queue: Rc<WriteQueue>,
     file: LogFile,
     ring: RefCell<Ring>,
+    summaries: RefCell<RecentSummaries>,
     in_use: Cell<Option<JournalInUse>>,
     /// From the oldest block that is not written.
     in_flight: RefCell<VecDeque<InFlight>>,
@@ -78,6 +80,7 @@ impl Journal {
             queue: queue.clone(),
             file: open.file,
             ring: RefCell::new(open.prepared.ring),
+            summaries: RefCell::default(),
             in_use: Cell::new(Some(open.prepared.in_use)),
             in_flight: RefCell::default(),
             written: RefCell::default(),
@@ -98,13 +101,32 @@ impl Journal {
             && self.ring.borrow().has_room()
     }
 
+    /// The limit for the next block, before `submit` adds the summaries.
+    pub(super) fn block_bytes_max(&self) -> usize {
+        let reserved_bytes = self.summaries.borrow().reserved_bytes();
+        self.ring
+            .borrow()
+            .block_bytes_max()
+            .saturating_sub(reserved_bytes)
+    }
+
+    /// Writes an empty block if the header has no room for the newest block's summary.
+    pub(super) fn repeat_large_summary(self: &Rc<Self>) {
+        if self.summaries.borrow().needs_block() && self.is_ready() {
+            self.submit(BlockBuilder::default(), Vec::new(), false);
+        }
+    }
+
     /// Starts the write of a block. Panics unless the ring has room.
-    pub fn submit(self: &Rc<Self>, block: BlockBuilder, ranges: BlockRanges, is_partial: bool) {
-        let (head, position) = self.ring.borrow_mut().place(block.size_bytes());
+    pub fn submit(self: &Rc<Self>, mut block: BlockBuilder, ranges: BlockRanges, is_partial: bool) {
+        self.context.disk().on_journaled(block.size_bytes());
+        let (head, position) = self
+            .summaries
+            .borrow_mut()
+            .place(&mut block, &mut self.ring.borrow_mut());
         if !self.ring.borrow().has_room() {
             self.context.metrics().count(Counter::JournalFull, 1);
         }
-        self.context.disk().on_journaled(block.size_bytes());
         for (partition, _) in &ranges {
             partition.writes.on_journaled(head.sequence);
         }
@@ -200,7 +222,8 @@ impl Journal {
     pub async fn store_header(&self, tail: RingPlace) -> Result<(), PartitionError> {
         self.until(|ring| ring.progress().written_below >= tail.sequence)
             .await?;
-        let (position, bytes) = self.ring.borrow_mut().next_header(tail);
+        let (position, mut bytes) = self.ring.borrow_mut().next_header(tail);
+        bytes.extend(self.summaries.borrow().for_header());
         let mut page = self.context.pool().take(bytes.len());
         page.append(&bytes);
         self.write(&page.freeze(), position).await?;

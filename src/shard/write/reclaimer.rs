@@ -84,6 +84,7 @@ impl Reclaimer {
         if filled.is_ok() {
             self.reclaim().await?;
         } else {
+            self.journal.repeat_large_summary();
             let _turn = self.headers.take().await;
             self.journal
                 .store_header(self.journal.ring().tail())

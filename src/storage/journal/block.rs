@@ -9,13 +9,15 @@
 //! revoke  | 2 | topic id | partition |
 //! ```
 //!
-//! The CRC covers everything before it. The ring identity is random, so record bytes cannot imitate a block.
+//! The CRC covers everything before it. The ring identity is random, so record bytes cannot imitate a block. The last entry may
+//! hold summaries (see `summary`).
 
 use bytes::{Buf, BufMut};
 use uuid::Uuid;
 
 use super::ring::{BlockSequence, RingId, RingProgress};
 use super::slots::JOURNAL_VERSION;
+use super::summary::{Checksummed, NO_PARTITION, SummaryBuilder};
 use crate::reading::byte_run::ByteRun;
 use corelog_base::model::limits::PAGE_BYTES;
 use corelog_base::model::{FilePosition, Offset, PartitionIndex, TopicId, TopicPartition};
@@ -28,7 +30,7 @@ pub(super) const HEAD_BYTES: usize = 48;
 pub(super) const CRC_BYTES: usize = 4;
 const APPEND: u8 = 1;
 const REVOKE: u8 = 2;
-const REVOKE_BYTES: usize = 21;
+pub(super) const REVOKE_BYTES: usize = 21;
 
 /// What an append entry takes besides its bytes.
 pub const ENTRY_HEAD_BYTES: usize = 41;
@@ -78,6 +80,7 @@ impl<B> Entry<B> {
 pub struct BlockBuilder {
     entries: Vec<Entry<ByteRun>>,
     entry_bytes: usize,
+    summary: SummaryBuilder,
 }
 
 impl BlockBuilder {
@@ -100,8 +103,28 @@ impl BlockBuilder {
         });
     }
 
+    /// Like `append`, and lists the log's newest batches in the block's summary, as far as `bytes` holds them.
+    pub(crate) fn append_batches(
+        &mut self,
+        partition: TopicPartition,
+        (segment, log_end): (Offset, Offset),
+        bytes: ByteRun,
+        newest_first: impl Iterator<Item = Checksummed>,
+    ) {
+        self.summary
+            .append(partition, (segment, log_end), &bytes, newest_first);
+        self.append(partition, segment, bytes);
+    }
+
+    /// `None` if the summary lacks an entry.
+    pub(super) fn take_summary(&mut self) -> Option<SummaryBuilder> {
+        Some(std::mem::take(&mut self.summary))
+            .filter(|summary| summary.entry_count() == self.entries.len())
+    }
+
     pub fn revoke(&mut self, partition: TopicPartition) {
         Reached::JournalRevoked.count();
+        self.summary.revoke(partition);
         self.entry_bytes += REVOKE_BYTES;
         self.entries.push(Entry::Revoke(partition));
     }
@@ -188,13 +211,18 @@ impl Block {
             }
             let append = take_append(&mut rest)?;
             let Entry::Append {
-                bytes: len_bytes, ..
+                partition,
+                bytes: len_bytes,
+                ..
             } = append
             else {
                 return None;
             };
             let start_bytes = length - rest.len();
             rest = rest.get(len_bytes..)?;
+            if partition == NO_PARTITION {
+                continue;
+            }
             entries.push(append.with_bytes(|_| InBlock {
                 start_bytes,
                 len_bytes,

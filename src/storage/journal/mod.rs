@@ -10,8 +10,8 @@
 //! before the manifest is removed. So an older release never runs while an entry is valid, and no crash leaves a guard without a manifest.
 //!
 //! Owns: the formats, the space in a ring, and replay into segment files.
-//! Must never know: when a block is written or freed (see `shard::write`), or what the bytes of an entry mean.
-//! Runs on: blocking threads, except for `block` and `ring`, which do no I/O.
+//! Must never know: when a block is written or freed (see `shard::write`), or what a batch's records mean.
+//! Runs on: blocking threads, except for `block`, `summary` and `ring`, which do no I/O.
 //! After a crash: the entries are written into their segments before each partition is recovered. The rings get a new identity once those
 //! segments are synced, so a block is never replayed after its log has been appended to again.
 //!
@@ -21,7 +21,7 @@
 //! | 2 | Consecutive blocks from the header's tail | Their entries are replayed. |
 //! | 3 | A missing or torn block that no other block reports as written | It was not acknowledged. Later blocks are ignored. |
 //! | 4 | A missing block that was written but not synced, after a reboot | A power loss may drop it. Later blocks are ignored. |
-//! | 5 | Any other missing or damaged block | Data loss in that ring. The remaining blocks are replayed. A damaged block's entries are *unverified*. |
+//! | 5 | Any other missing or damaged block | Data loss in that ring. The remaining blocks are replayed. What `salvage` finds in a damaged block is *unverified*. |
 //! | 6 | A ring that is missing, has no valid header, or has another identity or size | Data loss in that ring. Its blocks are replayed; without the header they are unverified. |
 //! | 7 | A damaged manifest, or a guard without a manifest | Data loss in all rings. Their entries are unverified. |
 //! | 8 | A block of an earlier lap or process | It is ignored. |
@@ -36,8 +36,10 @@
 //! | 17 | Entries of a replica that was removed, whose broker has the partition again | They are voided before the new directory is created. |
 //! | 18 | A block with one flipped bit | The bit is corrected. If the block was acknowledged, the ring still counts as damaged. |
 //! | 19 | An unverified entry | It is replayed only into a partition without other replicas. Like a corrected entry, it never replaces bytes of a segment. |
+//! | 20 | An entry that overlaps an earlier one, after a missing block | A revoke entry is lost. The earlier entries are ignored. |
 
 pub mod block;
+mod continuation;
 mod damaged_block;
 pub mod guard;
 pub mod manifest;
@@ -45,11 +47,15 @@ pub mod overlay;
 mod replay;
 pub mod ring;
 pub mod rings;
+mod salvage;
 mod scan;
 mod slots;
 pub mod stored;
+#[doc(hidden)]
+pub mod summary;
 #[cfg(test)]
 mod tests;
+mod window;
 
 pub use scan::RingDamage;
 pub use slots::SlotsError;

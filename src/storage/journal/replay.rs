@@ -6,6 +6,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use super::block::Entry;
+use super::continuation;
 use super::scan::{InRing, ReadBytes, ScannedRing, Trust};
 use crate::checkpoint::PartitionCheckpoint;
 use crate::cleaner;
@@ -198,15 +199,27 @@ impl<'a> SegmentWriter<'a> {
         &mut self,
         segment: Offset,
         position: FilePosition,
-        read: ReadBytes<'_>,
+        mut read: ReadBytes<'_>,
     ) -> Result<(), FileError> {
+        if read.trust < Trust::Corrected && (!self.target.is_only_replica || read.bytes.is_empty())
+        {
+            return Ok(());
+        }
         let hole_bytes_max = match (read.trust, self.target.is_only_replica) {
-            (Trust::Unverified, false) => return Ok(()),
-            (Trust::Unverified, true) => {
+            (Trust::Continuation, _) => {
+                read.bytes = &read.bytes[..self.continuing_bytes(segment, position, read.bytes)?];
+                if read.bytes.is_empty() {
+                    return Ok(());
+                }
+                0
+            }
+            (Trust::Unverified, _) => {
                 // A damaged entry must not invent a segment: its first batch has to confirm the base offset.
                 let is_first = position == FilePosition::ZERO
                     && read.bytes.starts_with(&segment.0.to_be_bytes());
-                if !is_first && !self.placement.segments.contains_key(&segment) {
+                let is_known = segment == self.placement.from.0
+                    || self.placement.segments.contains_key(&segment);
+                if !is_first && !is_known {
                     return Ok(());
                 }
                 UNVERIFIED_HOLE_BYTES_MAX
@@ -246,6 +259,27 @@ impl<'a> SegmentWriter<'a> {
         Ok(())
     }
 
+    fn continuing_bytes(
+        &mut self,
+        segment: Offset,
+        position: FilePosition,
+        bytes: &[u8],
+    ) -> Result<usize, FileError> {
+        self.flush()?;
+        let path = self.path_of(segment);
+        match File::open(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(0),
+            opened => opened
+                .and_then(|file| continuation::verified_bytes(&file, position, bytes))
+                .map_err(FileError::of("read", &path)),
+        }
+    }
+
+    fn path_of(&self, segment: Offset) -> PathBuf {
+        let name = SegmentFileName::new(segment, SegmentFileKind::Log);
+        self.target.dir.join(name.to_string())
+    }
+
     /// Also frees the memory.
     fn flush(&mut self) -> Result<(), FileError> {
         let mut bytes = std::mem::take(&mut self.gathered);
@@ -253,8 +287,7 @@ impl<'a> SegmentWriter<'a> {
         if bytes.is_empty() {
             return Ok(());
         }
-        let name = SegmentFileName::new(self.segment, SegmentFileKind::Log);
-        let path = self.target.dir.join(name.to_string());
+        let path = self.path_of(self.segment);
         let open = || {
             File::options()
                 .read(true)

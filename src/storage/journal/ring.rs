@@ -116,6 +116,11 @@ impl RingHeader {
         self.size_bytes - HEADER_BYTES
     }
 
+    pub(super) fn block_bytes_max(&self) -> usize {
+        let share_bytes = CHUNK_BYTES_MAX.min((self.size_bytes / BLOCKS_MIN) as usize);
+        share_bytes - share_bytes % PAGE_BYTES
+    }
+
     pub fn position_of(&self, place: RingPlace) -> FilePosition {
         FilePosition(HEADER_BYTES + place.passed_bytes % self.capacity_bytes())
     }
@@ -171,8 +176,7 @@ impl Ring {
     }
 
     pub fn block_bytes_max(&self) -> usize {
-        let share_bytes = CHUNK_BYTES_MAX.min((self.size_bytes() / BLOCKS_MIN) as usize);
-        share_bytes - share_bytes % PAGE_BYTES
+        self.header.block_bytes_max()
     }
 
     /// Whether a block of any size fits, even if it has to skip the end of the file.

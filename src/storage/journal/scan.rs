@@ -1,5 +1,5 @@
 //! Finds the valid blocks of one ring after a crash, and decides whether an acknowledged block is missing. Entries are passed on as they
-//! are read, so the memory that a scan takes does not depend on their number.
+//! are read, so the memory that a scan takes depends only on the damage.
 
 use std::io;
 use std::ops::Range;
@@ -8,8 +8,11 @@ use std::path::{Path, PathBuf};
 use super::block::{Block, BlockHead, Entry, InBlock};
 use super::damaged_block::{self, DamagedBlock};
 use super::ring::{BlockSequence, HEADER_BYTES, RingHeader, RingId, RingPlace, RingProgress};
-use corelog_base::model::FilePosition;
-use corelog_base::model::limits::{CHUNK_BYTES_MAX, PAGE_BYTES};
+use super::salvage::orphans::Claims;
+use super::salvage::{DamagedRing, LostBytes, Piece, Salvaged, Span};
+use super::window::Window;
+use corelog_base::model::limits::PAGE_BYTES;
+use corelog_base::model::{FilePosition, Offset};
 use corelog_io::atomic_file;
 use corelog_io::file_error::FileError;
 use corelog_io::fs::File;
@@ -17,8 +20,6 @@ use corelog_io::planted::Planted;
 
 /// The scan of an undamaged ring ends after this many bytes without a block, so a nearly empty ring is read quickly.
 const GAP_BYTES_MAX: u64 = 16 * 1024 * 1024;
-
-const WINDOW_BYTES: u64 = 8 * CHUNK_BYTES_MAX as u64;
 
 /// Why records of a ring are lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -45,8 +46,12 @@ pub enum RingDamage {
 /// How far an entry can be relied on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Trust {
+    /// Unverified, and it may start inside a batch. Only the segment can show which of its bytes are intact.
+    Continuation,
     /// Its block is damaged, or nothing shows that the entry is still valid.
     Unverified,
+    /// Its block is damaged, but the bytes match the block's summary.
+    Summarized,
     /// Its block is whole once a flipped bit is corrected.
     Corrected,
     Intact,
@@ -59,12 +64,23 @@ pub struct InRing {
     pub position: FilePosition,
 }
 
+impl InRing {
+    pub fn plus(self, bytes: usize) -> Self {
+        let position = self.position.plus(bytes as u64);
+        Self { position, ..self }
+    }
+}
+
 /// The bytes of an append, as they are being read.
 #[derive(Clone, Copy, Debug)]
 pub struct ReadBytes<'a> {
     pub place: InRing,
     pub trust: Trust,
     pub bytes: &'a [u8],
+    /// In a damaged block: the log end offset after these bytes, if it is known.
+    pub log_end: Option<Offset>,
+    /// Whether an earlier block is damaged or missing.
+    pub follows_damage: bool,
 }
 
 /// Blocks that follow each other in the file and in their sequence. A ring without damage has at most two such runs.
@@ -81,8 +97,11 @@ pub struct ScannedRing {
     pub path: PathBuf,
     pub id: RingId,
     pub damage: Option<RingDamage>,
-    /// The valid blocks, in the order of writing.
+    /// The valid whole blocks, in the order of writing.
     runs: Vec<Run>,
+    salvaged: Salvaged,
+    /// The first block that is not intact.
+    intact_below: BlockSequence,
     /// No entry has more.
     trust: Trust,
 }
@@ -101,6 +120,8 @@ impl ScannedRing {
             id,
             damage: None,
             runs: Vec::new(),
+            salvaged: Salvaged::default(),
+            intact_below: BlockSequence(u64::MAX),
             trust,
         };
         let Some(mut window) = Window::open(&ring.path)? else {
@@ -142,7 +163,7 @@ impl ScannedRing {
                 }
                 // Most rings are read only once: blocks in order from the tail are valid whatever follows.
                 if found.run.blocks.start == hole && found.run.trust == Trust::Intact {
-                    found.pass_on(bytes, ring.trust, &mut on_entry);
+                    found.pass_on(bytes, &ring, &mut on_entry);
                     hole.0 += 1;
                 }
                 ring.add(found.run);
@@ -153,13 +174,53 @@ impl ScannedRing {
                 position = HEADER_BYTES;
             }
         }
-        let passed_below = hole;
-        ring.keep_valid(header.tail.sequence, promised_below(progress));
-        ring.read_runs(&mut window, passed_below, &mut |entry| {
+        ring.intact_below = hole;
+        if ring.keep_valid(header.tail.sequence, promised_below(progress)) {
+            ring.salvage(&mut window, header, promised_below(progress))?;
+        }
+        ring.read_runs(&mut window, hole, &mut |entry| {
             on_entry(entry);
             true
         })?;
         Ok(ring)
+    }
+
+    /// Replaces the runs of damaged blocks by what is left of those blocks.
+    fn salvage(
+        &mut self,
+        window: &mut Window,
+        header: RingHeader,
+        promised_below: BlockSequence,
+    ) -> Result<(), FileError> {
+        let span = |run: &Run| Span {
+            blocks: run.blocks.clone(),
+            positions: run.positions.clone(),
+        };
+        let heads = self
+            .runs
+            .extract_if(.., |run| run.trust == Trust::Unverified);
+        let heads: Vec<_> = heads.map(|run| span(&run)).collect();
+        let known = self.runs.iter().map(|run| (run.blocks.start, span(run)));
+        let ring = DamagedRing {
+            window,
+            header,
+            is_tail_known: !matches!(self.damage, Some(RingDamage::Header | RingDamage::Foreign)),
+            promised_below,
+            known: known.collect(),
+        };
+        self.salvaged = ring.salvage(&heads)?;
+        if let Some(mut claims) = Claims::new(&self.salvaged) {
+            self.read_runs(window, header.tail.sequence, &mut |entry| {
+                claims.on_entry(entry);
+                true
+            })?;
+            claims.settle(&mut self.salvaged);
+        }
+        Ok(())
+    }
+
+    pub fn lost_bytes(&self) -> &[LostBytes] {
+        &self.salvaged.lost
     }
 
     /// Without a header the tail is unknown. The whole file is then scanned, and the blocks that were freed count too.
@@ -216,7 +277,7 @@ impl ScannedRing {
                 ..run(block.sequence, PAGE_BYTES, Trust::Unverified)
             },
             progress: None,
-            entries: block.appends(),
+            entries: Vec::new(),
             corrected: None,
         })
     }
@@ -234,8 +295,8 @@ impl ScannedRing {
         }
     }
 
-    /// Drops the blocks that follow a torn one, unless the ring is damaged.
-    fn keep_valid(&mut self, tail: BlockSequence, promised_below: BlockSequence) {
+    /// Drops the blocks that follow a torn one, unless the ring has lost entries. Returns whether it has.
+    fn keep_valid(&mut self, tail: BlockSequence, promised_below: BlockSequence) -> bool {
         self.runs.sort_by_key(|run| run.blocks.start);
         let first_missing = |trust| {
             let runs = self.runs.iter().filter(|run| run.trust >= trust);
@@ -259,11 +320,12 @@ impl ScannedRing {
             .is_some_and(|damage| hole < promised_below || !matches!(damage, RingDamage::Hole(_)));
         self.runs.retain(|run| match run.trust {
             // In place of its unwritten sectors, a torn block has the entries of an earlier lap.
-            Trust::Unverified => {
+            Trust::Continuation | Trust::Unverified | Trust::Summarized => {
                 has_lost && (run.blocks.start < promised_below || run.is_cut_short)
             }
             Trust::Corrected | Trust::Intact => has_lost || run.blocks.start < hole,
         });
+        has_lost
     }
 
     /// Reads the valid entries from block `from` on again, until `on_entry` returns false. Fails if the file has changed since the scan.
@@ -276,7 +338,7 @@ impl ScannedRing {
         let mut window = Window::open(&self.path)?.ok_or_else(changed)?;
         let is_complete = self.read_runs(&mut window, from, &mut on_entry)?;
         // Nothing reads the ring through the page cache again, and a container is charged for those pages.
-        window.file.drop_cached_pages();
+        window.drop_cached_pages();
         if is_complete { Ok(()) } else { Err(changed()) }
     }
 
@@ -287,7 +349,16 @@ impl ScannedRing {
         from: BlockSequence,
         on_entry: &mut impl FnMut(Entry<ReadBytes<'_>>) -> bool,
     ) -> Result<bool, FileError> {
+        let count_below = |block| {
+            self.salvaged
+                .entries
+                .partition_point(|(place, _)| place.block < block)
+        };
+        let mut passed_count = count_below(from);
         for run in self.runs.iter().filter(|run| run.blocks.end > from) {
+            let before = passed_count..count_below(run.blocks.start).max(passed_count);
+            passed_count = before.end;
+            self.read_salvaged(window, &self.salvaged.entries[before], on_entry)?;
             let mut position = run.positions.start;
             while position < run.positions.end {
                 let bytes = window.at(position)?;
@@ -299,7 +370,7 @@ impl ScannedRing {
                 };
                 let mut continues = true;
                 if found.run.blocks.start >= from {
-                    found.pass_on(bytes, self.trust, &mut |entry| continues &= on_entry(entry));
+                    found.pass_on(bytes, self, &mut |entry| continues &= on_entry(entry));
                 }
                 if !continues {
                     return Ok(true);
@@ -307,7 +378,27 @@ impl ScannedRing {
                 position = found.run.positions.end;
             }
         }
+        self.read_salvaged(window, &self.salvaged.entries[passed_count..], on_entry)?;
         Ok(true)
+    }
+
+    fn read_salvaged(
+        &self,
+        window: &mut Window,
+        entries: &[(InRing, Entry<Piece>)],
+        on_entry: &mut impl FnMut(Entry<ReadBytes<'_>>) -> bool,
+    ) -> Result<(), FileError> {
+        for &(place, entry) in entries {
+            let bytes = window.at(place.position.0)?;
+            on_entry(entry.with_bytes(|piece| ReadBytes {
+                place,
+                trust: self.trust.min(piece.trust),
+                bytes: bytes.get(..piece.len_bytes).unwrap_or_default(),
+                log_end: piece.log_end,
+                follows_damage: true,
+            }));
+        }
+        Ok(())
     }
 
     /// Returns the disk space outside the valid blocks to the file system, so that replay can use it on a full disk. A damaged ring is
@@ -344,7 +435,7 @@ impl FoundBlock {
     fn pass_on(
         &self,
         stored: &[u8],
-        trust: Trust,
+        ring: &ScannedRing,
         on_entry: &mut impl FnMut(Entry<ReadBytes<'_>>),
     ) {
         let block = self.corrected.as_deref().unwrap_or(stored);
@@ -354,8 +445,10 @@ impl FoundBlock {
                     block: self.run.blocks.start,
                     position: FilePosition(self.run.positions.start + in_block.start_bytes as u64),
                 },
-                trust: trust.min(self.run.trust),
+                trust: ring.trust.min(self.run.trust),
                 bytes: &block[in_block.start_bytes..][..in_block.len_bytes],
+                log_end: None,
+                follows_damage: self.run.blocks.start > ring.intact_below,
             }));
         }
     }
@@ -365,49 +458,4 @@ impl FoundBlock {
 pub fn header(path: &Path) -> Result<Option<RingHeader>, FileError> {
     let pages = atomic_file::read(path, HEADER_BYTES)?;
     Ok(pages.and_then(|pages| RingHeader::decode(&pages).ok()))
-}
-
-/// The part of a ring's file that is in memory.
-struct Window {
-    path: PathBuf,
-    file: File,
-    size_bytes: u64,
-    start: u64,
-    bytes: Vec<u8>,
-}
-
-impl Window {
-    fn open(path: &Path) -> Result<Option<Self>, FileError> {
-        let file = match File::open(path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            opened => opened.map_err(FileError::of("open", path))?,
-        };
-        let metadata = file.metadata().map_err(FileError::of("look up", path))?;
-        Ok(Some(Self {
-            path: path.to_owned(),
-            file,
-            size_bytes: metadata.size_bytes(),
-            start: 0,
-            bytes: Vec::new(),
-        }))
-    }
-
-    /// The bytes from `position` on: enough for any block, or all up to the end of the file.
-    fn at(&mut self, position: u64) -> Result<&[u8], FileError> {
-        if position >= self.size_bytes {
-            return Ok(&[]);
-        }
-        let needed_end = self.size_bytes.min(position + CHUNK_BYTES_MAX as u64);
-        if position < self.start || needed_end > self.start + self.bytes.len() as u64 {
-            let len_bytes = WINDOW_BYTES.min(self.size_bytes - position);
-            if self.bytes.len() != len_bytes as usize {
-                self.bytes = vec![0; len_bytes as usize];
-            }
-            self.file
-                .read_exact_at(&mut self.bytes, position)
-                .map_err(FileError::of("read", &self.path))?;
-            self.start = position;
-        }
-        Ok(&self.bytes[(position - self.start) as usize..])
-    }
 }

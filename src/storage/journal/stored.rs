@@ -11,16 +11,21 @@ use super::block::Entry;
 use super::guard;
 use super::manifest::{HELD_PARTITIONS_MAX, MARKED_PARTITIONS_MAX, Manifest};
 use super::replay::{self, Replayed};
-use super::ring::RingId;
+use super::ring::{BlockSequence, RingId};
 use super::rings::ring_path;
 use super::scan::{self, InRing, ReadBytes, RingDamage, ScannedRing, Trust};
 use super::slots::SlotsError;
+use crate::recovery::recover::LostEntries;
 use crate::set_aside::SetAside;
-use corelog_base::model::{ShardId, TopicPartition};
+use corelog_base::model::{FilePosition, Offset, ShardId, TopicPartition};
 use corelog_io::file_error::FileError;
 use corelog_io::{boot, parallel};
 
 pub use super::replay::ReplayTarget;
+
+/// The offsets that are skipped for each lost byte whose batches are unknown. Each record has another offset delta, so even a compressed
+/// record takes more than a bit.
+const OFFSETS_PER_LOST_BYTE: u64 = 8;
 
 #[derive(Debug, thiserror::Error)]
 pub enum JournalError {
@@ -71,6 +76,39 @@ struct PartitionEntries {
     first: InRing,
     /// `None` until they are replayed.
     replayed: Option<Replayed>,
+    /// Where the newest entry with a reliable head ends.
+    end: (Offset, FilePosition),
+    /// The newest block that shows how far the log reached.
+    last_known: Option<BlockSequence>,
+    /// The log end offset that damaged blocks show.
+    log_end: Offset,
+}
+
+impl PartitionEntries {
+    fn starting_at(ring: usize, first: InRing) -> Self {
+        Self {
+            ring,
+            first,
+            replayed: None,
+            end: (Offset::ZERO, FilePosition::ZERO),
+            last_known: None,
+            log_end: Offset::ZERO,
+        }
+    }
+
+    fn add(&mut self, ring: usize, start: (Offset, FilePosition), read: ReadBytes<'_>) {
+        if read.trust > Trust::Unverified {
+            // An unverified entry may have named a partition of another ring. An overlap shows that a revoke entry is lost.
+            if self.ring != ring || read.follows_damage && start < self.end {
+                *self = Self::starting_at(ring, read.place);
+            }
+            self.end = (start.0, start.1.plus(read.bytes.len() as u64));
+        }
+        if self.ring == ring && (read.trust >= Trust::Corrected || read.log_end.is_some()) {
+            self.last_known = Some(read.place.block);
+            self.log_end = read.log_end.unwrap_or(self.log_end);
+        }
+    }
 }
 
 impl StoredJournal {
@@ -157,18 +195,14 @@ impl StoredJournal {
         let scanned = ScannedRing::scan(path, id, has_rebooted, |entry| {
             match entry {
                 Entry::Append {
-                    partition, bytes, ..
+                    partition,
+                    segment,
+                    position,
+                    bytes,
                 } => {
-                    let found = PartitionEntries {
-                        ring,
-                        first: bytes.place,
-                        replayed: None,
-                    };
+                    let found = PartitionEntries::starting_at(ring, bytes.place);
                     let known = waiting.entry(partition).or_insert(found);
-                    // An unverified entry may have named a partition of another ring.
-                    if known.ring != ring && bytes.trust != Trust::Unverified {
-                        (known.ring, known.first) = (ring, bytes.place);
-                    }
+                    known.add(ring, (segment, position), bytes);
                 }
                 Entry::Revoke(partition) => drop(waiting.remove(&partition)),
             }
@@ -197,6 +231,29 @@ impl StoredJournal {
     pub fn may_cover(&self, partition: TopicPartition) -> bool {
         let held = self.held_before.as_ref();
         held.is_none_or(|held| held.contains(&partition))
+    }
+
+    /// The offsets that the partition may have used in damaged blocks. Its `ring` is unknown without the manifest.
+    #[doc(hidden)]
+    pub fn lost_entries(&self, partition: TopicPartition, ring: Option<ShardId>) -> LostEntries {
+        let waiting = self.waiting();
+        let entries = waiting.get(&partition);
+        let last_known = entries.and_then(|entries| entries.last_known);
+        let ring = ring.and_then(|shard| self.rings.get(usize::from(shard.0)));
+        let lost = ring
+            .into_iter()
+            .flat_map(ScannedRing::lost_bytes)
+            .filter(|lost| {
+                Some(lost.block) > last_known
+                    && lost.partition.is_none_or(|owner| owner == partition)
+            });
+        let lost_bytes = lost
+            .map(|lost| lost.size_bytes)
+            .fold(0, u64::saturating_add);
+        LostEntries {
+            log_end: entries.map_or(Offset::ZERO, |entries| entries.log_end),
+            unknown_count: lost_bytes.saturating_mul(OFFSETS_PER_LOST_BYTE),
+        }
     }
 
     /// How many partitions have entries that wait for replay.

@@ -3,6 +3,7 @@
 mod damage;
 mod faults;
 mod overlay;
+mod sectors;
 mod space;
 
 use std::collections::BTreeSet;

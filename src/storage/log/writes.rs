@@ -3,9 +3,10 @@
 use std::path::PathBuf;
 
 use crate::appender::{TailWrite, Urgency, WriteId};
+use crate::journal::block::BlockBuilder;
 use crate::marks::{JournalRange, SyncPlan};
 use crate::reading::byte_run::ByteRun;
-use corelog_base::model::{FilePosition, Offset};
+use corelog_base::model::{FilePosition, Offset, TopicPartition};
 use corelog_io::reached::Reached;
 
 use super::{Log, SegmentKey};
@@ -55,6 +56,25 @@ impl Log {
             bytes,
             range,
         })
+    }
+
+    /// Adds the entry of [`Self::take_for_journal`] to `block`, and lists its batches in the block's summary.
+    #[doc(hidden)]
+    pub fn add_to_block(
+        &mut self,
+        block: &mut BlockBuilder,
+        partition: TopicPartition,
+        threshold_bytes: u64,
+    ) -> Option<JournalRange> {
+        let part = self.take_for_journal(threshold_bytes)?;
+        let offsets = (part.segment, self.end().offset);
+        block.append_batches(
+            partition,
+            offsets,
+            part.bytes,
+            self.newest_batches.newest_first(),
+        );
+        Some(part.range)
     }
 
     pub fn on_journaled(&mut self, range: JournalRange) {

@@ -15,7 +15,7 @@ use super::recovery_start::{Distrust, RecoveryStart};
 use super::replay::Replay;
 use super::scan::{ScanEnd, ScanStop};
 use super::truncation;
-use super::unfinished::ends_at_damage;
+use super::unfinished::{ends_at_damage, ends_inside_batch};
 use crate::checkpoint::{CheckpointDamage, PartitionCheckpoint, RecoveryPoint};
 use crate::cleaner::swap;
 use crate::directory::partition_files::{self, PartitionFiles, remove_segment};
@@ -33,7 +33,11 @@ mod damage;
 mod evicted;
 mod new_point;
 
+#[doc(hidden)]
+pub use super::salvage::LostEntries;
 use damage::Repair;
+#[doc(hidden)]
+pub use damage::recover_with_lost_entries;
 
 #[derive(Clone, Copy, Debug)]
 pub struct RecoveryRules {
@@ -95,11 +99,8 @@ pub fn recover_only_tiered_replica(
     may_have_lost_entries: bool,
     remote_end: Option<Offset>,
 ) -> Result<Recovered, RecoveryError> {
-    let repair = Repair::Salvage {
-        may_have_lost_entries,
-        remote_end,
-    };
-    recover_with(dir, partition, rules, repair)
+    let lost_entries = may_have_lost_entries.then(LostEntries::default);
+    recover_with_lost_entries(dir, partition, rules, lost_entries, remote_end)
 }
 
 fn recover_with(
@@ -209,15 +210,19 @@ impl Recovery<'_> {
         sealed.append(&mut replay.sealed);
         let log_start_offset =
             self.settle_log_start(checkpoint.as_ref().ok(), &mut sealed, &mut replay)?;
+        let was_never_checkpointed =
+            checkpoint == Err(CheckpointDamage::Missing) && epochs_before.is_none();
         if !self.cuts.is_empty() {
-            Cut::report_all(&self.cuts, point.as_ref());
+            let looks_torn = !has_data_after || ends_inside_batch(replay.end.stop);
+            Cut::report_all(
+                &self.cuts,
+                point.is_some() || was_never_checkpointed && looks_torn,
+            );
             point = None;
         }
         // A young log has no checkpoint yet. Writing one here would cost several syncs, for each of perhaps thousands of partitions.
-        let is_young = checkpoint == Err(CheckpointDamage::Missing)
-            && epochs_before.is_none()
-            && replay.last_segment == Offset::ZERO
-            && self.cuts.is_empty();
+        let is_young =
+            was_never_checkpointed && replay.last_segment == Offset::ZERO && self.cuts.is_empty();
         if !is_young {
             self.settle_epochs(epochs_before, log_start_offset, &mut replay)?;
         }

@@ -85,7 +85,7 @@ pub struct SealedSegmentInfo {
     pub end_offset: Offset,
     /// The largest timestamp, by which `retention.ms` judges the segment; `None` if it has none.
     pub latest: Option<TimeIndexEntry>,
-    /// When its file was last written; looked up only where no record has a timestamp.
+    /// When its file was last written.
     pub written_at: TimestampMs,
     /// Indexes that were made anew and that a full disk has no room for.
     pub unstored_indexes: Option<IndexBuilder>,
@@ -126,11 +126,10 @@ pub struct Cut {
 }
 
 impl Cut {
-    /// A line in the broker's log for each cut of one recovery, which began at `point`.
-    pub(super) fn report_all(cuts: &[Self], point: Option<&RecoveryPoint>) {
-        // After the recovery point an unfinished write is what a crash leaves; everything else was whole on disk once.
+    /// A line in the broker's log for each cut of one recovery. `may_be_torn`: a crash can explain a bad batch at the log's end.
+    pub(super) fn report_all(cuts: &[Self], may_be_torn: bool) {
         let is_bad_batch = |cut: &Self| matches!(cut.reason, CutReason::BadBatch(_));
-        let is_unfinished = point.is_some() && cuts.iter().all(is_bad_batch);
+        let is_unfinished = may_be_torn && cuts.iter().all(is_bad_batch);
         for Self {
             path,
             position,

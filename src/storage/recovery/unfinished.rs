@@ -6,6 +6,7 @@ use std::path::Path;
 use super::scan::{BadBatch, ScanEnd, ScanStop};
 use corelog_base::model::limits::{PAGE_BYTES, RECORD_BATCH_HEADER_BYTES};
 use corelog_base::record::RecordBatchHeader;
+use corelog_base::record::header::HeaderError;
 use corelog_io::file_error::FileError;
 use corelog_io::fs::File;
 
@@ -44,6 +45,14 @@ pub(super) fn ends_at_damage(
     }
     let rest = read(at.max(page_end - PAGE_BYTES as u64), ZEROS_CHECKED_BYTES)?;
     Ok(rest.iter().any(|it| *it != 0))
+}
+
+/// Whether the file ends inside the batch that stopped the scan.
+pub(super) fn ends_inside_batch(stop: ScanStop) -> bool {
+    matches!(
+        stop,
+        ScanStop::BadBatch(BadBatch::Torn { .. } | BadBatch::Header(HeaderError::TooShort { .. }))
+    )
 }
 
 /// Whether data follows a long run of zeros at `from`. It samples pages at doubling distances, so it finds data that is at least as long

@@ -1,4 +1,4 @@
-"""The binary of e9d3564 on the data of this release. Compiling it takes minutes, so these checks run only when they are named."""
+"""Released binaries on the data of this release. Compiling them takes minutes, so these checks run only when they are named."""
 
 import contextlib
 import pathlib
@@ -10,6 +10,7 @@ import releases
 from harness.cluster import corelog, has, tool
 from harness.local_cluster import SCRIPT, LocalCluster, run, until
 from harness.replicated import Replicated
+from releases import level_5
 
 from .journal import checksums, expect_served, kill
 
@@ -69,7 +70,8 @@ def a_pinned_cluster_rolls_back_until_the_operator_raises_its_level(binary: str,
         has(features(cluster, *upgrade, code=1), "node 2 supports only level 1")
         cluster.script("restart", 2)
         has(features(cluster, *upgrade, "--dry-run"), "can be upgraded to 2")
-        has(features(cluster, "describe"), r"corelog.level\s+SupportedMinVersion: 1\s+SupportedMaxVersion: 5\s+FinalizedVersionLevel: 1")
+        levels = rf"SupportedMinVersion: 1\s+SupportedMaxVersion: {releases.NEWEST_LEVEL}\s+FinalizedVersionLevel: 1"
+        has(features(cluster, "describe"), rf"corelog.level\s+{levels}")
         has(corelog(cluster, 1, *create, code=1), "needs cluster level 2")
         has(features(cluster, *upgrade), "was upgraded to 2")
         corelog(cluster, 1, *create)
@@ -86,11 +88,28 @@ def the_level_waits_for_a_controller_of_e9d3564(binary: str, folder: pathlib.Pat
         cluster.script("restart", 1, "--binary", binary)
         has(features(cluster, "upgrade", "--feature", "corelog.level=2", code=1), "node 2 supports only level 1")
         cluster.script("restart", 2, "--binary", binary)
-        until("the level rises by itself", lambda: cluster.metric(1, "feature_level") == 5)
+        until("the level rises by itself", lambda: cluster.metric(1, "feature_level") == releases.NEWEST_LEVEL)
+
+
+def a_cluster_at_level_5_rolls_back_to_9d6cf59b_also_after_a_kill(binary: str, folder: pathlib.Path) -> None:
+    old = releases.build("9d6cf59b")
+    with LocalCluster(binary, folder, 3, ["cluster.level.pin=5", *level_5.configs(folder)]) as cluster:
+        cluster.await_whole()
+        level_5.write(cluster).close()
+        alone = Replicated(cluster, "alone", (1,))
+        alone.confirm(1, "abc")
+        kill(cluster, 1)
+        assert alone.batches(1)[-1]["only_in_journal"]
+        for node in cluster.clients:
+            cluster.script("restart", node, "--binary", old)
+            cluster.await_whole()
+        expect_served(alone, 1, "abc")
+        level_5.check(cluster, member=None)
 
 
 CHECKS = [
     e9d3564_refuses_a_journal_with_records_and_starts_after_a_clean_stop,
     a_pinned_cluster_rolls_back_until_the_operator_raises_its_level,
     the_level_waits_for_a_controller_of_e9d3564,
+    a_cluster_at_level_5_rolls_back_to_9d6cf59b_also_after_a_kill,
 ]

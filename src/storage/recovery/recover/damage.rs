@@ -1,16 +1,19 @@
 //! What recovery does with damaged bytes: an only replica salvages its log, and any replica sets aside what it truncates.
 
+use std::path::Path;
+
 use tracing::warn;
 
-use super::{Below, Recovery};
+use super::{Below, Recovered, Recovery, RecoveryError, RecoveryRules, recover_with};
 use crate::checkpoint::PartitionCheckpoint;
+use crate::directory::partition_files::{self, PartitionFiles};
 use crate::recovery::replay::Replay;
-use crate::recovery::salvage::DamagedLog;
+use crate::recovery::salvage::{DamagedLog, LostEntries, Salvage};
 use crate::recovery::scan::{ScanStart, ScanStop};
 use crate::recovery::unfinished::has_distant_data;
 use crate::segment::abandoned_segments::holds_nothing;
 use crate::set_aside::SetAside;
-use corelog_base::model::Offset;
+use corelog_base::model::{Offset, TopicPartition};
 use corelog_io::file_error::FileError;
 
 /// Who can restore what damage has taken from a log.
@@ -19,10 +22,25 @@ pub(super) enum Repair {
     /// The log is truncated at its first bad batch, and catches up with its leader.
     FromLeader,
     Salvage {
-        may_have_lost_entries: bool,
+        lost_entries: Option<LostEntries>,
         /// The remote store has the records below this offset.
         remote_end: Option<Offset>,
     },
+}
+
+/// Recovers a partition without other replicas. The log continues after the offsets of `lost_entries`.
+pub fn recover_with_lost_entries(
+    dir: &Path,
+    partition: TopicPartition,
+    rules: &RecoveryRules,
+    lost_entries: Option<LostEntries>,
+    remote_end: Option<Offset>,
+) -> Result<Recovered, RecoveryError> {
+    let repair = Repair::Salvage {
+        lost_entries,
+        remote_end,
+    };
+    recover_with(dir, partition, rules, repair)
 }
 
 impl Recovery<'_> {
@@ -34,7 +52,7 @@ impl Recovery<'_> {
         below: &Below,
     ) -> Result<Option<Repair>, FileError> {
         let Repair::Salvage {
-            may_have_lost_entries,
+            lost_entries,
             remote_end,
         } = self.repair
         else {
@@ -55,7 +73,7 @@ impl Recovery<'_> {
             log_start: self
                 .stored_start(checkpoint, first_segment)
                 .unwrap_or(first_segment),
-            may_have_lost_entries,
+            lost_entries,
         };
         let end = ScanStart {
             segment: replay.last_segment,
@@ -63,13 +81,25 @@ impl Recovery<'_> {
             next_offset: replay.end.next_offset,
             leader_epoch: replay.end.leader_epoch,
         };
-        let may_end_early = may_have_lost_entries
+        let may_end_early = lost_entries.is_some()
             || matches!(replay.end.stop, ScanStop::BadBatch(_))
             || !replay.unreachable.is_empty()
             || checkpoint.is_some_and(|stored| stored.recovery_point.offset > end.next_offset);
         let ends_early = may_end_early && log.is_damaged_after(end)?;
         if !ends_early && below.damaged.is_empty() {
             return Ok(None);
+        }
+        if self.files.segments.is_empty() && lost_entries.is_some() {
+            // The lost offsets need a segment.
+            partition_files::create_if_missing(self.dir, end.segment)?;
+            let files = PartitionFiles::list(self.dir)?;
+            let salvage = DamagedLog {
+                files: &files,
+                ..log
+            }
+            .rewrite(self.rules.now_ns)?;
+            salvage.map(Salvage::commit).transpose()?;
+            return Ok(Some(Repair::FromLeader));
         }
         if let Some(remote_end) = remote_end
             && self.evict_uploaded(checkpoint, remote_end)?

@@ -44,6 +44,15 @@ use walk::{Piece, Walk};
 
 const SET_ASIDE_REASON: &str = "the segment is damaged, and was rewritten with its intact batches";
 
+/// The offsets that a log may have acknowledged in journal entries that are lost.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct LostEntries {
+    /// The log reached at least this offset.
+    pub(crate) log_end: Offset,
+    /// At most this many offsets followed the last one that is known.
+    pub(crate) unknown_count: u64,
+}
+
 /// A log as recovery has found it.
 #[derive(Clone, Copy)]
 pub(super) struct DamagedLog<'a> {
@@ -53,7 +62,7 @@ pub(super) struct DamagedLog<'a> {
     pub checkpoint: Option<&'a PartitionCheckpoint>,
     pub log_start: Offset,
     /// The journal may have lost acknowledged bytes of this log, so no hole is the work of a crash.
-    pub may_have_lost_entries: bool,
+    pub lost_entries: Option<LostEntries>,
 }
 
 /// Bytes of a segment, and what replaces them.

@@ -79,6 +79,7 @@ pub struct Walk<'a> {
     bytes: SegmentBytes,
     /// The next segment's base offset.
     segment_end: Option<Offset>,
+    is_at_end: bool,
 }
 
 impl<'a> Walk<'a> {
@@ -90,6 +91,7 @@ impl<'a> Walk<'a> {
             segment_end: segments.range(from.segment.plus(1)..).next().copied(),
             segments,
             place: from,
+            is_at_end: false,
             bytes: SegmentBytes::open(log_path(log.dir, from.segment))?,
         })
     }
@@ -100,6 +102,9 @@ impl<'a> Walk<'a> {
     }
 
     pub fn next_piece(&mut self) -> Result<Option<Piece>, FileError> {
+        if self.is_at_end {
+            return Ok(None);
+        }
         if self.segment_end == Some(self.place.next_offset) {
             self.place = ScanStart::of_segment(self.place.next_offset, self.place.leader_epoch);
             let mut later = self.segments.range(self.place.segment.plus(1)..);
@@ -109,7 +114,7 @@ impl<'a> Walk<'a> {
         let stored = self.bytes.header_at(self.place.position.0)?;
         let piece = match self.restored_header(&stored)? {
             Some(header) => Some(self.batch(header, &stored)?),
-            None => self.pass_damage(&stored)?,
+            None => self.pass_damage(&stored)?.or_else(|| self.lost_end()),
         };
         let (end, next_offset, leader_epoch) = match &piece {
             Some(Piece::Batch {
@@ -126,6 +131,22 @@ impl<'a> Walk<'a> {
         self.place.position.0 = end;
         (self.place.next_offset, self.place.leader_epoch) = (next_offset, leader_epoch);
         Ok(piece)
+    }
+
+    /// The offsets after the log's last batch that were only in lost journal entries.
+    fn lost_end(&mut self) -> Option<Piece> {
+        self.is_at_end = true;
+        let (lost, place) = (self.log.lost_entries?, self.place);
+        let known_end = lost.log_end.max(place.next_offset);
+        let end = Offset(known_end.0.saturating_add_unsigned(lost.unknown_count));
+        let end = end.min(place.segment.plus(i32::MAX.into()));
+        self.fits_segment(end).then_some(Piece::Hole(Hole {
+            segment: place.segment,
+            bytes: place.position.0..self.bytes.size_bytes().max(place.position.0),
+            offsets: place.next_offset..end,
+            leader_epoch: place.leader_epoch.max(LeaderEpoch::FIRST),
+            markers: LostMarkers::Any,
+        }))
     }
 
     fn batch(
@@ -283,7 +304,7 @@ impl<'a> Walk<'a> {
                     && header.counts_fit()
                     && self.fits_segment(header.next_offset())
             });
-        if !(self.log.may_have_lost_entries
+        if !(self.log.lost_entries.is_some()
             || self.is_synced()
             || self.was_written(declared, flipped)?)
         {

@@ -1,0 +1,85 @@
+//! Keeps the bytes of a damaged block that match its summary. Stale or misdirected bytes do not match, even if they are intact batches.
+
+use super::{Append, Salvaged};
+use crate::journal::block::{ENTRY_HEAD_BYTES, Entry, HEAD_BYTES, REVOKE_BYTES};
+use crate::journal::scan::{InRing, Trust};
+use crate::journal::summary::{Checksummed, Contents};
+use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
+use corelog_base::record::RecordBatchHeader;
+use corelog_io::checksum_frame::checksum;
+
+pub(super) fn salvage(
+    block: &[u8],
+    start: InRing,
+    entries: Vec<Entry<Contents>>,
+    out: &mut Salvaged,
+) {
+    let mut at = HEAD_BYTES;
+    for entry in entries {
+        match entry {
+            Entry::Revoke(partition) => {
+                out.entries.push((start.plus(at), Entry::Revoke(partition)));
+                at += REVOKE_BYTES;
+            }
+            Entry::Append {
+                partition,
+                segment,
+                position,
+                bytes: contents,
+            } => {
+                at += ENTRY_HEAD_BYTES;
+                let append = Append {
+                    partition,
+                    segment,
+                    position,
+                    place: start.plus(at),
+                };
+                at += salvage_append(block.get(at..).unwrap_or_default(), append, &contents, out);
+            }
+        }
+    }
+}
+
+/// Returns the append's length.
+fn salvage_append(bytes: &[u8], append: Append, contents: &Contents, out: &mut Salvaged) -> usize {
+    let mut at = 0;
+    if let Some(lead) = contents.lead {
+        at = lead.size_bytes as usize;
+        let is_intact = bytes
+            .get(..at)
+            .is_some_and(|found| checksum(&[found]) == lead.crc);
+        out.keep(
+            append,
+            0..if is_intact { at } else { 0 },
+            Trust::Summarized,
+            None,
+        );
+    }
+    for batch in &contents.batches {
+        let kept_bytes = kept_bytes(bytes.get(at..).unwrap_or_default(), *batch);
+        out.keep(append, at..at + kept_bytes, Trust::Summarized, None);
+        at += batch.size_bytes as usize;
+    }
+    out.keep(append, at..at, Trust::Summarized, Some(contents.log_end));
+    at
+}
+
+/// A damaged batch keeps its header, which tells recovery whether the batch was a transaction marker.
+fn kept_bytes(bytes: &[u8], expected: Checksummed) -> usize {
+    let size_bytes = expected.size_bytes as usize;
+    match RecordBatchHeader::parse(bytes) {
+        Ok(header) if (header.size_bytes(), header.crc) == (size_bytes, expected.crc) => {
+            if bytes
+                .get(..size_bytes)
+                .is_some_and(|batch| header.crc_fits(batch))
+            {
+                size_bytes
+            } else if super::search::has_all_records(&header) {
+                RECORD_BATCH_HEADER_BYTES
+            } else {
+                0
+            }
+        }
+        _ => 0,
+    }
+}

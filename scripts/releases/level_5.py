@@ -1,6 +1,7 @@
 """State that releases since 9d6cf59b keep: a tiered topic and its objects, registered schemas, and a group with the consumer protocol.
 
-The cluster is that of features.py, with `configs` added. The archives in tests/releases hold this state, so never change what is written here.
+The cluster is that of features.py, with `configs` added.
+The archives in tests/releases hold this state, so never change what is written here.
 """
 
 import json

@@ -50,6 +50,7 @@ class Rig:
         self.disks = {broker: Disk(claim, self.folder / f"node-{broker}") for broker in BROKERS}
         self.store = Disk(claim, self.folder / "store")
         self.store.data.mkdir()
+        self.store_configs = ["remote.log.storage.system.enable=true", f"remote.storage.url={self.store.data.as_uri()}"]
         self.memory = {broker: claim.create_group(broker) for broker in BROKERS}
         self.running: set[int] = set()
         # Brokers whose disk is failing. They may exit with an error, but not panic.
@@ -59,11 +60,12 @@ class Rig:
             self.reboot(broker)
             self._write_launcher(broker)
 
-    def _write_launcher(self, broker: int) -> None:
+    def _write_launcher(self, broker: int, mount: Sequence[object] = ()) -> None:
         def quoted(path: pathlib.Path) -> str:
             return shlex.quote(str(path))
 
-        boot = f'mount --bind {quoted(self._boot_id(broker))} /proc/sys/kernel/random/boot_id && exec "$0" "$@"'
+        mounts = [("--bind", self._boot_id(broker), "/proc/sys/kernel/random/boot_id"), *filter(None, [mount])]
+        boot = "".join(f"mount {shlex.join(map(str, arguments))} && " for arguments in mounts) + 'exec "$0" "$@"'
         write_launcher(
             self.folder / f"node-{broker}/launch",
             f"echo $$ >{quoted(self.memory[broker].path / 'cgroup.procs')} && "
@@ -75,7 +77,7 @@ class Rig:
         # scripts/cluster runs `BINARY broker --config NODE_FOLDER/server.properties`.
         launcher = write_launcher(self.folder / "launch", 'exec "${3%/*}/launch"')
         own = [f"log.dirs={self.folder}/node-{{id}}/disk/data", f"cores={min(os.sched_getaffinity(0))}"]
-        own += ["remote.log.storage.system.enable=true", f"remote.storage.url={self.store.data.as_uri()}"]
+        own += self.store_configs
         try:
             self.cluster = LocalCluster(
                 launcher, self.folder, len(BROKERS), [*own, *CONFIGS, *configs], 9092, flags=["--host", network.HOST]
@@ -206,6 +208,23 @@ class Rig:
         self.await_health()
         for broker in brokers:
             self.command("config", "alter", "--broker", broker, "--unset", name)
+
+    @contextlib.contextmanager
+    def restarted_with(self, broker: int, edit: Callable[[str], str] = str, mount: Sequence[object] = ()) -> Iterator[None]:
+        """Within the context, the broker runs with an edited config file, and with a mount that only this broker sees."""
+        properties = self.folder / f"node-{broker}/server.properties"
+        original = properties.read_text()
+
+        def restart(text: str, mount: Sequence[object]) -> None:
+            self.stop(broker)
+            properties.write_text(text)
+            self._write_launcher(broker, mount)
+            self.start(broker)
+            self.require(f"broker {broker} is ready", lambda: self.is_ready(broker))
+
+        restart(edit(original), mount)
+        yield
+        restart(original, ())
 
     def await_health(self) -> None:
         for broker in BROKERS:

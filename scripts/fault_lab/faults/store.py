@@ -1,6 +1,8 @@
 """Outages of the remote store, which is a directory on a disk of its own."""
 
 import contextlib
+import os
+import pathlib
 from collections.abc import Iterator
 
 from .. import requests
@@ -13,6 +15,7 @@ from .script import Script
 TIERED: dict[str, object] = {"remote.storage.enable": "true", "segment.bytes": 1 << 20, "local.retention.ms": 2000}
 # Three segments.
 RECORD_COUNT, PADDING = 9, bytes(300_000)
+NARROW_BYTES_PER_S = 300_000
 
 
 def write_segments(script: Script) -> int:
@@ -20,6 +23,11 @@ def write_segments(script: Script) -> int:
     with script.aborted_transaction(None):
         record_ids = [script.write(padding=PADDING) for _ in range(RECORD_COUNT)]
     return script.offset_of(record_ids[-1]) or 0
+
+
+def segments_in(directory: pathlib.Path) -> set[pathlib.Path]:
+    # Unlike rglob, os.walk ignores a directory that is deleted meanwhile.
+    return {pathlib.Path(parent, name) for parent, _, names in os.walk(directory) for name in names if name.endswith(".log")}
 
 
 def local_start(lab: Round, script: Script) -> int:
@@ -41,7 +49,7 @@ def tiered_topic(lab: Round) -> Iterator[tuple[Script, int]]:
         last = write_segments(script)
         lab.rig.require("uploads continue", lambda: local_start(lab, script) > last)
         lab.audit_own(script.history)
-    lab.rig.require("the objects are deleted", lambda: not any(path.suffix == ".log" for path in lab.rig.store.data.rglob("*")))
+    lab.rig.require("the objects are deleted", lambda: not segments_in(lab.rig.store.data))
 
 
 def write_during_outage(lab: Round, script: Script) -> None:
@@ -71,4 +79,14 @@ def full_store(lab: Round) -> None:
         lab.rig.start(leader)
 
 
-FAULTS = [hung_store, full_store]
+def narrow_store(lab: Round) -> None:
+    """all brokers share 300 kB/s to the remote store, and uploads must continue"""
+    with tiered_topic(lab) as (script, _):
+        lab.rig.store.command("throttle", NARROW_BYTES_PER_S)
+        last = write_segments(script)
+        lab.hold()
+        lab.rig.require("uploads pass the narrow link", lambda: local_start(lab, script) > last)
+        lab.rig.store.command("throttle", 0)
+
+
+FAULTS = [hung_store, full_store, narrow_store]

@@ -123,6 +123,7 @@ pub enum FromFollower {
     Acknowledge(Offset),
     Cancel,
     /// The log is compacted up to here. Holds until the subscription ends. Needs `ClusterLevel::DiskFaults`.
+    /// A tagged field adds the evicted end of the log.
     Compacted(Offset),
 }
 
@@ -183,6 +184,14 @@ pub enum Cut {
     /// `ClusterLevel::Tiering`.
     #[doc(hidden)]
     Evicted(Offset),
+    /// Like `Evicted`, but neither the store nor a running replica has the records. The follower sets its segments aside, and continues at
+    /// this offset with the same log start offset. Needs `ClusterLevel::StoreIdentity`.
+    #[doc(hidden)]
+    Unavailable(Offset),
+    /// The follower should have the records that it has evicted. It leaves the ISR and asks for a repair of its whole log. Only for a
+    /// follower that has reported its evicted end.
+    #[doc(hidden)]
+    Recopy,
 }
 
 #[cfg(test)]

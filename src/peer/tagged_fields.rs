@@ -12,6 +12,7 @@
 //! its peer may learn of a new level first.
 
 use super::refusal::Refusal;
+use corelog_base::model::Offset;
 
 /// A number is never reused for another meaning.
 #[doc(hidden)]
@@ -22,6 +23,9 @@ pub enum Tag {
     /// On a follower's report.
     GuardLevel = 1,
 }
+
+/// On a follower's report. It is not in `Tag`, because that released enum cannot grow.
+const EVICTED_ENDS_TAG: u16 = 2;
 
 #[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -52,12 +56,31 @@ impl TaggedFields {
 
     /// 0 if the field is absent. Bytes after the eighth are left to later releases.
     pub fn number(&self, tag: Tag) -> u64 {
-        let mut rest = &self.0[..];
-        let found =
-            std::iter::from_fn(|| take_field(&mut rest)).find(|field| field.0 == tag as u16);
-        let value = found.map_or(&[][..], |(_, value)| value);
-        let bytes = value.iter().take(size_of::<u64>()).rev();
+        let bytes = self.value(tag as u16).iter().take(size_of::<u64>()).rev();
         bytes.fold(0, |number, byte| number << 8 | u64::from(*byte))
+    }
+
+    /// One i64 for each `Compacted` item of a report, in their order: the offset below which the follower has evicted the records.
+    pub fn push_evicted_ends(&mut self, ends: &[Offset]) {
+        let length =
+            u16::try_from(size_of_val(ends)).expect("a report has a limited number of items");
+        if length > 0 {
+            self.0.extend(EVICTED_ENDS_TAG.to_le_bytes());
+            self.0.extend(length.to_le_bytes());
+            self.0
+                .extend(ends.iter().flat_map(|end| end.0.to_le_bytes()));
+        }
+    }
+
+    pub fn evicted_ends(&self) -> impl Iterator<Item = Offset> {
+        let (ends, _) = self.value(EVICTED_ENDS_TAG).as_chunks();
+        ends.iter().map(|end| Offset(i64::from_le_bytes(*end)))
+    }
+
+    fn value(&self, tag: u16) -> &[u8] {
+        let mut rest = &self.0[..];
+        let found = std::iter::from_fn(|| take_field(&mut rest)).find(|field| field.0 == tag);
+        found.map_or(&[], |(_, value)| value)
     }
 }
 

@@ -54,6 +54,18 @@ struct Body {
 }
 
 impl LocalStart {
+    /// For a log that knows neither the epochs nor the producers of its `evicted` records.
+    #[doc(hidden)]
+    pub fn without_state(partition: TopicPartition, evicted: Range<Offset>) -> Self {
+        Self {
+            partition,
+            log_start: evicted.start,
+            offset: evicted.end,
+            epochs: LeaderEpochs::default(),
+            producers: producer_snapshot::encode(&ProducerState::default(), evicted.end),
+        }
+    }
+
     /// Replaces the file. It survives a power loss when this returns.
     pub fn write(&self, dir: &Path) -> Result<(), FileError> {
         assert!(

@@ -10,7 +10,7 @@
 //!
 //! A segment whose largest timestamp is in the future does not expire until the clock passes that timestamp plus `retention.ms`. Until
 //! then, that segment and all later segments are kept, unless the size limit deletes them. `message.timestamp.after.max.ms` limits how far
-//! in the future a timestamp may be.
+//! in the future a timestamp may be. Local retention deletes no record, so it counts from the last write in that case (KAFKA-20609).
 
 use crate::log::Log;
 use corelog_base::model::{FilePosition, Offset, TimestampMs};
@@ -31,6 +31,25 @@ pub struct SegmentAge {
     pub newest: TimestampMs,
     /// Bytes of the log without it and what is older.
     pub left_bytes: u64,
+}
+
+/// The time from which a segment's age counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum AgeBasis {
+    /// The largest timestamp, or the last write if no record has a timestamp.
+    Records,
+    /// The same, but never later than the last write.
+    RecordsOrWrite,
+}
+
+impl AgeBasis {
+    pub(crate) fn of(self, max_timestamp: TimestampMs, written_at: TimestampMs) -> TimestampMs {
+        match (self, max_timestamp, written_at) {
+            (_, TimestampMs::NONE, _) => written_at,
+            (Self::Records, ..) | (_, _, TimestampMs::NONE) => max_timestamp,
+            (Self::RecordsOrWrite, ..) => max_timestamp.min(written_at),
+        }
+    }
 }
 
 /// Why a segment goes.
@@ -71,14 +90,31 @@ pub struct DueSegments {
 impl DueSegments {
     /// None is due that reaches above `below`.
     pub fn of(log: &Log, rules: RetentionRules, below: Offset, now: TimestampMs) -> Self {
+        Self::by(AgeBasis::Records, log, rules, below, now)
+    }
+
+    /// Like `of`, for the local retention of a tiered log. A timestamp in the future holds nothing back.
+    #[doc(hidden)]
+    pub fn to_evict(log: &Log, rules: RetentionRules, below: Offset, now: TimestampMs) -> Self {
+        Self::by(AgeBasis::RecordsOrWrite, log, rules, below, now)
+    }
+
+    fn by(
+        basis: AgeBasis,
+        log: &Log,
+        rules: RetentionRules,
+        below: Offset,
+        now: TimestampMs,
+    ) -> Self {
         let sealed = log.sealed();
-        let reasons = sealed.due(rules, log.size_bytes(), log.start(), below, now);
+        let reasons = sealed.due_by(basis, rules, log.size_bytes(), log.start()..below, now);
         let oldest = || sealed.iter().take(reasons.len());
         let last = oldest().last().map(|last| last.next_offset());
         Self {
             bases: oldest().map(|segment| segment.base_offset()).collect(),
             start: last.map_or(log.start(), |last| last.max(log.start())),
-            is_active_due: reasons.len() == sealed.len() && is_active_due(log, rules, below, now),
+            is_active_due: reasons.len() == sealed.len()
+                && is_active_due(basis, log, rules, below, now),
             reasons,
         }
     }
@@ -120,14 +156,17 @@ impl DueSegments {
 }
 
 /// Where DeleteRecords has emptied an active segment, that goes on: its space is used again only when it is full.
-fn is_active_due(log: &Log, rules: RetentionRules, below: Offset, now: TimestampMs) -> bool {
+fn is_active_due(
+    basis: AgeBasis,
+    log: &Log,
+    rules: RetentionRules,
+    below: Offset,
+    now: TimestampMs,
+) -> bool {
     let (end, active) = (log.end(), log.active());
     let age = SegmentAge {
         next_offset: end.offset,
-        newest: match active.max_timestamp() {
-            TimestampMs::NONE => active.last_append(),
-            newest => newest,
-        },
+        newest: basis.of(active.max_timestamp(), active.last_append()),
         left_bytes: 0,
     };
     end.position > FilePosition::ZERO

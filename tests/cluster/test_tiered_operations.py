@@ -35,30 +35,30 @@ def log_start_on(topic, node):
     return list_offset(topic, node, EARLIEST, DEBUGGING_REPLICA)["Offset"]
 
 
-def with_reset_follower(start_cluster, folder, *configs):
-    """Brokers 1 and 2 have the offsets below 45 on disk, and broker 3 those from 20 on. `configs` apply from offset 25 on."""
+def on_three_racks(start_cluster, folder, local_bytes):
     cluster = start_cluster(3, [*directory_configs(folder / "store"), *RACK_AWARE], racks=3)
-    Replicated(cluster, "orders", settings=[f"{name}={value}" for name, value in (CONFIGS | {"local.retention.bytes": "-2"}).items()])
+    configs = CONFIGS | {"local.retention.bytes": local_bytes}
+    Replicated(cluster, "orders", settings=[f"{name}={value}" for name, value in configs.items()])
     topic = TieredTopic(cluster, "orders", None)
     topic.write(25)
     await_uploaded(topic, 20)
-    for config in configs:
-        topic.corelog.run(f"config alter --topic orders --set {config}")
-    cluster.script("stop", 3)
-    shutil.rmtree(cluster.path(3, "data/orders-0"))
-    cluster.script("restart", 3)
-    until("it has reset", lambda: cluster.of_shards(3, "remote_resets_total"))
-    until("it is in sync", lambda: 3 in topic.describe()["in_sync"])
-    topic.write(20)
-    assert [int(segments_of(topic, node)[0].stem) for node in (1, 2, 3)] == [0, 0, 20]
     return topic
 
 
 def test_after_switching_off_the_leader_keeps_and_serves_what_a_follower_lacks(start_cluster, folder):
-    topic = with_reset_follower(start_cluster, folder)
+    topic = on_three_racks(start_cluster, folder, 10**12)
+    topic.cluster.script("stop", 3)
+    for segment in segments_of(topic, 3)[:2]:
+        segment.unlink()
+    topic.cluster.script("restart", 3)
+    until("it is in sync", lambda: 3 in topic.describe()["in_sync"])
+    topic.write(20)
+    # The ISR cannot spare the follower, so it stays short.
+    topic.corelog.run("config alter --topic orders --set min.insync.replicas=3")
     topic.corelog.run("config alter --topic orders --set remote.storage.enable=false --set remote.log.delete.on.disable=true")
     until("the objects are deleted", lambda: not list(folder.glob("store/**/*.log")))
     assert topic.read([0], client_rack="rack-3") == topic.keys
+    assert [int(segments_of(topic, node)[0].stem) for node in (1, 2, 3)] == [0, 0, 20]
     topic.cluster.script("stop", 3)
     topic.corelog.run("config alter --topic orders --set remote.storage.enable=true")
     topic.cluster.script("restart", 3)
@@ -71,7 +71,15 @@ def test_after_switching_off_the_leader_keeps_and_serves_what_a_follower_lacks(s
 
 
 def test_with_the_copy_disabled_a_replica_that_resets_keeps_and_serves_the_whole_log(start_cluster, folder):
-    topic = with_reset_follower(start_cluster, folder, "remote.log.copy.disable=true")
+    topic = on_three_racks(start_cluster, folder, 1)
+    until("all have evicted", lambda: all(int(segments_of(topic, node)[0].stem) == 20 for node in (1, 2, 3)))
+    topic.corelog.run(f"config alter --topic orders --set remote.log.copy.disable=true {KEEP_ALL}")
+    topic.cluster.script("stop", 3)
+    shutil.rmtree(topic.cluster.path(3, "data/orders-0"))
+    topic.cluster.script("restart", 3)
+    until("it has reset", lambda: topic.cluster.of_shards(3, "remote_resets_total"))
+    until("it is in sync", lambda: 3 in topic.describe()["in_sync"])
+    topic.write(20)
     assert topic.read([0], client_rack="rack-3") == topic.keys
     assert topic.cluster.of_shards(3, "remote_fetch_bytes_total")
     topic.corelog.run("partition move orders 0 --to 3 --yes")
@@ -190,13 +198,13 @@ def test_the_health_check_names_the_partitions_whose_uploads_fail(start_cluster,
     assert topic.corelog.json("cluster health")["problems"] == []
     away = (folder / "store").rename(folder / "away")
     topic.write(15, partition=1)
-    (problem,) = until("the stall is reported", lambda: time.sleep(1) or topic.corelog.json("cluster health")["problems"])
+    (problem,) = until("the stall is reported", lambda: time.sleep(1) or topic.corelog.json("cluster health --ignore-store")["problems"])
     assert (problem["kind"], problem["nodes"]) == ("uploads_stalled", [1])
     assert [(affected["topic"], affected["partition"]) for affected in problem["partitions"]] == [("orders", 1)]
-    text = topic.corelog.run("cluster health --wait").stdout
-    assert "uploads from broker 1" in text and "orders-1" in text
+    text = topic.corelog.run("cluster health", code=3).stdout
+    assert "cannot use the remote store" in text and "uploads from broker 1" in text and "orders-1" in text
     away.rename(folder / "store")
-    until("the stall ends", lambda: not topic.corelog.json("cluster health")["problems"])
+    until("the stall ends", lambda: not topic.corelog.json("cluster health", code=None)["problems"])
 
 
 def test_the_remote_rates_and_a_fetch_quota_limit_their_traffic(start_cluster, folder):

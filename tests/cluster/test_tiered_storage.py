@@ -146,18 +146,19 @@ class TestSeaweedFS:
 @pytest.mark.long
 def test_a_replaced_replica_copies_only_the_local_tier_and_knows_the_producers(start_cluster, folder):
     cluster = start_cluster(3, directory_configs(folder / "store"))
-    topic = TieredTopic(cluster, "orders", "-r 3 --set local.retention.bytes=-2")
+    topic = TieredTopic(cluster, "orders", "-r 3 --set local.retention.bytes=1200000")
     producer = topic.producer()
     topic.write(60, producer=producer)
     topic.write(15)
     until("the sealed segments are uploaded", lambda: topic.describe()["remote_bytes"] > 7_000_000)
+    topic.await_evicted(60)
     replaced = next(node for node in cluster.clients if node != topic.describe()["leader"])
     cluster.script("kill", replaced)
     shutil.rmtree(cluster.path(replaced, "data/orders-0"))
     cluster.script("restart", replaced)
     until("it has reset", lambda: cluster.of_shards(replaced, "remote_resets_total"))
     until("it is in sync", lambda: replaced in topic.describe()["in_sync"])
-    assert [int(path.stem) for path in cluster.path(replaced, "data/orders-0").glob("*.log")] == [70]
+    assert min(int(path.stem) for path in cluster.path(replaced, "data/orders-0").glob("*.log")) == 60
     topic.corelog.run(f"partition move orders 0 --to {replaced} --yes")
     until("it leads", lambda: topic.describe()["leader"] == replaced)
     with SchemaWire(cluster.clients[replaced]) as wire:

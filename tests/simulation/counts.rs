@@ -63,6 +63,7 @@ pub struct TieringCounts {
     pub unclean_resets: u64,
     /// Topics that were tiered again after tiered storage was switched off.
     pub switches_on: u64,
+    pub operator_actions: u64,
     pub deposed_objects: u64,
     pub deletions: u64,
     pub fetched_bytes: u64,
@@ -70,7 +71,7 @@ pub struct TieringCounts {
 }
 
 impl TieringCounts {
-    fn each(&mut self) -> [(&'static str, &mut u64); 12] {
+    fn each(&mut self) -> [(&'static str, &mut u64); 13] {
         [
             ("fault of the store", &mut self.store_faults),
             ("upload", &mut self.uploads),
@@ -80,6 +81,7 @@ impl TieringCounts {
             ("unclean election", &mut self.unclean_elections),
             ("reset of an unclean leader", &mut self.unclean_resets),
             ("switch off and on", &mut self.switches_on),
+            ("action of an operator", &mut self.operator_actions),
             ("upload by a deposed leader", &mut self.deposed_objects),
             ("deletion of an object", &mut self.deletions),
             ("byte fetched from the store", &mut self.fetched_bytes),
@@ -87,7 +89,7 @@ impl TieringCounts {
         ]
     }
 
-    fn named(mut self) -> [(&'static str, u64); 12] {
+    fn named(mut self) -> [(&'static str, u64); 13] {
         self.each().map(|(what, count)| (what, *count))
     }
 }

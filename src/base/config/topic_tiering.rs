@@ -58,6 +58,14 @@ impl TopicConfig {
         local_limit(self.tiering.local_retention_ms, self.retention_ms)
     }
 
+    /// Whether every replica keeps all records on its disk until retention deletes them.
+    pub fn keeps_whole_log(&self) -> bool {
+        let tiering = &self.tiering;
+        !tiering.is_enabled
+            || tiering.is_copy_disabled
+            || tiering.local_retention_bytes < 0 && tiering.local_retention_ms < 0
+    }
+
     /// A sealed segment is uploaded once this many newer bytes follow it, or at the age of [`Self::copy_lag_ms`].
     pub fn copy_lag_bytes(&self) -> Option<u64> {
         let lag = u64::try_from(self.tiering.copy_lag_bytes).ok();

@@ -12,6 +12,7 @@ pub(super) mod checkpoints;
 pub(super) mod directory;
 pub(super) mod health;
 pub(super) mod list;
+pub(super) mod local_starts;
 pub(super) mod parked;
 pub(super) mod partition;
 pub(super) mod places;

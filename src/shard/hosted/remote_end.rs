@@ -7,12 +7,9 @@ use std::time::Duration;
 
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
-use corelog_base::model::{NodeId, Offset, TopicPartition};
+use corelog_base::model::{LeaderEpoch, NodeId, Offset, TopicPartition};
 use corelog_io::clock::Monotonic;
 use corelog_metadata::{MetadataImage, Partition, RemotePointer};
-
-/// How long a follower waits for its reset before it copies from the leader instead.
-const RESET_AWAITED: Duration = Duration::from_secs(2);
 
 /// How long a leader keeps its segments for a follower that resets. Otherwise frequent uploads could outrun every reset.
 const EVICTION_HELD: Duration = Duration::from_secs(5);
@@ -32,26 +29,41 @@ pub fn remote_log_with(
     remote_log(image, id).filter(|pointer| (pointer.start..pointer.end).contains(&offset))
 }
 
+/// A reset that a replica wants.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct WantedReset {
+    pub pointer: RemotePointer,
+    /// The log continues at the first end of a remote segment from this offset on.
+    pub from: Offset,
+}
+
 #[derive(Debug, Default)]
 pub struct ResetState {
-    /// A leader has answered that it has evicted the records below this offset, or cannot read them.
-    leader_local_start: Cell<Offset>,
-    awaited_since: Cell<Option<Monotonic>>,
+    /// The leader of this epoch has answered that it has evicted the records below this offset, or cannot read them.
+    leader_local_start: Cell<Option<(LeaderEpoch, Offset)>>,
+    /// The next repair also copies the evicted records.
+    wants_recopy: Cell<bool>,
     has_failed: Cell<bool>,
     /// On a leader: nothing from this offset on is evicted before this time.
     held: Cell<(Offset, Monotonic)>,
 }
 
 impl ResetState {
-    pub fn on_leader_evicted(&self, local_start: Offset) {
-        self.leader_local_start.set(local_start);
+    pub fn on_leader_evicted(&self, epoch: LeaderEpoch, local_start: Offset) {
+        self.leader_local_start.set(Some((epoch, local_start)));
     }
 
-    /// Whether a follower that wants a reset still waits for it. The first call starts the wait.
-    pub fn is_awaited(&self, now: Monotonic) -> bool {
-        let since = self.awaited_since.get().unwrap_or(now);
-        self.awaited_since.set(Some(since));
-        now.since(since) < RESET_AWAITED
+    /// The answer to a new subscription replaces the last one.
+    pub fn on_subscribing(&self) {
+        self.leader_local_start.take();
+    }
+
+    pub fn request_recopy(&self) {
+        self.wants_recopy.set(true);
+    }
+
+    pub fn wants_recopy(&self) -> bool {
+        self.wants_recopy.get()
     }
 
     /// Records a failed download.
@@ -59,9 +71,9 @@ impl ResetState {
         !self.has_failed.replace(true)
     }
 
-    /// Does not extend an earlier hold, so that a follower that cannot reset does not fill the leader's disk.
+    /// Neither extends nor repeats an earlier hold, so that a follower that cannot reset does not fill the leader's disk.
     pub fn hold_eviction(&self, from: Offset, now: Monotonic) {
-        if self.held_from(now).is_none() {
+        if self.held_from(now).is_none() && from > self.held.get().0 {
             self.held.set((from, now + EVICTION_HELD));
         }
     }
@@ -77,6 +89,12 @@ impl HostedPartition {
     pub fn has_evicted(&self) -> bool {
         let replica = self.replica.borrow();
         replica.log().start() < replica.log().base()
+    }
+
+    /// The part of `offsets` that is on this broker's disk.
+    pub fn local_offsets_in(&self, offsets: Range<Offset>) -> Range<Offset> {
+        let replica = self.replica.borrow();
+        offsets.start.max(replica.log().local_start())..offsets.end.min(replica.log().end().offset)
     }
 
     /// For a read that began at the start of `read` and found damage at its end. Returns whether the client's retry can get the records,
@@ -118,6 +136,9 @@ impl HostedPartition {
     pub fn offsets_to_search_remotely(&self, context: &ShardContext) -> Range<Offset> {
         let replica = self.replica.borrow();
         let (start, local_start) = (replica.log().start(), replica.log().local_start());
+        if self.is_prefix_unavailable(context) {
+            return local_start..local_start;
+        }
         let damage_end = self.uploads.end_of_last_damage();
         start
             ..damage_end
@@ -165,28 +186,22 @@ impl HostedPartition {
             && damage.is_some_and(|damage| damage.from <= pointer.end)
     }
 
-    /// The pointer to which the replica on `me` should reset. A follower resets if its leader cannot send the next records, or if the reset
-    /// skips more bytes than it discards.
-    pub fn wanted_reset(&self, image: &MetadataImage, me: NodeId) -> Option<RemotePointer> {
+    /// The reset that the replica on `me` needs. A follower resets only if its leader cannot send the next records, and skips as few of
+    /// the leader's local records as it can.
+    pub fn wanted_reset(&self, image: &MetadataImage, me: NodeId) -> Option<WantedReset> {
         let pointer = *image.remote_pointer(self.partition)?;
         let state = image.partition(self.partition)?;
         self.check_usable().ok()?;
         if state.leader == Some(me) {
             let must_reset = self.leader_epoch().is_err() && self.lacks_remote_end(&pointer, state);
-            return must_reset.then_some(pointer);
+            let from = pointer.end;
+            return must_reset.then_some(WantedReset { pointer, from });
         }
-        let replica = self.replica.borrow();
-        let end = replica.log().end().offset;
-        let skipped_count = pointer.end.since(end.max(pointer.start));
-        let skipped_bytes = pointer.size_bytes as f64 * skipped_count as f64
-            / pointer.end.since(pointer.start).max(1) as f64;
-        let leader_start = self.reset.leader_local_start.get();
-        let is_left_behind = end < leader_start && leader_start <= pointer.end;
-        let is_wanted = replica.follower().is_some()
+        let (epoch, from) = self.reset.leader_local_start.get()?;
+        let is_wanted = self.follower()?.epoch() == epoch
             && !pointer.is_empty()
-            && self.health.damage().is_none()
-            && end.max(state.log_start) < pointer.end
-            && (is_left_behind || skipped_bytes > replica.log().size_bytes() as f64);
-        is_wanted.then_some(pointer)
+            && pointer.start.max(state.log_start) < from
+            && from <= pointer.end;
+        is_wanted.then_some(WantedReset { pointer, from })
     }
 }

@@ -2,6 +2,7 @@
 
 use std::cell::Cell;
 
+use crate::hosted::local_starts::LocalStarts;
 use corelog_base::model::{BrokerEpoch, LeaderEpoch, NodeId, Offset};
 use corelog_metadata::Partition;
 
@@ -17,6 +18,7 @@ pub struct Replication {
     compacted_end: Cell<Offset>,
     copied_in: Cell<Option<LeaderEpoch>>,
     last_heard: Cell<Option<(LeaderProcess, Offset)>>,
+    local_starts: LocalStarts,
 }
 
 impl Replication {
@@ -82,7 +84,12 @@ impl Replication {
         self.last_heard.set(Some((leader, high_watermark)));
     }
 
+    pub fn local_starts(&self) -> &LocalStarts {
+        &self.local_starts
+    }
+
     pub fn on_role_ended(&self) {
+        self.local_starts.clear();
         self.wanted_start.take();
     }
 }

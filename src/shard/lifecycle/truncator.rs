@@ -167,15 +167,24 @@ impl Truncator {
         .await
     }
 
-    /// Replaces the log with `start`, the state at the end of the remote log. Segments with committed records that the store lacks are set
-    /// aside.
+    /// Replaces the log with `start`, the state at the end of a remote segment. `evicted` says what happens to the local records below
+    /// that end. Other segments with committed records that the store lacks are set aside.
     pub async fn reset(
         &self,
         partition: &Rc<HostedPartition>,
         start: LocalStart,
+        evicted: Removed,
         _turn: &Turn,
     ) -> Result<Offset, NotTruncated> {
-        let set_aside_from = self.first_unstored_segment(partition, &start);
+        // In a repair, the leader has read the records that follow.
+        let is_repair = partition.follower().is_some()
+            && partition.health.damage().is_some()
+            && start.offset < partition.replica.borrow().log().end().offset;
+        let set_aside_from = match evicted {
+            Removed::SetAside => Some(Offset::ZERO),
+            Removed::Discard if is_repair => None,
+            Removed::Discard => self.first_unstored_segment(partition, &start),
+        };
         let reset = self.cut(partition, start.log_start, move |dir| {
             if let Some(from) = set_aside_from {
                 truncation::set_segments_aside(dir, from)?;
@@ -187,7 +196,7 @@ impl Truncator {
             reopened.health.forget_damage_below(end);
         }
         self.context.metrics().count(Counter::RemoteResets, 1);
-        tracing::info!(topic = %partition.topic, partition = %partition.partition.partition, %end, "reset a log to the end of the remote log");
+        tracing::info!(topic = %partition.topic, partition = %partition.partition.partition, %end, "reset a log to continue after evicted records");
         Ok(end)
     }
 

@@ -173,6 +173,10 @@ impl Lookups {
             .then(|| partition.replica.borrow().last_stable_offset());
         let found = match item.at {
             OffsetAt::Nowhere => None,
+            // A new consumer does not wait for a replica that may never return.
+            OffsetAt::Earliest if partition.is_prefix_unavailable(&self.context) => {
+                Some(without_time(partition.evicted_end()))
+            }
             OffsetAt::Earliest => Some(without_time(self.log_start(partition))),
             OffsetAt::EarliestLocal => Some(without_time(
                 partition

@@ -75,8 +75,8 @@ pub fn check_position(
     })
 }
 
-/// Whether the replica has evicted the position and the store lacks it too. That lasts until the log start offset follows the store's, after
-/// tiered storage is switched off or a new leader finds that retention has gone further.
+/// Whether the replica has evicted the position and the store lacks it too. That lasts until a replica with the position
+/// leads, or the log start offset has passed it.
 pub fn is_in_no_tier(replica: &HostedReplica, item: &ReadItem, context: &ShardContext) -> bool {
     item.offset < replica.log().local_start()
         && remote_log(&context.newest_image(), item.partition)

@@ -1,14 +1,16 @@
-//! Resets replicas to the end of the remote log. `hosted::remote_end` says which replicas want that.
+//! Resets replicas to the end of a remote segment. `hosted::remote_end` says which replicas want that.
 //!
 //! ```text
 //! download the log start offset, the epochs and the producer snapshot, without holding any lock
+//!   -> look in the store for the records that the replica would drop
 //!   -> if the reset is still wanted, a truncation replaces the log with that state
-//!     -> the log is reopened: a follower subscribes at the remote end, and a leader begins to lead
+//!     -> the log is reopened: a follower subscribes at its end, and a leader begins to lead
 //! ```
 //!
 //! Whatever fails is tried again in the next round.
 
 use std::cell::RefCell;
+use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -16,8 +18,10 @@ use rustc_hash::FxHashSet;
 
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
-use crate::hosted::remote_end::remote_log;
+use crate::hosted::remote_end::{WantedReset, remote_log};
 use crate::hosted::table::PartitionTable;
+use crate::remote::evidence::find_data;
+use crate::remote::recovery::Recovery;
 use crate::replication::decided_transactions;
 use crate::replication::follower::truncations::Truncations;
 use crate::write::intake::Intake;
@@ -25,10 +29,10 @@ use corelog_base::model::{Offset, TopicPartition};
 use corelog_io::event::Signal;
 use corelog_io::executor;
 use corelog_metadata::RemotePointer;
-use corelog_storage::leader_epochs::LeaderEpochs;
 use corelog_storage::local_start::LocalStart;
 use corelog_storage::producers::producer_snapshot::{self, SnapshotDamage};
 use corelog_storage::producers::producer_state::ProducerState;
+use corelog_storage::recovery::truncation::Removed;
 use corelog_tiering::{Manifest, Object, SegmentEntry, Store, StoreError};
 
 const ROUND: Duration = Duration::from_secs(1);
@@ -47,6 +51,10 @@ enum ResetError {
     },
     #[error("{object} has no segment that ends at offset {end}, as the metadata says")]
     OtherEnd { object: String, end: Offset },
+    #[error(
+        "this broker has not confirmed the identity of its store, so the replica keeps its records"
+    )]
+    UnconfirmedStore,
 }
 
 pub struct Resets {
@@ -115,7 +123,7 @@ impl Resets {
                 .is_some_and(|pointer| !decided_transactions::of(partition, pointer.end).is_empty())
     }
 
-    fn wanted_reset(&self, partition: &HostedPartition) -> Option<RemotePointer> {
+    fn wanted_reset(&self, partition: &HostedPartition) -> Option<WantedReset> {
         let is_possible = !self.context.is_stopping() && !partition.health.is_being_cut();
         let wanted = partition.wanted_reset(&self.context.newest_image(), self.context.me());
         wanted.filter(|_| is_possible)
@@ -144,23 +152,18 @@ impl Resets {
         partition: &Rc<HostedPartition>,
         pointer: RemotePointer,
     ) -> Result<(), ResetError> {
+        let wanted = self.wanted_reset(partition);
         if pointer.is_empty() {
-            if self.wanted_reset(partition).is_some() {
-                self.truncations.reset(
-                    partition,
-                    LocalStart {
-                        partition: partition.partition,
-                        log_start: pointer.start,
-                        offset: pointer.start,
-                        epochs: LeaderEpochs::default(),
-                        producers: no_producers(pointer.start),
-                    },
-                );
+            if wanted.is_some() {
+                let start =
+                    LocalStart::without_state(partition.partition, pointer.start..pointer.start);
+                self.truncations.reset(partition, start, Removed::Discard);
             }
             return Ok(());
         }
         let location = self.context.store_location(partition.partition);
-        let manifest = self.store.read_manifest(location, pointer.manifest).await?;
+        let recovery = Recovery::new(&self.context, &self.store, location);
+        let manifest = recovery.repair_later(recovery.manifest(pointer).await?);
         let last = manifest.last_segment().copied();
         let last = last.filter(|last| last.span.end == pointer.end);
         let last = last.ok_or_else(|| ResetError::OtherEnd {
@@ -170,7 +173,7 @@ impl Resets {
             end: pointer.end,
         })?;
         if partition.leader_epoch().is_ok() {
-            let index = self.store.read_index(location, &last).await?;
+            let index = recovery.repair_later(recovery.index(&last).await?);
             let aborted = index.aborted(pointer.end.plus(-1)..pointer.end);
             decided_transactions::end(
                 partition,
@@ -182,14 +185,72 @@ impl Resets {
             .await;
             return Ok(());
         }
-        let start = self.local_start(partition, manifest, &last).await?;
-        // A follower may have copied the records meanwhile. Only the leader changes the pointer, unless tiered storage is switched off.
-        let is_short = partition.replica.borrow().log().end().offset < start.offset;
+        let Some(WantedReset { from, .. }) = wanted else {
+            return Ok(());
+        };
+        let nearest = async {
+            let segment = self.segment_at(partition, &manifest, from.plus(-1)).await?;
+            self.local_start(partition, &manifest, &segment.unwrap_or(last))
+                .await
+        };
+        let start = match nearest.await {
+            Err(ResetError::Store(error)) if error.is_lost() => {
+                self.local_start(partition, &manifest, &last).await?
+            }
+            start => start?,
+        };
+        let dropped = partition.local_offsets_in(start.log_start..start.offset);
+        if !dropped.is_empty() && !self.store.standing().may_write() {
+            return Err(ResetError::UnconfirmedStore);
+        }
+        let evicted = match self.find_copies(partition, &manifest, dropped).await {
+            Ok(()) => Removed::Discard,
+            // Unless retention has deleted the object meanwhile.
+            Err(error)
+                if error.is_lost()
+                    && self
+                        .wanted_reset(partition)
+                        .is_some_and(|now| now.pointer.start == pointer.start) =>
+            {
+                tracing::error!(topic = %partition.topic, partition = %partition.partition.partition, %error, "the remote store lacks records of this replica; setting its segments aside");
+                Removed::SetAside
+            }
+            Err(error) => return Err(error.into()),
+        };
         if self
             .wanted_reset(partition)
-            .is_some_and(|wanted| is_short || wanted == pointer)
+            .is_some_and(|now| now.from == from)
         {
-            self.truncations.reset(partition, start);
+            self.truncations.reset(partition, start, evicted);
+        }
+        Ok(())
+    }
+
+    async fn segment_at(
+        &self,
+        partition: &HostedPartition,
+        manifest: &Manifest,
+        offset: Offset,
+    ) -> Result<Option<SegmentEntry>, StoreError> {
+        let location = self.context.store_location(partition.partition);
+        let recovery = Recovery::new(&self.context, &self.store, location);
+        let load = async |entry| Ok(recovery.repair_later(recovery.page(entry).await?));
+        manifest.segment_at(offset, load).await
+    }
+
+    async fn find_copies(
+        &self,
+        partition: &HostedPartition,
+        manifest: &Manifest,
+        mut offsets: Range<Offset>,
+    ) -> Result<(), StoreError> {
+        let location = self.context.store_location(partition.partition);
+        while !offsets.is_empty()
+            && let Some(segment) = self.segment_at(partition, manifest, offsets.start).await?
+        {
+            find_data(&self.store, location, &segment).await?;
+            self.store.read_index(location, &segment).await?;
+            offsets.start = segment.span.end;
         }
         Ok(())
     }
@@ -197,7 +258,7 @@ impl Resets {
     async fn local_start(
         &self,
         partition: &HostedPartition,
-        manifest: Manifest,
+        manifest: &Manifest,
         last: &SegmentEntry,
     ) -> Result<LocalStart, ResetError> {
         let (location, offset) = (
@@ -218,7 +279,7 @@ impl Resets {
             // Only its checkpoint may know of the last deletion.
             log_start = log_start.max(partition.replica.borrow().log().start());
         }
-        let mut epochs = manifest.epochs;
+        let mut epochs = manifest.epochs.clone();
         epochs.truncate_from_end(offset);
         Ok(LocalStart {
             partition: partition.partition,

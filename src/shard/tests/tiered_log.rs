@@ -328,7 +328,7 @@ fn a_leader_reuses_no_offset_of_a_remote_log_that_has_expired() {
 }
 
 #[test]
-fn a_follower_resets_only_if_that_skips_more_than_it_discards() {
+fn a_follower_resets_only_if_its_current_leader_lacks_the_next_records() {
     TestShard::run(async |shard| {
         let log = Fixture::with_segments(shard, TIERED).await;
         log.upload(5).await;
@@ -349,11 +349,16 @@ fn a_follower_resets_only_if_that_skips_more_than_it_discards() {
             wanted.is_some()
         };
         assert!(!is_wanted(8, 1 << 40).await);
-        assert!(is_wanted(16, 8 << 20).await);
-        assert!(!is_wanted(16, 4 << 20).await);
-        partition.reset.on_leader_evicted(Offset(12));
+        assert!(!is_wanted(16, 1 << 40).await);
+        let epoch = partition.follower().unwrap().epoch();
+        partition.reset.on_leader_evicted(epoch, Offset(12));
         assert!(is_wanted(16, 4 << 20).await);
         assert!(!is_wanted(10, 4 << 20).await, "the metadata is behind");
+        log.shard.elect(partition, Some(NodeId(2))).await;
+        assert!(
+            !is_wanted(16, 4 << 20).await,
+            "the next leader may have the records"
+        );
     });
 }
 

@@ -51,26 +51,19 @@ pub fn evictable_end(partition: &HostedPartition, context: &ShardContext) -> Off
     held_from.map_or(end, |held_from| held_from.min(end))
 }
 
-/// Has a leader raise the log start offset to its local start offset, if the store does not have all the records in between. That happens
-/// when tiered storage is switched off, and again if a replica that has evicted more becomes leader.
+/// Raises an only replica's log start offset to its local start offset, if the store does not have all the records in between. That
+/// happens when tiered storage is switched off. `hosted::local_starts` has the rules for several replicas.
 pub fn drop_unstored_prefix(
     partition: &Rc<HostedPartition>,
     context: &ShardContext,
     retention: &Rc<Retention>,
 ) {
-    if !partition.has_evicted() || partition.leader_epoch().is_err() {
-        return;
-    }
-    let local_start = partition.replica.borrow().log().local_start();
-    let pointer = remote_log(&context.newest_image(), partition.partition);
-    if pointer.is_some_and(|pointer| local_start <= pointer.end) {
-        return;
-    }
-    if partition.replication.is_replicated() {
-        partition.replication.want_start(local_start);
-        context.reviews().call(partition.partition);
-    } else {
-        retention.take_over_start(partition, local_start);
+    let end = partition.evicted_end();
+    if !partition.replication.is_replicated()
+        && partition.leader_epoch().is_ok()
+        && partition.is_unstored_below(end, &context.newest_image())
+    {
+        retention.take_over_start(partition, end);
     }
 }
 

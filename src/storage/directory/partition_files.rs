@@ -87,7 +87,7 @@ const SEGMENT_KINDS: [SegmentFileKind; 3] = [
     SegmentFileKind::TimeIndex,
 ];
 
-/// When a segment's file was last written, as far as that matters: a segment with a timestamp goes by its records' time.
+/// When a segment's file was last written. A caller that needs this only for a segment without timestamps passes `latest`.
 pub fn written_at(
     dir: &Path,
     base_offset: Offset,

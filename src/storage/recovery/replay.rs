@@ -113,7 +113,7 @@ impl Replay {
                 size_bytes: end.position.0,
                 end_offset: end.next_offset,
                 latest: indexes.latest(),
-                written_at: written_at(dir, scan.segment, indexes.latest())?,
+                written_at: written_at(dir, scan.segment, None)?,
                 unstored_indexes: (!is_stored).then_some(indexes),
             });
             scan = ScanStart::of_segment(end.next_offset, end.leader_epoch);

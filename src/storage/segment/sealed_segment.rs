@@ -103,6 +103,10 @@ impl SealedSegment {
         }
     }
 
+    pub(crate) fn last_write(&self) -> TimestampMs {
+        self.written_at
+    }
+
     pub fn path(&self) -> &Path {
         &self.path
     }

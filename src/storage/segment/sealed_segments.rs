@@ -6,6 +6,7 @@
 //! ```
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::path::PathBuf;
 use std::rc::Rc;
 
@@ -13,7 +14,7 @@ use crate::cleaner::segment_group::SegmentGroup;
 use crate::index::index_files::IndexTail;
 use crate::log::SegmentKey;
 use crate::producers::roll_snapshot::RollSnapshot;
-use crate::retention::{Due, RetentionRules, SegmentAge};
+use crate::retention::{AgeBasis, Due, RetentionRules, SegmentAge};
 use crate::segment::sealed_segment::SealedSegment;
 use corelog_base::model::{FilePosition, Offset, TimestampMs};
 
@@ -160,6 +161,17 @@ impl SealedSegments {
         below: Offset,
         now: TimestampMs,
     ) -> Vec<Due> {
+        self.due_by(AgeBasis::Records, rules, log_bytes, start..below, now)
+    }
+
+    pub(crate) fn due_by(
+        &self,
+        basis: AgeBasis,
+        rules: RetentionRules,
+        log_bytes: u64,
+        Range { start, end: below }: Range<Offset>,
+        now: TimestampMs,
+    ) -> Vec<Due> {
         let sealed_count = self.sealed_count();
         let mut left_bytes = log_bytes;
         let due = self
@@ -170,7 +182,7 @@ impl SealedSegments {
                 left_bytes -= segment.size().0;
                 let age = SegmentAge {
                     next_offset: segment.next_offset(),
-                    newest: segment.newest(),
+                    newest: basis.of(segment.max_timestamp(), segment.last_write()),
                     left_bytes,
                 };
                 let is_below = segment.next_offset() <= below;

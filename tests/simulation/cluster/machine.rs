@@ -70,6 +70,10 @@ impl Machine {
         self.ending = None;
     }
 
+    pub fn settings(&self) -> &[(String, String)] {
+        &self.settings
+    }
+
     /// From its next life on.
     pub fn set(&mut self, name: &str, value: &str) {
         self.settings.retain(|(it, _)| it != name);
@@ -91,6 +95,12 @@ impl Machine {
         world.replace_disk(self.host, disk);
         self.ending = Some(Ending::NewDirectory);
         had
+    }
+
+    /// The node cannot know that `snapshot` is an earlier state of its disk, so its registration may report any ending.
+    pub fn restore_disk(&mut self, world: &World, snapshot: &DiskCopy) {
+        self.swap_disk(world, snapshot);
+        self.ending = None;
     }
 
     fn judge(&mut self, world: &World, started: Option<Started>) {

@@ -29,16 +29,19 @@ use crate::ledger::Place;
 use crate::scenario::Report;
 use crate::struck;
 
+mod backup_drill;
 mod caching;
 mod compaction;
 mod health;
 mod journal_faults;
 mod lasting_faults;
 mod losses;
+mod lost_manifests;
 mod majority_loss;
 mod moves;
 mod numbered_log;
 mod only_replica;
+mod operators;
 mod resets;
 mod self_healing;
 mod side_topic;
@@ -109,7 +112,8 @@ struct Scenario {
 pub fn run(workload: Workload, seed: u64, keeps_trace: bool, planted: Option<Planted>) -> Report {
     let uses_transactions =
         workload != Workload::Plain && (workload != Workload::Tiered || seed % 2 == 1);
-    let is_single = workload == Workload::SingleBrokerTransactions;
+    let is_drill = workload == Workload::Tiered && backup_drill::is_used(seed);
+    let is_single = is_drill || workload == Workload::SingleBrokerTransactions;
     let mut stage = if is_single {
         Stage::single_broker(seed, keeps_trace, planted)
     } else {
@@ -166,6 +170,7 @@ pub fn run(workload: Workload, seed: u64, keeps_trace: bool, planted: Option<Pla
         Workload::Plain => scenario.play(seed, planted),
         Workload::Transactions => scenario.play_transactions(seed, planted, mixes_flows),
         Workload::SingleBrokerTransactions => scenario.play_single_broker(mixes_flows),
+        Workload::Tiered if is_drill => scenario.play_backup_drill(),
         Workload::Tiered => scenario.play_tiered(seed, planted),
     };
     scenario

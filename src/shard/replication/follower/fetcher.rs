@@ -23,7 +23,7 @@ use corelog_base::model::{
 };
 use corelog_io::planted::Planted;
 use corelog_io::{archive, executor};
-use corelog_metadata::LogEnd;
+use corelog_metadata::{ClusterLevel, LogEnd};
 use corelog_partition::replication::reports::Reports;
 use corelog_partition::replication::run_check::{BadRun, RunCheck};
 use corelog_peer::replication_message::{
@@ -213,11 +213,11 @@ impl ReplicaFetcher {
         (LeaderShard::of(&partition, &self.context) == Some(self.leader)).then_some(partition)
     }
 
-    /// Compaction, and some events that end a subscription, do not wake the send task, so this rechecks the subscriptions on each heartbeat.
+    /// Compaction, eviction and some events that end a subscription do not wake the send task, so this rechecks the subscriptions on each heartbeat.
     fn on_heartbeat(&self) {
         for (id, subscription) in self.members.borrow().iter() {
             let current = subscription.as_ref().filter(|found| found.is_current());
-            if current.is_none_or(|current| current.has_compacted(&self.context)) {
+            if current.is_none_or(|current| current.has_upkeep_news(&self.context)) {
                 self.due.call(*id);
             }
         }
@@ -243,12 +243,26 @@ impl ReplicaFetcher {
                 has_consumers: context.follower_reads().are_recent(now),
                 guard_level: context.log_dir().guard().room_to_begin_leading(now) as u64,
             };
-            let fields = report.attach_status(status, context.newest_image().level());
+            let level = context.newest_image().level();
+            let mut fields = report.attach_status(status, level);
+            if level >= ClusterLevel::Tiering {
+                fields.push_evicted_ends(&self.evicted_ends(&report.items));
+            }
             outflow
                 .send_with_fields(&archive::encode(&report), &fields, &[])
                 .await?;
         }
         Err(StreamEnd::Closed)
+    }
+
+    fn evicted_ends(&self, items: &[(Ticket, FromFollower)]) -> Vec<Offset> {
+        let upkeep = items
+            .iter()
+            .filter(|(_, item)| matches!(item, FromFollower::Compacted(_)));
+        upkeep
+            .map(|(ticket, _)| self.parts.table.get(ticket.partition))
+            .map(|partition| partition.map_or(Offset::ZERO, |partition| partition.evicted_end()))
+            .collect()
     }
 
     /// What the next report says about this partition, if anything.
@@ -261,7 +275,7 @@ impl ReplicaFetcher {
         }
         if let Some(subscription) = member {
             let item = subscription.take_item(&self.context)?;
-            if subscription.has_compacted(&self.context) {
+            if subscription.has_upkeep_news(&self.context) {
                 self.due.call(id);
             }
             return Some((subscription.ticket(), item));

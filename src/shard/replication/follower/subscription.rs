@@ -23,9 +23,17 @@ pub struct Subscription {
     setback_count: u64,
     damaged_at: Option<Offset>,
     starts_over: bool,
-    /// The compacted end that the leader knows. `None` until the leader has accepted the subscription, because it ignores earlier reports.
-    reported_compacted_end: Option<Offset>,
+    /// What the leader knows. `None` until the leader has accepted the subscription, because it ignores earlier reports.
+    reported: Option<Upkeep>,
     throttles: Throttles,
+}
+
+/// How far a log is compacted and evicted. One `Compacted` item reports both.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+struct Upkeep {
+    compacted_end: Offset,
+    /// `None` if the topic has never been tiered.
+    evicted_end: Option<Offset>,
 }
 
 /// Whether a follower may subscribe now. All batches received so far must be durable. Otherwise a follower with a stalled disk would be sent
@@ -60,13 +68,10 @@ pub fn is_ready(partition: &HostedPartition, context: &ShardContext) -> bool {
         && partition.parked.first_extent().is_none()
 }
 
-/// Asks for a reset if the follower wants one. Returns whether the follower waits for it, instead of copying what the store has.
+/// Whether the follower can continue only after a reset.
 pub fn awaits_reset(partition: &HostedPartition, context: &ShardContext) -> bool {
     let wanted = partition.wanted_reset(&context.newest_image(), context.me());
-    wanted.is_some() && {
-        context.resets().call(partition.partition);
-        partition.reset.is_awaited(context.clock().monotonic())
-    }
+    wanted.is_some()
 }
 
 fn process_of(leader: NodeId, context: &ShardContext) -> LeaderProcess {
@@ -105,6 +110,7 @@ impl Subscription {
             leader_epoch: role.epoch(),
             number,
         };
+        partition.reset.on_subscribing();
         let end = partition.replica.borrow().log_end();
         let damaged_at = partition.health.damage().map(|damage| damage.from);
         let starts_over = may_miss_marker(&partition, role.epoch(), context);
@@ -117,7 +123,7 @@ impl Subscription {
             setback_count: partition.health.setback_count(),
             damaged_at,
             starts_over,
-            reported_compacted_end: None,
+            reported: None,
             throttles: Throttles::new(ticket.partition, role.leader(), context.me()),
             partition,
         }
@@ -186,7 +192,7 @@ impl Subscription {
 
     /// Takes the leader's high watermark, and wakes the consumers that waited for it.
     pub fn hear_leader(&mut self, high_watermark: Offset, replies: &Replies) {
-        self.reported_compacted_end.get_or_insert(Offset::ZERO);
+        self.reported.get_or_insert_default();
         self.partition
             .replication
             .on_high_watermark(self.leader, high_watermark);
@@ -197,12 +203,21 @@ impl Subscription {
         self.partition.changes.notify();
     }
 
-    /// Whether the leader is to be told how far the log is compacted.
-    pub fn has_compacted(&self, context: &ShardContext) -> bool {
-        let end = self.partition.replication.compacted_end();
-        self.reported_compacted_end
-            .is_some_and(|reported| reported != end)
+    /// Whether the leader is to be told how far the log is compacted or evicted.
+    pub fn has_upkeep_news(&self, context: &ShardContext) -> bool {
+        self.reported
+            .is_some_and(|reported| reported != self.upkeep(context))
             && context.newest_image().level() >= ClusterLevel::DiskFaults
+    }
+
+    fn upkeep(&self, context: &ShardContext) -> Upkeep {
+        let partition = &self.partition;
+        Upkeep {
+            compacted_end: partition.replication.compacted_end(),
+            evicted_end: partition
+                .was_ever_tiered(context)
+                .then(|| partition.evicted_end()),
+        }
     }
 
     /// The next item for the leader, if there is news. Acknowledgements come first.
@@ -210,10 +225,10 @@ impl Subscription {
         if let Some(durable) = self.take_acknowledgement(context) {
             return Some(FromFollower::Acknowledge(durable));
         }
-        self.has_compacted(context).then(|| {
-            let end = self.partition.replication.compacted_end();
-            self.reported_compacted_end = Some(end);
-            FromFollower::Compacted(end)
+        self.has_upkeep_news(context).then(|| {
+            let upkeep = self.upkeep(context);
+            self.reported = Some(upkeep);
+            FromFollower::Compacted(upkeep.compacted_end)
         })
     }
 

@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 
 use crate::context::ShardContext;
+use crate::hosted::health::Damage;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::table::PartitionTable;
 use crate::lifecycle::hosting::Hosting;
@@ -18,7 +19,7 @@ use corelog_metadata::Partition;
 use corelog_partition::replication::divergence;
 use corelog_peer::replication_message::{Cut, Span};
 use corelog_storage::local_start::LocalStart;
-use corelog_storage::recovery::truncation::TruncationError;
+use corelog_storage::recovery::truncation::{Removed, TruncationError};
 
 /// The maximum number of concurrent truncations. A failover may cause many truncations, and each waits for about a dozen syncs.
 const CUTS_AT_ONCE_MAX: usize = 64;
@@ -54,7 +55,9 @@ enum Left {
     /// What the log knows of its evicted records.
     Evicted,
     /// The state from the remote store.
-    Reset(Box<LocalStart>),
+    Reset(Box<LocalStart>, Removed),
+    /// The log start offset. The records below this offset count as evicted.
+    NothingBelow(Offset),
 }
 
 impl Truncations {
@@ -101,21 +104,62 @@ impl Truncations {
                     let damaged_from = damage.map(|damage| segment_of(partition, damage.from));
                     match verified_from.max(damaged_from.unwrap_or(verified_from)) {
                         to if to > log.local_start() => Left::BelowDamage { to, verified_from },
-                        _ if partition.has_evicted() => Left::Evicted,
+                        _ if partition.has_evicted() && !partition.reset.wants_recopy() => {
+                            Left::Evicted
+                        }
                         _ => Left::NothingAt(Offset::ZERO),
                     }
                 }
                 Cut::StartOver(at) => Left::NothingAt(at.max(Offset::ZERO)),
-                Cut::Evicted(local_start) if log.end().offset < local_start => {
-                    // The follower subscribes again after a back-off, in case the leader changes before the store answers.
-                    let now = self.context.clock().monotonic();
-                    partition.health.on_setback(false, now);
-                    partition.reset.on_leader_evicted(local_start);
-                    return self.context.resets().call(partition.partition);
-                }
-                Cut::Evicted(_) => Left::NothingAt(Offset::ZERO),
+                Cut::Evicted(local_start) => return self.request_reset(partition, local_start),
+                Cut::Unavailable(local_start) => Left::NothingBelow(local_start),
+                Cut::Recopy => return self.request_recopy(partition),
             },
         );
+    }
+
+    /// The log stays as it is until the store has answered. If the store lacks the records, the follower asks again after a back-off.
+    fn request_reset(&self, partition: &HostedPartition, local_start: Offset) {
+        if let Some(role) = partition.follower() {
+            let now = self.context.clock().monotonic();
+            partition.health.on_setback(false, now);
+            partition.reset.on_leader_evicted(role.epoch(), local_start);
+            self.context.resets().call(partition.partition);
+        }
+    }
+
+    /// Takes the steps of a repair, so the replica deletes nothing until no election counts on it and the leader has read the same records.
+    fn request_recopy(&self, partition: &HostedPartition) {
+        if let Some(role) = partition.follower().filter(|_| partition.has_evicted()) {
+            let (from, found_in) = (partition.evicted_end(), role.epoch());
+            tracing::info!(topic = %partition.topic, partition = %partition.partition.partition, local_start = %from, "replica lacks the log's first records; copying the log again");
+            partition.reset.request_recopy();
+            partition.health.on_damage(Damage { from, found_in });
+            self.context.reviews().call(partition.partition);
+        }
+    }
+
+    /// Keeps the log start offset, because an absent replica may have the records below `offset`.
+    async fn skip_to(
+        &self,
+        partition: &Rc<HostedPartition>,
+        offset: Offset,
+        turn: &Turn,
+    ) -> Result<Offset, NotTruncated> {
+        let (id, image) = (partition.partition, self.context.newest_image());
+        let log_start = image
+            .partition(id)
+            .map_or(offset, |state| state.log_start.min(offset));
+        let removed = if partition
+            .local_offsets_in(log_start..Offset(i64::MAX))
+            .is_empty()
+        {
+            Removed::Discard
+        } else {
+            Removed::SetAside
+        };
+        let start = LocalStart::without_state(id, log_start..offset);
+        self.truncator.reset(partition, start, removed, turn).await
     }
 
     /// The offsets that a repair may delete because of damage at `offset`: the damaged segment and all later segments. In a compacted log
@@ -124,7 +168,10 @@ impl Truncations {
     pub fn span_of_damage(partition: &HostedPartition, offset: Offset) -> Span {
         let replica = partition.replica.borrow();
         let is_compacted = partition.config.get().cleanup_policy.compact;
-        let from = if is_compacted && !replica.producers().transactions().is_empty() {
+        let from = if partition.reset.wants_recopy() {
+            // The leader must also be able to read the records that this replica has evicted.
+            replica.log().start().min(replica.log().base())
+        } else if is_compacted && !replica.producers().transactions().is_empty() {
             replica.log().base()
         } else {
             segment_of(partition, offset)
@@ -142,13 +189,13 @@ impl Truncations {
     }
 
     /// Replaces the log of a replica that does not lead with `start`.
-    pub fn reset(&self, partition: &Rc<HostedPartition>, start: LocalStart) {
+    pub fn reset(&self, partition: &Rc<HostedPartition>, start: LocalStart, evicted: Removed) {
         if let Some(epoch) = self.newest_epoch(partition) {
             // The setback ends the subscription.
             let now = self.context.clock().monotonic();
             partition.health.on_setback(false, now);
             partition.streams.call();
-            self.push(partition, epoch, Left::Reset(Box::new(start)));
+            self.push(partition, epoch, Left::Reset(Box::new(start), evicted));
         }
     }
 
@@ -195,7 +242,7 @@ impl Truncations {
         }: Order,
         turn: Rc<Turn>,
     ) {
-        let is_reset = matches!(left, Left::Reset(_));
+        let is_reset = matches!(left, Left::Reset(..));
         let is_wanted = || {
             if is_reset {
                 let (image, me) = (self.context.newest_image(), self.context.me());
@@ -218,7 +265,12 @@ impl Truncations {
                 }
                 Left::NothingAt(at) => self.truncator.start_over(&partition, at, &turn).await,
                 Left::Evicted => self.truncator.remove_local_records(&partition, &turn).await,
-                Left::Reset(start) => self.truncator.reset(&partition, *start, &turn).await,
+                Left::Reset(start, evicted) => {
+                    self.truncator
+                        .reset(&partition, *start, evicted, &turn)
+                        .await
+                }
+                Left::NothingBelow(offset) => self.skip_to(&partition, offset, &turn).await,
             };
             let is_open_anew = self
                 .table

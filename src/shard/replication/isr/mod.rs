@@ -4,6 +4,7 @@
 //! review             checks the ISR, fails pending acks that cannot succeed, and chooses the request
 //!   transfers          transfers leadership
 //!   reassignments      completes reassignments
+//!   short_replicas     handles replicas that lack the first records of a log
 //!   leaderless         handles partitions without a leader
 //!   unverified         handles partitions whose leader waits for a second replica
 //!   alter_partition    sends the requests to the controller
@@ -18,5 +19,6 @@ mod alter_partition;
 mod leaderless;
 mod reassignments;
 pub mod review;
+mod short_replicas;
 pub mod transfers;
 mod unverified;

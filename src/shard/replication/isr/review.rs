@@ -11,9 +11,9 @@ use crate::hosted::replies::Replies;
 use crate::hosted::table::PartitionTable;
 use crate::replication::isr::alter_partition::AlterPartitionQueue;
 use crate::replication::isr::leaderless::LeaderlessPartitions;
-use crate::replication::isr::reassignments;
 use crate::replication::isr::transfers::LeadershipTransfers;
 use crate::replication::isr::unverified::UnverifiedLeaders;
+use crate::replication::isr::{reassignments, short_replicas};
 use crate::replication::leader::connections::FollowerConnections;
 use crate::upkeep::retention::Retention;
 use corelog_base::metrics::Gauge;
@@ -216,14 +216,30 @@ impl IsrReview {
             has_bounds && state.log_start > Offset::ZERO && state.bounds.deleted_end().is_none();
         let start = own_start
             .max(Some(partition.replication.wanted_start()))
+            .max(short_replicas::lost_end(partition, &self.context))
             .filter(|it| *it > state.log_start)
             .or(is_unrecorded.then_some(state.log_start));
         let has_compacted = has_bounds && compacted_end > state.bounds.compacted_end();
-        self.transfers
-            .wish(partition, state)
+        let transfer = self.transfers.wish(partition, state);
+        let is_steady = change.is_none()
+            && partition
+                .replica
+                .borrow()
+                .leader()
+                .is_ok_and(|leader| leader.hand_over().is_none());
+        if is_steady
+            && let Some(follower) = short_replicas::next_to_recopy(partition, state, &self.context)
+        {
+            self.follower_connections
+                .order_recopy(partition.partition, follower);
+        }
+        transfer
             .or(change.map(Wish::ChangeIsr))
             .or(start.map(Wish::RaiseStart))
-            .or_else(|| reassignments::completion(partition, state))
+            .or_else(|| {
+                reassignments::completion(partition, state)
+                    .filter(|_| !short_replicas::needs_followers(partition, &self.context))
+            })
             .or(has_compacted.then_some(Wish::RaiseCompactedEnd(compacted_end)))
     }
 

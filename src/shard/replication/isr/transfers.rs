@@ -1,4 +1,5 @@
-//! Transfers leadership to the preferred leader, away from a full disk or a replica that is being removed, or during a controlled shutdown.
+//! Transfers leadership to the preferred leader, away from a full disk, a short replica or one that is being removed, or during a
+//! controlled shutdown.
 //!
 //! ```text
 //! hold new batches -> wait until earlier batches are replicated -> the controller elects the successor -> redirect the held requests
@@ -17,6 +18,7 @@ use std::time::Duration;
 
 use crate::context::ShardContext;
 use crate::disk_guard::Room;
+use crate::hosted::local_starts::Prefix;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::table::PartitionTable;
 use crate::replication::isr::reassignments;
@@ -33,9 +35,9 @@ const DRAIN_MAX: Duration = Duration::from_millis(50);
 /// How long a leader waits for its successor to have the whole log. It then remains leader, unless its broker is shutting down.
 const SUCCESSOR_WAIT_MAX: Duration = Duration::from_secs(1);
 
-/// How long a leader that is being removed serves after its election. A failed transfer starts a new leader epoch, so without this pause a
+/// How long a short or removed leader serves after its election. A failed transfer starts a new leader epoch, so without this pause a
 /// slow successor would hold back producers all the time.
-const REMOVED_LEADER_PAUSE: Duration = Duration::from_secs(1);
+const TRANSFER_PAUSE: Duration = Duration::from_secs(1);
 
 /// How long a controlled shutdown waits for its leadership transfers.
 const LEAVE_MAX: Duration = Duration::from_secs(3);
@@ -88,6 +90,7 @@ impl LeadershipTransfers {
             let to = others.min_by_key(|it| {
                 (
                     self.lacks_room(&partition, *it),
+                    partition.has_more_than(*it, &image),
                     *it != state.replicas[0],
                     given_counts.get(it).copied(),
                 )
@@ -151,6 +154,7 @@ impl LeadershipTransfers {
                 && state.replicas[0] != self.context.me()
                 && state.isr.contains(&state.replicas[0])
                 && self.has_room(&partition, state.replicas[0])
+                && !partition.has_more_than(state.replicas[0], &image)
             {
                 self.begin(&partition, Some(state.replicas[0]));
             }
@@ -174,11 +178,14 @@ impl LeadershipTransfers {
         if self.is_leaving.get() {
             self.begin(partition, state.successor);
         } else if let Some(successor) = state.successor {
-            if !has_begun && self.lacks_room(partition, successor) {
+            let is_short = partition.has_more_than(successor, &self.context.newest_image());
+            if !has_begun && (is_short || self.lacks_room(partition, successor)) {
                 return Some(Wish::DeclineSuccessor);
             }
             self.begin(partition, Some(successor));
         } else if !has_begun && let Some(to) = self.successor_with_room(partition, state) {
+            self.begin(partition, Some(to));
+        } else if !has_begun && let Some(to) = self.successor_with_prefix(partition, state) {
             self.begin(partition, Some(to));
         } else if !has_begun && let Some(to) = self.successor_in_target(partition, state) {
             self.begin(partition, Some(to));
@@ -244,20 +251,36 @@ impl LeadershipTransfers {
     ) -> Option<NodeId> {
         if !state.removing.contains(&self.context.me())
             || !state.is_target_in_sync(reassignments::min_in_sync_count(partition, state))
-            || !self.context.holds_lease()
         {
             return None;
         }
-        let replica = partition.replica.borrow();
-        let leader = replica.leader().ok()?;
-        if self.context.clock().monotonic().since(leader.elected_at()) < REMOVED_LEADER_PAUSE {
-            return None;
-        }
+        let image = self.context.newest_image();
         state.target_replicas().iter().copied().find(|&node| {
-            state.isr.contains(&node)
-                && leader.followers().durable_end_of(node) >= Some(replica.high_watermark())
-                && self.has_room(partition, node)
+            self.can_take_over(partition, state, node) && !partition.has_more_than(node, &image)
         })
+    }
+
+    /// If this leader is short, picks the follower that has the most of the log's first records.
+    fn successor_with_prefix(
+        &self,
+        partition: &HostedPartition,
+        state: &Partition,
+    ) -> Option<NodeId> {
+        let Prefix::On(node) = partition.locate_prefix(&self.context)? else {
+            return None;
+        };
+        self.can_take_over(partition, state, node).then_some(node)
+    }
+
+    fn can_take_over(&self, partition: &HostedPartition, state: &Partition, node: NodeId) -> bool {
+        let (replica, now) = (partition.replica.borrow(), self.context.clock().monotonic());
+        self.context.holds_lease()
+            && state.isr.contains(&node)
+            && self.has_room(partition, node)
+            && replica.leader().is_ok_and(|leader| {
+                now.since(leader.elected_at()) >= TRANSFER_PAUSE
+                    && leader.followers().durable_end_of(node) >= Some(replica.high_watermark())
+            })
     }
 
     /// Both `has_room` and `lacks_room` return false for a follower that is not connected.

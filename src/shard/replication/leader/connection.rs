@@ -20,7 +20,7 @@ use corelog_io::{archive, executor};
 use corelog_partition::replication::liveness::Liveness;
 use corelog_partition::replication::send_state::NeverSent;
 use corelog_partition::replication::window::Lane;
-use corelog_peer::replication_message::{FromFollower, Report, Ticket};
+use corelog_peer::replication_message::{Cut, FromFollower, Report, Ticket};
 use corelog_peer::{Flow, Identity, Inflow, Outflow, Refusal, StreamEnd, TaggedFields, UntilEnd};
 
 pub struct FollowerConnection {
@@ -77,6 +77,17 @@ impl FollowerConnection {
         (self.subscriptions.follower(), self.subscriptions.room())
     }
 
+    /// Does nothing unless this connection carries the subscription of `follower`.
+    pub fn order_recopy(&self, id: TopicPartition, follower: NodeId) {
+        let subscriptions = &self.subscriptions;
+        if subscriptions.follower() == follower
+            && subscriptions.room() == Room::Free
+            && let Some(ticket) = subscriptions.with(id, |subscription, _| subscription.ticket())
+        {
+            subscriptions.send_cut(ticket, Cut::Recopy);
+        }
+    }
+
     /// A subscription may arrive before the metadata image that it refers to.
     pub fn on_new_role(&self, id: TopicPartition) {
         self.subscriptions.answer_pending(id);
@@ -97,7 +108,13 @@ impl FollowerConnection {
         self.has_consumers.set(status.has_consumers);
         subscriptions.sender().on_report(&report, now);
         let item_count = report.items.len();
+        let mut evicted_ends = fields.evicted_ends();
         for (ticket, item) in report.items {
+            if matches!(item, FromFollower::Compacted(_))
+                && let Some(end) = evicted_ends.next()
+            {
+                subscriptions.on_evicted(ticket, end);
+            }
             self.take_item(ticket, item)?;
         }
         subscriptions.count_probe_answers(item_count);

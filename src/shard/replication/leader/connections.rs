@@ -67,6 +67,13 @@ impl FollowerConnections {
             .for_each(|connection| connection.on_new_role(id));
     }
 
+    /// Tells a short follower to copy the log again, if it is subscribed and has disk space.
+    pub fn order_recopy(&self, id: TopicPartition, follower: NodeId) {
+        for connection in self.open.borrow().iter() {
+            connection.order_recopy(id, follower);
+        }
+    }
+
     /// The disk guard level that the broker last reported. `None` while the broker has no connection to this shard.
     pub fn room_of(&self, node: NodeId) -> Option<Room> {
         let open = self.open.borrow();

@@ -16,8 +16,8 @@ use rustc_hash::FxHashMap;
 use crate::attention::Attention;
 use crate::context::ShardContext;
 use crate::disk_guard::Room;
-use crate::hosted::partition::HostedReplica;
-use crate::hosted::remote_end::remote_log;
+use crate::hosted::local_starts::FollowerStart;
+use crate::hosted::partition::{HostedPartition, HostedReplica};
 use crate::hosted::replies::Replies;
 use crate::hosted::table::PartitionTable;
 use crate::replication::backlog;
@@ -25,7 +25,7 @@ use crate::replication::leader::known_commits::KnownCommits;
 use crate::replication::leader::sender::Sender;
 use crate::replication::leader::subscription::{LiveStep, Subscription};
 use corelog_base::model::{NodeId, Offset, TopicPartition};
-use corelog_metadata::LogEnd;
+use corelog_metadata::{ClusterLevel, LogEnd};
 use corelog_partition::followers::SubscriptionId;
 use corelog_partition::replication::divergence::{self, Verdict};
 use corelog_partition::replication::send_state::{NeverSent, SendState};
@@ -165,6 +165,10 @@ impl Subscriptions {
                 self.known_commits
                     .learn(&partition, position.high_watermark);
                 partition.streams.add(&self.due);
+                if partition.was_ever_tiered(&self.context) {
+                    let start = FollowerStart::Expected(self.context.clock().monotonic());
+                    partition.replication.local_starts().set(node, start);
+                }
                 let state = SendState::new(position.end.offset, end, self.sender().window());
                 let context = &self.context;
                 self.activate(Subscription::new(
@@ -220,20 +224,40 @@ impl Subscriptions {
 
     /// Ends the subscription, and tells the follower to truncate its log.
     pub fn send_cut(&self, ticket: Ticket, mut cut: Cut) {
-        // A follower that started over there would take the evicted records for deleted ones.
-        if let Cut::StartOver(local_start) = cut
-            && let Some(partition) = self.table.get(ticket.partition)
+        if let Some(partition) = self.table.get(ticket.partition)
             && partition.has_evicted()
         {
-            cut = Cut::Evicted(local_start);
-            if let Some(pointer) = remote_log(&self.context.newest_image(), ticket.partition) {
-                let now = self.context.clock().monotonic();
-                partition.reset.hold_eviction(pointer.end, now);
-            }
+            cut = self.allow_for_eviction(&partition, cut);
         }
         self.cancel(ticket.partition);
         self.sender().push_cut(ticket, cut);
         self.due.wake();
+    }
+
+    /// A follower that obeyed `cut` could take the records that this leader has evicted for deleted ones, or expect to get them back.
+    fn allow_for_eviction(&self, partition: &HostedPartition, cut: Cut) -> Cut {
+        let are_all_upgraded = self.context.newest_image().level() >= ClusterLevel::StoreIdentity;
+        let local_start = match cut {
+            Cut::StartOver(local_start) => local_start,
+            Cut::Refill(from) if are_all_upgraded && from < partition.evicted_end() => {
+                partition.evicted_end()
+            }
+            _ => return cut,
+        };
+        let starts = partition.replication.local_starts();
+        if !are_all_upgraded {
+            // The follower cannot be told to set its records aside, and can continue only once the log starts here.
+            starts.set(self.follower.node, FollowerStart::Reported(local_start));
+        } else {
+            starts.set(self.follower.node, FollowerStart::Detached);
+            if partition.is_prefix_unavailable(&self.context) {
+                return Cut::Unavailable(local_start);
+            }
+        }
+        partition
+            .reset
+            .hold_eviction(local_start, self.context.clock().monotonic());
+        Cut::Evicted(local_start)
     }
 
     pub fn send_live(&self, id: TopicPartition) -> LiveStep {
@@ -271,6 +295,19 @@ impl Subscriptions {
         self.with(ticket.partition, |subscription, _| {
             if subscription.ticket() == ticket {
                 subscription.on_compacted(end);
+            }
+        });
+    }
+
+    /// Ignores a report whose subscription has ended.
+    pub fn on_evicted(&self, ticket: Ticket, end: Offset) {
+        self.with(ticket.partition, |subscription, _| {
+            let partition = subscription.partition();
+            if subscription.ticket() == ticket {
+                partition
+                    .replication
+                    .local_starts()
+                    .set(self.follower.node, FollowerStart::Reported(end));
             }
         });
     }

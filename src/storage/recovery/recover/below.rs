@@ -70,7 +70,7 @@ impl Recovery<'_> {
                 size_bytes,
                 end_offset,
                 latest,
-                written_at: written_at(self.dir, base_offset, latest)?,
+                written_at: written_at(self.dir, base_offset, None)?,
                 unstored_indexes,
             });
         }

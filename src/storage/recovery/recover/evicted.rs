@@ -5,8 +5,13 @@ use crate::checkpoint::{CheckpointDamage, PartitionCheckpoint};
 use crate::leader_epochs::LeaderEpochs;
 use crate::local_start::LocalStart;
 use crate::recovery::recovery_start::RecoveryStart;
+use crate::recovery::truncation::log_path;
+use crate::set_aside::SetAside;
 use corelog_base::model::Offset;
 use corelog_io::file_error::FileError;
+
+const SET_ASIDE_REASON: &str =
+    "the log is damaged, and these records are now read from the remote store";
 
 type Checkpoint = Result<PartitionCheckpoint, CheckpointDamage>;
 
@@ -81,6 +86,11 @@ impl Recovery<'_> {
         let log_start = self.stored_start(checkpoint, first).unwrap_or(first);
         if log_start >= last {
             return Ok(false);
+        }
+        // Recovery cannot ask the store whether it really has the records.
+        let place = SetAside::of_partition(self.dir);
+        for (&base_offset, _) in self.files.segments.range(..last) {
+            place.link_file(&log_path(self.dir, base_offset), SET_ASIDE_REASON)?;
         }
         let before = self.evicted.clone();
         LocalStart::move_to(self.dir, self.partition, log_start..last, before)?;

@@ -84,7 +84,7 @@ impl Scenario {
         self.delete_side_topic(TOPIC)
     }
 
-    /// The replicas have different local starts, and the log start offset may rise to any of them. Each leader must serve everything from
+    /// The replicas have different local starts, and the log start offset rises to the lowest. Each leader must serve everything from
     /// its log start offset on. Tiered storage stays off, is switched on later, or is switched on while the old objects are being deleted.
     fn switch_tiering_off_and_on(&mut self, start: i64, end: i64) -> Option<()> {
         let (is_read_while_off, is_switched_on) =

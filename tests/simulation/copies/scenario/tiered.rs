@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use corelog::io::planted::Planted;
 use corelog::io::simulation::Running;
-use corelog_tiering::{SimulatedStore, StoreFaults};
+use corelog_tiering::{SimulatedStore, StoreFaults, StorePermission};
 use rand::RngExt;
 
 use super::{Scenario, unclean_elections};
@@ -70,13 +70,20 @@ impl Scenario {
             if self.disturb_store()? | hangs_before {
                 may_hang_until = Duration::MAX;
             }
+            if planted.is_none() {
+                self.damage_manifests(seed)?;
+            }
             self.stage.pause(3_000)?;
         }
+        self.expect_repaired_manifests()?;
         if self.stage.rng.random_bool(0.5) {
             self.without_moves(Self::reset_every_replica)?;
         }
         if unclean_elections::are_used(seed, planted) {
             self.without_moves(Self::elect_uncleanly)?;
+        }
+        if planted.is_none() {
+            self.without_moves(|scenario| scenario.play_operator(seed))?;
         }
         self.load.moves.pause_count.set(1);
         self.heal()?;
@@ -156,6 +163,11 @@ impl Scenario {
                 faults.error_share = rng.random_range(0.0..0.1);
                 faults.lost_answer_share = rng.random_range(0.0..0.15);
                 faults.late_share = rng.random_range(0.0..0.15);
+            }
+            9 => faults.link_bytes_per_second = Some(rng.random_range(2_000..100_000)),
+            10 => {
+                let all = StorePermission::ALL;
+                faults.missing_permission = Some(all[rng.random_range(0..all.len())]);
             }
             _ => {}
         }

@@ -137,7 +137,7 @@ impl Scenario {
     }
 }
 
-fn start_all_but(stage: &mut Stage, down: Option<NodeId>) {
+pub fn start_all_but(stage: &mut Stage, down: Option<NodeId>) {
     for at in 0..stage.machines.len() {
         if down != Some(NodeId(at as i32)) {
             stage.start(at);

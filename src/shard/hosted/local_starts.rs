@@ -1,0 +1,207 @@
+//! What a leader knows of the records that its followers have evicted, and what follows for the records that the leader has evicted.
+//!
+//! A replica is *short* if its disk lacks the log's first records although it should have them: the store does not have them, or the topic
+//! keeps its whole log on disk. The rules:
+//!
+//! - A short leader transfers leadership to the follower that has the most.
+//! - The log start offset rises past evicted records only after every replica has reported that it lacks them.
+//! - A leader that has the whole log has its short followers copy it again.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::context::ShardContext;
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::remote_end::remote_log;
+use corelog_base::model::{NodeId, Offset};
+use corelog_io::clock::Monotonic;
+use corelog_metadata::MetadataImage;
+
+/// A running follower that has not reported after this time counts as absent. Release 0.2.0 never reports.
+const REPORT_WAIT_MAX: Duration = Duration::from_secs(10);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FollowerStart {
+    /// The follower has been able to report since this time.
+    Expected(Monotonic),
+    /// The follower's [`HostedPartition::evicted_end`]. Its log continues into the leader's.
+    Reported(Offset),
+    /// The follower's log does not reach the leader's first segment.
+    Detached,
+}
+
+/// Where the records are that a short leader lacks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Prefix {
+    /// Of the running followers, this one has the most of them.
+    On(NodeId),
+    ReportsPending,
+    /// No running follower has them, but this replica may.
+    PossiblyOn(NodeId),
+    OnNoReplica,
+}
+
+/// Holds for one leader epoch.
+#[derive(Debug, Default)]
+pub struct LocalStarts {
+    followers: RefCell<BTreeMap<NodeId, FollowerStart>>,
+    is_wait_logged: Cell<bool>,
+}
+
+impl LocalStarts {
+    pub fn set(&self, follower: NodeId, start: FollowerStart) {
+        self.followers.borrow_mut().insert(follower, start);
+    }
+
+    pub fn reported_by(&self, follower: NodeId) -> Option<Offset> {
+        match self.followers.borrow().get(&follower)? {
+            FollowerStart::Reported(end) => Some(*end),
+            FollowerStart::Expected(_) | FollowerStart::Detached => None,
+        }
+    }
+
+    /// Records that the leader waits for an absent replica.
+    pub fn is_first_wait(&self) -> bool {
+        !self.is_wait_logged.replace(true)
+    }
+
+    pub fn clear(&self) {
+        self.followers.take();
+        self.is_wait_logged.take();
+    }
+
+    /// Looks for a follower whose disk has a record below `below`. `followers` says for each whether its broker runs.
+    fn find(
+        &self,
+        below: Offset,
+        followers: impl Iterator<Item = (NodeId, bool)>,
+        elected_at: Monotonic,
+        now: Monotonic,
+    ) -> Prefix {
+        let (mut longer, mut is_pending, mut absent) = (Vec::new(), false, None);
+        for (node, is_running) in followers {
+            let start = self.followers.borrow().get(&node).copied();
+            match start.unwrap_or(FollowerStart::Expected(elected_at)) {
+                FollowerStart::Reported(end) if end >= below => {}
+                FollowerStart::Reported(end) if is_running => longer.push((end, node)),
+                FollowerStart::Expected(since)
+                    if is_running && now.since(since) < REPORT_WAIT_MAX =>
+                {
+                    is_pending = true
+                }
+                _ => absent = Some(node),
+            }
+        }
+        match longer.into_iter().min() {
+            Some((_, node)) => Prefix::On(node),
+            None if is_pending => Prefix::ReportsPending,
+            None => absent.map_or(Prefix::OnNoReplica, Prefix::PossiblyOn),
+        }
+    }
+}
+
+impl HostedPartition {
+    pub fn was_ever_tiered(&self, context: &ShardContext) -> bool {
+        self.config.get().tiering.is_enabled
+            || context
+                .newest_image()
+                .last_remote_discard(self.partition.topic)
+                .is_some()
+    }
+
+    /// The offset below which this replica has evicted the log's records. Zero if its disk has the whole log.
+    pub fn evicted_end(&self) -> Offset {
+        if self.has_evicted() {
+            self.replica.borrow().log().base()
+        } else {
+            Offset::ZERO
+        }
+    }
+
+    /// Whether some of the log's records below `end` are not in the store.
+    pub fn is_unstored_below(&self, end: Offset, image: &MetadataImage) -> bool {
+        self.replica.borrow().log().start() < end
+            && remote_log(image, self.partition).is_none_or(|pointer| pointer.end < end)
+    }
+
+    /// Whether a replica with this [`Self::evicted_end`] is short.
+    pub fn is_short_at(&self, evicted_end: Offset, image: &MetadataImage) -> bool {
+        self.replica.borrow().log().start() < evicted_end
+            && (self.config.get().keeps_whole_log() || self.is_unstored_below(evicted_end, image))
+    }
+
+    /// For a leader: whether `follower`, once elected, would have to give leadership back.
+    pub fn has_more_than(&self, follower: NodeId, image: &MetadataImage) -> bool {
+        let reported = self.replication.local_starts().reported_by(follower);
+        reported.is_some_and(|end| {
+            self.evicted_end() < self.useful_below(end, image) && self.is_short_at(end, image)
+        })
+    }
+
+    /// `None` unless this replica is a short leader.
+    pub fn locate_prefix(&self, context: &ShardContext) -> Option<Prefix> {
+        let (end, image) = (self.evicted_end(), context.newest_image());
+        if !self.is_short_at(end, &image) {
+            return None;
+        }
+        let elected_at = self.replica.borrow().leader().ok()?.elected_at();
+        let replicas = image.partition(self.partition)?.replicas.iter();
+        let followers = replicas
+            .filter(|node| **node != context.me())
+            .map(|&node| (node, image.nodes().serves(node)));
+        let (below, now) = (self.useful_below(end, &image), context.clock().monotonic());
+        Some(
+            self.replication
+                .local_starts()
+                .find(below, followers, elected_at, now),
+        )
+    }
+
+    /// Whether this leader's evicted records are neither in the store nor on a running replica.
+    pub fn is_prefix_unavailable(&self, context: &ShardContext) -> bool {
+        self.is_unstored_below(self.evicted_end(), &context.newest_image())
+            && matches!(self.locate_prefix(context), Some(Prefix::PossiblyOn(_)))
+    }
+
+    /// A replica is a better leader than a short one with `evicted_end` if its own is below the result. While the store has the records,
+    /// only a replica with the whole log is.
+    fn useful_below(&self, evicted_end: Offset, image: &MetadataImage) -> Offset {
+        if self.is_unstored_below(evicted_end, image) {
+            evicted_end
+        } else {
+            self.replica.borrow().log().start().plus(1)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::FollowerStart::{Detached, Expected, Reported};
+    use super::*;
+
+    #[test]
+    fn records_are_on_no_replica_only_after_every_follower_has_said_so() {
+        let (elected_at, [two, three]) = (Monotonic::default(), [2, 3].map(NodeId));
+        let now = elected_at + REPORT_WAIT_MAX;
+        for (of_two, of_three, is_running, expected) in [
+            (80, Reported(Offset(90)), false, Prefix::OnNoReplica),
+            (40, Reported(Offset(0)), true, Prefix::On(three)),
+            (40, Reported(Offset(0)), false, Prefix::On(two)),
+            (80, Reported(Offset(0)), false, Prefix::PossiblyOn(three)),
+            (80, Expected(now), true, Prefix::ReportsPending),
+            (80, Expected(now), false, Prefix::PossiblyOn(three)),
+            (80, Expected(elected_at), true, Prefix::PossiblyOn(three)),
+            (80, Detached, true, Prefix::PossiblyOn(three)),
+        ] {
+            let starts = LocalStarts::default();
+            starts.set(two, Reported(Offset(of_two)));
+            starts.set(three, of_three);
+            let followers = [(two, true), (three, is_running)].into_iter();
+            assert_eq!(
+                starts.find(Offset(80), followers, elected_at, now),
+                expected
+            );
+        }
+    }
+}

@@ -1,0 +1,16 @@
+//! What a replica checks in its own store before it drops its copy of uploaded records.
+
+use corelog_tiering::{Damage, Location, SegmentEntry, Store, StoreError};
+
+/// Succeeds if the segment's data object has the right size. The store has verified the data at the upload.
+pub async fn find_data(
+    store: &Store,
+    location: Location,
+    segment: &SegmentEntry,
+) -> Result<(), StoreError> {
+    let (key, expected_bytes) = (location.key(segment.data()), segment.span.size_bytes);
+    if store.size_of(&key).await? < expected_bytes {
+        return Err(store.error("read", &key, Damage::TooShort { expected_bytes }.into()));
+    }
+    Ok(())
+}

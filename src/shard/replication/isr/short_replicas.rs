@@ -1,0 +1,59 @@
+//! The leader's decisions about short replicas. `hosted::local_starts` has the rules.
+
+use crate::context::ShardContext;
+use crate::hosted::local_starts::Prefix;
+use crate::hosted::partition::HostedPartition;
+use corelog_base::model::{NodeId, Offset};
+use corelog_metadata::Partition;
+
+/// The offset below which neither the store nor any replica has the log's records, if there are such records.
+pub(super) fn lost_end(partition: &HostedPartition, context: &ShardContext) -> Option<Offset> {
+    let (prefix, end) = (partition.locate_prefix(context)?, partition.evicted_end());
+    if !partition.is_unstored_below(end, &context.newest_image()) {
+        return None;
+    }
+    if let Prefix::PossiblyOn(broker) = prefix
+        && partition.replication.local_starts().is_first_wait()
+    {
+        tracing::warn!(topic = %partition.topic, partition = %partition.partition.partition, %broker, local_start = %end, "the log's first records are neither in the remote store nor on the leader; waiting for a broker that may have them. Start that broker, or give the records up with delete-records --before-offset LOCAL_START");
+    }
+    (prefix == Prefix::OnNoReplica).then_some(end)
+}
+
+/// Whether a running follower may have records that this leader should have. A reassignment then removes no replica.
+pub(super) fn needs_followers(partition: &HostedPartition, context: &ShardContext) -> bool {
+    matches!(
+        partition.locate_prefix(context),
+        Some(Prefix::On(_) | Prefix::ReportsPending)
+    )
+}
+
+/// The short follower that should now copy the log again. It leaves the ISR for that, so followers take turns, and wait until the ISR can
+/// spare one. Only a reassignment that has no other successor for the leader does not wait.
+pub(super) fn next_to_recopy(
+    partition: &HostedPartition,
+    state: &Partition,
+    context: &ShardContext,
+) -> Option<NodeId> {
+    let (image, me) = (context.newest_image(), context.me());
+    let is_short = |node: &NodeId| partition.has_more_than(*node, &image);
+    let target = state.target_replicas();
+    let next = target
+        .iter()
+        .copied()
+        .filter(|node| state.isr.contains(node))
+        .find(is_short)?;
+    let is_settled = |&node: &NodeId| {
+        let reported = partition.replication.local_starts().reported_by(node);
+        node == me || !image.nodes().serves(node) || state.isr.contains(&node) && reported.is_some()
+    };
+    let config = partition.config.get();
+    let can_spare_one = state.isr.len() > config.min_in_sync_count(state.replication_factor());
+    // In a topic that evicts, the leader is about to upload the records again.
+    let is_due = config.keeps_whole_log()
+        && !partition.has_evicted()
+        && partition.health.damage().is_none()
+        && state.replicas.iter().all(is_settled)
+        && (can_spare_one || target.iter().all(is_short));
+    is_due.then_some(next)
+}

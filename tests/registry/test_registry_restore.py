@@ -316,7 +316,7 @@ def test_no_segment_is_committed_before_its_schemas_are_in_the_store(
         topic.write(12)
         until("the commit fails", lambda: "cannot update the remote log" in log_of(old))
         assert "corelog_schema_registry_backup_failing 1" in old.page(1, "/metrics")
-        assert not [key for key in server.keys() if key.endswith(".manifest")]
+        assert not [key for key in server.keys("tiered") if key.endswith(".manifest")]
         proxy.fault = None
         topic.await_evicted(1)
         old.script("kill", 1)

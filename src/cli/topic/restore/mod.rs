@@ -70,7 +70,7 @@ pub(in crate::cli) struct RestoreArguments {
     /// Set a topic config, overriding the stored one; may be repeated.
     #[arg(long, value_name = "NAME=VALUE", value_parser = parse_assignment)]
     set: Vec<(String, String)>,
-    /// Restore even if segments are lost (their reads fail) or a log start offset is lost (deleted records may return).
+    /// Restore even if segments or schemas are lost (their reads fail) or a log start offset is lost (deleted records may return).
     #[arg(long)]
     allow_missing: bool,
     /// Do not restore the old cluster's schemas. Records with schema ids may then decode with the wrong schema.

@@ -141,7 +141,7 @@ impl<'a> Search<'a> {
         self.out
             .keep(append, end - start..end - start, Trust::Unverified, log_end);
         if log_end.is_none() {
-            self.report_lost(Some(append.partition), end - kept_end);
+            self.report_lost(Some(append.partition), end - start);
         }
         end
     }

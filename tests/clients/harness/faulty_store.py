@@ -49,12 +49,7 @@ Fault = Literal[
     "lose-answer",  # closes the connection instead of answering
     "cut-answer",  # closes the connection in the middle of the answer's body
 ]
-REFUSALS = {
-    "deny": (403, "AccessDenied"),
-    "slow-down": (503, "SlowDown"),
-    "error-200": (200, "ServiceUnavailable"),
-    "empty-200": (200, ""),
-}
+REFUSALS = {"deny": (403, "AccessDenied"), "slow-down": (503, "SlowDown"), "error-200": (200, "ServiceUnavailable"), "empty-200": (200, "")}
 PIECE_BYTES = 16 << 10
 STORE_WAIT_S = 120
 
@@ -79,6 +74,8 @@ class FaultyStore(http.server.ThreadingHTTPServer):
         self.bytes_per_second = bytes_per_second
         # Request headers, in lower case, that the store does not get.
         self.dropped_headers: set[str] = set()
+        # Request headers that the answers repeat.
+        self.echoed_headers: set[str] = set()
         # Headers that are set in every answer of the store.
         self.answer_headers: dict[str, str] = {}
         # The first line of each request, and the bytes of the bodies that went "up" and "down".
@@ -126,9 +123,7 @@ class FaultyStore(http.server.ThreadingHTTPServer):
         with self._lock:
             self.moved_bytes[direction] += size_bytes
             now = time.monotonic()
-            self._link_free_at = (
-                max(self._link_free_at, now) + size_bytes / self.bytes_per_second
-            )
+            self._link_free_at = max(self._link_free_at, now) + size_bytes / self.bytes_per_second
             wait_s = self._link_free_at - now
         if wait_s:
             time.sleep(wait_s)
@@ -159,11 +154,7 @@ class _Handler(http.server.BaseHTTPRequestHandler):
         if fault not in ("hang", "reset"):
             status, headers, content = self._forward(body)
             if fault != "lose-answer":
-                self._answer(
-                    status,
-                    headers,
-                    content[: len(content) // 2] if fault == "cut-answer" else content,
-                )
+                self._answer(status, headers, content[: len(content) // 2] if fault == "cut-answer" else content)
         if fault not in (None, "flip-bit"):
             self.close_connection = True
             self.connection.shutdown(socket.SHUT_RDWR)
@@ -180,40 +171,21 @@ class _Handler(http.server.BaseHTTPRequestHandler):
         return body
 
     def _forward(self, body: bytearray) -> tuple[int, dict[str, str], bytes]:
-        headers = {
-            name: value
-            for name, value in self.headers.items()
-            if name.lower() not in self.server.dropped_headers
-        }
-        with contextlib.closing(
-            http.client.HTTPConnection(
-                HOST, self.server.target_port, timeout=STORE_WAIT_S
-            )
-        ) as connection:
+        headers = {name: value for name, value in self.headers.items() if name.lower() not in self.server.dropped_headers}
+        with contextlib.closing(http.client.HTTPConnection(HOST, self.server.target_port, timeout=STORE_WAIT_S)) as connection:
             connection.request(self.command, self.path, body or None, headers)
             response = connection.getresponse()
             content = response.read()
-        headers = {
-            name.lower(): value
-            for name, value in response.getheaders()
-            if name.lower() not in ("connection", "transfer-encoding")
-        }
-        return (
-            response.status,
-            {"content-length": str(len(content))}
-            | headers
-            | self.server.answer_headers,
-            content,
-        )
+        headers = {name.lower(): value for name, value in response.getheaders() if name.lower() not in ("connection", "transfer-encoding")}
+        headers |= {name: self.headers[name] for name in self.server.echoed_headers if name in self.headers}
+        return response.status, {"content-length": str(len(content))} | headers | self.server.answer_headers, content
 
     def _answer(self, status: int, headers: dict[str, str], content: bytes) -> None:
         self.send_response_only(status)
         for name, value in headers.items():
             self.send_header(name, value)
         self.end_headers()
-        for start in range(
-            0, 0 if self.command == "HEAD" else len(content), PIECE_BYTES
-        ):
+        for start in range(0, 0 if self.command == "HEAD" else len(content), PIECE_BYTES):
             piece = content[start : start + PIECE_BYTES]
             self.server.pass_link("down", len(piece))
             self.wfile.write(piece)

@@ -1,5 +1,6 @@
 """The backup of the schemas in the remote store, and their restore with a topic."""
 
+import functools
 import json
 import os
 import shutil

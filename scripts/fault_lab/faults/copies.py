@@ -29,7 +29,7 @@ def copy(source: pathlib.Path, target: pathlib.Path) -> None:
 
 
 def start_outdated(lab: Round, broker: int, saved: pathlib.Path) -> None:
-    """Restarts the broker on `saved`. It must catch up or exit. After an exit, it gets an empty disk."""
+    """Restarts the broker on `saved`. It must catch up or exit. After an exit, it starts again, as under systemd."""
     rig = lab.rig
     rig.stop(broker)
     shutil.rmtree(rig.disks[broker].data)
@@ -41,7 +41,6 @@ def start_outdated(lab: Round, broker: int, saved: pathlib.Path) -> None:
     rig.may_exit.remove(broker)
     if broker not in rig.running:
         lab.notes.append("refused")
-        rig.disks[broker].remount(replace=True)
         rig.start(broker)
 
 

@@ -37,7 +37,7 @@ pub struct IdentityCheck {
     own_claim: Option<Claim>,
     /// The latest claim at the previous check.
     seen_claim: Option<Claim>,
-    /// This process was using the store when another copy claimed it, and has not answered yet.
+    /// Another copy has claimed the store, and this process has not answered yet.
     owes_answer: bool,
     /// A takeover has begun and not ended. Its own deletions change the obstacle, and with it the token.
     is_taking_over: bool,
@@ -197,7 +197,10 @@ impl IdentityCheck {
         proof: Option<Marker>,
         markers: &Markers,
     ) {
-        self.owes_answer |= self.store.standing().may_write();
+        // The original may also have started just after its copy.
+        let has_restarted_in_place =
+            self.first_claim == FirstClaim::Due && self.site.is_unchanged(image);
+        self.owes_answer |= self.store.standing().may_write() || has_restarted_in_place;
         self.store.standing().set_access(Access::Read);
         // Without a proof, the other copy has taken the store over.
         if let Some(base) = proof.filter(|_| self.owes_answer) {

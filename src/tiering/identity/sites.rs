@@ -24,6 +24,13 @@ impl OwnSite {
         })
     }
 
+    pub fn is_unchanged(self, image: &MetadataImage) -> bool {
+        let recorded = image
+            .store_identity()
+            .and_then(|identity| identity.site(self.node));
+        recorded.is_some_and(|site| self.all_sites(image).contains(site))
+    }
+
     /// The sites of all registered brokers, for the next claim.
     pub fn all_sites(self, image: &MetadataImage) -> Vec<BrokerSite> {
         let stamp_of = |node| {

@@ -242,7 +242,7 @@ fn an_earlier_snapshot_changes_nothing_until_it_takes_the_store_over() {
         (0..2).for_each(|_| cluster.commit(&store));
         let [original] = settle([original]);
         let keys = store.keys();
-        let [original, copy] = settle([original, snapshot.start(1, &store)]);
+        let [original, copy] = settle([original, snapshot.start_at(1, &store, 2, 1)]);
         assert!(original.is_owner() && copy.expect_read_only());
         assert_eq!(store.keys(), keys);
         copy.ask_for_takeover();
@@ -288,6 +288,17 @@ fn an_exact_copy_of_a_running_cluster_never_deletes_and_a_token_works_once() {
         assert!(owner.is_owner() && copy.expect_read_only());
         original = owner;
     }
+}
+
+#[test]
+fn an_original_that_starts_just_after_its_copy_stops_the_copy() {
+    let (cluster, store, _) = running(ClusterLevel::NEWEST);
+    let copy = cluster.snapshot().start_at(1, &store, 2, 1);
+    assert!(
+        settle([copy, cluster.start(1, &store)])
+            .iter()
+            .all(Node::expect_read_only)
+    );
 }
 
 proptest! {

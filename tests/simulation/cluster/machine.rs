@@ -97,12 +97,6 @@ impl Machine {
         had
     }
 
-    /// The node cannot know that `snapshot` is an earlier state of its disk, so its registration may report any ending.
-    pub fn restore_disk(&mut self, world: &World, snapshot: &DiskCopy) {
-        self.swap_disk(world, snapshot);
-        self.ending = None;
-    }
-
     fn judge(&mut self, world: &World, started: Option<Started>) {
         match started {
             Some(Started::Serves) => self.judge_registration(world),

@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::path::Path;
 
+use corelog::io::planted::Planted;
 use corelog::model::{NodeId, ProducerId};
 use corelog::storage::local_start::{LOCAL_START_FILE, LocalStart};
 use corelog_tiering::SimulatedStore;
@@ -23,9 +24,16 @@ const PRODUCER: ProducerId = ProducerId(1 << 42);
 
 const SYSTEM_ENABLE: &str = "remote.log.storage.system.enable";
 
+pub const ACTION_COUNT: u64 = 4;
+
+/// Whether the seed plays all actions and nothing else.
+pub fn are_alone(seed: u64, planted: Option<Planted>) -> bool {
+    planted.is_none() && seed % 16 == 14
+}
+
 impl Scenario {
     /// Each action begins with three replicas that have the whole log on disk.
-    pub(super) fn play_operator(&mut self, seed: u64) -> Option<()> {
+    pub(super) fn play_operator(&mut self, action: u64) -> Option<()> {
         self.settle_stalls()?;
         let configs = [
             ("remote.storage.enable", "true"),
@@ -41,7 +49,7 @@ impl Scenario {
         let (node, end) = (replicas[rng.random_range(0..3)], rng.random_range(2..5));
         self.append_numbered(0..end, None)?;
         self.settle()?;
-        let end = match seed / 2 % 4 {
+        let end = match action {
             0 => self.switch_off_after_catch_up(node, &replicas, end),
             1 => self.switch_off_after_unequal_evictions(node, &replicas, end),
             2 => self.start_with_wrong_store(node, end),
@@ -178,6 +186,11 @@ impl Scenario {
     /// `node` returns with a snapshot of its disk, whose metadata points to manifests that later commits have replaced.
     fn restore_old_disk(&mut self, node: NodeId, end: i64) -> Option<i64> {
         let at = node.0 as usize;
+        // Fewer voters cannot replace the metadata that one of them has lost.
+        if self.load.image().nodes().voters().count() < 3 {
+            return Some(end);
+        }
+        let directory = self.stage.machines[at].broker.view()?.directory;
         self.stage.kill(at);
         let snapshot = self.stage.world.copy_disk(self.stage.machines[at].host);
         self.set_side_config("local.retention.ms", "1", None)?;
@@ -188,10 +201,13 @@ impl Scenario {
             .world
             .tell(format_args!("node {at} gets an old snapshot of its disk"));
         self.harmed.borrow_mut().insert(at);
-        self.stage.machines[at].restore_disk(&self.stage.world, &snapshot);
+        self.stage.machines[at].swap_disk(&self.stage.world, &snapshot);
+        let excuses = std::mem::replace(&mut self.stage.machines[at].excuses, &["outdated copy"]);
+        self.stage.watcher.forget(directory);
         self.load.journals.borrow_mut().forget();
         self.stage.pause(3_000)?;
         self.heal()?;
+        self.stage.machines[at].excuses = excuses;
         Some(end + 3)
     }
 

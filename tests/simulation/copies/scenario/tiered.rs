@@ -8,7 +8,7 @@ use corelog::io::simulation::Running;
 use corelog_tiering::{SimulatedStore, StoreFaults, StorePermission};
 use rand::RngExt;
 
-use super::{Scenario, unclean_elections};
+use super::{Scenario, operators, unclean_elections};
 use crate::cluster::stage::Stage;
 use crate::copies::consumer::Consumer;
 use crate::copies::disks::WHOLE_TOPICS;
@@ -53,6 +53,10 @@ impl Scenario {
         } else {
             self.finish("topics are made", vec![self.spawn(admin::create_topics)])?;
             self.watch()?;
+            if operators::are_alone(seed, planted) {
+                (0..operators::ACTION_COUNT).try_for_each(|action| self.play_operator(action))?;
+                return self.expect_no_garbage();
+            }
             self.spawn_tiered_clients()
         };
         clients.push(self.spawn(|load| Consumer::new(load, Topic::Kept).look_up_times()));
@@ -82,9 +86,6 @@ impl Scenario {
         if unclean_elections::are_used(seed, planted) {
             self.without_moves(Self::elect_uncleanly)?;
         }
-        if planted.is_none() {
-            self.without_moves(|scenario| scenario.play_operator(seed))?;
-        }
         self.load.moves.pause_count.set(1);
         self.heal()?;
         self.load.is_over.set(true);
@@ -93,6 +94,9 @@ impl Scenario {
         self.stage.run_for(hanging.as_millis() as u64)?;
         clients.append(&mut self.move_steps);
         self.finish("every request is answered", clients)?;
+        if planted.is_none() {
+            self.play_operator(seed / 2 % operators::ACTION_COUNT)?;
+        }
         // The second time from other replicas.
         for _ in 0..2 {
             self.heal()?;

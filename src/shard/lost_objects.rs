@@ -1,7 +1,9 @@
 //! The manifests, pages and indexes that the shard has found missing or damaged in the remote store.
 
+use std::any::Any;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
+use std::rc::Rc;
 
 use crate::slots::{Slot, Slots};
 use corelog_base::model::TopicPartition;
@@ -9,7 +11,7 @@ use corelog_io::clock::Monotonic;
 use corelog_metadata::RemotePointer;
 use corelog_tiering::{Object, PageEntry, SegmentEntry};
 
-/// A rebuild holds a listing of its partition. Further rebuilds wait.
+/// A rebuild holds a listing of its partition. The partitions are spread over this many queues.
 const REBUILDS_MAX: usize = 4;
 
 /// The repairs that wait, and the failed rebuilds that are remembered. A later read finds further objects again.
@@ -33,8 +35,43 @@ impl Derived {
     }
 }
 
+/// Runs one rebuild at a time, so that the readers, the uploader and the sweep share a result.
+pub struct RebuildQueue {
+    slot: Slots,
+    latest: RefCell<Option<Rebuilt>>,
+}
+
+struct Rebuilt {
+    of: (TopicPartition, Derived),
+    value: Rc<dyn Any>,
+    until: Monotonic,
+}
+
+impl RebuildQueue {
+    pub async fn enter(&self) -> Slot {
+        self.slot.take().await
+    }
+
+    pub fn shared<T: Clone + 'static>(
+        &self,
+        of: (TopicPartition, Derived),
+        now: Monotonic,
+    ) -> Option<T> {
+        let latest = self.latest.borrow();
+        let rebuilt = latest
+            .as_ref()
+            .filter(|rebuilt| rebuilt.of == of && now < rebuilt.until)?;
+        rebuilt.value.downcast_ref::<T>().cloned()
+    }
+
+    pub fn share<T: 'static>(&self, of: (TopicPartition, Derived), value: T, until: Monotonic) {
+        let value: Rc<dyn Any> = Rc::new(value);
+        self.latest.replace(Some(Rebuilt { of, value, until }));
+    }
+}
+
 pub struct LostObjects {
-    rebuilds: Slots,
+    rebuilds: [RebuildQueue; REBUILDS_MAX],
     /// A reader has recovered them only in its memory.
     unrepaired: RefCell<VecDeque<(TopicPartition, Derived)>>,
     /// When each failed rebuild may be repeated.
@@ -44,7 +81,10 @@ pub struct LostObjects {
 impl Default for LostObjects {
     fn default() -> Self {
         Self {
-            rebuilds: Slots::new(REBUILDS_MAX),
+            rebuilds: std::array::from_fn(|_| RebuildQueue {
+                slot: Slots::new(1),
+                latest: RefCell::default(),
+            }),
             unrepaired: RefCell::default(),
             postponed: RefCell::default(),
         }
@@ -52,8 +92,9 @@ impl Default for LostObjects {
 }
 
 impl LostObjects {
-    pub async fn admit_rebuild(&self) -> Slot {
-        self.rebuilds.take().await
+    pub fn queue_of(&self, id: TopicPartition) -> &RebuildQueue {
+        let number = (id.topic.0.as_u128() as usize).wrapping_add(id.partition.0 as usize);
+        &self.rebuilds[number % REBUILDS_MAX]
     }
 
     pub fn is_postponed(&self, partition: TopicPartition, object: Object, now: Monotonic) -> bool {

@@ -76,7 +76,7 @@ def test_a_topic_is_restored_with_its_offsets_and_configs_and_without_deleted_or
     topic.cluster.script("restart", 1)
     topic.expect_all()
     topic.corelog.run("topic delete orders")
-    until("the copy is deleted", lambda: list(store.iterdir()) == [old_folder])
+    until("the copy is deleted", lambda: not list(store.glob(f"*/{restored['topic_id']}")))
     assert files_of(old_folder) == old_files
 
 
@@ -112,7 +112,7 @@ class TestFromADirectory:
 
     def test_unclear_or_damaged_sources_are_refused(self, start_cluster, folder, source):
         store = shutil.copytree(folder / "old", folder / "unclear")
-        (original,) = (path.name for path in store.glob("*/*"))
+        (original,) = (path.parent.name for path in store.glob("*/*/0"))
         corelog = CommandLine(start_cluster(1, directory_configs(store)))
         corelog.fails("topic restore other", REFUSED, "has no topic 'other'")
         corelog.fails("topic restore orders --set retention.ms=x", REFUSED, "retention.ms")

@@ -18,6 +18,9 @@ const PAUSE_FACTOR: u32 = 10;
 const PAUSE_MIN: Duration = Duration::from_secs(5);
 const PAUSE_MAX: Duration = Duration::from_secs(600);
 
+/// For this long, further tasks that miss the object get the same result.
+const SHARED_FOR: Duration = Duration::from_secs(5);
+
 pub struct Recovery<'a> {
     context: &'a ShardContext,
     objects: Rebuild<'a>,
@@ -105,7 +108,7 @@ impl<'a> Recovery<'a> {
     }
 
     /// Returns the error of `read` if the object cannot be recovered, or if a later commit may have deleted it.
-    async fn or_recover<T>(
+    async fn or_recover<T: Clone + 'static>(
         &self,
         read: Result<T, StoreError>,
         lost: Derived,
@@ -121,10 +124,18 @@ impl<'a> Recovery<'a> {
             Err(error) if error.is_lost() && is_due() => error,
             read => return read.map(|value| Loaded { value, loss: None }),
         };
-        let _slot = losses.admit_rebuild().await;
+        let queue = losses.queue_of(partition);
+        let _slot = queue.enter().await;
         let started_at = now();
-        // Boxed, so that the future of every ordinary read stays small.
-        match Box::pin(recover()).await {
+        let recovered = match queue.shared::<(T, Bytes)>((partition, lost), started_at) {
+            Some(shared) => Ok(shared),
+            None if !is_due() => return Err(error),
+            // Boxed, so that the future of every ordinary read stays small.
+            None => Box::pin(recover()).await.inspect(|recovered| {
+                queue.share((partition, lost), recovered.clone(), now() + SHARED_FOR);
+            }),
+        };
+        match recovered {
             Ok((value, content)) => Ok(Loaded {
                 value,
                 loss: Some(Loss {

@@ -164,6 +164,11 @@ impl DamagedRing<'_> {
         });
         let mut areas: Vec<_> = std::iter::once(0..HEADER_BYTES).chain(after_gaps).collect();
         areas.extend(self.gaps().iter().flat_map(|gap| self.areas_of(gap)));
+        if !self.is_tail_known {
+            // Nothing shows where the gaps are, or how many blocks follow the last known one.
+            areas.clear();
+            areas.push(0..self.window.size_bytes);
+        }
         let mut summaries = BTreeMap::new();
         for area in areas {
             // The parts overlap, so that each summary lies wholly in one of them.

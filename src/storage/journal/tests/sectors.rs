@@ -326,6 +326,20 @@ fn later_blocks_have_the_summary_that_the_header_lacks() {
 }
 
 #[test]
+fn a_ring_without_its_header_keeps_the_batches_of_its_damaged_newest_blocks() {
+    let mut journal = Journaled::new(Format::WithSummaries, 0);
+    for index in 0..3 {
+        journal.write(&[(index, 8, false)]);
+    }
+    let sectors = [
+        0..HEADER_BYTES as usize,
+        journal.start_of_block(1, SECTOR),
+        journal.start_of_block(2, SECTOR),
+    ];
+    assert_eq!(journal.check(&sectors, Fill::Zeros), (0, 0));
+}
+
+#[test]
 fn offsets_are_skipped_when_a_block_is_lost_with_all_its_summaries() {
     let mut journal = Journaled::new(Format::WithSummaries, 0);
     journal.write(&[(0, 2, false)]);

@@ -111,3 +111,15 @@ def test_a_silent_leader_is_announced_and_does_not_fail_the_command(start_cluste
     finally:
         cluster.script("kill", leader)
     assert announced(topic, "topic delete orders") == [("unknown", None, None)]
+
+
+@pytest.mark.long
+def test_a_user_with_few_rights_is_warned_and_not_refused(start_cluster, folder):
+    acls = ["authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "allow.everyone.if.no.acl.found=true"]
+    cluster = start_cluster(1, [*directory_configs(folder / "store"), *acls])
+    altered, deleted = archived(cluster, "altered"), archived(cluster, "deleted")
+    for right in ("--topic altered --operation AlterConfigs", "--topic deleted --operation Delete", "--cluster --operation Create"):
+        altered.corelog.run(f"acl add --principal User:ANONYMOUS {right}")
+    assert announced(deleted, "topic delete deleted") == [("all", 0, 30)]
+    for flags in ("--dry-run", ""):
+        assert "cannot check whether" in altered.corelog.run(f"config alter --topic altered --set retention.ms=1 {flags}").stderr

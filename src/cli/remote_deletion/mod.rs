@@ -64,6 +64,12 @@ pub(super) fn announce_config_change(
 ) -> Vec<RemoteDeletion> {
     announce(cluster, |cluster| {
         let causes = config_change::causes(cluster, resource, changes)?;
+        if let Resource::Topic(name) = resource
+            && !causes.is_empty()
+        {
+            // AlterConfigs does not include Describe, without which the topic would seem to have no partitions.
+            cluster.topic(name)?;
+        }
         let is_invalid = |error: ClientError| error.code() == Some(INVALID_CONFIG);
         if causes.is_empty()
             || cluster

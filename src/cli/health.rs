@@ -14,6 +14,7 @@ use super::{print, tell, to_json};
 use crate::client::cluster::{Cluster, Topics};
 use crate::health::detailed::{
     self, ClusterState, HealthReport, Problem, ProblemKind, StalledUploads, StopReport,
+    StoreFaultKind,
 };
 use crate::health::{NodeFault, Verdict};
 use crate::model::{NodeId, counted};
@@ -38,7 +39,8 @@ replica that a move is adding does not count as missing. The kinds are:
   unavailable  offline, unverified_leader, under_min_isr, no_controller
 
 The kind uploads_stalled is a warning, which changes neither the verdict nor the exit code. It lists the tiered partitions whose next upload has \
-been failing for 10 seconds or due for 5 minutes, even if they have another problem.
+been failing for 10 seconds or due for 5 minutes, even if they have another problem. The warning store_read_only names a broker with \
+remote.storage.read.only.
 
 With --can-stop, the kind says what a stop would cause:
   at_min_isr            a partition would be below min.insync.replicas
@@ -205,15 +207,23 @@ impl Report {
             Err(error) => return tell(&format!("cannot check the remote store: {error}")),
         };
         let known_count = report.problems.len();
+        let (mut faults, mut is_store_in_use) = (Vec::new(), false);
         for broker in brokers {
             match cluster.store_fault(&broker) {
-                Ok(None) => {}
-                Ok(Some(fault)) => report.add_store_fault(broker.node, &fault),
+                Ok(None) => is_store_in_use = true,
+                Ok(Some(fault)) => faults.push((broker.node, fault)),
                 Err(error) => tell(&format!(
                     "cannot check the remote store of broker {}: {error}",
                     broker.node
                 )),
             }
+        }
+        for (node, mut fault) in faults {
+            // A takeover by the broker with the wrong store would lock the others out of the right one.
+            if is_store_in_use && fault.kind == StoreFaultKind::Unusable {
+                fault.takeover_token = None;
+            }
+            report.add_store_fault(node, &fault);
         }
         arguments
             .cluster

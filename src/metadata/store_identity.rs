@@ -39,12 +39,12 @@ pub struct BrokerSite {
     pub directory_stamp: Option<u64>,
 }
 
-/// Rule: the cluster's store always has `base` or `latest`.
+/// Rule: the cluster's store always has `base`.
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct StoreIdentity {
     /// The broker that recorded it may not have written it to the store.
     pub latest: Claim,
-    /// The marker that this broker saw in the store.
+    /// The newest marker that a broker has seen in the store.
     pub base: Marker,
     /// The claims before `latest`, oldest first.
     pub earlier: Vec<Claim>,
@@ -60,6 +60,11 @@ impl StoreIdentity {
         [&self.earlier[forgotten_count..], &[self.latest]].concat()
     }
 
+    /// From now on, a copy of the store from before `latest` is another store.
+    pub fn is_settled(&self) -> bool {
+        self.base == Marker::Claim(self.latest)
+    }
+
     pub fn knows(&self, claim: Claim) -> bool {
         claim == self.latest || self.base == Marker::Claim(claim) || self.earlier.contains(&claim)
     }
@@ -72,10 +77,19 @@ impl StoreIdentity {
         self.sites.iter().find(|site| site.node == node)
     }
 
-    /// `None` unless this identity directly follows the one in `image`.
+    /// `None` unless this identity settles or directly follows the one in `image`.
     pub fn grant(&self, image: &MetadataImage) -> Option<MetadataRecord> {
-        let current = image.store_identity().map(|current| &current.latest);
-        (image.level().allows(ClusterLevel::StoreIdentity) && current == self.earlier.last())
+        let is_next = image
+            .store_identity()
+            .map_or(self.earlier.is_empty(), |current| {
+                if self.latest == current.latest {
+                    return self.is_settled() && !current.is_settled();
+                }
+                let is_base_kept = matches!(self.base, Marker::Vote { .. })
+                    || [current.base, Marker::Claim(current.latest)].contains(&self.base);
+                is_base_kept && self.earlier.last() == Some(&current.latest)
+            });
+        (is_next && image.level().allows(ClusterLevel::StoreIdentity))
             .then(|| MetadataRecord::StoreIdentitySet(Box::new(self.clone())))
     }
 }

@@ -104,7 +104,7 @@ def test_a_read_only_copy_is_healthy_and_reads_the_archive(start_cluster, binary
         assert copied.read([0]) == keys
         copied.corelog.run("topic delete orders")
         time.sleep(SWEEP_S)
-        copied.corelog.run("cluster health")
+        assert [problem["kind"] for problem in copied.corelog.json("cluster health")["problems"]] == ["store_read_only"]
     topic.expect_all()
 
 
@@ -145,7 +145,7 @@ def test_a_broker_without_the_clusters_store_neither_uploads_nor_evicts(start_cl
     topic.write(15, partition=0)
     topic.write(15, partition=1)
     topic.await_evicted(10, partition=1)
-    await_problem(cluster, "store_unusable", 3)
+    assert "takeover" not in str(await_problem(cluster, "store_unusable", 3))
     assert all(has_first_segment(topic, node) for node in (1, 2, 3)) and has_first_segment(topic, 3, partition=1)
     assert not objects_in(folder / "unmounted", "*.log")
     reconfigure(cluster, 3, wrong, right)
@@ -167,6 +167,20 @@ def test_a_deletion_is_remembered_while_the_mount_is_missing(start_cluster, fold
     mounted.rename(folder / "store")
     until("the deletion ends", lambda: topic.cluster.of_shards(1, "remote_deletions_pending") == 0)
     assert not objects_in(folder / "store", "*.log")
+
+
+@pytest.mark.long
+def test_a_segment_that_went_below_the_mount_point_is_uploaded_again(start_cluster, folder):
+    """With the longest interval, the mount is most likely back before the next periodic check."""
+    topic = archived_topic(start_cluster, folder / "store", ["remote.log.sweep.interval.ms=60000"])
+    mounted = (folder / "store").rename(folder / "mounted")
+    (folder / "store").mkdir()
+    topic.write(10)
+    until("the broker reacts", lambda: objects_in(folder / "store", "*.index") or topic.cluster.of_shards(1, "remote_store_unusable"))
+    (folder / "store").rename(folder / "hidden")
+    mounted.rename(folder / "store")
+    topic.await_evicted(20)
+    topic.expect_all()
 
 
 @pytest.mark.long

@@ -71,7 +71,7 @@ class BackEnd:
         assert copy.read([0])[0] == {offset: key for offset, key in topic.keys[0].items() if offset < 200}
         for name in ("orders", "copy"):
             topic.corelog.run(f"topic delete {name}")
-        until("the bucket is empty", lambda: not store.keys())
+        until("only the identity is left", lambda: all("/identity/" in key for key in list(store.keys())))
         shown += log_of(cluster) + topic.corelog.run("config describe --broker 1 --all").stdout + cluster.page(1, "/metrics")
         assert not [secret for secret in store.secrets if secret in shown]
         assert not cluster.of_shards(1, "remote_delete_errors_total")

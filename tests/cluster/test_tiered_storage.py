@@ -40,7 +40,7 @@ def test_records_pass_through_an_s3_server_and_leave_it_with_their_topic(start_c
         topic.await_evicted(20, partition)
     topic.expect_all()
     topic.corelog.run("topic delete orders")
-    until("the bucket is empty", lambda: not server.keys())
+    until("only the identity is left", lambda: all("/identity/" in key for key in list(server.keys())))
 
 
 @pytest.mark.long

@@ -69,6 +69,7 @@ pub fn dispatch(
         let mut response = DescribeLogDirsResponse::default().with_results(vec![result]);
         if wants_fault && context.image().needs_store() {
             let fault = match context.shard.store() {
+                Some(_) if context.config().is_store_read_only() => Some(StoreFault::read_only()),
                 Some(store) => store.standing().fault(context.shard.clock().monotonic()),
                 None => Some(StoreFault::unconfigured()),
             };

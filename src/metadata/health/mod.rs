@@ -36,7 +36,7 @@ pub mod detailed {
     pub use super::faults::allow_for_own_fault;
     pub use super::problem::{AffectedPartition, Problem, ProblemKind};
     pub use super::state::{ClusterState, PartitionState, TopicState};
-    pub use super::store::StoreFault;
+    pub use super::store::{StoreFault, StoreFaultKind};
     pub use super::uploads::StalledUploads;
     pub use super::verdict::{HealthReport, assess, assess_with_faults};
 }

@@ -34,6 +34,7 @@ pub enum ProblemKind {
     // The following kinds are a broker's faults with the remote store.
     StoreUnusable,
     StoreConflict,
+    StoreReadOnly,
 }
 
 impl ProblemKind {

@@ -7,17 +7,25 @@ use corelog_base::model::NodeId;
 /// Why a broker cannot use the store that the cluster's topics need.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoreFault {
-    /// Another copy of the cluster may be using the store.
-    pub is_conflict: bool,
+    pub kind: StoreFaultKind,
     pub reason: String,
     /// The value of `remote.storage.takeover` that overrides this fault.
     pub takeover_token: Option<String>,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StoreFaultKind {
+    Unusable,
+    /// Another copy of the cluster may be using the store.
+    Conflict,
+    /// Only a warning, because that is how a copy should run.
+    ReadOnly,
+}
+
 impl StoreFault {
     pub fn unusable(reason: impl ToString) -> Self {
         Self {
-            is_conflict: false,
+            kind: StoreFaultKind::Unusable,
             reason: reason.to_string(),
             takeover_token: None,
         }
@@ -25,10 +33,10 @@ impl StoreFault {
 
     /// For DescribeLogDirs: the kind, the token and the reason, separated by line breaks.
     pub fn encode(&self) -> String {
-        let kind = if self.is_conflict {
-            "conflict"
-        } else {
-            "unusable"
+        let kind = match self.kind {
+            StoreFaultKind::Unusable => "unusable",
+            StoreFaultKind::Conflict => "conflict",
+            StoreFaultKind::ReadOnly => "read-only",
         };
         let token = self.takeover_token.as_deref().unwrap_or_default();
         format!("{kind}\n{token}\n{}", self.reason)
@@ -40,10 +48,21 @@ impl StoreFault {
         let (token, reason) = rest.split_once('\n')?;
         let is_token = !token.is_empty() && token.bytes().all(|byte| byte.is_ascii_alphanumeric());
         Some(Self {
-            is_conflict: kind == "conflict",
+            kind: match kind {
+                "conflict" => StoreFaultKind::Conflict,
+                "read-only" => StoreFaultKind::ReadOnly,
+                _ => StoreFaultKind::Unusable,
+            },
             reason: reason.replace(char::is_control, " "),
             takeover_token: is_token.then(|| token.to_owned()),
         })
+    }
+
+    pub fn read_only() -> Self {
+        Self {
+            kind: StoreFaultKind::ReadOnly,
+            ..Self::unusable("remote.storage.read.only is set")
+        }
     }
 
     pub fn unconfigured() -> Self {
@@ -53,8 +72,17 @@ impl StoreFault {
 
 impl HealthReport {
     pub fn add_store_fault(&mut self, node: NodeId, fault: &StoreFault) {
-        let (kind, effect, fix, takeover) = if fault.is_conflict {
-            (
+        let (kind, effect, fix, takeover) = match fault.kind {
+            StoreFaultKind::ReadOnly => (
+                ProblemKind::StoreReadOnly,
+                "uploads, evicts and deletes nothing",
+                Remedy::new(
+                    "unless this cluster is a copy, remove that config and restart the broker",
+                    "systemctl restart corelog",
+                ),
+                "",
+            ),
+            StoreFaultKind::Conflict => (
                 ProblemKind::StoreConflict,
                 "has stopped its uploads and deletions in the remote store",
                 Remedy::new(
@@ -62,9 +90,8 @@ impl HealthReport {
                     "systemctl stop corelog",
                 ),
                 "if no other copy of this cluster will run again, take the store over; this deletes the records that only another copy has uploaded",
-            )
-        } else {
-            (
+            ),
+            StoreFaultKind::Unusable => (
                 ProblemKind::StoreUnusable,
                 "cannot use the remote store",
                 Remedy::new(
@@ -74,7 +101,7 @@ impl HealthReport {
                     "journalctl --unit corelog --grep remote",
                 ),
                 "if the cluster's store is lost, make this store the cluster's; the records that it lacks stay unreadable",
-            )
+            ),
         };
         let takeover = fault.takeover_token.as_ref().map(|token| {
             let command = format!(
@@ -82,7 +109,9 @@ impl HealthReport {
             );
             Remedy::new(takeover, command)
         });
-        self.verdict = self.verdict.max(Verdict::Degraded);
+        if fault.kind != StoreFaultKind::ReadOnly {
+            self.verdict = self.verdict.max(Verdict::Degraded);
+        }
         self.problems.push(Problem {
             kind,
             summary: format!("broker {node} {effect}: {}", fault.reason),

@@ -51,7 +51,6 @@ pub struct Attempt {
     written: RefCell<Vec<Object>>,
     has_failed_upload: Cell<bool>,
     has_segment_to_commit: Cell<bool>,
-    has_paused: Cell<bool>,
     failure_count: Cell<u32>,
 }
 
@@ -66,7 +65,6 @@ impl Attempt {
             written: RefCell::default(),
             has_failed_upload: Cell::new(false),
             has_segment_to_commit: Cell::new(false),
-            has_paused: Cell::new(false),
             failure_count: Cell::new(0),
         })
     }
@@ -101,17 +99,16 @@ impl Attempt {
         let mut waited = Duration::ZERO;
         while self.check().is_err() && self.log.is_led() && self.is_allowed() && waited < OUTAGE_MAX
         {
-            self.has_paused.set(true);
             executor::sleep(WATCH_INTERVAL).await;
             waited += WATCH_INTERVAL;
         }
         self.check()
     }
 
-    /// Before a pause, objects may have gone to another store, such as the directory below a missing mount. Looks for the pages and
+    /// Objects may have gone to the directory below a mount that was missing for a moment. Looks for the pages and
     /// manifests, and for the objects of the `committed` segments.
-    pub async fn find_objects_after_pause(&self, committed: &[Object]) -> Result<(), UploadError> {
-        if !self.has_paused.get() {
+    pub async fn find_objects(&self, committed: &[Object]) -> Result<(), UploadError> {
+        if !self.access.store.is_directory() {
             return Ok(());
         }
         let mut objects = self.written.borrow().clone();

@@ -69,7 +69,7 @@ pub async fn commit(
         .persist(async || access.confirm_identity().await)
         .await?;
     let kept: Vec<_> = kept.iter().map(|segment| segment.entry).collect();
-    attempt.find_objects_after_pause(&objects_of(&kept)).await?;
+    attempt.find_objects(&objects_of(&kept)).await?;
     let pointer = manifest.pointer();
     written(&manifest);
     drop((manifest, slot));

@@ -2,12 +2,13 @@
 
 use std::ops::Range;
 
+use crate::remote::evidence::find_data;
 use crate::tiering::manifests::ManifestLoader;
 use crate::tiering::store_access::StoreAccess;
 use corelog_base::metrics::Counter;
 use corelog_base::model::Offset;
 use corelog_metadata::RemotePointer;
-use corelog_tiering::{Damage, Location, StoreError};
+use corelog_tiering::{Location, StoreError};
 
 /// Advances `offsets.start` past the remote segments whose index verifies and whose data object has the right size. The store has verified
 /// the data at the upload.
@@ -27,10 +28,7 @@ pub async fn find_copies(
             .context
             .metrics()
             .count(Counter::RemoteDownloadRequests, 1);
-        let (key, expected_bytes) = (location.key(segment.data()), segment.span.size_bytes);
-        if store.size_of(&key).await? < expected_bytes {
-            return Err(store.error("read", &key, Damage::TooShort { expected_bytes }.into()));
-        }
+        find_data(store, location, &segment).await?;
         loader.index(&segment).await?;
         offsets.start = segment.span.end;
     }

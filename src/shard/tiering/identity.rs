@@ -10,7 +10,7 @@ use corelog_controller::{ControllerCommand, METADATA_DIRECTORY};
 use corelog_io::clock::Monotonic;
 use corelog_io::{blocking, executor, fs};
 use corelog_metadata::MetadataImage;
-use corelog_metadata::health::detailed::StoreFault;
+use corelog_metadata::health::detailed::{StoreFault, StoreFaultKind};
 use corelog_metadata::store_identity::StoreIdentity;
 use corelog_tiering::identity::{Broker, IdentityCheck};
 
@@ -42,15 +42,15 @@ pub async fn run(access: Rc<StoreAccess>) {
         check.run_if_due(&*access).await;
         let now = access.now();
         let fault = access.store.standing().fault(now);
-        let is_conflict = fault.as_ref().map(|fault| fault.is_conflict);
+        let kind = fault.as_ref().map(|fault| fault.kind);
         let metrics = context.metrics();
         metrics.set_gauge(
             Gauge::RemoteStoreUnusable,
-            (is_conflict == Some(false)).into(),
+            (kind == Some(StoreFaultKind::Unusable)).into(),
         );
         metrics.set_gauge(
             Gauge::RemoteStoreConflict,
-            (is_conflict == Some(true)).into(),
+            (kind == Some(StoreFaultKind::Conflict)).into(),
         );
         match (fault, &logged) {
             (None, None) => {}
@@ -59,8 +59,8 @@ pub async fn run(access: Rc<StoreAccess>) {
                 logged = None;
             }
             (Some(fault), Some((before, at)))
-                if (fault.is_conflict, fault.takeover_token.is_some())
-                    == (before.is_conflict, before.takeover_token.is_some())
+                if (fault.kind, fault.takeover_token.is_some())
+                    == (before.kind, before.takeover_token.is_some())
                     && now.since(*at) < LOG_INTERVAL => {}
             (Some(fault), _) => {
                 tracing::error!(

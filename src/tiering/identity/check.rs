@@ -4,19 +4,16 @@ use std::time::Duration;
 
 use corelog_base::model::NodeId;
 use corelog_io::clock::Monotonic;
-use corelog_metadata::store_identity::{Claim, Marker, StoreIdentity};
+use corelog_metadata::store_identity::Marker;
 use corelog_metadata::{ClusterLevel, MetadataImage};
 
 use super::Broker;
 use super::audit::{self, Holding};
+use super::claimant::Claimant;
 use super::markers::{self, Markers};
 use super::obstacle::Obstacle;
 use super::sites::OwnSite;
-use crate::key::nonce;
 use crate::{Access, Key, Store};
-
-/// A broker deletes nothing for this many intervals after its first claim. A running original answers the claim of its copy within one.
-const DELETION_HOLD_INTERVALS: u32 = 3;
 
 /// An obstacle that may pass by itself is reported after this many intervals.
 const REPORT_DELAY_INTERVALS: u32 = 2;
@@ -24,50 +21,42 @@ const REPORT_DELAY_INTERVALS: u32 = 2;
 /// The partitions that a broker audits before it uses the store. Their leaders' sweeps audit the others.
 const AUDITED_PARTITIONS_MAX: usize = 16;
 
-/// With this many claims in the store, because their deletion fails, commits cause no further claim.
-const STORED_CLAIMS_MAX: usize = 64;
+/// A broker that may not write reports a check that has had no result for this many intervals.
+const UNDECIDED_INTERVALS_MAX: u32 = 24;
 
 pub struct IdentityCheck {
     store: Store,
     site: OwnSite,
     interval: Duration,
     due_at: Monotonic,
-    first_claim: FirstClaim,
-    /// The last claim that this process has recorded. No other broker writes it, because that broker might see another store.
-    own_claim: Option<Claim>,
-    /// The latest claim at the previous check.
-    seen_claim: Option<Claim>,
+    claimant: Claimant,
+    /// The store has the claim and has passed the audit. An audit before each attempt to claim would lose every race with other brokers.
+    is_audited: bool,
+    decided_at: Option<Monotonic>,
     /// Another copy has claimed the store, and this process has not answered yet.
     owes_answer: bool,
-    /// A takeover has begun and not ended. Its own deletions change the obstacle, and with it the token.
-    is_taking_over: bool,
+    /// The token of a takeover that has begun and not ended. Its own deletions change the obstacle, and with it the token.
+    takeover: Option<String>,
     failing_since: Option<Monotonic>,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum FirstClaim {
-    Due,
-    /// The hold on deletions also ends if the write keeps failing, so that a full store can be emptied.
-    Recorded(Monotonic),
-    Stored(Monotonic),
 }
 
 impl IdentityCheck {
     /// `directory_stamp` differs in a copy of the broker's data directory.
     pub fn new(store: Store, node: NodeId, directory_stamp: u64, interval: Duration) -> Self {
+        let site = OwnSite {
+            node,
+            directory_stamp,
+        };
         Self {
+            claimant: Claimant::new(store.clone(), site, interval),
             store,
-            site: OwnSite {
-                node,
-                directory_stamp,
-            },
+            site,
             interval,
             due_at: Monotonic::default(),
-            first_claim: FirstClaim::Due,
-            own_claim: None,
-            seen_claim: None,
+            is_audited: false,
+            decided_at: None,
             owes_answer: false,
-            is_taking_over: false,
+            takeover: None,
             failing_since: None,
         }
     }
@@ -76,11 +65,12 @@ impl IdentityCheck {
     pub async fn run_if_due(&mut self, broker: &impl Broker) {
         let (image, started) = (broker.image(), broker.now());
         if !image.needs_store() {
-            (self.failing_since, self.due_at) = (None, started);
+            (self.failing_since, self.decided_at, self.due_at) = (None, None, started);
             self.store.standing().set_access(Access::Read);
             return self.store.standing().set_fault(None);
         }
-        if started < self.due_at || !image.nodes().serves(self.site.node) {
+        let is_awaited = self.failing_since.is_none() && self.claimant.is_claim_awaited(&image);
+        if started < self.due_at && !is_awaited || !image.nodes().serves(self.site.node) {
             return;
         }
         if image.has_remote_pointers() {
@@ -92,9 +82,10 @@ impl IdentityCheck {
             .as_ref()
             .err()
             .and_then(|obstacle| obstacle.takeover_token(&broker.image()));
-        self.is_taking_over = confirmed.is_none()
-            && (self.is_taking_over || token.is_some() && token == broker.takeover_token());
-        if self.is_taking_over {
+        let asked = broker.takeover_token().filter(|_| confirmed.is_none());
+        let is_accepted = asked == token || asked == self.takeover;
+        self.takeover = asked.filter(|_| is_accepted);
+        if self.takeover.is_some() {
             self.store.standing().set_access(Access::Read);
             result = self.take_over(broker).await.and(Err(Obstacle::Undecided));
         }
@@ -109,14 +100,20 @@ impl IdentityCheck {
         result: Result<(), Obstacle>,
     ) {
         let standing = self.store.standing();
+        if !matches!(result, Err(Obstacle::Undecided)) {
+            self.decided_at = None;
+        }
+        let open_for = broker.now().since(*self.decided_at.get_or_insert(started));
         match result {
             Ok(()) => {
                 self.failing_since = None;
                 standing.set_fault(None);
                 self.due_at = started + self.interval;
             }
-            Err(Obstacle::Undecided) => {}
+            Err(Obstacle::Undecided)
+                if standing.may_write() || open_for < self.interval * UNDECIDED_INTERVALS_MAX => {}
             Err(obstacle) => {
+                self.is_audited &= obstacle.may_pass();
                 let since = *self.failing_since.get_or_insert(started);
                 let is_lasting = !obstacle.may_pass()
                     || broker.now() >= since + self.interval * REPORT_DELAY_INTERVALS;
@@ -159,29 +156,31 @@ impl IdentityCheck {
         if !self.site.is_known(&image) {
             return Err(Obstacle::UnknownSite);
         }
-        self.audit(broker, &image, proof.is_some()).await?;
+        let has_objects = self.audit(broker, &image, proof.is_some()).await?;
+        self.is_audited = proof.is_some();
         if image.level() < ClusterLevel::StoreIdentity {
             *confirmed = Some(Access::Delete);
             return Ok(());
         }
-        let base = match proof {
-            Some(proof) => proof,
-            None => self.vote(&image, &markers).await?,
+        let Some((identity, proof)) = identity.zip(proof) else {
+            let vote = self.vote(&image, &markers).await;
+            // A store that is full at the upgrade takes no vote until something is deleted.
+            let is_trusted =
+                identity.is_none() && (has_objects || self.store.standing().may_delete());
+            *confirmed =
+                (is_trusted && matches!(vote, Err(Obstacle::Store(_)))).then_some(Access::Delete);
+            self.claimant.claim(broker, &image, vote?, &markers).await?;
+            return Err(Obstacle::Undecided);
         };
-        let written = self.renew_if_due(broker, &image, base, &markers).await;
-        let (FirstClaim::Recorded(at) | FirstClaim::Stored(at)) = self.first_claim else {
-            return written;
-        };
-        if proof.is_none() && written.is_err() {
-            return written;
+        let written = self
+            .claimant
+            .maintain(broker, &image, proof, &markers)
+            .await;
+        let access = *confirmed.insert(self.claimant.access(started));
+        if access == Access::Read {
+            return written.and(Err(Obstacle::Undecided));
         }
-        let may_delete = started >= at + self.interval * DELETION_HOLD_INTERVALS;
-        *confirmed = Some(if may_delete {
-            Access::Delete
-        } else {
-            Access::Write
-        });
-        if let Some(identity) = identity.filter(|_| may_delete && proof.is_some()) {
+        if access == Access::Delete {
             for key in markers.outdated(cluster, identity) {
                 self.store.delete(&key).await?;
             }
@@ -198,30 +197,34 @@ impl IdentityCheck {
         markers: &Markers,
     ) {
         // The original may also have started just after its copy.
-        let has_restarted_in_place =
-            self.first_claim == FirstClaim::Due && self.site.is_unchanged(image);
+        let has_restarted_in_place = !self.claimant.has_claimed() && self.site.is_unchanged(image);
         self.owes_answer |= self.store.standing().may_write() || has_restarted_in_place;
         self.store.standing().set_access(Access::Read);
         // Without a proof, the other copy has taken the store over.
         if let Some(base) = proof.filter(|_| self.owes_answer) {
-            self.owes_answer = self.claim(broker, image, base, markers).await.is_err();
+            self.owes_answer = self
+                .claimant
+                .claim(broker, image, base, markers)
+                .await
+                .is_err();
         }
     }
 
+    /// Returns whether it has found objects of this cluster.
     async fn audit(
         &self,
         broker: &impl Broker,
         image: &MetadataImage,
         has_claim: bool,
-    ) -> Result<(), Obstacle> {
+    ) -> Result<bool, Obstacle> {
         let (store, standing) = (&self.store, self.store.standing());
         if let Some(suspect) = standing.suspect() {
             audit::audit(store, broker, suspect, has_claim).await?;
             standing.clear_suspicion();
         }
         let is_claim_lost = !has_claim && image.store_identity().is_some();
-        if has_claim && standing.may_write() {
-            return Ok(());
+        if has_claim && self.is_audited {
+            return Ok(true);
         }
         let other_store = || Err(Obstacle::OtherStore(store.url_of(&Key::default())));
         let count_max = if is_claim_lost {
@@ -245,7 +248,7 @@ impl IdentityCheck {
         if expects_objects && !has_objects && !has_claim {
             return other_store();
         }
-        Ok(())
+        Ok(has_objects)
     }
 
     /// Returns this broker's vote once the store has those of a majority.
@@ -277,89 +280,6 @@ impl IdentityCheck {
             .ok_or(Obstacle::Undecided)
     }
 
-    /// A new claim makes all earlier snapshots of the cluster outdated.
-    async fn renew_if_due(
-        &mut self,
-        broker: &impl Broker,
-        image: &MetadataImage,
-        base: Marker,
-        markers: &Markers,
-    ) -> Result<(), Obstacle> {
-        let Some(identity) = image
-            .store_identity()
-            .filter(|own| markers.proof(Some(own)).is_some())
-        else {
-            return self.claim(broker, image, base, markers).await;
-        };
-        // So a cluster of any size makes about one claim in each interval.
-        let is_unchanged = self.seen_claim.replace(identity.latest) == Some(identity.latest);
-        let is_stored = base == Marker::Claim(identity.latest);
-        if !is_stored && self.own_claim == Some(identity.latest) {
-            return self.write(broker, identity.latest).await;
-        }
-        let has_new_commits = identity.remote_digest != image.remote_digest()
-            && markers.claims().count() < STORED_CLAIMS_MAX;
-        if !matches!(self.first_claim, FirstClaim::Stored(_))
-            || identity.sites != self.site.all_sites(image)
-            || is_unchanged && (has_new_commits || !is_stored)
-        {
-            return self.claim(broker, image, base, markers).await;
-        }
-        Ok(())
-    }
-
-    async fn claim(
-        &mut self,
-        broker: &impl Broker,
-        image: &MetadataImage,
-        base: Marker,
-        markers: &Markers,
-    ) -> Result<(), Obstacle> {
-        let previous = image.store_identity();
-        let claims = markers
-            .claims()
-            .chain(previous.map(|previous| previous.latest));
-        let claim = Claim {
-            generation: claims.map(|claim| claim.generation).max().unwrap_or(0) + 1,
-            nonce: nonce(),
-        };
-        let identity = StoreIdentity {
-            latest: claim,
-            base,
-            earlier: previous.map(StoreIdentity::history).unwrap_or_default(),
-            remote_digest: image.remote_digest(),
-            sites: self.site.all_sites(image),
-        };
-        let image = broker
-            .update(Some(identity))
-            .await
-            .ok_or(Obstacle::Undecided)?;
-        if !image
-            .store_identity()
-            .is_some_and(|current| current.knows(claim))
-        {
-            return Err(Obstacle::Undecided);
-        }
-        (self.own_claim, self.seen_claim) = (Some(claim), Some(claim));
-        if self.first_claim == FirstClaim::Due {
-            self.first_claim = FirstClaim::Recorded(broker.now());
-        }
-        self.write(broker, claim).await
-    }
-
-    async fn write(&mut self, broker: &impl Broker, claim: Claim) -> Result<(), Obstacle> {
-        markers::write(
-            &self.store,
-            broker.image().cluster_id(),
-            Marker::Claim(claim),
-        )
-        .await?;
-        if let FirstClaim::Recorded(_) = self.first_claim {
-            self.first_claim = FirstClaim::Stored(broker.now());
-        }
-        Ok(())
-    }
-
     /// Makes the store this cluster's, whatever it holds.
     async fn take_over(&mut self, broker: &impl Broker) -> Result<(), Obstacle> {
         let store = self.store.clone();
@@ -376,15 +296,17 @@ impl IdentityCheck {
         if image.level() >= ClusterLevel::StoreIdentity {
             let vote = self.own_vote(&image)?;
             markers::write(&store, cluster, vote).await?;
-            self.first_claim = FirstClaim::Due;
-            self.claim(broker, &broker.image(), vote, &markers).await?;
+            self.claimant.start_over();
+            self.claimant
+                .claim(broker, &broker.image(), vote, &markers)
+                .await?;
         }
         for claim in markers.claims() {
             store
                 .delete(&markers::key_of(cluster, Marker::Claim(claim)))
                 .await?;
         }
-        (self.is_taking_over, self.owes_answer) = (false, false);
+        (self.takeover, self.owes_answer) = (None, false);
         Ok(())
     }
 }

@@ -51,8 +51,9 @@ impl Markers {
 
     /// The newest marker that proves this store to be the cluster's.
     pub fn proof(&self, identity: Option<&StoreIdentity>) -> Option<Marker> {
-        let proofs = [Marker::Claim(identity?.latest), identity?.base];
-        proofs.into_iter().find(|marker| self.has(*marker))
+        let (base, latest) = (identity?.base, Marker::Claim(identity?.latest));
+        self.has(base)
+            .then(|| if self.has(latest) { latest } else { base })
     }
 
     /// The claims of another copy of the cluster, if `identity` is newer than the listing.
@@ -87,7 +88,9 @@ pub async fn is_own_store(store: &Store, broker: &impl Broker) -> Result<bool, S
 fn is_own(markers: &Markers, before: &MetadataImage, after: &MetadataImage) -> bool {
     let has_proof = before.store_identity().is_none_or(|identity| {
         let is_newer = |claim: Claim| claim.generation > identity.latest.generation;
-        markers.proof(Some(identity)).is_some() || markers.claims().any(is_newer)
+        markers.has(identity.base)
+            || markers.proof(after.store_identity()).is_some()
+            || markers.claims().any(is_newer)
     });
     has_proof && markers.foreign(after.store_identity()).is_empty()
 }

@@ -3,6 +3,7 @@
 
 mod audit;
 mod check;
+mod claimant;
 mod markers;
 mod obstacle;
 mod sites;

@@ -3,15 +3,15 @@
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use corelog_metadata::MetadataImage;
-use corelog_metadata::health::detailed::StoreFault;
+use corelog_metadata::health::detailed::{StoreFault, StoreFaultKind};
 
 use crate::StoreError;
 
 /// The texts are URLs in the store.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Obstacle {
-    /// The metadata has changed during the check, or no controller has answered.
-    #[error("the check must be repeated")]
+    /// The metadata has changed during the check, no controller has answered, or a claim is too new.
+    #[error("the controller has not recorded its claim to the store")]
     Undecided,
     #[error(transparent)]
     Store(#[from] StoreError),
@@ -54,7 +54,10 @@ impl Obstacle {
 
     pub fn to_fault(&self, image: &MetadataImage) -> StoreFault {
         StoreFault {
-            is_conflict: matches!(self, Self::Unaccounted(_) | Self::UnknownSite),
+            kind: match self {
+                Self::Unaccounted(_) | Self::UnknownSite => StoreFaultKind::Conflict,
+                _ => StoreFaultKind::Unusable,
+            },
             reason: self.to_string(),
             takeover_token: self.takeover_token(image),
         }

@@ -9,7 +9,7 @@ use corelog_base::model::{
     LeaderEpoch, NodeId, Offset, PartitionIndex, TimestampMs, TopicId, TopicPartition,
 };
 use corelog_io::clock::Clock;
-use corelog_metadata::health::detailed::StoreFault;
+use corelog_metadata::health::detailed::{StoreFault, StoreFaultKind};
 use corelog_metadata::{
     ClusterId, ClusterLevel, MetadataRecord, NodeRecord, Partition, Registration, RemotePointer,
     RemoteRecord,
@@ -152,7 +152,7 @@ impl Node {
     /// Returns whether the reason is a conflict.
     fn expect_read_only(&self) -> bool {
         assert!(!self.store.standing().may_write());
-        self.fault().expect("a fault is reported").is_conflict
+        self.fault().expect("a fault is reported").kind == StoreFaultKind::Conflict
     }
 
     fn ask_for_takeover(&self) {
@@ -163,9 +163,11 @@ impl Node {
 }
 
 fn run_interval(nodes: &mut [Node]) {
-    nodes[0].cluster.clock.advance(INTERVAL);
-    for node in nodes {
-        block_on(node.check.run_if_due(&*node.cluster));
+    for _ in 0..4 {
+        nodes[0].cluster.clock.advance(INTERVAL / 4);
+        for node in &mut *nodes {
+            block_on(node.check.run_if_due(&*node.cluster));
+        }
     }
 }
 
@@ -301,6 +303,21 @@ fn an_original_that_starts_just_after_its_copy_stops_the_copy() {
     );
 }
 
+#[test]
+fn a_broker_that_restarts_on_a_copy_of_the_store_never_writes() {
+    let ((cluster, store, first), copy) = (running(ClusterLevel::NEWEST), SimulatedStore::new(2));
+    let [first, second, _] = settle([first, cluster.start(2, &store), cluster.start(3, &store)]);
+    for key in store.keys() {
+        copy.replace(&key, store.object(&key));
+    }
+    let mut nodes = [cluster.start(3, &copy), first, second];
+    for _ in 0..8 {
+        run_interval(&mut nodes);
+        assert!(!nodes[0].store.standing().may_write());
+    }
+    assert!(!nodes[0].expect_read_only() && nodes[1..].iter().all(Node::is_owner));
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
 
@@ -316,11 +333,11 @@ proptest! {
                 _ => cluster.commit(&store),
             }
             run_interval(&mut nodes);
-            prop_assert!(nodes.iter().filter_map(Node::fault).all(|fault| !fault.is_conflict));
+            prop_assert!(nodes.iter().filter_map(Node::fault).all(|fault| fault.kind != StoreFaultKind::Conflict));
         }
         store.set_faults(StoreFaults::default());
         store.land_late_changes();
         prop_assert!(settle([1, 2, 3].map(|node| cluster.start(node, &store))).iter().all(Node::is_owner));
-        prop_assert_eq!((store.keys().len(), other.keys().len()), (3, 0), "a manifest and two claims stay");
+        prop_assert_eq!((store.keys().len(), other.keys().len()), (2, 0), "a manifest and a claim stay");
     }
 }

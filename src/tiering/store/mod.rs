@@ -206,6 +206,10 @@ impl Store {
         &self.0.standing
     }
 
+    pub fn is_directory(&self) -> bool {
+        self.0.url.starts_with("file:")
+    }
+
     /// How messages name an object or a folder.
     pub fn url_of(&self, key: &Key) -> String {
         format!("{}{key}", self.0.url)

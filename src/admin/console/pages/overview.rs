@@ -18,6 +18,7 @@ use corelog_base::metrics::Gauge;
 use corelog_metadata::health::Verdict;
 use corelog_metadata::health::detailed::{
     self, AffectedPartition, ClusterState, HealthReport, Problem, ProblemKind, StoreFault,
+    StoreFaultKind,
 };
 
 /// A problem names this many topics, and this many partitions of each. A link leads to the rest.
@@ -49,19 +50,13 @@ pub fn build(context: &Context, survey: Option<&Surveyed<Nodes>>) -> Result<Over
     health.add_disks(&nodes.iter().filter_map(NodeRow::disk_state).collect());
     let node = context.console.node.config.node_id;
     let shards = node_summary::shards(context, None).iter();
-    for (gauge, is_conflict) in [
-        (Gauge::RemoteStoreUnusable, false),
-        (Gauge::RemoteStoreConflict, true),
+    for (gauge, kind) in [
+        (Gauge::RemoteStoreUnusable, StoreFaultKind::Unusable),
+        (Gauge::RemoteStoreConflict, StoreFaultKind::Conflict),
     ] {
         if shards.clone().any(|shard| shard.gauge(gauge) > 0) {
             let fault = StoreFault::unusable("corelog cluster health shows the reason");
-            health.add_store_fault(
-                node,
-                &StoreFault {
-                    is_conflict,
-                    ..fault
-                },
-            );
+            health.add_store_fault(node, &StoreFault { kind, ..fault });
         }
     }
     let stall_seconds = shards

@@ -115,6 +115,23 @@ def test_after_the_switch_every_replica_gets_what_any_replica_had(cluster, start
 
 
 @pytest.mark.long
+def test_a_short_follower_keeps_its_log_while_another_replica_is_down(cluster):
+    topic = Orders(cluster, NEVER_REACHED)
+    topic.upload(45)
+    topic.shorten(0, 40)
+    topic.elect(1)
+    cluster.script("stop", 3)
+    until("broker 3 is out of sync", lambda: 3 not in topic.describe()["in_sync"])
+    topic.alter("min.insync.replicas=1", *SWITCH_OFF)
+    time.sleep(2)
+    topic.write(5)
+    assert "copying the log again" not in log_of(cluster, 2)
+    topic.rejoin(3)
+    topic.await_local_starts(0, 0, 0)
+    topic.expect_all()
+
+
+@pytest.mark.long
 def test_a_short_leader_deletes_nothing_if_tiering_is_switched_off_and_on(cluster):
     topic = Orders(cluster, NEVER_REACHED)
     topic.upload(45)

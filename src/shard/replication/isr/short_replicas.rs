@@ -48,7 +48,9 @@ pub(super) fn next_to_recopy(
         node == me || !image.nodes().serves(node) || state.isr.contains(&node) && reported.is_some()
     };
     let config = partition.config.get();
-    let can_spare_one = state.isr.len() > config.min_in_sync_count(state.replication_factor());
+    // The follower empties its log, and an absent replica lacks the newest records.
+    let can_spare_one = target.iter().all(|node| state.isr.contains(node))
+        && state.isr.len() > config.min_in_sync_count(state.replication_factor());
     // In a topic that evicts, the leader is about to upload the records again.
     let is_due = config.keeps_whole_log()
         && !partition.has_evicted()

@@ -158,7 +158,7 @@ def test_a_replaced_replica_copies_only_the_local_tier_and_knows_the_producers(s
     cluster.script("restart", replaced)
     until("it has reset", lambda: cluster.of_shards(replaced, "remote_resets_total"))
     until("it is in sync", lambda: replaced in topic.describe()["in_sync"])
-    assert min(int(path.stem) for path in cluster.path(replaced, "data/orders-0").glob("*.log")) == 60
+    assert [int(path.stem) for path in cluster.path(replaced, "data/orders-0").glob("*.log")] == [70]
     topic.corelog.run(f"partition move orders 0 --to {replaced} --yes")
     until("it leads", lambda: topic.describe()["leader"] == replaced)
     with SchemaWire(cluster.clients[replaced]) as wire:

@@ -33,7 +33,7 @@ pub fn remote_log_with(
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WantedReset {
     pub pointer: RemotePointer,
-    /// The log continues at the first end of a remote segment from this offset on.
+    /// The log continues at the end of a remote segment, at or above this offset.
     pub from: Offset,
 }
 
@@ -186,8 +186,7 @@ impl HostedPartition {
             && damage.is_some_and(|damage| damage.from <= pointer.end)
     }
 
-    /// The reset that the replica on `me` needs. A follower resets only if its leader cannot send the next records, and skips as few of
-    /// the leader's local records as it can.
+    /// The reset that the replica on `me` needs. A follower resets only if its leader cannot send the next records.
     pub fn wanted_reset(&self, image: &MetadataImage, me: NodeId) -> Option<WantedReset> {
         let pointer = *image.remote_pointer(self.partition)?;
         let state = image.partition(self.partition)?;

@@ -188,8 +188,11 @@ impl Resets {
         let Some(WantedReset { from, .. }) = wanted else {
             return Ok(());
         };
+        // A topic that evicts relies on the store anyway, and copying its whole local tier could take hours.
+        let keeps_whole_log = partition.config.get().keeps_whole_log();
+        let end = if keeps_whole_log { from } else { pointer.end };
         let nearest = async {
-            let segment = self.segment_at(partition, &manifest, from.plus(-1)).await?;
+            let segment = self.segment_at(partition, &manifest, end.plus(-1)).await?;
             self.local_start(partition, &manifest, &segment.unwrap_or(last))
                 .await
         };

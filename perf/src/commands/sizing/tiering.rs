@@ -17,8 +17,8 @@ use crate::input::quantity;
 const UPLOAD_PART_BYTES: f64 = (8 << 20) as f64;
 const DOWNLOAD_BYTES: f64 = (8 << 20) as f64;
 
-/// Besides the data: the index and the manifest.
-const PUTS_PER_SEGMENT: f64 = 2.0;
+/// Besides the data: the index, the manifest and its mirror.
+const PUTS_PER_SEGMENT: f64 = 3.0;
 
 /// The start, the marker and the end of an upload that has several parts.
 const PUTS_PER_MULTIPART_UPLOAD: f64 = 3.0;

@@ -53,7 +53,7 @@ fn the_cost_follows_the_prices() {
 
 #[test]
 fn a_segment_of_one_part_needs_no_multipart_upload() {
-    for (size, size_bytes, put_count) in [("8MB", 8e6, 3.0), ("10MB", 10e6, 7.0)] {
+    for (size, size_bytes, put_count) in [("8MB", 8e6, 4.0), ("10MB", 10e6, 8.0)] {
         let flags = format!("{LOAD} --local-retention 6h --segment-bytes {size}");
         let segment_count = 100e6 * 730.0 * 3_600.0 / size_bytes;
         let bucket = estimate_of(&flags).bucket.unwrap();

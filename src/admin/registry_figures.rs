@@ -1,7 +1,7 @@
 //! The schema registry's metrics on `/metrics`.
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
@@ -9,9 +9,14 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 
-use corelog_registry::{Figure, FigureKind, Registry};
+use corelog_registry::{BackupMetrics, Figure, FigureKind, Registry};
 
-pub(super) struct RegistryFigures(pub Arc<Registry>);
+pub(super) type BackupSlot = Arc<OnceLock<BackupMetrics>>;
+
+pub(super) struct RegistryFigures {
+    pub registry: Option<Arc<Registry>>,
+    pub backup: BackupSlot,
+}
 
 impl fmt::Debug for RegistryFigures {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -21,12 +26,16 @@ impl fmt::Debug for RegistryFigures {
 
 impl Collector for RegistryFigures {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        let figures = match &self.registry {
+            Some(registry) => registry.figures(),
+            None => Vec::from_iter(self.backup.get().map(BackupMetrics::figure)),
+        };
         for Figure {
             name,
             help,
             kind,
             value,
-        } in self.0.figures()
+        } in figures
         {
             let name = format!("corelog_schema_registry_{name}");
             match kind {

@@ -27,7 +27,7 @@ use super::metrics_page::Figures;
 use super::node_metrics::NodeMetrics;
 use super::process::ProcessFigures;
 use super::readiness::{Phase, Readiness};
-use super::registry_figures::RegistryFigures;
+use super::registry_figures::{BackupSlot, RegistryFigures};
 use super::series::Series;
 use super::shard_series::ShardView;
 use super::tls_figures::TlsFigures;
@@ -37,7 +37,7 @@ use corelog_base::metrics::{Gauge, MetricsRegistry};
 use corelog_controller::ClusterWatch;
 use corelog_http::connection_limit::{LimitedListener, Limits, Peer, bind};
 use corelog_http::login::Logins;
-use corelog_registry::Registry as SchemaRegistry;
+use corelog_registry::{BackupMetrics, Registry as SchemaRegistry};
 
 #[derive(Debug, thiserror::Error)]
 pub enum AdminError {
@@ -58,6 +58,7 @@ pub struct AdminServer {
     address: SocketAddr,
     stop: Option<oneshot::Sender<()>>,
     thread: Option<JoinHandle<()>>,
+    schema_backup: BackupSlot,
 }
 
 /// What the pages are made from.
@@ -167,8 +168,15 @@ impl AdminServer {
             .map_err(AdminError::Thread)?;
         // Opens what figures of the process are read through, as long as there are descriptors.
         let _first = ProcessFigures::read();
+        let schema_backup = BackupSlot::default();
         let pages = Arc::new(Pages::new(
-            metrics, readiness, cluster, config, &access, schemas,
+            metrics,
+            readiness,
+            cluster,
+            config,
+            &access,
+            schemas,
+            &schema_backup,
         ));
         let console =
             Console::start(pages.node(), limits.connections_max).map_err(AdminError::Thread)?;
@@ -198,7 +206,14 @@ impl AdminServer {
             address: bound,
             stop: Some(stop),
             thread: Some(thread),
+            schema_backup,
         })
+    }
+
+    /// Exports the metric of the schemas' backup, even on a broker without a registry.
+    #[doc(hidden)]
+    pub fn export_schema_backup(&self, metrics: BackupMetrics) {
+        self.schema_backup.get_or_init(|| metrics);
     }
 
     /// Where it really listens: the port is known here if 0 was asked for.
@@ -226,6 +241,7 @@ impl Pages {
         config: BrokerConfig,
         access: &Access,
         schemas: Option<Arc<SchemaRegistry>>,
+        schema_backup: &BackupSlot,
     ) -> Self {
         let (growth, started) = (Arc::default(), SystemTime::now());
         let series = Series::new(&metrics, &cluster, &config);
@@ -247,9 +263,7 @@ impl Pages {
             registry.register_collector(Box::new(ClusterFigures(cluster.clone())));
             registry.register_collector(Box::new(TlsFigures(cluster.clone())));
             registry.register_collector(series.collector());
-            if let Some(schemas) = &schemas {
-                registry.register_collector(Box::new(RegistryFigures(schemas.clone())));
-            }
+registry.register_collector(Box::new(RegistryFigures { registry: schemas.clone(), backup: schema_backup.clone() }));
             registry
         });
         Self {

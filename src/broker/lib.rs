@@ -202,6 +202,9 @@ impl Broker {
                 registry.as_ref().map(RegistryServer::registry),
             )
         })?;
+        if let Some(backup) = &schema_backup {
+            admin.export_schema_backup(backup.metrics());
+        }
         config.note_in_force("log.tail.cache.bytes", memory.tail_cache_bytes);
         let listeners = config
             .listeners

@@ -1,5 +1,6 @@
 //! The registry's metrics, which the admin listener exports.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
@@ -32,7 +33,26 @@ pub(crate) struct Metrics {
     pub is_backup_failing: AtomicBool,
 }
 
+/// The metric that a broker with a remote store has even without a registry.
+#[derive(Clone, Debug)]
+pub struct BackupMetrics(pub(crate) Arc<Metrics>);
+
+impl BackupMetrics {
+    pub fn figure(&self) -> Figure {
+        self.0.backup_figure()
+    }
+}
+
 impl Metrics {
+    fn backup_figure(&self) -> Figure {
+        Figure {
+            name: "backup_failing",
+            help: "1 if this broker's last attempt to back up _schemas to the remote store failed",
+            kind: FigureKind::Gauge,
+            value: self.is_backup_failing.load(Relaxed).into(),
+        }
+    }
+
     pub(crate) fn count_response(&self, status: u16) {
         self.requests.fetch_add(1, Relaxed);
         self.refusals
@@ -90,11 +110,7 @@ impl Metrics {
                 "0 if this node's last attempt to read _schemas failed",
                 self.is_following.load(Relaxed).into(),
             ),
-            gauge(
-                "backup_failing",
-                "1 if this broker's last attempt to back up _schemas to the remote store failed",
-                self.is_backup_failing.load(Relaxed).into(),
-            ),
+            self.backup_figure(),
             gauge("schemas", "Schema ids in use", schema_count),
             gauge(
                 "versions",

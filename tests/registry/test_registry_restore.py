@@ -233,13 +233,17 @@ def test_brokers_without_a_registry_continue_and_repair_the_backup_after_a_failo
 
 
 @pytest.mark.long
-def test_an_unreadable_schemas_topic_does_not_stop_uploads(start_cluster, folder):
+def test_an_unreadable_schemas_topic_raises_the_alert_and_does_not_stop_uploads(start_cluster, folder):
     acls = ["authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "allow.everyone.if.no.acl.found=true"]
     cluster = start_cluster(1, [*directory_configs(folder / "store"), *acls])
     mirror(cluster, 1)
     CommandLine(cluster).run(f"acl add --principal User:registry --topic {TOPIC} --operation All")
     upload_a_segment(TieredTopic(cluster, "orders"))
     assert "cannot back up the schemas" in log_of(cluster)
+    assert "corelog_schema_registry_backup_failing 1" in cluster.page(1, "/metrics")
+    CommandLine(cluster).run(f"acl add --principal User:ANONYMOUS --topic {TOPIC} --operation Read")
+    await_backup(folder / "store", 1)
+    until("the alert ends", lambda: "corelog_schema_registry_backup_failing 0" in cluster.page(1, "/metrics"))
 
 
 @pytest.mark.long

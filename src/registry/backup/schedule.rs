@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use super::upload::{Upload, Uploader, check_standing};
 use super::{BackupError, topic_reader};
 use crate::log::topic::{Link, TOPIC, epoch_in, partition_in};
-use crate::metrics::Metrics;
+use crate::metrics::{BackupMetrics, Metrics};
 use crate::rest::{RegistryError, RegistryServer};
 use corelog_base::config::BrokerConfig;
 use corelog_base::model::{LeaderEpoch, Offset, TopicId};
@@ -26,11 +26,15 @@ const STANDBY_INTERVAL: Duration = Duration::from_secs(2);
 /// How long commits wait for a topic that cannot be read. It outlasts a failover. Waiting for ever would fill the disks.
 const UNREADABLE_WAIT_MAX: Duration = Duration::from_secs(10);
 
+/// While no commit waits, the pause after an unreadable topic doubles up to this. Each attempt may log a denial or a failed login.
+const UNREADABLE_PAUSE_MAX: Duration = Duration::from_secs(60);
+
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The thread ends after this is dropped, and nothing waits for it.
 pub struct SchemaBackup {
     _alive: Arc<()>,
+    metrics: BackupMetrics,
 }
 
 impl SchemaBackup {
@@ -41,10 +45,13 @@ impl SchemaBackup {
         store: &Store,
         registry: Option<&RegistryServer>,
     ) -> Result<Self, RegistryError> {
+        let metrics =
+            registry.map_or_else(Arc::default, |server| server.registry().metrics.clone());
         let schedule = Schedule {
             link: Link::new(Arc::new(config.clone()), cluster.clone()),
             store: store.clone(),
-            registry: registry.map(|server| server.registry().metrics.clone()),
+            has_registry: registry.is_some(),
+            metrics: metrics.clone(),
             stored: None,
             attempted_at: Instant::now(),
             repaired_at: None,
@@ -58,15 +65,22 @@ impl SchemaBackup {
         builder
             .spawn(move || schedule.run(&queue, &handle))
             .map_err(RegistryError::Thread)?;
-        Ok(Self { _alive: alive })
+        Ok(Self {
+            _alive: alive,
+            metrics: BackupMetrics(metrics),
+        })
+    }
+
+    pub fn metrics(&self) -> BackupMetrics {
+        self.metrics.clone()
     }
 }
 
 struct Schedule {
     link: Link,
     store: Store,
-    /// The metrics of this node's registry, if it has one.
-    registry: Option<Arc<Metrics>>,
+    has_registry: bool,
+    metrics: Arc<Metrics>,
     /// The log that the store had at the last attempt, and its end. `None` after a failure.
     stored: Option<((TopicId, LeaderEpoch), Offset)>,
     attempted_at: Instant,
@@ -110,12 +124,15 @@ impl Schedule {
 
     fn is_due(&self, image: &MetadataImage, is_awaited: bool) -> bool {
         let has_paused = self.attempted_at.elapsed() >= STANDBY_INTERVAL;
-        if self.unreadable_since.is_some() {
-            return has_paused;
+        if let Some(since) = self.unreadable_since {
+            let pause = (self.attempted_at - since).min(UNREADABLE_PAUSE_MAX);
+            return has_paused && (is_awaited || self.attempted_at.elapsed() >= pause);
         }
         let is_healthy = self.warned_at.is_none();
         let leads = self.leads(image);
-        is_awaited || (leads && is_healthy) || (has_paused && (leads || self.registry.is_some()))
+        // Any broker repeats a failed attempt, so that its alert ends.
+        let is_standby = self.has_registry || !is_healthy;
+        is_awaited || (leads && is_healthy) || (has_paused && is_standby)
     }
 
     /// An unreadable topic is no error here: it sets `unreadable_since`.
@@ -200,9 +217,9 @@ impl Schedule {
     }
 
     fn report(&mut self, error: Option<&BackupError>) {
-        if let Some(metrics) = &self.registry {
-            metrics.is_backup_failing.store(error.is_some(), Relaxed);
-        }
+        self.metrics
+            .is_backup_failing
+            .store(error.is_some(), Relaxed);
         match error {
             None => self.warned_at = None,
             Some(_) if (self.warned_at).is_some_and(|at| at.elapsed() < WARNING_INTERVAL) => {}

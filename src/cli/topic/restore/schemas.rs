@@ -34,7 +34,7 @@ pub(super) fn restore(
     let Some(stored) = StoredSchemas::load(&stores.source, source)? else {
         if source != target {
             tell(&format!(
-                "warning: the store has no schemas of cluster {source}, which had no schema registry or ran Corelog 0.2.0; {RISK}"
+                "warning: the store has no schemas of cluster {source}, which had no schema registry, could not read _schemas, or ran Corelog 0.2.0; {RISK}"
             ));
         }
         return Ok(None);

@@ -22,4 +22,7 @@ pub use key::{Key, Location, Object, ObjectId, ParsedKey, fresh_id};
 pub use rebuild::Rebuild;
 #[cfg(any(test, feature = "simulation"))]
 pub use store::simulated::{SimulatedStore, StoreFaults, StorePermission};
-pub use store::{DamagedUpload, Access, Standing, Listed, Listing, SchemaBarrier, SchemaWaiter, Store, StoreResources, Upload};
+pub use store::{
+    Access, DamagedUpload, Listed, Listing, SchemaBarrier, SchemaWaiter, Standing, Store,
+    StoreResources, Upload,
+};

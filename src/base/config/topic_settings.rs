@@ -227,7 +227,7 @@ pub const TOPIC_SETTINGS: &[Setting] = &[
     ),
     topic(Setting::boolean("remote.log.delete.on.disable", "false")).doc(
         "Allows remote.storage.enable to be switched off, which deletes the topic's objects. The \
-         log then starts at the leader's first local segment.",
+         log then starts at the first segment that any replica has.",
     ),
     topic(Setting::boolean("remote.storage.enable", "false"))
         .doc(

@@ -106,7 +106,7 @@ catalogue! {
         RemoteDownloadRequests => ("remote_download_requests", "Read requests sent to the remote store"),
         RemoteFetchBytes => ("remote_fetch_bytes", "Bytes of record batches served to consumers from the remote store"),
         RemoteReadErrors => ("remote_read_errors", "Downloads that failed or returned a missing or damaged object"),
-        RemoteResets => ("remote_resets", "Times that a replica emptied its log to continue at the end of the remote log"),
+        RemoteResets => ("remote_resets", "Times that a replica emptied its log to continue after evicted records"),
         ShortageRetries => ("shortage_retries", "Operations retried because file descriptors or kernel memory ran out"),
         DescriptorRefusals => ("descriptor_refusals", "Times that a segment file could not be opened because file descriptors ran out"),
         DiskErrors => ("disk_errors", "Disk operations that failed or transferred too few bytes"),

@@ -1,7 +1,7 @@
 //! The broker's thread that decides when the backup is updated. It needs no registry on its node.
 
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::mpsc::Receiver;
+use std::sync::mpsc::{Receiver, sync_channel};
 use std::sync::{Arc, Weak};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -16,6 +16,9 @@ use corelog_base::model::{LeaderEpoch, Offset, TopicId};
 use corelog_controller::ClusterWatch;
 use corelog_metadata::MetadataImage;
 use corelog_tiering::{SchemaWaiter, Store, StoreError};
+
+/// A further commit fails, and is retried.
+const WAITERS_MAX: usize = 16_384;
 
 /// How often the topic's leader looks for changes.
 const LEADER_INTERVAL: Duration = Duration::from_millis(200);
@@ -60,7 +63,10 @@ impl SchemaBackup {
             unreadable_since: None,
         };
         let alive = Arc::new(());
-        let (handle, queue) = (Arc::downgrade(&alive), store.schema_barrier().enable());
+        let (handle, (sender, queue)) = (Arc::downgrade(&alive), sync_channel(WAITERS_MAX));
+        store
+            .schema_barrier()
+            .enable(move |waiter| drop(sender.try_send(waiter)));
         let builder = thread::Builder::new().name("schema-backup".to_owned());
         builder
             .spawn(move || schedule.run(&queue, &handle))

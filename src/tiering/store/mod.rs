@@ -7,12 +7,12 @@ mod client;
 mod container_token;
 mod directory;
 mod objects;
-mod redaction;
 mod progress;
+mod redaction;
 mod request;
 mod retry;
-mod signer;
 mod schema_barrier;
+mod signer;
 #[cfg(any(test, feature = "simulation"))]
 pub(crate) mod simulated;
 mod standing;
@@ -38,11 +38,11 @@ use corelog_base::model::TimestampMs;
 use crate::error::{Failure, OpenError, StoreError};
 use crate::format::Damage;
 use crate::key::Key;
-use request::{Request, Response};
-pub use standing::{Access, Standing};
-pub use schema_barrier::{SchemaBarrier, SchemaWaiter};
 pub use check::DamagedUpload;
+use request::{Request, Response};
 use retry::LongRetries;
+pub use schema_barrier::{SchemaBarrier, SchemaWaiter};
+pub use standing::{Access, Standing};
 use threads::Threads;
 pub use upload::Upload;
 
@@ -308,7 +308,9 @@ impl Store {
 
     /// Deletes an object, or aborts the unfinished upload that was listed under `key`. It succeeds if there is neither.
     pub async fn delete(&self, key: &Key) -> Result<(), StoreError> {
-        let operation = key.upload_target().map_or("delete", |_| "abort the multipart upload");
+        let operation = key
+            .upload_target()
+            .map_or("delete", |_| "abort the multipart upload");
         match self.call(operation, key, Request::Delete).await {
             Err(error) if !error.is_not_found() => Err(error),
             _ => Ok(()),

@@ -51,10 +51,6 @@ enum ResetError {
     },
     #[error("{object} has no segment that ends at offset {end}, as the metadata says")]
     OtherEnd { object: String, end: Offset },
-    #[error(
-        "this broker has not confirmed the identity of its store, so the replica keeps its records"
-    )]
-    UnconfirmedStore,
 }
 
 pub struct Resets {
@@ -203,9 +199,6 @@ impl Resets {
             start => start?,
         };
         let dropped = partition.local_offsets_in(start.log_start..start.offset);
-        if !dropped.is_empty() && !self.store.standing().may_write() {
-            return Err(ResetError::UnconfirmedStore);
-        }
         let evicted = match self.find_copies(partition, &manifest, dropped).await {
             Ok(()) => Removed::Discard,
             // Unless retention has deleted the object meanwhile.

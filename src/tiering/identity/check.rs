@@ -32,6 +32,8 @@ pub struct IdentityCheck {
     claimant: Claimant,
     /// The store has the claim and has passed the audit. An audit before each attempt to claim would lose every race with other brokers.
     is_audited: bool,
+    /// What the last audit could not account for.
+    unaccounted: Option<String>,
     decided_at: Option<Monotonic>,
     /// Another copy has claimed the store, and this process has not answered yet.
     owes_answer: bool,
@@ -54,6 +56,7 @@ impl IdentityCheck {
             interval,
             due_at: Monotonic::default(),
             is_audited: false,
+            unaccounted: None,
             decided_at: None,
             owes_answer: false,
             takeover: None,
@@ -156,7 +159,25 @@ impl IdentityCheck {
         if !self.site.is_known(&image) {
             return Err(Obstacle::UnknownSite);
         }
-        let has_objects = self.audit(broker, &image, proof.is_some()).await?;
+        // A topic that is deleted or no longer tiered cannot be audited again.
+        if let Some(object) = self.unaccounted.clone()
+            && image.remote_deletions().next().is_some()
+        {
+            return Err(Obstacle::Unaccounted(object));
+        }
+        let audited = self.audit(broker, &image, proof.is_some()).await;
+        match &audited {
+            Err(Obstacle::Unaccounted(object)) => self.unaccounted = Some(object.clone()),
+            Ok(_)
+                if self.unaccounted.is_some()
+                    && broker.image().remote_deletions().next().is_some() =>
+            {
+                return Err(Obstacle::Undecided);
+            }
+            Ok(_) => self.unaccounted = None,
+            Err(_) => {}
+        }
+        let has_objects = audited?;
         self.is_audited = proof.is_some();
         if image.level() < ClusterLevel::StoreIdentity {
             *confirmed = Some(Access::Delete);
@@ -306,7 +327,7 @@ impl IdentityCheck {
                 .delete(&markers::key_of(cluster, Marker::Claim(claim)))
                 .await?;
         }
-        (self.takeover, self.owes_answer) = (None, false);
+        (self.takeover, self.unaccounted, self.owes_answer) = (None, None, false);
         Ok(())
     }
 }

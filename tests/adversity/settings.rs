@@ -143,6 +143,7 @@ fn only_configs_without_a_default_are_described_as_null() {
             "broker.rack",
             "cluster.level.pin",
             "remote.storage.endpoint",
+            "remote.storage.takeover",
             "remote.storage.url",
             "replica.selector.class"
         ]

@@ -153,7 +153,8 @@ def test_a_leader_waits_for_an_absent_replica_that_may_have_more(cluster, ending
     topic.alter("local.retention.bytes=1")
     topic.await_local_starts(40, 40, 0)
     topic.alter(*SWITCH_OFF)
-    until("the leader waits", lambda: "waiting for a broker that may have them" in log_of(cluster))
+    # Broker 2 gets the leadership if it had not reported its eviction yet.
+    until("the leader waits", lambda: "waiting for a broker that may have them" in log_of(cluster, 1) + log_of(cluster, 2))
     # Meanwhile a wiped replica joins, and clients write and read.
     cluster.script("stop", 2)
     shutil.rmtree(cluster.path(2, "data/orders-0"))

@@ -138,7 +138,7 @@ class TestSeaweedFS:
             topic.write(25)
             topic.await_evicted(20)
         first.corelog.run("topic delete orders")
-        until("one cluster's objects are left", lambda: len({key.split("/")[1] for key in server.keys("shared/")}) == 1)
+        until("one topic is left", lambda: len({key.split("/")[2] for key in server.keys("shared/")} - {"identity"}) == 1)
         time.sleep(3)
         second.expect_all()
 

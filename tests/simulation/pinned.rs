@@ -43,6 +43,10 @@ pub const ONCE_FAILED: &[(u64, &str)] = &[
         2_268_807_518,
         "replay filled part of a sector, so recovery reported a torn write as damage",
     ),
+    (
+        671_231_169,
+        "an incomplete time index stayed after its write and its removal had failed",
+    ),
 ];
 
 /// The same of `--cluster`.

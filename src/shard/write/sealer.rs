@@ -13,6 +13,7 @@ use corelog_base::metrics::Counter;
 use corelog_base::model::limits::SHORTAGE_RETRY_MS;
 use corelog_io::disk::{DiskError, OpenMode};
 use corelog_io::executor;
+use corelog_io::file_error::FileError;
 use corelog_storage::directory::partition_files;
 use corelog_storage::producers::roll_snapshot;
 use corelog_storage::segment::sealed_segment::SealedSegment;
@@ -88,11 +89,15 @@ impl Sealer {
             let stored = index_tail.write_if_there_is_space(directory);
             if stored.is_err() {
                 // Nobody knows what they hold; missing ones are made anew.
-                let _ = partition_files::remove_indexes(directory, base_offset);
+                partition_files::remove_indexes(directory, base_offset)?;
             }
-            stored
+            Ok::<_, FileError>(stored)
         });
-        let stored = stored.await;
+        let stored = match stored.await {
+            Ok(stored) => stored,
+            // Once the recovery point had passed the segment, a restart would take its largest timestamp from an incomplete index.
+            Err(error) => return self.replies.fail(partition, &error),
+        };
         let shown = segment.path.display();
         match &stored {
             Ok(true) => {}

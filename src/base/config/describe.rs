@@ -335,6 +335,7 @@ mod tests {
                 "broker.rack",
                 "cluster.level.pin",
                 "remote.storage.endpoint",
+                "remote.storage.takeover",
                 "remote.storage.url",
                 "replica.selector.class"
             ]

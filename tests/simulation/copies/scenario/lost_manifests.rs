@@ -69,12 +69,15 @@ impl Scenario {
         }
         self.heal()?;
         let (store, load) = (self.stage.store.clone()?, self.load.clone());
-        let within_ms = GARBAGE_GOES_WITHIN.as_millis() as u64;
-        self.stage.expect(
-            "the lost manifests and pages are repaired",
-            within_ms,
-            |_| remote_logs::some_garbage(&store, &load.image()).is_ok(),
-        )?;
+        let what = "the lost manifests and pages are repaired";
+        let is_repaired = || remote_logs::some_garbage(&store, &load.image()).is_ok();
+        let half = GARBAGE_GOES_WITHIN / 2;
+        let (half_ms, halfway) = (half.as_millis() as u64, self.stage.world.now() + half);
+        self.stage.expect(what, half_ms, |stage| {
+            is_repaired() || stage.world.now() >= halfway
+        })?;
+        // Only a sweep finds a page that no consumer reads, and constant moves can end every leader epoch before its first sweep.
+        self.without_moves(|scenario| scenario.stage.expect(what, half_ms, |_| is_repaired()))?;
         load.lost_objects.borrow_mut().clear();
         Some(())
     }

@@ -18,19 +18,19 @@ mod request_bytes;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::time::{Duration, Instant};
 
-use corelog::metadata::{MetadataRecord, PartitionRecord, encode_records};
-use corelog::model::{
+use corelog_base::model::{
     FilePosition, LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId, Sequence,
     TimestampMs, TopicId, TopicPartition,
 };
-use corelog::record::encode::BatchBuilder;
-use corelog::record::{Codec, RecordBatchHeader};
-use corelog::storage::checkpoint::{PartitionCheckpoint, RecoveryPoint};
-use corelog::storage::index::offset_index::{OffsetIndex, OffsetIndexEntry};
-use corelog::storage::index::time_index::{TimeIndex, TimeIndexEntry};
-use corelog::storage::leader_epochs::LeaderEpochs;
-use corelog::storage::producers::producer_snapshot;
-use corelog::storage::producers::producer_state::{ProducerBatch, ProducerState};
+use corelog_base::record::encode::BatchBuilder;
+use corelog_base::record::{Codec, RecordBatchHeader};
+use corelog_metadata::{MetadataRecord, PartitionRecord, encode_records};
+use corelog_storage::checkpoint::{PartitionCheckpoint, RecoveryPoint};
+use corelog_storage::index::offset_index::{OffsetIndex, OffsetIndexEntry};
+use corelog_storage::index::time_index::{TimeIndex, TimeIndexEntry};
+use corelog_storage::leader_epochs::LeaderEpochs;
+use corelog_storage::producers::producer_snapshot;
+use corelog_storage::producers::producer_state::{ProducerBatch, ProducerState};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
@@ -62,7 +62,7 @@ fn peer_frames() {
 fn requests() {
     let corpus = |rng: &mut StdRng| {
         let with_header =
-            |(shape, version): (&corelog::protocol::request_shapes::RequestShape, i16)| {
+            |(shape, version): (&corelog_base::protocol::request_shapes::RequestShape, i16)| {
                 let mut frame = (shape.key as i16).to_be_bytes().to_vec();
                 frame.extend(version.to_be_bytes());
                 frame.extend(b"\0\0\0\x07\0\x06client");
@@ -260,7 +260,7 @@ fn certificates() {
 
 /// Breaks inputs of the corpus at random. A failure shows the input.
 fn fuzz(name: &str, corpus: impl FnOnce(&mut StdRng) -> Vec<Vec<u8>>, target: fn(&[u8])) {
-    let seed = corelog::io::random::test_seed();
+    let seed = corelog_io::random::test_seed();
     let mut rng = StdRng::seed_from_u64(seed);
     let corpus = corpus(&mut rng);
     corpus

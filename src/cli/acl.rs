@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use clap::{Args, Subcommand};
 use serde::Serialize;
 
-use crate::authorizer::{HostPattern, InvalidHost};
-use crate::client::acls::{
+use corelog_client::acls::{
     Acl, AclFilter, Operation, PatternFilter, PatternType, Permission, ResourceType,
 };
-use crate::client::cluster::Cluster;
-use crate::client::error::ClientError;
+use corelog_client::cluster::Cluster;
+use corelog_client::error::ClientError;
+use corelog_metadata::authorizer::{HostPattern, InvalidHost};
 
 use super::cluster_arguments::ClusterArguments;
 use super::exit::{CliError, Outcome};

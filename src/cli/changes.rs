@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::Serialize;
 
-use crate::client::error::ClientError;
+use corelog_client::error::ClientError;
 
 use super::escape::printable;
 use super::exit::{CliError, Outcome};

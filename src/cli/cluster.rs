@@ -12,9 +12,9 @@ use super::reassign::brokers::{self, NodeArguments};
 use super::reassign::{MOVE_HELP, MoveOptions};
 use super::table::{Align, Table};
 use super::{print, to_json};
-use crate::client::elections::ElectionType;
-use crate::client::nodes::DescribedCluster;
-use crate::model::NodeId;
+use corelog_base::model::NodeId;
+use corelog_client::elections::ElectionType;
+use corelog_client::nodes::DescribedCluster;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum ClusterCommand {

@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use clap::Args;
 
-use crate::client::bootstrap::with_default_port;
-use crate::client::cluster::Cluster;
-use crate::client::connection::ClientOptions;
-use crate::client::error::ClientError;
-use crate::client::security::{Security, SecurityArguments, SecurityConfigError, SecurityFailure};
-use crate::client::wait::Wait;
-use crate::health::ConnectionFlags;
+use corelog_client::bootstrap::with_default_port;
+use corelog_client::cluster::Cluster;
+use corelog_client::connection::ClientOptions;
+use corelog_client::error::ClientError;
+use corelog_client::security::{Security, SecurityArguments, SecurityConfigError, SecurityFailure};
+use corelog_client::wait::Wait;
+use corelog_metadata::health::ConnectionFlags;
 
 use super::tell;
 use super::time::parse_timeout;

@@ -3,9 +3,9 @@
 use clap::{ArgGroup, Args, Subcommand};
 use serde::Serialize;
 
-use crate::client::configs::{ConfigChange, ConfigEntry, ConfigSource, Resource};
-use crate::config::ResourceKind;
-use crate::model::NodeId;
+use corelog_base::config::ResourceKind;
+use corelog_base::model::NodeId;
+use corelog_client::configs::{ConfigChange, ConfigEntry, ConfigSource, Resource};
 
 use super::assignment::parse_assignment;
 use super::changes::Changes;

@@ -13,11 +13,11 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 
-use crate::client::cluster::Cluster;
-use crate::client::membership::{Membership, REBALANCE_TIMEOUT};
-use crate::client::metadata::TopicPartition;
-use crate::client::wait::Wait;
-use crate::model::{IsolationLevel, Offset, TimestampMs, counted};
+use corelog_base::model::{IsolationLevel, Offset, TimestampMs, counted};
+use corelog_client::cluster::Cluster;
+use corelog_client::membership::{Membership, REBALANCE_TIMEOUT};
+use corelog_client::metadata::TopicPartition;
+use corelog_client::wait::Wait;
 
 use super::cluster_arguments::ClusterArguments;
 use super::exit::{CliError, Outcome};

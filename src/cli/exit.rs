@@ -3,11 +3,11 @@
 use std::io;
 use std::process::ExitCode;
 
-use crate::broker::{StartError, StopError};
-use crate::client::error::ClientError;
-use crate::client::security::SecurityFailure;
-use crate::config::LoadError;
-use crate::health::shell_word;
+use corelog_base::config::LoadError;
+use corelog_broker::{StartError, StopError};
+use corelog_client::error::ClientError;
+use corelog_client::security::SecurityFailure;
+use corelog_metadata::health::shell_word;
 
 use super::escape::{printable, printable_lines};
 use super::log_dump::DumpError;

@@ -11,13 +11,13 @@ use super::cluster_arguments::ClusterArguments;
 use super::escape::printable;
 use super::exit::{CliError, Outcome};
 use super::{print, tell, to_json};
-use crate::client::cluster::{Cluster, Topics};
-use crate::health::detailed::{
+use corelog_base::model::{NodeId, counted};
+use corelog_client::cluster::{Cluster, Topics};
+use corelog_metadata::health::detailed::{
     self, ClusterState, HealthReport, Problem, ProblemKind, StalledUploads, StopReport,
     StoreFaultKind,
 };
-use crate::health::{NodeFault, Verdict};
-use crate::model::{NodeId, counted};
+use corelog_metadata::health::{NodeFault, Verdict};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 

@@ -4,7 +4,9 @@ use std::fmt::Write;
 
 use serde::Serialize;
 
-use crate::config::{BROKER_SETTINGS, GROUP_SETTINGS, Setting, TOPIC_SETTINGS, Unit, Update};
+use corelog_base::config::{
+    BROKER_SETTINGS, GROUP_SETTINGS, Setting, TOPIC_SETTINGS, Unit, Update,
+};
 
 /// One setting, as `corelog config --json` prints it.
 #[derive(Debug, Serialize)]

@@ -6,20 +6,20 @@ use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 
-use crate::io::atomic_file;
-use crate::io::file_error::FileError;
-use crate::model::limits::INDEX_FILE_BYTES_MAX;
-use crate::model::{FilePosition, Offset, TransactionOutcome};
-use crate::record::marker;
-use crate::record::records::{Record, RecordReader};
-use crate::record::{InflateBounds, RecordBatchHeader, TimestampType};
-use crate::storage::directory::partition_files::PartitionFiles;
-use crate::storage::index::offset_index::{IndexDamage, OffsetIndex, SegmentEnd};
-use crate::storage::index::time_index::TimeIndex;
-use crate::storage::journal::overlay::SegmentOverlay;
-use crate::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
-use crate::storage::segment::segment_walk::{Found, SegmentWalk};
-use crate::storage::transactions::index_file::{self, TransactionIndexDamage};
+use corelog_base::model::limits::INDEX_FILE_BYTES_MAX;
+use corelog_base::model::{FilePosition, Offset, TransactionOutcome};
+use corelog_base::record::marker;
+use corelog_base::record::records::{Record, RecordReader};
+use corelog_base::record::{InflateBounds, RecordBatchHeader, TimestampType};
+use corelog_io::atomic_file;
+use corelog_io::file_error::FileError;
+use corelog_storage::directory::partition_files::PartitionFiles;
+use corelog_storage::index::offset_index::{IndexDamage, OffsetIndex, SegmentEnd};
+use corelog_storage::index::time_index::TimeIndex;
+use corelog_storage::journal::overlay::SegmentOverlay;
+use corelog_storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
+use corelog_storage::segment::segment_walk::{Found, SegmentWalk};
+use corelog_storage::transactions::index_file::{self, TransactionIndexDamage};
 
 use super::escape::printable_json;
 use super::log_files::{LogFiles, LogFilesError};

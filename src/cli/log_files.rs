@@ -3,12 +3,12 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::io::file_error::FileError;
-use crate::storage::directory::partition_dir::PartitionDirName;
-use crate::storage::directory::partition_files::PartitionFiles;
-use crate::storage::journal::guard::META_PROPERTIES;
-use crate::storage::journal::stored::JournalError;
-use crate::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
+use corelog_io::file_error::FileError;
+use corelog_storage::directory::partition_dir::PartitionDirName;
+use corelog_storage::directory::partition_files::PartitionFiles;
+use corelog_storage::journal::guard::META_PROPERTIES;
+use corelog_storage::journal::stored::JournalError;
+use corelog_storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
 
 /// What a path on the command line names.
 #[derive(Debug, PartialEq, Eq)]
@@ -75,7 +75,7 @@ impl LogFiles {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::Offset;
+    use corelog_base::model::Offset;
 
     #[test]
     fn a_path_is_a_segment_a_partition_or_a_brokers_data() {

@@ -4,13 +4,13 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::log_files::LogFilesError;
-use crate::io::file_error::FileError;
-use crate::model::TopicPartition;
-use crate::shard::placement;
-use crate::storage::directory::partition_dir::PartitionDirName;
-use crate::storage::directory::partition_metadata::PartitionMetadata;
-use crate::storage::journal::overlay::{JournalView, PartitionOverlay};
-use crate::storage::journal::stored::JournalLoss;
+use corelog_base::model::TopicPartition;
+use corelog_io::file_error::FileError;
+use corelog_shard::placement;
+use corelog_storage::directory::partition_dir::PartitionDirName;
+use corelog_storage::directory::partition_metadata::PartitionMetadata;
+use corelog_storage::journal::overlay::{JournalView, PartitionOverlay};
+use corelog_storage::journal::stored::JournalLoss;
 
 pub(super) struct LogJournal {
     view: JournalView,

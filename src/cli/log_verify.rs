@@ -5,8 +5,8 @@ use std::path::Path;
 
 use serde::Serialize;
 
-use crate::model::counted;
-use crate::storage::verify::{Problem, Verification, verify_partition, verify_segment};
+use corelog_base::model::counted;
+use corelog_storage::verify::{Problem, Verification, verify_partition, verify_segment};
 
 use super::log_files::{LogFiles, LogFilesError};
 use super::log_journal::LogJournal;

@@ -55,7 +55,7 @@ use escape::{controls_terminal, printable, printable_json, printable_lines};
 use exit::{CliError, Outcome};
 use log_dump::{DumpError, DumpOptions};
 
-use crate::client::time;
+use corelog_client::time;
 
 /// The whole program: reads the arguments, does what they say, and tells errors on stderr.
 pub fn main() -> ExitCode {

@@ -2,9 +2,9 @@
 
 use std::str::FromStr;
 
-use crate::client::cluster::Cluster;
-use crate::client::metadata::TopicPartition;
-use crate::model::counted;
+use corelog_base::model::counted;
+use corelog_client::cluster::Cluster;
+use corelog_client::metadata::TopicPartition;
 
 use super::exit::CliError;
 

@@ -14,13 +14,13 @@ use std::time::{Duration, Instant};
 use clap::{Args, ValueEnum};
 use serde::Serialize;
 
-use crate::client::cluster::Cluster;
-use crate::client::error::ErrorCode;
-use crate::client::metadata::TopicMetadata;
-use crate::client::produce::{Acks, Delivery};
-use crate::client::topics::NewTopic;
-use crate::model::counted;
-use crate::record::Codec;
+use corelog_base::model::counted;
+use corelog_base::record::Codec;
+use corelog_client::cluster::Cluster;
+use corelog_client::error::ErrorCode;
+use corelog_client::metadata::TopicMetadata;
+use corelog_client::produce::{Acks, Delivery};
+use corelog_client::topics::NewTopic;
 
 use super::assignment::parse_assignment;
 use super::cluster_arguments::ClusterArguments;

@@ -8,7 +8,7 @@ use super::cluster_arguments::ClusterArguments;
 use super::exit::{CliError, Outcome};
 use super::table::{Align, Table};
 use super::{print, to_json};
-use crate::client::quotas::{QuotaEntity, QuotaValues};
+use corelog_client::quotas::{QuotaEntity, QuotaValues};
 
 const PRODUCE: &str = "producer_byte_rate";
 const FETCH: &str = "consumer_byte_rate";

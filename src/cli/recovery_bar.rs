@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use indicatif::{DecimalBytes, HumanDuration};
 
 use super::logging;
-use crate::broker::Progress;
-use crate::storage::recovery::recover::Recovered;
+use corelog_broker::Progress;
+use corelog_storage::recovery::recover::Recovered;
 
 /// Shown only once recovery has taken this long: a start after a clean stop should be quiet.
 const SHOWN_AFTER: Duration = Duration::from_millis(500);

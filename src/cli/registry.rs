@@ -8,8 +8,8 @@ use clap::{Args, ValueEnum};
 use serde_json::Value;
 
 use super::exit::CliError;
-use crate::client::error::ClientError;
-use crate::client::security::{Security, SecurityArguments, SecurityFailure};
+use corelog_client::error::ClientError;
+use corelog_client::security::{Security, SecurityArguments, SecurityFailure};
 use corelog_registry::{CallError, Client, Method, path_segment};
 use corelog_schema::Schema;
 use corelog_schema::framing::{Part, SchemaName};

@@ -7,9 +7,9 @@ use super::exit::{CliError, Outcome};
 use super::preflight::{self, Status};
 use super::recovery_bar::RecoveryBar;
 use super::{logging, signals};
-use crate::broker::Broker;
-use crate::config::{BrokerConfig, HostName, LoadError, Loaded, Sources, config_variables};
-use crate::io::net;
+use corelog_base::config::{BrokerConfig, HostName, LoadError, Loaded, Sources, config_variables};
+use corelog_broker::Broker;
+use corelog_io::net;
 
 /// Runs a broker until it was asked to stop and has done so.
 pub(super) fn run(arguments: BrokerArguments) -> Result<Outcome, CliError> {
@@ -22,7 +22,7 @@ pub(super) fn run(arguments: BrokerArguments) -> Result<Outcome, CliError> {
     logging::start(config.log_format);
     let (version, commit) = (env!("CARGO_PKG_VERSION"), env!("CORELOG_BUILD_COMMIT"));
     tracing::info!(%version, %commit, "starting Corelog");
-    crate::admin::set_commit(commit);
+    corelog_admin::set_commit(commit);
     if !without_effect.is_empty() {
         tracing::warn!(
             "these Kafka configs have no effect in Corelog: {}",

@@ -9,11 +9,11 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use serde::Serialize;
 
-use crate::client::cluster::Cluster;
-use crate::io::terminal;
-use crate::model::ScramMechanism;
-use crate::sasl::Mechanism;
-use crate::sasl::scram::{ITERATIONS_MAX, ITERATIONS_MIN};
+use corelog_base::model::ScramMechanism;
+use corelog_client::cluster::Cluster;
+use corelog_io::terminal;
+use corelog_sasl::Mechanism;
+use corelog_sasl::scram::{ITERATIONS_MAX, ITERATIONS_MIN};
 
 use super::changes::Changes;
 use super::cluster_arguments::ClusterArguments;

@@ -12,8 +12,8 @@ use super::cluster_arguments::ClusterArguments;
 use super::escape::{printable_json, printable_lines};
 use super::exit::{CliError, Outcome};
 use super::tell;
-use crate::client::cluster::Cluster;
-use crate::client::error::ClientError;
+use corelog_client::cluster::Cluster;
+use corelog_client::error::ClientError;
 
 const CLEAR_SCREEN: &str = "\x1b[H\x1b[2J";
 

@@ -2,7 +2,7 @@
 //! requests that are larger than what a connection may have under way.
 
 use bytes::{BufMut, BytesMut};
-use corelog::model::limits::REQUEST_BYTES_IN_FLIGHT_PER_CONNECTION_MAX;
+use corelog_base::model::limits::REQUEST_BYTES_IN_FLIGHT_PER_CONNECTION_MAX;
 use kafka_protocol::messages::{ApiKey, ListOffsetsResponse, ResponseHeader};
 use kafka_protocol::protocol::Decodable;
 

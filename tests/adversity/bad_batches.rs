@@ -2,12 +2,12 @@
 //! log stays as it was.
 
 use bytes::{Bytes, BytesMut};
-use corelog::model::TimestampMs;
-use corelog::model::limits::{INFLATED_BATCH_BYTES_MAX, RECORD_BATCH_HEADER_BYTES};
-use corelog::record::compression::Codec;
-use corelog::record::crc::crc32c;
-use corelog::record::encode::BatchBuilder;
-use corelog::record::header::{Attributes, CRC_COVERS_FROM};
+use corelog_base::model::TimestampMs;
+use corelog_base::model::limits::{INFLATED_BATCH_BYTES_MAX, RECORD_BATCH_HEADER_BYTES};
+use corelog_base::record::compression::Codec;
+use corelog_base::record::crc::crc32c;
+use corelog_base::record::encode::BatchBuilder;
+use corelog_base::record::header::{Attributes, CRC_COVERS_FROM};
 use kafka_protocol::ResponseError::{self, *};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{MetadataRequest, ProduceRequest};

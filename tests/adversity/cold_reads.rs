@@ -2,7 +2,7 @@
 
 use std::thread;
 
-use corelog::record::header::RecordBatchHeader;
+use corelog_base::record::header::RecordBatchHeader;
 use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_request::FetchPartition;
 use kafka_protocol::messages::produce_request::PartitionProduceData;

@@ -6,8 +6,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use bytes::Buf;
-use corelog::record::header::RecordBatchHeader;
-use corelog::storage::checkpoint::CHECKPOINT_FILE;
+use corelog_base::record::header::RecordBatchHeader;
+use corelog_storage::checkpoint::CHECKPOINT_FILE;
 
 use crate::broker::{Broker, new_directory, until};
 use crate::produce::{batch_of, create_topic, fetch, log_end, produce};

@@ -5,13 +5,13 @@ use std::io::Write;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use corelog::io::chunk::ChunkPool;
-use corelog::model::{FilePosition, LeaderEpoch, Offset, PartitionIndex, TopicPartition};
-use corelog::record::header::stamp;
-use corelog::storage::directory::partition_metadata::PartitionMetadata;
-use corelog::storage::journal::block::BlockBuilder;
-use corelog::storage::journal::rings;
-use corelog::storage::reading::byte_run::ByteRun;
+use corelog_base::model::{FilePosition, LeaderEpoch, Offset, PartitionIndex, TopicPartition};
+use corelog_base::record::header::stamp;
+use corelog_io::chunk::ChunkPool;
+use corelog_storage::directory::partition_metadata::PartitionMetadata;
+use corelog_storage::journal::block::BlockBuilder;
+use corelog_storage::journal::rings;
+use corelog_storage::reading::byte_run::ByteRun;
 
 use crate::broker::{Broker, new_directory, until};
 use crate::memory::memory_group;

@@ -6,7 +6,7 @@ use std::io::{Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use corelog::record::header::RecordBatchHeader;
+use corelog_base::record::header::RecordBatchHeader;
 
 use crate::broker::{Broker, Refused, corelog, new_directory};
 use crate::produce::{
@@ -190,7 +190,7 @@ fn a_damaged_batch_in_a_closed_segment_is_found_by_verify_and_its_neighbours_are
         let records = data.records.unwrap();
         let (header, batch) = batch_at(&records);
         assert_ne!(
-            corelog::record::crc::crc32c(&batch[21..]),
+            corelog_base::record::crc::crc32c(&batch[21..]),
             header.crc,
             "damage was given a new CRC"
         );

@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Instant;
 
-use corelog::model::Offset;
-use corelog::record::encode::BatchBuilder;
-use corelog::record::header::RecordBatchHeader;
+use corelog_base::model::Offset;
+use corelog_base::record::encode::BatchBuilder;
+use corelog_base::record::header::RecordBatchHeader;
 use kafka_protocol::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };

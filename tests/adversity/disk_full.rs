@@ -7,7 +7,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use bytes::{Buf, Bytes};
-use corelog::record::header::RecordBatchHeader;
+use corelog_base::record::header::RecordBatchHeader;
 use kafka_protocol::ResponseError::{KafkaStorageError, NotLeaderOrFollower};
 use kafka_protocol::messages::DeleteTopicsRequest;
 

@@ -4,7 +4,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use corelog::record::header::RecordBatchHeader;
+use corelog_base::record::header::RecordBatchHeader;
 use kafka_protocol::messages::delete_records_request::{
     DeleteRecordsPartition, DeleteRecordsTopic,
 };
@@ -186,7 +186,7 @@ fn a_long_poll_that_ends_by_its_time_gives_what_there_is() {
 
 #[test]
 fn only_the_first_partition_that_has_something_exceeds_the_bounds_of_a_fetch() {
-    let mut rng = StdRng::seed_from_u64(corelog::io::random::test_seed());
+    let mut rng = StdRng::seed_from_u64(corelog_io::random::test_seed());
     let data = new_directory();
     let partition_count = 6;
     let mut broker = Broker::start(data.path(), &[]);

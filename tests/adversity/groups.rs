@@ -6,9 +6,9 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use corelog::model::internal_topic::{OFFSETS_TOPIC, offsets_partition_of};
-use corelog::model::limits::GROUP_BYTES_PER_PARTITION_MAX;
-use corelog::record::header::RecordBatchHeader;
+use corelog_base::model::internal_topic::{OFFSETS_TOPIC, offsets_partition_of};
+use corelog_base::model::limits::GROUP_BYTES_PER_PARTITION_MAX;
+use corelog_base::record::header::RecordBatchHeader;
 use kafka_protocol::ResponseError::{
     CoordinatorLoadInProgress, GroupMaxSizeReached, InvalidTopicException, NotCoordinator,
     UnknownTopicOrPartition,

@@ -1,9 +1,9 @@
 //! Batches whose check takes long: others are served meanwhile, and the batches that came after them wait for them.
 
 use bytes::{Bytes, BytesMut};
-use corelog::model::{ProducerEpoch, ProducerId, Sequence};
-use corelog::record::compression::Codec;
-use corelog::record::encode::{BatchBuilder, restamp};
+use corelog_base::model::{ProducerEpoch, ProducerId, Sequence};
+use corelog_base::record::compression::Codec;
+use corelog_base::record::encode::{BatchBuilder, restamp};
 use kafka_protocol::messages::produce_response::PartitionProduceResponse;
 use kafka_protocol::messages::{
     ApiKey, DeleteTopicsRequest, ProduceRequest, ProduceResponse, ResponseHeader,

@@ -1,9 +1,9 @@
 //! Which offset belongs to a time, where records were deleted or do not read.
 
 use bytes::{Bytes, BytesMut};
-use corelog::model::TimestampMs;
-use corelog::record::compression::Codec;
-use corelog::record::encode::{BatchBuilder, seal};
+use corelog_base::model::TimestampMs;
+use corelog_base::record::compression::Codec;
+use corelog_base::record::encode::{BatchBuilder, seal};
 
 use crate::broker::{Broker, new_directory};
 use crate::produce::{create_topic, list_offset, produce};

@@ -5,12 +5,12 @@ use std::net::{TcpListener, TcpStream};
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use corelog::config::HostPort;
-use corelog::io::archive;
-use corelog::metadata::{ClusterId, DirectoryId};
-use corelog::model::{BrokerEpoch, NodeId};
-use corelog::peer::frame::{FrameKind, HEADER_BYTES, Header, PIECE_BYTES, header_of};
-use corelog::peer::{Heartbeat, Hello, Identity, PeerMessage, Refusal, Target, Verdict};
+use corelog_base::config::HostPort;
+use corelog_base::model::{BrokerEpoch, NodeId};
+use corelog_io::archive;
+use corelog_metadata::{ClusterId, DirectoryId};
+use corelog_peer::frame::{FrameKind, HEADER_BYTES, Header, PIECE_BYTES, header_of};
+use corelog_peer::{Heartbeat, Hello, Identity, PeerMessage, Refusal, Target, Verdict};
 use kafka_protocol::messages::{InitProducerIdRequest, MetadataRequest};
 use tempfile::TempDir;
 
@@ -58,7 +58,7 @@ impl Scene {
             epoch: None,
             address,
             may_vote: false,
-            levels: corelog::metadata::LevelSupport::of_this_release(None),
+            levels: corelog_metadata::LevelSupport::of_this_release(None),
         };
         Self {
             broker,

@@ -1,9 +1,9 @@
 //! Topics, batches and reading back, for tests that need some around what they are about.
 
 use bytes::Bytes;
-use corelog::model::TimestampMs;
-use corelog::record::encode::BatchBuilder;
-use corelog::record::header::RecordBatchHeader;
+use corelog_base::model::TimestampMs;
+use corelog_base::record::encode::BatchBuilder;
+use corelog_base::record::header::RecordBatchHeader;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::fetch_response::PartitionData;

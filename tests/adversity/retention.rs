@@ -6,8 +6,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use corelog::model::TimestampMs;
-use corelog::record::encode::BatchBuilder;
+use corelog_base::model::TimestampMs;
+use corelog_base::record::encode::BatchBuilder;
 use kafka_protocol::ResponseError::{OffsetOutOfRange, PolicyViolation};
 use kafka_protocol::messages::DeleteRecordsRequest;
 use kafka_protocol::messages::delete_records_request::{

@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-use corelog::record::header::RecordBatchHeader;
+use corelog_base::record::header::RecordBatchHeader;
 use kafka_protocol::ResponseError::KafkaStorageError;
 
 use crate::broker::Broker;

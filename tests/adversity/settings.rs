@@ -131,7 +131,7 @@ fn only_configs_without_a_default_are_described_as_null() {
     let mut configs = described(&mut broker.client());
     assert_eq!(configs["default.replication.factor"].as_deref(), Some("1"));
     let is_password = |name: &str| {
-        let mut settings = corelog::config::BROKER_SETTINGS.iter();
+        let mut settings = corelog_base::config::BROKER_SETTINGS.iter();
         settings.any(|setting| setting.name == name && setting.value_type.name() == "password")
     };
     configs.retain(|name, _| !is_password(name) && !name.ends_with("store.location"));

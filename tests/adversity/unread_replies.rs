@@ -10,7 +10,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::{Decodable, StrBytes};
 
-use corelog::model::limits::REPLY_BYTES_PER_CONNECTION_MAX;
+use corelog_base::model::limits::REPLY_BYTES_PER_CONNECTION_MAX;
 
 use crate::broker::{Broker, WAIT_MAX, new_directory};
 use crate::produce::{batch_of, create_topic, fetch, fetch_request, log_end, produce};

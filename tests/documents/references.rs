@@ -8,7 +8,7 @@ use std::process::{Child, Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use corelog::config::{BROKER_SETTINGS, GROUP_SETTINGS, Setting, TOPIC_SETTINGS};
+use corelog_base::config::{BROKER_SETTINGS, GROUP_SETTINGS, Setting, TOPIC_SETTINGS};
 
 const CORELOG: &str = env!("CARGO_BIN_EXE_corelog");
 const REGENERATE: &str = "CORELOG_UPDATE_DOCS=1 cargo test --workspace --test documents";

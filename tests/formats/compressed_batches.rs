@@ -1,8 +1,8 @@
 //! Batches whose compressed records are made by hand.
 
-use corelog::model::TimestampMs;
-use corelog::record::encode::{BatchBuilder, seal};
-use corelog::record::{
+use corelog_base::model::TimestampMs;
+use corelog_base::record::encode::{BatchBuilder, seal};
+use corelog_base::record::{
     Attributes, Codec, InflateBounds, InvalidBatch, RecordValidation, TimestampType, ValidBatch,
     Validation, ValidationRules, validate,
 };

@@ -1,11 +1,11 @@
 //! What is asked of the records of compressed batches: the same as of all others, and that their bytes end where the records do.
 
-use corelog::model::TimestampMs;
-use corelog::model::limits::INFLATE_BUFFER_BYTES;
-use corelog::record::encode::{BatchBuilder, seal};
-use corelog::record::inflater::InflateError;
-use corelog::record::records::RecordProblem;
-use corelog::record::{Codec, InvalidBatch, RecordValidation, ValidationRules, validate};
+use corelog_base::model::TimestampMs;
+use corelog_base::model::limits::INFLATE_BUFFER_BYTES;
+use corelog_base::record::encode::{BatchBuilder, seal};
+use corelog_base::record::inflater::InflateError;
+use corelog_base::record::records::RecordProblem;
+use corelog_base::record::{Codec, InvalidBatch, RecordValidation, ValidationRules, validate};
 use proptest::prelude::*;
 
 use crate::compressed_batches::{

@@ -3,13 +3,13 @@
 use std::collections::HashMap;
 use std::io::Write;
 
-use corelog::model::TimestampMs;
-use corelog::model::limits::{
+use corelog_base::model::TimestampMs;
+use corelog_base::model::limits::{
     CHECK_STEP_BYTES, INFLATE_BUFFER_BYTES, INFLATE_READ_WORK_BYTES, INFLATED_BATCH_BYTES_MAX,
 };
-use corelog::record::encode::BatchBuilder;
-use corelog::record::inflater::InflateError;
-use corelog::record::{
+use corelog_base::record::encode::BatchBuilder;
+use corelog_base::record::inflater::InflateError;
+use corelog_base::record::{
     Codec, InflateBounds, InvalidBatch, RecordValidation, Validation, ValidationRules, validate,
 };
 

@@ -6,16 +6,16 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use corelog::model::{
+use corelog_base::model::{
     CoordinatorEpoch, FilePosition, LeaderEpoch, LogMark, Marker, Offset, ProducerEpoch,
     ProducerId, Sequence, TimestampMs, TransactionOutcome,
 };
-use corelog::record::encode::BatchBuilder;
-use corelog::record::{Attributes, Codec, RecordBatchHeader, marker};
-use corelog::storage::index::index_builder::{IndexBuilder, IndexLengths};
-use corelog::storage::index::index_files::IndexTail;
-use corelog::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
-use corelog::storage::transactions::transaction_state::TransactionState;
+use corelog_base::record::encode::BatchBuilder;
+use corelog_base::record::{Attributes, Codec, RecordBatchHeader, marker};
+use corelog_storage::index::index_builder::{IndexBuilder, IndexLengths};
+use corelog_storage::index::index_files::IndexTail;
+use corelog_storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
+use corelog_storage::transactions::transaction_state::TransactionState;
 use rand::rngs::StdRng;
 use rand::{Rng, RngExt, SeedableRng};
 
@@ -240,7 +240,7 @@ fn kafkas_dump_tool_and_ours_read_markers_and_the_transaction_index() {
                 .producer(producer_id, producer_epoch, Sequence::FIRST);
             builder.record(now, None, Some(b"value")).build()
         };
-        corelog::record::header::stamp(
+        corelog_base::record::header::stamp(
             batch.first_chunk_mut().unwrap(),
             offset,
             LeaderEpoch::FIRST,

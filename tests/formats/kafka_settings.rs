@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::process::Command;
 use std::sync::LazyLock;
 
-use corelog::config::{Loaded, parse_properties};
+use corelog_base::config::{Loaded, parse_properties};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 

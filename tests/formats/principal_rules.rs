@@ -2,9 +2,9 @@
 //!
 //! Needs `CORELOG_KAFKA_LIBS` and Java, like `kafka_settings.rs`.
 
-use corelog::config::UnsupportedText;
-use corelog::io::random::test_seed;
-use corelog::io::tls::PrincipalRules;
+use corelog_base::config::UnsupportedText;
+use corelog_io::random::test_seed;
+use corelog_io::tls::PrincipalRules;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use serde_json::{Value, json};

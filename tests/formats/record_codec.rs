@@ -1,13 +1,13 @@
 //! Batches that are built here against the batches of another implementation, in both directions, and what walking their records finds.
 
 use bytes::{Bytes, BytesMut};
-use corelog::model::{Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
-use corelog::record::encode::{BatchBuilder, restamp, seal};
-use corelog::record::inflater::{InflateError, Inflater};
-use corelog::record::records::{
+use corelog_base::model::{Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
+use corelog_base::record::encode::{BatchBuilder, restamp, seal};
+use corelog_base::record::inflater::{InflateError, Inflater};
+use corelog_base::record::records::{
     RecordReader, RecordsError, first_at_or_after, first_of_max_timestamp,
 };
-use corelog::record::{
+use corelog_base::record::{
     Attributes, Codec, InflateBounds, RecordBatchHeader, RecordValidation, TimestampType,
     ValidationRules, validate,
 };

@@ -1,9 +1,9 @@
 //! Whose timestamps a batch is stored with, and which ones are refused.
 
-use corelog::model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
-use corelog::record::encode::{BatchBuilder, seal};
-use corelog::record::records::{RecordProblem, RecordReader};
-use corelog::record::{
+use corelog_base::model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
+use corelog_base::record::encode::{BatchBuilder, seal};
+use corelog_base::record::records::{RecordProblem, RecordReader};
+use corelog_base::record::{
     Codec, InflateBounds, InvalidBatch, RecordBatchHeader, RecordValidation, TimestampType,
     ValidationRules, validate,
 };

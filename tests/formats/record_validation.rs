@@ -1,14 +1,14 @@
 //! Every rule for a producer's batch, by batches that break exactly one.
 
-use corelog::model::limits::INFLATED_BATCH_BYTES_MAX;
-use corelog::model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
-use corelog::record::compression::UnknownCodec;
-use corelog::record::encode::{BatchBuilder, seal};
-use corelog::record::header::Attributes;
-use corelog::record::records::RECORD_HEADERS_MAX;
-use corelog::record::records::{RecordProblem, RecordReader};
-use corelog::record::validate::{BatchProducer, validate_within};
-use corelog::record::{
+use corelog_base::model::limits::INFLATED_BATCH_BYTES_MAX;
+use corelog_base::model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
+use corelog_base::record::compression::UnknownCodec;
+use corelog_base::record::encode::{BatchBuilder, seal};
+use corelog_base::record::header::Attributes;
+use corelog_base::record::records::RECORD_HEADERS_MAX;
+use corelog_base::record::records::{RecordProblem, RecordReader};
+use corelog_base::record::validate::{BatchProducer, validate_within};
+use corelog_base::record::{
     Codec, InflateBounds, InvalidBatch, RecordBatchHeader, RecordValidation, TimestampType,
     Validation, ValidationRules, validate,
 };

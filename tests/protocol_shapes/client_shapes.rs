@@ -2,7 +2,7 @@
 //!
 //! `scripts/test` unpacks them and sets `CORELOG_KAFKA_SCHEMAS`.
 
-use corelog::client::response_shapes::SPOKEN;
+use corelog_client::response_shapes::SPOKEN;
 
 use crate::message_schemas::{lines_of_schema, lines_of_shape, schema, versions_of};
 

@@ -8,10 +8,10 @@ mod message_schemas;
 mod request_bytes;
 
 use bytes::Bytes;
-use corelog::protocol::request_shapes::REQUEST_SHAPES;
-use corelog::protocol::shape::REQUEST_ELEMENTS_MAX;
-use corelog::protocol::shape::{ShapeError, walk};
-use corelog::protocol::versions::SERVED;
+use corelog_base::protocol::request_shapes::REQUEST_SHAPES;
+use corelog_base::protocol::shape::REQUEST_ELEMENTS_MAX;
+use corelog_base::protocol::shape::{ShapeError, walk};
+use corelog_base::protocol::versions::SERVED;
 use kafka_protocol::messages::ApiKey;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -275,6 +275,6 @@ fn virtual_peak_kib() -> u64 {
 }
 
 fn seeded() -> (StdRng, u64) {
-    let seed = corelog::io::random::test_seed();
+    let seed = corelog_io::random::test_seed();
     (StdRng::seed_from_u64(seed), seed)
 }

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use corelog::protocol::field::{Field, Kind};
+use corelog_base::protocol::field::{Field, Kind};
 use serde_json::Value;
 
 /// The fields of a version, one a line: path, type, null, tag.

@@ -62,7 +62,7 @@ pub async fn run(load: Load) {
                 5..8 => delete_records(&load, &mut client, name, id).await,
                 8 => switch_caching(&load, &mut client, name, id).await,
                 _ => {
-                    corelog::io::executor::sleep(Duration::from_millis(500)).await;
+                    corelog_io::executor::sleep(Duration::from_millis(500)).await;
                 }
             },
         }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use corelog::io::executor::spawn_background as spawn;
+use corelog_io::executor::spawn_background as spawn;
 
 use crate::load::Load;
 use crate::{admin, commits, consumer, member, producer};

@@ -216,7 +216,7 @@ async fn fetch(
             return Ok((offset >= 0).then_some(offset));
         }
         refusal = answer.error_code;
-        corelog::io::executor::sleep(Duration::from_millis(100)).await;
+        corelog_io::executor::sleep(Duration::from_millis(100)).await;
     }
     load.with(|it| it.violation(format!("the group {group} answers nothing but {refusal}")));
     Ok(None)

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use corelog::io::reached::Reached;
+use corelog_io::reached::Reached;
 
 use crate::options::Kind;
 

@@ -1,6 +1,6 @@
 //! The rates at which a disk fails, drawn from the seed.
 
-use corelog::io::simulation::DiskFaults;
+use corelog_io::simulation::DiskFaults;
 use rand::RngExt;
 use rand::rngs::StdRng;
 

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use corelog::io::planted::Planted;
+use corelog_io::planted::Planted;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic};
 use kafka_protocol::messages::fetch_response::PartitionData;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use corelog::io::executor;
-use corelog::io::simulation::tell;
+use corelog_io::executor;
+use corelog_io::simulation::tell;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_producers_request::TopicRequest;
 use kafka_protocol::messages::{DescribeConfigsRequest, DescribeProducersRequest, MetadataRequest};

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use corelog::model::{ProducerId, Sequence};
+use corelog_base::model::{ProducerId, Sequence};
 use uuid::Uuid;
 
 use crate::committed::{Commits, SentCommit};

@@ -5,10 +5,10 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
-use corelog::io::clock::Clock;
-use corelog::io::event::Event;
-use corelog::io::executor;
-use corelog::model::TimestampMs;
+use corelog_base::model::TimestampMs;
+use corelog_io::clock::Clock;
+use corelog_io::event::Event;
+use corelog_io::executor;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 

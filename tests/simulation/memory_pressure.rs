@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use corelog::metrics::{Counter, MetricsRegistry};
-use corelog::storage::cache::CacheBudget;
+use corelog_base::metrics::{Counter, MetricsRegistry};
+use corelog_storage::cache::CacheBudget;
 
 /// A shard may be stalled, so it is judged only after it has run this many ticks.
 const TICKS_TO_OBEY: u64 = 3;

@@ -2,7 +2,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use clap::Parser;
-use corelog::io::planted::Planted;
+use corelog_io::planted::Planted;
 
 /// What is to be run.
 #[derive(Clone, Debug, Parser)]

@@ -1,7 +1,7 @@
 //! Seeds that are run each time. A change to the broker or the scenario changes what every seed does. If a pinned seed no longer finds its
 //! planted fault, the test searches from seed 0, which is slower; `scripts/simulate --all-planted` prints new seeds for this file.
 
-use corelog::io::planted::Planted;
+use corelog_io::planted::Planted;
 
 use crate::options::Kind;
 

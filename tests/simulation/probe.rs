@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use corelog::io::executor;
+use corelog_io::executor;
 
 use crate::commits;
 use crate::load::Load;

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
-use corelog::model::{ProducerEpoch, ProducerId, Sequence, TimestampMs};
-use corelog::record::Codec;
-use corelog::record::encode::BatchBuilder;
+use corelog_base::model::{ProducerEpoch, ProducerId, Sequence, TimestampMs};
+use corelog_base::record::Codec;
+use corelog_base::record::encode::BatchBuilder;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{
     InitProducerIdRequest, ProduceRequest, ProduceResponse, ProducerId as WireId,

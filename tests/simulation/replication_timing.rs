@@ -6,12 +6,12 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
-use corelog::config::ThrottleSide::{Follower, Leader};
-use corelog::io::clock::Clock;
-use corelog::io::executor::sleep;
-use corelog::io::simulation::NodeId as Host;
-use corelog::model::{NodeId, TimestampMs};
-use corelog::record::encode::BatchBuilder;
+use corelog_base::config::ThrottleSide::{Follower, Leader};
+use corelog_base::model::{NodeId, TimestampMs};
+use corelog_base::record::encode::BatchBuilder;
+use corelog_io::clock::Clock;
+use corelog_io::executor::sleep;
+use corelog_io::simulation::NodeId as Host;
 use futures_lite::future::zip;
 use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
 use kafka_protocol::messages::fetch_request::FetchPartition;

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 use std::time::Instant;
 
-use corelog::io::planted::Planted;
+use corelog_io::planted::Planted;
 
 use crate::clients::Clients;
 use crate::copies::Workload;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use corelog::io::planted::Planted;
-use corelog::io::simulation::{DiskFaults, NetworkFaults, NodeId, Outcome, PowerLoss, World};
+use corelog_io::planted::Planted;
+use corelog_io::simulation::{DiskFaults, NetworkFaults, NodeId, Outcome, PowerLoss, World};
 use rand::RngExt;
 use rand::rngs::StdRng;
 

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use corelog::metrics::{MetricsRegistry, ShardSample, Traffic};
-use corelog::model::{ShardId, TopicId};
+use corelog_base::metrics::{MetricsRegistry, ShardSample, Traffic};
+use corelog_base::model::{ShardId, TopicId};
 
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
 

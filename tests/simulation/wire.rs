@@ -6,9 +6,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
-use corelog::io::executor::timeout;
-use corelog::io::net::{Connection, Reader, Writer};
-use corelog::io::simulation::tell;
+use corelog_io::executor::timeout;
+use corelog_io::net::{Connection, Reader, Writer};
+use corelog_io::simulation::tell;
 use kafka_protocol::messages::{ApiKey, RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes};
 

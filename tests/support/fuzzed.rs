@@ -2,26 +2,26 @@
 //! `tests/fuzz_seeded.rs` by mutating good input.
 
 use bytes::Bytes;
-use corelog::metadata::{self, MetadataImage};
-use corelog::model::{
+use corelog_base::model::{
     FilePosition, LeaderEpoch, Offset, PartitionIndex, TimestampMs, TopicId, TopicPartition,
 };
-use corelog::protocol::frame::{self, Next};
-use corelog::protocol::request::Request;
-use corelog::record::encode::seal;
-use corelog::record::header::LOG_OVERHEAD_BYTES;
-use corelog::record::records::{RecordReader, first_at_or_after, first_of_max_timestamp};
-use corelog::record::{
+use corelog_base::protocol::frame::{self, Next};
+use corelog_base::protocol::request::Request;
+use corelog_base::record::encode::seal;
+use corelog_base::record::header::LOG_OVERHEAD_BYTES;
+use corelog_base::record::records::{RecordReader, first_at_or_after, first_of_max_timestamp};
+use corelog_base::record::{
     Codec, InflateBounds, RecordBatchHeader, RecordValidation, TimestampType, ValidationRules,
     validate,
 };
-use corelog::storage::checkpoint::PartitionCheckpoint;
-use corelog::storage::index::offset_index::{OffsetIndex, SegmentEnd};
-use corelog::storage::index::time_index::TimeIndex;
-use corelog::storage::leader_epochs::LeaderEpochs;
-use corelog::storage::producers::producer_snapshot;
-use corelog::storage::recovery::recover::{RecoveryRules, recover};
-use corelog::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
+use corelog_metadata::MetadataImage;
+use corelog_storage::checkpoint::PartitionCheckpoint;
+use corelog_storage::index::offset_index::{OffsetIndex, SegmentEnd};
+use corelog_storage::index::time_index::TimeIndex;
+use corelog_storage::leader_epochs::LeaderEpochs;
+use corelog_storage::producers::producer_snapshot;
+use corelog_storage::recovery::recover::{RecoveryRules, recover};
+use corelog_storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
 
 use super::request_bytes;
 
@@ -237,10 +237,12 @@ pub fn state_file(input: &[u8]) {
     {
         assert_eq!(LeaderEpochs::decode(&epochs.encode()).as_ref(), Ok(&epochs));
     }
-    if let Ok(records) = metadata::decode_records(metadata::RECORD_LAYOUT_VERSION, &file) {
+    if let Ok(records) =
+        corelog_metadata::decode_records(corelog_metadata::RECORD_LAYOUT_VERSION, &file)
+    {
         let _ = MetadataImage::from_records(&records);
     }
 }
 
-/// Magic, version, length and CRC of [`corelog::io::checksum_frame`].
+/// Magic, version, length and CRC of [`corelog_io::checksum_frame`].
 const STATE_FILE_HEAD_BYTES: usize = 16;

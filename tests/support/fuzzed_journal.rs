@@ -6,13 +6,13 @@ use std::fs;
 use std::io;
 use std::os::unix::fs::FileExt;
 
-use corelog::io::checksum_frame::NumberedFrame;
-use corelog::model::{PartitionIndex, TopicId, TopicPartition};
-use corelog::storage::journal::block::{Block, Entry};
-use corelog::storage::journal::overlay::{JournalView, OverlaidFile};
-use corelog::storage::journal::ring::{HEADER_BYTES, RING_BYTES_MIN};
-use corelog::storage::journal::stored::StoredJournal;
-use corelog::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
+use corelog_base::model::{PartitionIndex, TopicId, TopicPartition};
+use corelog_io::checksum_frame::NumberedFrame;
+use corelog_storage::journal::block::{Block, Entry};
+use corelog_storage::journal::overlay::{JournalView, OverlaidFile};
+use corelog_storage::journal::ring::{HEADER_BYTES, RING_BYTES_MIN};
+use corelog_storage::journal::stored::StoredJournal;
+use corelog_storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
 
 const RING_ID: u128 = 5;
 const TOPIC_ID: u128 = 7;

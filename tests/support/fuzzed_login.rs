@@ -2,10 +2,10 @@
 
 use std::sync::LazyLock;
 
-use corelog::config::BrokerConfig;
-use corelog::io::tls::CertificateFacts;
-use corelog::model::{ScramMechanism, TimestampMs};
-use corelog::sasl::{Authenticator, Mechanism, ServerLogin, Step, jaas};
+use corelog_base::config::BrokerConfig;
+use corelog_base::model::{ScramMechanism, TimestampMs};
+use corelog_io::tls::CertificateFacts;
+use corelog_sasl::{Authenticator, Mechanism, ServerLogin, Step, jaas};
 
 /// Has one user, whose password is longer than a PLAIN message may be, and one public key.
 static AUTHENTICATOR: LazyLock<Authenticator> = LazyLock::new(|| {

@@ -2,17 +2,17 @@
 
 use std::collections::VecDeque;
 
-use corelog::config::BrokerConfig;
-use corelog::controller::{Action, ClusterWatch, Controller, Save};
-use corelog::io::archive;
-use corelog::io::clock::Monotonic;
-use corelog::metadata::DirectoryId;
-use corelog::model::NodeId;
-use corelog::peer::frame::{FrameKind, Header, PIECE_BYTES, header_of};
-use corelog::peer::transaction_message::{
+use corelog_base::config::BrokerConfig;
+use corelog_base::model::NodeId;
+use corelog_controller::{Action, ClusterWatch, Controller, Save};
+use corelog_io::archive;
+use corelog_io::clock::Monotonic;
+use corelog_metadata::DirectoryId;
+use corelog_peer::frame::{FrameKind, Header, PIECE_BYTES, header_of};
+use corelog_peer::transaction_message::{
     MarkerResult, Request, Requests, Response, Responses, take_message,
 };
-use corelog::peer::{Hello, Identity, PeerEvent, PeerMessage, Sender, Verdict};
+use corelog_peer::{Hello, Identity, PeerEvent, PeerMessage, Sender, Verdict};
 
 /// Of the node that is sent the messages.
 pub const DIRECTORY: DirectoryId = DirectoryId(1);

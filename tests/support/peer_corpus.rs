@@ -1,17 +1,19 @@
 //! Frames, hellos and rows of messages for the peer port. Their numbers are small, so that they meet those of a young log.
 
-use corelog::config::HostPort;
-use corelog::io::archive;
-use corelog::metadata::{
+use corelog_base::config::HostPort;
+use corelog_base::model::{
+    BrokerEpoch, LeaderEpoch, NodeId, PartitionIndex, TopicId, TopicPartition,
+};
+use corelog_io::archive;
+use corelog_metadata::{
     DirectoryId, ImageVersion, LevelSupport, MetadataRecord, NodeRecord, RECORD_LAYOUT_VERSION,
     Seat, encode_records,
 };
-use corelog::model::{BrokerEpoch, LeaderEpoch, NodeId, PartitionIndex, TopicId, TopicPartition};
-use corelog::peer::frame::{FrameKind, header_of};
-use corelog::peer::transaction_message::{
+use corelog_peer::frame::{FrameKind, header_of};
+use corelog_peer::transaction_message::{
     MarkerResult, Request, RequestNumber, Requests, Response, Verification, Verify, WriteMarkers,
 };
-use corelog::peer::{
+use corelog_peer::{
     Entry, Heard, Heartbeat, HeartbeatAnswer, Hello, Identity, PeerMessage, Proposal, RaftKind,
     RaftMessage, Snapshot, Target,
 };

@@ -1,10 +1,10 @@
 //! Random valid request bodies, written by the table of shapes, and the codec's opinion of them.
 
 use bytes::{Bytes, BytesMut};
-use corelog::protocol::field::{Field, Kind};
-use corelog::protocol::request_shapes::{RequestShape, shape_of};
-use corelog::protocol::varint;
-use corelog::protocol::versions::{SERVED, codec_version};
+use corelog_base::protocol::field::{Field, Kind};
+use corelog_base::protocol::request_shapes::{RequestShape, shape_of};
+use corelog_base::protocol::varint;
+use corelog_base::protocol::versions::{SERVED, codec_version};
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::{Decodable, Encodable};
 use rand::rngs::StdRng;

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use crate::cli::tell;
 use crate::cli::time::now;
-use crate::client::cluster::Cluster;
-use crate::client::error::ClientError;
-use crate::client::metadata::TopicPartition;
-use crate::client::offsets::OffsetAt;
-use crate::model::{Offset, TimestampMs};
+use corelog_base::model::{Offset, TimestampMs};
+use corelog_client::cluster::Cluster;
+use corelog_client::error::ClientError;
+use corelog_client::metadata::TopicPartition;
+use corelog_client::offsets::OffsetAt;
 
 /// A partition ends at the first of these limits that it reaches.
 #[derive(Clone, Copy, Debug)]

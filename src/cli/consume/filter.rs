@@ -4,7 +4,7 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use clap::Args;
 
-use crate::record::records::Record;
+use corelog_base::record::records::Record;
 
 /// A record passes if it has one of the keys, if any are given, and all of the headers.
 #[derive(Args, Clone, Debug)]

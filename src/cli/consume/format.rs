@@ -3,9 +3,9 @@
 use std::io::{self, Write};
 use std::str::FromStr;
 
-use crate::record::records::Record;
+use corelog_base::record::records::Record;
 
-use crate::client::metadata::TopicPartition;
+use corelog_client::metadata::TopicPartition;
 
 /// What is printed of a record.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -118,10 +118,10 @@ impl RecordFormat {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::TimestampMs;
-    use crate::record::InflateBounds;
-    use crate::record::encode::BatchBuilder;
-    use crate::record::records::RecordReader;
+    use corelog_base::model::TimestampMs;
+    use corelog_base::record::InflateBounds;
+    use corelog_base::record::encode::BatchBuilder;
+    use corelog_base::record::records::RecordReader;
 
     #[test]
     fn each_part_of_a_record_has_its_mark() {

@@ -8,9 +8,9 @@ use base64::prelude::BASE64_STANDARD;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde_json::{Value, json};
 
-use crate::client::metadata::TopicPartition;
-use crate::record::TimestampType;
-use crate::record::records::Record;
+use corelog_base::record::TimestampType;
+use corelog_base::record::records::Record;
+use corelog_client::metadata::TopicPartition;
 
 use super::super::escape::printable_json;
 use super::super::exit::CliError;
@@ -197,10 +197,10 @@ fn text(bytes: Option<&[u8]>) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::TimestampMs;
-    use crate::record::InflateBounds;
-    use crate::record::encode::BatchBuilder;
-    use crate::record::records::RecordReader;
+    use corelog_base::model::TimestampMs;
+    use corelog_base::record::InflateBounds;
+    use corelog_base::record::encode::BatchBuilder;
+    use corelog_base::record::records::RecordReader;
 
     #[test]
     fn a_document_tells_null_text_and_bytes_apart() {

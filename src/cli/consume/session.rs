@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
-use crate::client::cluster::Cluster;
-use crate::client::error::ClientError;
-use crate::client::fetch::{Fetched, is_out_of_range};
-use crate::client::membership::{Membership, Standing};
-use crate::client::metadata::TopicPartition;
-use crate::client::offsets::OffsetAt;
-use crate::client::outage::Outage;
-use crate::model::Offset;
+use corelog_base::model::Offset;
+use corelog_client::cluster::Cluster;
+use corelog_client::error::ClientError;
+use corelog_client::fetch::{Fetched, is_out_of_range};
+use corelog_client::membership::{Membership, Standing};
+use corelog_client::metadata::TopicPartition;
+use corelog_client::offsets::OffsetAt;
+use corelog_client::outage::Outage;
 
 use super::super::exit::CliError;
 use super::super::tell;

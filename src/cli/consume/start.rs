@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 
 use crate::cli::tell;
-use crate::client::cluster::Cluster;
-use crate::client::error::ClientError;
-use crate::client::metadata::TopicPartition;
-use crate::client::offsets::OffsetAt;
-use crate::model::{Offset, TimestampMs};
+use corelog_base::model::{Offset, TimestampMs};
+use corelog_client::cluster::Cluster;
+use corelog_client::error::ClientError;
+use corelog_client::metadata::TopicPartition;
+use corelog_client::offsets::OffsetAt;
 
 /// Where in each partition reading begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,10 +4,10 @@ use std::fmt;
 
 use serde::Serialize;
 
-use crate::client::cluster::Cluster;
-use crate::client::error::ClientError;
-use crate::client::lag::{self, GroupLag};
-use crate::model::counted;
+use corelog_base::model::counted;
+use corelog_client::cluster::Cluster;
+use corelog_client::error::ClientError;
+use corelog_client::lag::{self, GroupLag};
 
 use super::super::escape::printable;
 use super::super::exit::{CliError, Outcome};
@@ -131,9 +131,9 @@ impl fmt::Display for Described {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::groups::{Group, GroupMember, GroupType};
-    use crate::client::metadata::TopicPartition;
-    use crate::model::Offset;
+    use corelog_base::model::Offset;
+    use corelog_client::groups::{Group, GroupMember, GroupType};
+    use corelog_client::metadata::TopicPartition;
     use std::collections::BTreeMap;
 
     #[test]

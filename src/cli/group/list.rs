@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use crate::client::cluster::Cluster;
-use crate::client::groups::ListedGroup;
-use crate::client::lag;
+use corelog_client::cluster::Cluster;
+use corelog_client::groups::ListedGroup;
+use corelog_client::lag;
 
 use super::super::exit::{CliError, Outcome};
 use super::super::table::{Align, Table};

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use clap::{ArgGroup, Args, Subcommand};
 
-use crate::model::{Offset, TimestampMs};
+use corelog_base::model::{Offset, TimestampMs};
 
 use super::cluster_arguments::ClusterArguments;
 use super::exit::{CliError, Outcome};

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use crate::client::cluster::Cluster;
-use crate::client::error::ErrorCode;
-use crate::client::groups::Committer;
-use crate::client::metadata::TopicPartition;
-use crate::client::offsets::OffsetAt;
-use crate::model::{Offset, counted};
+use corelog_base::model::{Offset, counted};
+use corelog_client::cluster::Cluster;
+use corelog_client::error::ErrorCode;
+use corelog_client::groups::Committer;
+use corelog_client::metadata::TopicPartition;
+use corelog_client::offsets::OffsetAt;
 
 use super::super::escape::printable;
 use super::super::exit::{CliError, Outcome};
@@ -162,7 +162,7 @@ fn table(moves: &[Move]) -> Table {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::TimestampMs;
+    use corelog_base::model::TimestampMs;
 
     const SPAN: Span = Span {
         start: Offset(10),

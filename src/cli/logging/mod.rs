@@ -23,8 +23,8 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
 use super::escape::printable_json;
-use crate::config::LogFormat;
-use crate::metrics::LOG_LINES_DROPPED;
+use corelog_base::config::LogFormat;
+use corelog_base::metrics::LOG_LINES_DROPPED;
 use fields::EscapedFields;
 use output::Output;
 use queue::LineQueue;
@@ -193,7 +193,7 @@ mod tests {
     use std::process::{Child, Command, Stdio};
 
     use super::*;
-    use crate::io::executor::{self, Core};
+    use corelog_io::executor::{self, Core};
 
     /// Set in the processes that the tests below start: how many lines to log before the panic.
     const CHILD: &str = "CORELOG_TEST_LINES_BEFORE_PANIC";

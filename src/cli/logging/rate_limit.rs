@@ -13,7 +13,7 @@ use tracing::field::Field;
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::layer::{Context, Layer};
 
-use crate::metrics::LOG_LINES_SUPPRESSED;
+use corelog_base::metrics::LOG_LINES_SUPPRESSED;
 
 pub(super) const PERIOD: Duration = Duration::from_secs(10);
 

@@ -6,14 +6,14 @@ use std::path::Path;
 
 use super::findings::{Area, Findings, Verdict};
 use crate::cli::exit::CliError;
-use crate::client::configs::{ConfigEntry, ConfigSource};
-use crate::config::{
+use corelog_base::config::{
     BROKER_SETTINGS, BrokerConfig, HostName, LoadError, Loaded, ResourceKind, Sources, decode_text,
     no_effect_setting, parse_properties,
 };
-use crate::io::net;
-use crate::model::SecurityProtocol;
-use crate::sasl::Authenticator;
+use corelog_base::model::SecurityProtocol;
+use corelog_client::configs::{ConfigEntry, ConfigSource};
+use corelog_io::net;
+use corelog_sasl::Authenticator;
 
 /// Stands for a value that DescribeConfigs does not return.
 const HIDDEN: &str = "hidden";

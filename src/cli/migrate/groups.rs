@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::findings::{Area, Findings, Verdict};
-use crate::client::groups::ListedGroup;
-use crate::group::GROUP_NAME_BYTES_MAX;
+use corelog_client::groups::ListedGroup;
+use corelog_coordinator::group::GROUP_NAME_BYTES_MAX;
 
 /// Corelog has these features, or they concern only the brokers.
 const FEATURES_WITHOUT_LOSS: [&str; 6] = [

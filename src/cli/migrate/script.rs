@@ -4,16 +4,16 @@ use std::fmt;
 
 use super::security::{describe_acl, describe_entity};
 use super::{survey, topics};
-use crate::api::check_quota;
-use crate::authorizer::HostPattern;
 use crate::cli::escape::{controls_terminal, printable};
 use crate::cli::exit::CliError;
-use crate::client::acls::{Acl, PatternType, Permission, ResourceType};
-use crate::client::cluster::{Cluster, Topics};
-use crate::client::configs::{ConfigEntry, ConfigSource};
-use crate::client::quotas::{QuotaEntity, QuotaValues};
-use crate::config::{GROUP_SETTINGS, TOPIC_SETTINGS};
-use crate::health::shell_word;
+use corelog_api::check_quota;
+use corelog_base::config::{GROUP_SETTINGS, TOPIC_SETTINGS};
+use corelog_client::acls::{Acl, PatternType, Permission, ResourceType};
+use corelog_client::cluster::{Cluster, Topics};
+use corelog_client::configs::{ConfigEntry, ConfigSource};
+use corelog_client::quotas::{QuotaEntity, QuotaValues};
+use corelog_metadata::authorizer::HostPattern;
+use corelog_metadata::health::shell_word;
 
 #[derive(Default)]
 pub(super) struct Script {

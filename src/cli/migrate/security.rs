@@ -3,16 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::findings::{Area, Findings, Verdict};
-use crate::api::check_quota;
-use crate::authorizer::{HostPattern, InvalidHost};
-use crate::client::acls::{Acl, Operation, ResourceType};
-use crate::client::quotas::{QuotaEntity, QuotaValues};
-use crate::client::users::UserCredential;
-use crate::controller::{
+use corelog_api::check_quota;
+use corelog_client::acls::{Acl, Operation, ResourceType};
+use corelog_client::quotas::{QuotaEntity, QuotaValues};
+use corelog_client::users::UserCredential;
+use corelog_controller::{
     ACL_BYTES_MAX, ACLS_MAX, ACLS_TEXT_BYTES_MAX, ENTRY_BYTES_MAX, QUOTA_ENTITIES_MAX,
     SCRAM_USERS_MAX,
 };
-use crate::sasl::scram;
+use corelog_metadata::authorizer::{HostPattern, InvalidHost};
+use corelog_sasl::scram;
 
 const RUN_SCRIPT: &str = "run the output of `corelog migrate script` before the clients move";
 

@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use super::findings::{Area, Findings, Verdict};
 use super::{broker_configs, groups, security, topics};
-use crate::client::acls::{Acl, AclFilter};
-use crate::client::cluster::{Cluster, Topics};
-use crate::client::configs::Resource;
-use crate::client::error::{ClientError, ErrorCode};
-use crate::client::metadata::ClusterMetadata;
-use crate::model::limits::MEMBERS_MAX;
+use corelog_base::model::limits::MEMBERS_MAX;
+use corelog_client::acls::{Acl, AclFilter};
+use corelog_client::cluster::{Cluster, Topics};
+use corelog_client::configs::Resource;
+use corelog_client::error::{ClientError, ErrorCode};
+use corelog_client::metadata::ClusterMetadata;
 
 const TOPIC_AUTHORIZATION_FAILED: ErrorCode = ErrorCode(29);
 const CLUSTER_AUTHORIZATION_FAILED: ErrorCode = ErrorCode(31);

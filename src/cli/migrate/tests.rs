@@ -9,9 +9,9 @@ use super::script::Script;
 use super::{broker_configs, groups, outcome, security, topics};
 use crate::cli::args::Arguments;
 use crate::cli::exit::Outcome;
-use crate::client::acls::{Acl, Operation, PatternType, Permission, ResourceType};
-use crate::client::configs::{ConfigEntry, ConfigSource};
-use crate::client::groups::ListedGroup;
+use corelog_client::acls::{Acl, Operation, PatternType, Permission, ResourceType};
+use corelog_client::configs::{ConfigEntry, ConfigSource};
+use corelog_client::groups::ListedGroup;
 
 /// A name without `=value` is a hidden config.
 fn entries(source: ConfigSource, configs: &[&str]) -> Vec<ConfigEntry> {

@@ -1,11 +1,11 @@
 //! Checks the names, sizes and configs of topics.
 
 use super::findings::{Area, Findings, Verdict};
-use crate::client::configs::{ConfigEntry, ConfigSource};
-use crate::client::metadata::TopicMetadata;
-use crate::config::{ConfigError, TOPIC_SETTINGS, check_topic_overrides};
-use crate::model::TopicName;
-use crate::model::limits::{INFLATED_BATCH_BYTES_MAX, PARTITIONS_PER_CLUSTER_MAX};
+use corelog_base::config::{ConfigError, TOPIC_SETTINGS, check_topic_overrides};
+use corelog_base::model::TopicName;
+use corelog_base::model::limits::{INFLATED_BATCH_BYTES_MAX, PARTITIONS_PER_CLUSTER_MAX};
+use corelog_client::configs::{ConfigEntry, ConfigSource};
+use corelog_client::metadata::TopicMetadata;
 
 /// Kafka does not mark this topic of tiered storage as internal.
 const REMOTE_LOG_METADATA: &str = "__remote_log_metadata";

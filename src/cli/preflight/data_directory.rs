@@ -8,8 +8,8 @@ use rustix::fs::{StatFs, fstatfs};
 
 use super::discard;
 use super::report::Finding;
-use crate::health::shell_word;
-use crate::io::disk::FileSystemSpace;
+use corelog_io::disk::FileSystemSpace;
+use corelog_metadata::health::shell_word;
 
 const DIRECTORY: &str = "data directory";
 const FILE_SYSTEM: &str = "file system";

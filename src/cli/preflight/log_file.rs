@@ -4,12 +4,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::report::Finding;
-use crate::io::chunk::ChunkPool;
-use crate::io::disk::{DiskError, LogFile, OpenMode};
-use crate::io::executor::{self, Core};
-use crate::io::os_error::{OsErrorKind, Shortage};
-use crate::model::FilePosition;
-use crate::model::limits::PAGE_BYTES;
+use corelog_base::model::FilePosition;
+use corelog_base::model::limits::PAGE_BYTES;
+use corelog_io::chunk::ChunkPool;
+use corelog_io::disk::{DiskError, LogFile, OpenMode};
+use corelog_io::executor::{self, Core};
+use corelog_io::os_error::{OsErrorKind, Shortage};
 
 const DIRECT: &str = "O_DIRECT";
 const LOG_FILE: &str = "log file";

@@ -14,7 +14,7 @@ mod resource_limits;
 
 use std::path::Path;
 
-use crate::config::BrokerConfig;
+use corelog_base::config::BrokerConfig;
 
 pub use report::{Finding, Report, Status};
 

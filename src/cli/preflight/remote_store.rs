@@ -8,8 +8,8 @@ use futures_lite::future::block_on;
 use corelog_tiering::{DamagedUpload, Key, Store, StoreError, StoreResources};
 
 use super::report::Finding;
-use crate::config::{CloudService, StoreAddress};
-use crate::io::random;
+use corelog_base::config::{CloudService, StoreAddress};
+use corelog_io::random;
 
 const CHECK: &str = "remote store";
 

@@ -3,11 +3,11 @@
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use super::report::Finding;
-use crate::broker::core_plan::CorePlan;
-use crate::broker::descriptor_budget::DescriptorBudget;
-use crate::broker::memory_budget::MemoryBudget;
-use crate::broker::shard_count;
-use crate::config::{BrokerConfig, Cores};
+use corelog_base::config::{BrokerConfig, Cores};
+use corelog_broker::core_plan::CorePlan;
+use corelog_broker::descriptor_budget::DescriptorBudget;
+use corelog_broker::memory_budget::MemoryBudget;
+use corelog_broker::shard_count;
 
 /// What an executor insists on for its rings.
 const LOCKED_MEMORY_BYTES_MIN: u64 = 512 * 1024;

@@ -7,11 +7,11 @@ use bytes::Bytes;
 
 use super::input::InputRecord;
 use crate::cli::time::now;
-use crate::client::metadata::TopicPartition;
-use crate::client::murmur2::partition_of;
-use crate::model::{ProducerEpoch, ProducerId, Sequence, counted};
-use crate::record::Codec;
-use crate::record::encode::BatchBuilder;
+use corelog_base::model::{ProducerEpoch, ProducerId, Sequence, counted};
+use corelog_base::record::Codec;
+use corelog_base::record::encode::BatchBuilder;
+use corelog_client::metadata::TopicPartition;
+use corelog_client::murmur2::partition_of;
 
 /// A batch that is as large is sent without waiting for more; below the smallest `max.message.bytes` that brokers come with.
 const BATCH_BYTES: usize = 256 * 1024;
@@ -150,7 +150,7 @@ impl Batches {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::record::RecordBatchHeader;
+    use corelog_base::record::RecordBatchHeader;
 
     fn push(batches: &mut Batches, key: Option<&[u8]>, value: Option<&[u8]>) {
         let record = InputRecord {

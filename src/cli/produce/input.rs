@@ -11,8 +11,8 @@ use serde_json::{Map, Value};
 use super::encoding::Encoding;
 use super::lines::LineFormat;
 use crate::cli::tell;
-use crate::model::TimestampMs;
 use corelog_base::checked_json;
+use corelog_base::model::TimestampMs;
 use corelog_schema::framing::Part;
 
 /// The fields that `corelog consume --json` prints. The target decides `topic`, `offset` and `timestamp_type`, so they are ignored.

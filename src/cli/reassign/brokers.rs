@@ -12,16 +12,16 @@ use super::partitions::cancel_moves;
 use super::proposal::Proposal;
 use super::survey::Survey;
 use super::{MoveOptions, some_of};
-use crate::balance::{self, Goal, Obstacle, Plan};
 use crate::cli::cluster_arguments::ClusterArguments;
 use crate::cli::exit::{CliError, Outcome};
 use crate::cli::{print, tell, to_json};
-use crate::client::cluster::{Cluster, Topics};
-use crate::client::configs::{ConfigChange, Resource};
-use crate::client::error::ErrorCode;
-use crate::client::nodes::HEARD_AT_JITTER_MS_MAX;
-use crate::config::CORDONED_LOG_DIRS;
-use crate::model::{NodeId, counted};
+use corelog_base::config::CORDONED_LOG_DIRS;
+use corelog_base::model::{NodeId, counted};
+use corelog_client::cluster::{Cluster, Topics};
+use corelog_client::configs::{ConfigChange, Resource};
+use corelog_client::error::ErrorCode;
+use corelog_client::nodes::HEARD_AT_JITTER_MS_MAX;
+use corelog_metadata::balance::{self, Goal, Obstacle, Plan};
 
 /// The controller counts a node as running for a moment after its last heartbeat. `unregister` retries for this long.
 const STOPPING_MAX: Duration = Duration::from_secs(2);
@@ -367,8 +367,8 @@ fn replicas_on(cluster: &mut Cluster, node: NodeId) -> Result<Option<String>, Cl
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::metadata::TopicPartition;
-    use crate::client::reassignments::Reassignment;
+    use corelog_client::metadata::TopicPartition;
+    use corelog_client::reassignments::Reassignment;
 
     fn drain_error(survey: &Survey, id: i32) -> String {
         propose_drain(survey, NodeId(id), None)

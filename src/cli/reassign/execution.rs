@@ -14,12 +14,12 @@ use crate::cli::cluster_arguments::ClusterArguments;
 use crate::cli::exit::{CliError, Outcome};
 use crate::cli::signals::on_first_signal;
 use crate::cli::{print, tell, to_json};
-use crate::client::cluster::{Cluster, Topics};
-use crate::client::error::{ClientError, ErrorCode};
-use crate::client::metadata::{ClusterMetadata, TopicPartition};
-use crate::client::outage::Outage;
-use crate::health::ConnectionFlags;
-use crate::model::{NodeId, counted};
+use corelog_base::model::{NodeId, counted};
+use corelog_client::cluster::{Cluster, Topics};
+use corelog_client::error::{ClientError, ErrorCode};
+use corelog_client::metadata::{ClusterMetadata, TopicPartition};
+use corelog_client::outage::Outage;
+use corelog_metadata::health::ConnectionFlags;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(400);
 

@@ -18,7 +18,7 @@ use clap::Args;
 
 use super::cluster_arguments::ClusterArguments;
 use super::escape::printable;
-use crate::model::NodeId;
+use corelog_base::model::NodeId;
 
 /// The help text that all commands that move replicas share.
 pub(super) const MOVE_HELP: &str = "\

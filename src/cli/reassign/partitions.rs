@@ -14,15 +14,15 @@ use super::plan_file::{self, Targets};
 use super::proposal::{MoveState, Proposal, ProposedMove};
 use super::survey::Survey;
 use super::{MOVE_HELP, MoveOptions, node_list, throttle};
-use crate::balance::{self, Goal, Move};
 use crate::cli::cluster_arguments::ClusterArguments;
 use crate::cli::exit::{CliError, Outcome};
 use crate::cli::table::{Align, Table};
 use crate::cli::{print, tell, to_json};
-use crate::client::cluster::Cluster;
-use crate::client::error::ErrorCode;
-use crate::client::metadata::TopicPartition;
-use crate::model::{NodeId, counted};
+use corelog_base::model::{NodeId, counted};
+use corelog_client::cluster::Cluster;
+use corelog_client::error::ErrorCode;
+use corelog_client::metadata::TopicPartition;
+use corelog_metadata::balance::{self, Goal, Move};
 
 #[derive(Debug, Subcommand)]
 pub(in crate::cli) enum PartitionCommand {

@@ -8,9 +8,9 @@ use std::path::Path;
 use serde::Deserialize;
 
 use crate::cli::exit::CliError;
-use crate::client::metadata::TopicPartition;
-use crate::config::decode_text;
-use crate::model::NodeId;
+use corelog_base::config::decode_text;
+use corelog_base::model::NodeId;
+use corelog_client::metadata::TopicPartition;
 
 /// Enough for every partition of the largest cluster. A larger file is refused.
 const FILE_BYTES_MAX: u64 = 128 << 20;

@@ -8,7 +8,7 @@ use indicatif::{DecimalBytes, HumanDuration};
 
 use super::node_list;
 use crate::cli::tell;
-use crate::model::NodeId;
+use corelog_base::model::NodeId;
 
 const LINE_INTERVAL: Duration = Duration::from_secs(10);
 const BAR_COLUMNS: usize = 16;

@@ -10,10 +10,10 @@ use serde_json::json;
 
 use super::node_list;
 use super::survey::Survey;
-use crate::balance::Move;
 use crate::cli::table::{Align, Table};
-use crate::client::metadata::TopicPartition;
-use crate::model::{NodeId, counted};
+use corelog_base::model::{NodeId, counted};
+use corelog_client::metadata::TopicPartition;
+use corelog_metadata::balance::Move;
 
 /// The rate per broker from which the time is estimated if there is no throttle.
 const ASSUMED_BYTES_PER_SECOND: u64 = 100_000_000;

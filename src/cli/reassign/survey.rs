@@ -3,17 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{CANCEL_MOVES, WAIT_FOR_MOVES, some_of};
-use crate::balance::{self, BrokerState};
 use crate::cli::cluster_arguments::ClusterArguments;
 use crate::cli::exit::CliError;
-use crate::client::cluster::{Cluster, Topics};
-use crate::client::configs::Resource;
-use crate::client::log_dirs::DiskSpace;
-use crate::client::metadata::TopicPartition;
-use crate::client::reassignments::Reassignment;
-use crate::config::CORDONED_LOG_DIRS;
-use crate::health::ConnectionFlags;
-use crate::model::{NodeId, counted};
+use corelog_base::config::CORDONED_LOG_DIRS;
+use corelog_base::model::{NodeId, counted};
+use corelog_client::cluster::{Cluster, Topics};
+use corelog_client::configs::Resource;
+use corelog_client::log_dirs::DiskSpace;
+use corelog_client::metadata::TopicPartition;
+use corelog_client::reassignments::Reassignment;
+use corelog_metadata::balance::{self, BrokerState};
+use corelog_metadata::health::ConnectionFlags;
 
 #[derive(Debug, Default)]
 pub(super) struct Survey {

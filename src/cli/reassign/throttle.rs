@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::proposal::Proposal;
-use crate::client::cluster::{Cluster, Topics};
-use crate::client::configs::{ConfigChange, Resource, ResourceChanges};
-use crate::client::error::ClientError;
+use corelog_client::cluster::{Cluster, Topics};
+use corelog_client::configs::{ConfigChange, Resource, ResourceChanges};
+use corelog_client::error::ClientError;
 
 const RATES: [&str; 2] = [
     "leader.replication.throttled.rate",

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::extent::Cause;
-use crate::client::cluster::{Cluster, Topics};
-use crate::client::configs::{ConfigChange, ConfigEntry, ConfigSource, Resource};
-use crate::client::error::ClientError;
+use corelog_client::cluster::{Cluster, Topics};
+use corelog_client::configs::{ConfigChange, ConfigEntry, ConfigSource, Resource};
+use corelog_client::error::ClientError;
 
 const ENABLE: &str = "remote.storage.enable";
 const POLICY: &str = "cleanup.policy";

@@ -4,9 +4,9 @@ use std::ops::Range;
 
 use serde::Serialize;
 
-use crate::client::log_dirs::Tiers;
-use crate::client::metadata::TopicPartition;
-use crate::model::Offset;
+use corelog_base::model::Offset;
+use corelog_client::log_dirs::Tiers;
+use corelog_client::metadata::TopicPartition;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Cause {

@@ -10,11 +10,11 @@ mod survey;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::client::cluster::Cluster;
-use crate::client::configs::{ConfigChange, Resource};
-use crate::client::error::{ClientError, ErrorCode};
-use crate::client::metadata::TopicPartition;
-use crate::model::Offset;
+use corelog_base::model::Offset;
+use corelog_client::cluster::Cluster;
+use corelog_client::configs::{ConfigChange, Resource};
+use corelog_client::error::{ClientError, ErrorCode};
+use corelog_client::metadata::TopicPartition;
 
 use super::tell;
 pub(super) use config_change::is_tiered;

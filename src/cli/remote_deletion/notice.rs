@@ -3,7 +3,7 @@
 use indicatif::DecimalBytes;
 
 use super::extent::{Cause, Extent, RemoteDeletion};
-use crate::model::counted;
+use corelog_base::model::counted;
 
 /// Further partitions are only counted.
 const PARTITIONS_MAX: usize = 20;

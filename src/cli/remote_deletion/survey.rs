@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::extent::{Cause, RemoteDeletion, RemoteLog};
 use super::{WAIT_MAX, restart_wait};
 use crate::cli::time::now;
-use crate::client::cluster::{Cluster, Topics};
-use crate::client::error::ClientError;
-use crate::client::metadata::{Broker, PartitionMetadata, TopicPartition};
-use crate::client::offsets::OffsetAt;
-use crate::model::{NodeId, TimestampMs};
+use corelog_base::model::{NodeId, TimestampMs};
+use corelog_client::cluster::{Cluster, Topics};
+use corelog_client::error::ClientError;
+use corelog_client::metadata::{Broker, PartitionMetadata, TopicPartition};
+use corelog_client::offsets::OffsetAt;
 
 type Causes = BTreeMap<TopicPartition, Cause>;
 

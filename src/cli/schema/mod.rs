@@ -19,8 +19,8 @@ use super::exit::{CliError, Outcome};
 use super::registry::{Registry, RegistryFlag};
 use super::time::parse_timeout;
 use super::{print, to_json};
-use crate::client::security::SecurityArguments;
 use change::{CompatibilityArguments, DeleteArguments};
+use corelog_client::security::SecurityArguments;
 use show::{ListArguments, ShowArguments};
 use submit::SubmitArguments;
 

@@ -1,7 +1,7 @@
 //! `corelog topic alter`.
 
-use crate::client::configs::Resource;
-use crate::config::ResourceKind;
+use corelog_base::config::ResourceKind;
+use corelog_client::configs::Resource;
 
 use super::super::changes::Changes;
 use super::super::config::changes_of;

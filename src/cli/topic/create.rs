@@ -1,7 +1,7 @@
 //! `corelog topic create`.
 
-use crate::client::error::ErrorCode;
-use crate::client::topics::NewTopic;
+use corelog_client::error::ErrorCode;
+use corelog_client::topics::NewTopic;
 
 use super::super::changes::Changes;
 use super::super::exit::{CliError, Outcome};

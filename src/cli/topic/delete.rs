@@ -1,6 +1,6 @@
 //! `corelog topic delete`.
 
-use crate::client::error::ErrorCode;
+use corelog_client::error::ErrorCode;
 
 use super::super::changes::Changes;
 use super::super::exit::{CliError, Outcome};

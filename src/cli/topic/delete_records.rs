@@ -12,11 +12,11 @@ use crate::cli::remote_deletion::{RemoteDeletion, announce_record_deletion, is_t
 use crate::cli::table::{Align, Table};
 use crate::cli::time::{now, parse_time};
 use crate::cli::{print, tell, to_json};
-use crate::client::cluster::Cluster;
-use crate::client::configs::{ConfigEntry, Resource};
-use crate::client::metadata::TopicPartition;
-use crate::client::offsets::OffsetAt;
-use crate::model::{Offset, TimestampMs};
+use corelog_base::model::{Offset, TimestampMs};
+use corelog_client::cluster::Cluster;
+use corelog_client::configs::{ConfigEntry, Resource};
+use corelog_client::metadata::TopicPartition;
+use corelog_client::offsets::OffsetAt;
 
 #[derive(Args, Debug)]
 #[command(group(ArgGroup::new("which").required(true)))]

@@ -6,13 +6,13 @@ use std::fmt;
 use indicatif::DecimalBytes;
 use serde::{Serialize, Serializer};
 
-use crate::client::cluster::Cluster;
-use crate::client::configs::{ConfigSource, Resource};
-use crate::client::error::ClientError;
-use crate::client::log_dirs::{ReplicaTiers, Tiers};
-use crate::client::metadata::{PartitionMetadata, TopicMetadata, TopicPartition};
-use crate::client::offsets::OffsetAt;
-use crate::model::{NodeId, Offset, TopicId, counted};
+use corelog_base::model::{NodeId, Offset, TopicId, counted};
+use corelog_client::cluster::Cluster;
+use corelog_client::configs::{ConfigSource, Resource};
+use corelog_client::error::ClientError;
+use corelog_client::log_dirs::{ReplicaTiers, Tiers};
+use corelog_client::metadata::{PartitionMetadata, TopicMetadata, TopicPartition};
+use corelog_client::offsets::OffsetAt;
 
 use super::super::escape::printable;
 use super::super::exit::{CliError, Outcome};

@@ -10,8 +10,8 @@ use crate::cli::exit::{CliError, Outcome};
 use crate::cli::table::{Align, Table};
 use crate::cli::time::parse_timeout;
 use crate::cli::{print, to_json};
-use crate::model::counted;
-use crate::skew::{self, KEYS_VISIBLE_CONFIG, Load, Options, Period, Skew};
+use corelog_base::model::counted;
+use corelog_client::skew::{self, KEYS_VISIBLE_CONFIG, Load, Options, Period, Skew};
 
 /// The text output lists this many partitions and shards. The JSON has all.
 const ROWS_MAX: usize = 10;

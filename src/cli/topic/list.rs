@@ -5,9 +5,9 @@ use std::time::Duration;
 use indicatif::DecimalBytes;
 use serde::Serialize;
 
-use crate::client::cluster::{Cluster, Topics};
-use crate::client::metadata::{Broker, TopicMetadata};
-use crate::client::sizes::{ReplicaSizes, TopicSize};
+use corelog_client::cluster::{Cluster, Topics};
+use corelog_client::metadata::{Broker, TopicMetadata};
+use corelog_client::sizes::{ReplicaSizes, TopicSize};
 
 use super::super::exit::{CliError, Outcome};
 use super::super::table::{Align, Table};

@@ -11,8 +11,8 @@ use crate::cli::escape::printable;
 use crate::cli::exit::{CliError, Outcome};
 use crate::cli::partition_choice::PartitionChoice;
 use crate::cli::{print, tell, to_json};
-use crate::client::cluster::Cluster;
-use crate::model::Offset;
+use corelog_base::model::Offset;
+use corelog_client::cluster::Cluster;
 
 /// What `--json` prints.
 #[derive(Debug, Serialize)]

@@ -10,7 +10,7 @@ use crate::cli::exit::{CliError, Outcome};
 use crate::cli::print_described;
 use crate::cli::table::{Align, Table};
 use crate::cli::time::now;
-use crate::client::transactions::Transaction;
+use corelog_client::transactions::Transaction;
 
 /// A transactional id, as `list --json` and `describe --json` print it.
 #[derive(Debug, Serialize)]

@@ -8,9 +8,9 @@ use crate::cli::exit::{CliError, Outcome};
 use crate::cli::partition_choice::PartitionChoice;
 use crate::cli::table::{Align, Table};
 use crate::cli::{print, to_json};
-use crate::client::cluster::Topics;
-use crate::client::metadata::TopicMetadata;
-use crate::client::open_transactions::OpenTransaction;
+use corelog_client::cluster::Topics;
+use corelog_client::metadata::TopicMetadata;
+use corelog_client::open_transactions::OpenTransaction;
 
 /// A hanging transaction, as `--json` prints it.
 #[derive(Debug, Serialize)]

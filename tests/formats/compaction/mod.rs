@@ -7,18 +7,18 @@ mod partition;
 use std::collections::BTreeMap;
 use std::fs;
 
-use corelog::io::executor::block_on;
-use corelog::model::{
+use corelog_base::model::{
     FilePosition, LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs,
 };
-use corelog::record::encode::BatchBuilder;
-use corelog::record::{Codec, RecordBatchHeader};
-use corelog::storage::checkpoint::CHECKPOINT_FILE;
-use corelog::storage::cleaner::cleaning::CleaningError;
-use corelog::storage::cleaner::offset_map::SLOT_BYTES;
-use corelog::storage::cleaner::swap::{Step, Swap};
-use corelog::storage::leader_epochs::LEADER_EPOCHS_FILE;
-use corelog::storage::verify::verify_partition;
+use corelog_base::record::encode::BatchBuilder;
+use corelog_base::record::{Codec, RecordBatchHeader};
+use corelog_io::executor::block_on;
+use corelog_storage::checkpoint::CHECKPOINT_FILE;
+use corelog_storage::cleaner::cleaning::CleaningError;
+use corelog_storage::cleaner::offset_map::SLOT_BYTES;
+use corelog_storage::cleaner::swap::{Step, Swap};
+use corelog_storage::leader_epochs::LEADER_EPOCHS_FILE;
+use corelog_storage::verify::verify_partition;
 use partition::{
     CleanRules, OpenLog, Partition, Row, clean, copy_of, recovered, rows_of, swap_at_once,
 };
@@ -327,7 +327,7 @@ fn check_against(partition: &Partition, model: &Model, random: &mut StdRng) {
     }
     let found = recovered(copy.path());
     assert_eq!(found.log_end_offset, partition.end());
-    let sequences = |producers: &corelog::storage::producers::producer_state::ProducerState| {
+    let sequences = |producers: &corelog_storage::producers::producer_state::ProducerState| {
         let active = producers.active_producers().into_iter();
         active
             .map(|it| (it.producer_id, it.epoch, it.last_sequence))

@@ -2,36 +2,36 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use corelog::io::chunk::ChunkPool;
-use corelog::io::clock::Clock;
-use corelog::metrics::MetricsRegistry;
-use corelog::model::{
+use corelog_base::metrics::MetricsRegistry;
+use corelog_base::model::{
     FilePosition, LeaderEpoch, Offset, PartitionIndex, ProducerId, ShardId, TimestampMs, TopicId,
     TopicPartition,
 };
-use corelog::record::records::RecordReader;
-use corelog::record::{InflateBounds, RecordBatchHeader};
-use corelog::storage::cache::{Cache, CacheBudget};
-use corelog::storage::checkpoint::{PartitionCheckpoint, RecoveryPoint};
-use corelog::storage::cleaner::cleaning::{Cleaning, CleaningError, Work};
-use corelog::storage::cleaner::segment_group::SegmentGroup;
-use corelog::storage::cleaner::swap::Swap;
-use corelog::storage::index::index_builder::{IndexBuilder, IndexLengths};
-use corelog::storage::index::index_files::IndexTail;
-use corelog::storage::leader_epochs::LeaderEpochs;
-use corelog::storage::log::{Log, LogId, LogSettings, ReadPlan};
-use corelog::storage::producers::producer_snapshot;
-use corelog::storage::producers::producer_state::{ProducerBatch, ProducerState};
-use corelog::storage::reading::batch_selection::Wanted;
-use corelog::storage::reading::open_files::OpenFiles;
-use corelog::storage::reading::read_ahead::ReadAhead;
-use corelog::storage::reading::read_steps::ReadSteps;
-use corelog::storage::reading::reader::{TimestampedOffset, find_by_time, read_batches};
-use corelog::storage::recovery::recover::{FoundLog, Recovered, RecoveryRules, recover};
-use corelog::storage::segment::active_segment::RollRules;
-use corelog::storage::segment::sealed_segment::SealedSegment;
-use corelog::storage::segment::segment_name::{CLEANED_SUFFIX, SegmentFileKind, SegmentFileName};
-use corelog::storage::segment::segment_times::SegmentTimes;
+use corelog_base::record::records::RecordReader;
+use corelog_base::record::{InflateBounds, RecordBatchHeader};
+use corelog_io::chunk::ChunkPool;
+use corelog_io::clock::Clock;
+use corelog_storage::cache::{Cache, CacheBudget};
+use corelog_storage::checkpoint::{PartitionCheckpoint, RecoveryPoint};
+use corelog_storage::cleaner::cleaning::{Cleaning, CleaningError, Work};
+use corelog_storage::cleaner::segment_group::SegmentGroup;
+use corelog_storage::cleaner::swap::Swap;
+use corelog_storage::index::index_builder::{IndexBuilder, IndexLengths};
+use corelog_storage::index::index_files::IndexTail;
+use corelog_storage::leader_epochs::LeaderEpochs;
+use corelog_storage::log::{Log, LogId, LogSettings, ReadPlan};
+use corelog_storage::producers::producer_snapshot;
+use corelog_storage::producers::producer_state::{ProducerBatch, ProducerState};
+use corelog_storage::reading::batch_selection::Wanted;
+use corelog_storage::reading::open_files::OpenFiles;
+use corelog_storage::reading::read_ahead::ReadAhead;
+use corelog_storage::reading::read_steps::ReadSteps;
+use corelog_storage::reading::reader::{TimestampedOffset, find_by_time, read_batches};
+use corelog_storage::recovery::recover::{FoundLog, Recovered, RecoveryRules, recover};
+use corelog_storage::segment::active_segment::RollRules;
+use corelog_storage::segment::sealed_segment::SealedSegment;
+use corelog_storage::segment::segment_name::{CLEANED_SUFFIX, SegmentFileKind, SegmentFileName};
+use corelog_storage::segment::segment_times::SegmentTimes;
 use rustc_hash::FxHashMap;
 
 pub const RULES: RecoveryRules = RecoveryRules {

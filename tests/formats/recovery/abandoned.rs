@@ -2,12 +2,12 @@
 
 use std::fs;
 
-use corelog::model::{FilePosition, Offset};
-use corelog::storage::checkpoint::CHECKPOINT_FILE;
-use corelog::storage::index::index_builder::IndexLengths;
-use corelog::storage::index::index_files::IndexTail;
-use corelog::storage::recovery::recover::recover;
-use corelog::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
+use corelog_base::model::{FilePosition, Offset};
+use corelog_storage::checkpoint::CHECKPOINT_FILE;
+use corelog_storage::index::index_builder::IndexLengths;
+use corelog_storage::index::index_files::IndexTail;
+use corelog_storage::recovery::recover::recover;
+use corelog_storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
 use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
@@ -30,7 +30,7 @@ fn abandon(writer: &Writer, random: &mut StdRng) -> Option<(Offset, usize)> {
 /// As a start of an older version left a segment's indexes: they end where the abandoned segment starts.
 fn shorten_indexes(writer: &Writer, (abandoned, segment): (Offset, usize)) {
     let base_offset = writer.segments[segment].base_offset;
-    let mut short = corelog::storage::index::index_builder::IndexBuilder::new(
+    let mut short = corelog_storage::index::index_builder::IndexBuilder::new(
         base_offset,
         RULES.index_interval_bytes,
     );
@@ -43,7 +43,7 @@ fn shorten_indexes(writer: &Writer, (abandoned, segment): (Offset, usize)) {
         short.on_batch(header.last_offset(), header.max_timestamp, position);
     }
     short.seal();
-    let empty = corelog::storage::index::index_builder::IndexBuilder::new(
+    let empty = corelog_storage::index::index_builder::IndexBuilder::new(
         abandoned,
         RULES.index_interval_bytes,
     );

@@ -1,9 +1,9 @@
 //! The leader epochs that a full scan finds in a compacted log.
 
-use corelog::model::{LeaderEpoch, Offset, TimestampMs};
-use corelog::record::encode::BatchBuilder;
-use corelog::storage::leader_epochs::LEADER_EPOCHS_FILE;
-use corelog::storage::recovery::recover::recover;
+use corelog_base::model::{LeaderEpoch, Offset, TimestampMs};
+use corelog_base::record::encode::BatchBuilder;
+use corelog_storage::leader_epochs::LEADER_EPOCHS_FILE;
+use corelog_storage::recovery::recover::recover;
 
 use crate::recovery::writer::{RULES, log_name, partition};
 

@@ -9,19 +9,19 @@ mod epochs;
 mod verify;
 mod writer;
 
-use corelog::model::{FilePosition, LeaderEpoch, Offset, TimestampMs};
-use corelog::record::encode::BatchBuilder;
-use corelog::storage::checkpoint::{
+use corelog_base::model::{FilePosition, LeaderEpoch, Offset, TimestampMs};
+use corelog_base::record::encode::BatchBuilder;
+use corelog_storage::checkpoint::{
     CHECKPOINT_FILE, CheckpointDamage, PartitionCheckpoint, RecoveryPoint,
 };
-use corelog::storage::index::index_files;
-use corelog::storage::index::offset_index::{IndexDamage, SegmentEnd};
-use corelog::storage::leader_epochs::LEADER_EPOCHS_FILE;
-use corelog::storage::producers::producer_snapshot;
-use corelog::storage::recovery::Distrust;
-use corelog::storage::recovery::recover::{CutReason, Recovered, RecoveryError, recover};
-use corelog::storage::recovery::scan::BadBatch;
-use corelog::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
+use corelog_storage::index::index_files;
+use corelog_storage::index::offset_index::{IndexDamage, SegmentEnd};
+use corelog_storage::leader_epochs::LEADER_EPOCHS_FILE;
+use corelog_storage::producers::producer_snapshot;
+use corelog_storage::recovery::Distrust;
+use corelog_storage::recovery::recover::{CutReason, Recovered, RecoveryError, recover};
+use corelog_storage::recovery::scan::BadBatch;
+use corelog_storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
 use crash::Crash;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};

@@ -4,11 +4,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-use corelog::model::{LeaderEpoch, Offset, TimestampMs};
-use corelog::record::encode::BatchBuilder;
-use corelog::storage::checkpoint::CHECKPOINT_FILE;
-use corelog::storage::leader_epochs::LEADER_EPOCHS_FILE;
-use corelog::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
+use corelog_base::model::{LeaderEpoch, Offset, TimestampMs};
+use corelog_base::record::encode::BatchBuilder;
+use corelog_storage::checkpoint::CHECKPOINT_FILE;
+use corelog_storage::leader_epochs::LEADER_EPOCHS_FILE;
+use corelog_storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use serde_json::Value;
@@ -428,6 +428,6 @@ fn sealed_batch(
         .record(TimestampMs(1_000), None, Some(b"value"))
         .build();
     change(&mut batch);
-    corelog::record::encode::seal(&mut batch);
+    corelog_base::record::encode::seal(&mut batch);
     batch
 }

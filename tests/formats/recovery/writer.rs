@@ -4,20 +4,20 @@ use std::ops::Range;
 use std::path::Path;
 use std::time::SystemTime;
 
-use corelog::model::{
+use corelog_base::model::{
     FilePosition, LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId, Sequence,
     TimestampMs, TopicId, TopicPartition,
 };
-use corelog::record::RecordBatchHeader;
-use corelog::record::encode::BatchBuilder;
-use corelog::storage::checkpoint::{CHECKPOINT_FILE, PartitionCheckpoint, RecoveryPoint};
-use corelog::storage::index::index_builder::{IndexBuilder, IndexLengths};
-use corelog::storage::index::index_files::IndexTail;
-use corelog::storage::leader_epochs::{LEADER_EPOCHS_FILE, LeaderEpochs};
-use corelog::storage::producers::producer_snapshot;
-use corelog::storage::producers::producer_state::{ProducerBatch, ProducerState, Verdict};
-use corelog::storage::recovery::recover::{Recovered, RecoveryRules};
-use corelog::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
+use corelog_base::record::RecordBatchHeader;
+use corelog_base::record::encode::BatchBuilder;
+use corelog_storage::checkpoint::{CHECKPOINT_FILE, PartitionCheckpoint, RecoveryPoint};
+use corelog_storage::index::index_builder::{IndexBuilder, IndexLengths};
+use corelog_storage::index::index_files::IndexTail;
+use corelog_storage::leader_epochs::{LEADER_EPOCHS_FILE, LeaderEpochs};
+use corelog_storage::producers::producer_snapshot;
+use corelog_storage::producers::producer_state::{ProducerBatch, ProducerState, Verdict};
+use corelog_storage::recovery::recover::{Recovered, RecoveryRules};
+use corelog_storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, RngExt};

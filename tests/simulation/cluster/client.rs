@@ -10,11 +10,11 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use corelog::io::executor::sleep;
-use corelog::io::random::up_to;
-use corelog::metadata::{Member, MetadataImage, Seat};
-use corelog::model::TimestampMs;
-use corelog::record::encode::BatchBuilder;
+use corelog_base::model::TimestampMs;
+use corelog_base::record::encode::BatchBuilder;
+use corelog_io::executor::sleep;
+use corelog_io::random::up_to;
+use corelog_metadata::{Member, MetadataImage, Seat};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;

@@ -5,10 +5,10 @@
 
 use std::time::Duration;
 
-use corelog::controller::ELECTION_EXPECTED_WITHIN;
-use corelog::io::simulation::{DiskFaults, Running};
-use corelog::metadata::Topic;
-use corelog::model::NodeId;
+use corelog_base::model::NodeId;
+use corelog_controller::ELECTION_EXPECTED_WITHIN;
+use corelog_io::simulation::{DiskFaults, Running};
+use corelog_metadata::Topic;
 use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{BrokerId, CreateTopicsRequest, MetadataRequest};

@@ -1,8 +1,8 @@
 //! One node of the cluster over all its lives, with what each registration has to say.
 
-use corelog::io::simulation::{DiskCopy, NodeId, PowerLoss, World};
-use corelog::metadata::Ending;
-use corelog::model::BrokerEpoch;
+use corelog_base::model::BrokerEpoch;
+use corelog_io::simulation::{DiskCopy, NodeId, PowerLoss, World};
+use corelog_metadata::Ending;
 use rand::rngs::StdRng;
 
 use crate::broker::{Broker, Setup, Started};

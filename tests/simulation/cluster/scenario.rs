@@ -4,10 +4,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use corelog::controller::ClusterView;
-use corelog::io::planted::Planted;
-use corelog::io::simulation::{DiskCopy, DiskFaults, NetworkFaults, Running};
-use corelog::model::TimestampMs;
+use corelog_base::model::TimestampMs;
+use corelog_controller::ClusterView;
+use corelog_io::planted::Planted;
+use corelog_io::simulation::{DiskCopy, DiskFaults, NetworkFaults, Running};
 use rand::RngExt;
 use rand::seq::SliceRandom;
 

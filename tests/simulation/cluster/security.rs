@@ -6,10 +6,10 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use corelog::io::executor::sleep;
-use corelog::metadata::{AclFilter, MetadataImage, QuotaEntity, QuotaName};
-use corelog::model::ScramMechanism;
-use corelog::protocol::versions::served;
+use corelog_base::model::ScramMechanism;
+use corelog_base::protocol::versions::served;
+use corelog_io::executor::sleep;
+use corelog_metadata::{AclFilter, MetadataImage, QuotaEntity, QuotaName};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use kafka_protocol::messages::alter_user_scram_credentials_request::ScramCredentialUpsertion;

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use corelog::controller::ClusterView;
-use corelog::io::planted::Planted;
-use corelog::io::simulation::{DiskCopy, DiskFaults, NetworkFaults, NodeId, PowerLoss, World};
-use corelog::metadata::Seat;
+use corelog_controller::ClusterView;
+use corelog_io::planted::Planted;
+use corelog_io::simulation::{DiskCopy, DiskFaults, NetworkFaults, NodeId, PowerLoss, World};
+use corelog_metadata::Seat;
 use corelog_tiering::{SimulatedStore, StoreFaults};
 use rand::RngExt;
 use rand::rngs::StdRng;

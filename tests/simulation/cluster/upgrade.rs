@@ -6,10 +6,10 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
-use corelog::io::executor::sleep;
-use corelog::io::random::up_to;
-use corelog::io::simulation::Running;
-use corelog::metadata::{ClusterLevel, MetadataImage, layout_version_of};
+use corelog_io::executor::sleep;
+use corelog_io::random::up_to;
+use corelog_io::simulation::Running;
+use corelog_metadata::{ClusterLevel, MetadataImage, layout_version_of};
 use kafka_protocol::messages::alter_partition_reassignments_request::{
     ReassignablePartition, ReassignableTopic,
 };

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use corelog::controller::ClusterView;
-use corelog::metadata::{
+use corelog_base::model::{NodeId, TopicPartition};
+use corelog_controller::ClusterView;
+use corelog_metadata::{
     BrokerFault, DirectoryId, Ending, ImageVersion, Loss, MetadataImage, Partition,
 };
-use corelog::model::{NodeId, TopicPartition};
 
 use super::upgrade::check_level;
 

@@ -2,8 +2,8 @@
 
 use std::rc::Rc;
 
-use corelog::config::ThrottleSide;
-use corelog::io::random::up_to;
+use corelog_base::config::ThrottleSide;
+use corelog_io::random::up_to;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::delete_records_request::{
     DeleteRecordsPartition, DeleteRecordsTopic,

@@ -6,8 +6,8 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use corelog::io::random::up_to;
-use corelog::record::RecordBatchHeader;
+use corelog_base::record::RecordBatchHeader;
+use corelog_io::random::up_to;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use corelog::io::simulation::NodeId as Host;
-use corelog::model::{NodeId, TopicPartition};
-use corelog::storage::high_watermarks::{self, ENTRY_BYTES, HIGH_WATERMARKS_FILE};
+use corelog_base::model::{NodeId, TopicPartition};
+use corelog_io::simulation::NodeId as Host;
+use corelog_storage::high_watermarks::{self, ENTRY_BYTES, HIGH_WATERMARKS_FILE};
 use rand::RngExt;
 
 use super::load::{Load, Topic};

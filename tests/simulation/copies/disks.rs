@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use corelog::io::simulation::{Files, NodeId as Host, World};
-use corelog::metadata::Partition;
-use corelog::model::limits::RECORD_BATCH_HEADER_BYTES;
-use corelog::model::{NodeId, Offset};
-use corelog::record::RecordBatchHeader;
-use corelog::storage::checkpoint::{CHECKPOINT_FILE, PartitionCheckpoint};
-use corelog::storage::local_start::{LOCAL_START_FILE, LocalStart};
+use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
+use corelog_base::model::{NodeId, Offset};
+use corelog_base::record::RecordBatchHeader;
+use corelog_io::simulation::{Files, NodeId as Host, World};
+use corelog_metadata::Partition;
+use corelog_storage::checkpoint::{CHECKPOINT_FILE, PartitionCheckpoint};
+use corelog_storage::local_start::{LOCAL_START_FILE, LocalStart};
 
 use super::history::BatchId;
 use super::journal::Journaled;
@@ -126,7 +126,7 @@ pub fn local_start(files: &Files<'_>, topic: Topic) -> Offset {
     start.map_or(Offset::ZERO, |start| start.offset)
 }
 
-pub fn min_in_sync_count(topic: &corelog::metadata::Topic) -> usize {
+pub fn min_in_sync_count(topic: &corelog_metadata::Topic) -> usize {
     let copy_count = topic.partitions[0].replication_factor();
     match topic.overrides.get("min.insync.replicas") {
         Some(set) => copy_count.min(set.parse().expect("it was checked")),

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use corelog::io::random::up_to;
+use corelog_io::random::up_to;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use kafka_protocol::messages::offset_commit_request::{

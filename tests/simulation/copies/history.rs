@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use corelog::record::RecordBatchHeader;
+use corelog_base::record::RecordBatchHeader;
 
 /// No two batches that are sent have the same checksum and time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

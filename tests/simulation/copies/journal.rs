@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::path::{Path, PathBuf};
 
-use corelog::io::simulation::Files;
-use corelog::model::TopicPartition;
-use corelog::model::limits::PAGE_BYTES;
-use corelog::shard::placement;
-use corelog::storage::journal::block::{Block, Entry};
-use corelog::storage::journal::manifest::Manifest;
-use corelog::storage::journal::ring::{BlockSequence, HEADER_BYTES, RingHeader, RingId};
-use corelog::storage::journal::rings::ring_path;
+use corelog_base::model::TopicPartition;
+use corelog_base::model::limits::PAGE_BYTES;
+use corelog_io::simulation::Files;
+use corelog_shard::placement;
+use corelog_storage::journal::block::{Block, Entry};
+use corelog_storage::journal::manifest::Manifest;
+use corelog_storage::journal::ring::{BlockSequence, HEADER_BYTES, RingHeader, RingId};
+use corelog_storage::journal::rings::ring_path;
 
 use crate::broker::DATA;
 

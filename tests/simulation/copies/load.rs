@@ -9,12 +9,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use corelog::io::clock::Clock;
-use corelog::io::executor::sleep;
-use corelog::io::random::up_to;
-use corelog::io::simulation::NodeId;
-use corelog::metadata::{MetadataImage, Partition};
-use corelog::model::{Offset, PartitionIndex, TopicId, TopicPartition};
+use corelog_base::model::{Offset, PartitionIndex, TopicId, TopicPartition};
+use corelog_io::clock::Clock;
+use corelog_io::executor::sleep;
+use corelog_io::random::up_to;
+use corelog_io::simulation::NodeId;
+use corelog_metadata::{MetadataImage, Partition};
 use corelog_tiering::{Key, SimulatedStore};
 use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::MetadataRequest;

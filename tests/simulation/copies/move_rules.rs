@@ -2,10 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
-use corelog::io::simulation::{NodeId as Host, World};
-use corelog::metadata::{Loss, MetadataImage, Partition};
-use corelog::model::NodeId;
-use corelog::storage::directory::partition_metadata::{PARTITION_METADATA_FILE, PartitionMetadata};
+use corelog_base::model::NodeId;
+use corelog_io::simulation::{NodeId as Host, World};
+use corelog_metadata::{Loss, MetadataImage, Partition};
+use corelog_storage::directory::partition_metadata::{PARTITION_METADATA_FILE, PartitionMetadata};
 
 use crate::broker::DATA;
 

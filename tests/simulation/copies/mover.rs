@@ -3,10 +3,10 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
-use corelog::io::planted::Planted;
-use corelog::io::random::up_to;
-use corelog::model::NodeId;
-use corelog::model::internal_topic::{OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC, is_internal};
+use corelog_base::model::NodeId;
+use corelog_base::model::internal_topic::{OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC, is_internal};
+use corelog_io::planted::Planted;
+use corelog_io::random::up_to;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::alter_partition_reassignments_request::{
     ReassignablePartition, ReassignableTopic,

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use corelog::io::random::up_to;
+use corelog_io::random::up_to;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::offset_commit_request::{

@@ -4,12 +4,12 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 use std::time::Duration;
 
-use corelog::io::clock::Clock;
-use corelog::io::executor::sleep;
-use corelog::io::random::up_to;
-use corelog::model::{NodeId, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
-use corelog::record::encode::BatchBuilder;
-use corelog::record::{Codec, RecordBatchHeader};
+use corelog_base::model::{NodeId, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
+use corelog_base::record::encode::BatchBuilder;
+use corelog_base::record::{Codec, RecordBatchHeader};
+use corelog_io::clock::Clock;
+use corelog_io::executor::sleep;
+use corelog_io::random::up_to;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{InitProducerIdRequest, ProduceRequest, ProduceResponse};

@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use corelog::io::simulation::{NodeId as Host, World};
-use corelog::metadata::{MetadataImage, RemotePointer};
-use corelog::model::{NodeId, Offset, TopicPartition};
-use corelog::record::RecordBatchHeader;
+use corelog_base::model::{NodeId, Offset, TopicPartition};
+use corelog_base::record::RecordBatchHeader;
+use corelog_io::simulation::{NodeId as Host, World};
+use corelog_metadata::{MetadataImage, RemotePointer};
 use corelog_tiering::{Key, Location, Manifest, Object, Page, SegmentEntry, SimulatedStore};
 
 use super::disks::{self, WHOLE_TOPICS};

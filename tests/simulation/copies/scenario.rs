@@ -9,10 +9,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use corelog::controller::ClusterView;
-use corelog::io::planted::Planted;
-use corelog::io::simulation::{DiskFaults, NetworkFaults, Running};
-use corelog::model::{NodeId, TimestampMs};
+use corelog_base::model::{NodeId, TimestampMs};
+use corelog_controller::ClusterView;
+use corelog_io::planted::Planted;
+use corelog_io::simulation::{DiskFaults, NetworkFaults, Running};
 use rand::RngExt;
 
 use super::admin;

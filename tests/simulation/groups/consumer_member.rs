@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use corelog::io::executor::sleep;
-use corelog::io::random::up_to;
+use corelog_io::executor::sleep;
+use corelog_io::random::up_to;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::consumer_group_heartbeat_request::TopicPartitions;
 use kafka_protocol::messages::consumer_group_heartbeat_response::Assignment;

@@ -5,10 +5,10 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
-use corelog::io::clock::Monotonic;
-use corelog::io::executor::sleep;
-use corelog::io::random::up_to;
-use corelog::io::simulation::NodeId as Host;
+use corelog_io::clock::Monotonic;
+use corelog_io::executor::sleep;
+use corelog_io::random::up_to;
+use corelog_io::simulation::NodeId as Host;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{FindCoordinatorRequest, GroupId};
 use kafka_protocol::protocol::Request;

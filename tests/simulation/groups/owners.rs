@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
-use corelog::io::clock::{Clock, Monotonic};
-use corelog::io::simulation::tell;
+use corelog_io::clock::{Clock, Monotonic};
+use corelog_io::simulation::tell;
 use uuid::Uuid;
 
 use crate::counts::Counts;

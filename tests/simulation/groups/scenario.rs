@@ -3,11 +3,11 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use corelog::io::executor::sleep;
-use corelog::io::planted::Planted;
-use corelog::io::random::up_to;
-use corelog::io::simulation::{DiskFaults, NetworkFaults};
-use corelog::model::internal_topic::OFFSETS_TOPIC;
+use corelog_base::model::internal_topic::OFFSETS_TOPIC;
+use corelog_io::executor::sleep;
+use corelog_io::planted::Planted;
+use corelog_io::random::up_to;
+use corelog_io::simulation::{DiskFaults, NetworkFaults};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use corelog::io::simulation::{DiskFaults, Outcome};
-use corelog::model::TimestampMs;
+use corelog_base::model::TimestampMs;
+use corelog_io::simulation::{DiskFaults, Outcome};
 use rand::RngExt;
 
 use super::{DISK_BYTES, Scenario};

@@ -10,7 +10,7 @@ use corelog_tiering::{StoreError, TopicDescription};
 
 use super::workers::map_all;
 use crate::cli::tell;
-use crate::client::time::now;
+use corelog_client::time::now;
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 

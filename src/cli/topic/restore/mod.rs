@@ -24,15 +24,15 @@ use crate::cli::assignment::parse_assignment;
 use crate::cli::cluster_arguments::ClusterArguments;
 use crate::cli::exit::{CliError, Outcome};
 use crate::cli::{print, tell, to_json};
-use crate::client::cluster::Cluster;
-use crate::client::configs::Resource;
-use crate::client::error::ErrorCode;
-use crate::client::time::now;
-use crate::client::topics::NewTopic;
-use crate::config::StoreAddress;
-use crate::io::random;
-use crate::metadata::ClusterId;
-use crate::model::{TopicId, TopicName};
+use corelog_base::config::StoreAddress;
+use corelog_base::model::{TopicId, TopicName};
+use corelog_client::cluster::Cluster;
+use corelog_client::configs::Resource;
+use corelog_client::error::ErrorCode;
+use corelog_client::time::now;
+use corelog_client::topics::NewTopic;
+use corelog_io::random;
+use corelog_metadata::ClusterId;
 use workers::map_all;
 
 /// The broker reads a manifest of each partition before it creates the topic.

@@ -6,10 +6,10 @@ use corelog_tiering::restore::Stores;
 use super::RestoreArguments;
 use crate::cli::exit::CliError;
 use crate::cli::tell;
-use crate::client::cluster::Cluster;
-use crate::client::configs::Resource;
-use crate::client::error::ErrorCode;
-use crate::metadata::ClusterId;
+use corelog_client::cluster::Cluster;
+use corelog_client::configs::Resource;
+use corelog_client::error::ErrorCode;
+use corelog_metadata::ClusterId;
 
 const TOPIC_AUTHORIZATION_FAILED: ErrorCode = ErrorCode(29);
 const WARNINGS_MAX: usize = 10;

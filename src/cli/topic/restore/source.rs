@@ -11,7 +11,7 @@ use super::workers::map_all;
 use crate::cli::exit::{CliError, Outcome};
 use crate::cli::table::{Align, Table};
 use crate::cli::{print, tell, to_json};
-use crate::model::TimestampMs;
+use corelog_base::model::TimestampMs;
 
 /// A topic, as `corelog topic restore --list --json` prints it.
 #[derive(Debug, Serialize)]

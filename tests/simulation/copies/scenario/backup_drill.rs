@@ -4,8 +4,8 @@
 use std::ops::Range;
 use std::rc::Rc;
 
-use corelog::io::simulation::DiskCopy;
-use corelog::model::ProducerId;
+use corelog_base::model::ProducerId;
+use corelog_io::simulation::DiskCopy;
 use kafka_protocol::messages::DeleteTopicsRequest;
 use rand::RngExt;
 

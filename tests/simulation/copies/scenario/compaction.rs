@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use corelog::io::clock::Clock;
-use corelog::io::executor::sleep;
-use corelog::model::{ProducerEpoch, ProducerId, Sequence, TimestampMs};
-use corelog::record::encode::BatchBuilder;
-use corelog::storage::cleaner::checkpoint::CLEANER_CHECKPOINT_FILE;
+use corelog_base::model::{ProducerEpoch, ProducerId, Sequence, TimestampMs};
+use corelog_base::record::encode::BatchBuilder;
+use corelog_io::clock::Clock;
+use corelog_io::executor::sleep;
+use corelog_storage::cleaner::checkpoint::CLEANER_CHECKPOINT_FILE;
 
 use super::Scenario;
 use crate::cluster::stage::RECOVERS_WITHIN_MS;

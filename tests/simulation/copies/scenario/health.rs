@@ -1,6 +1,6 @@
 //! When a cluster counts as healthy again after its faults.
 
-use corelog::model::NodeId;
+use corelog_base::model::NodeId;
 
 use crate::cluster::stage::Stage;
 use crate::copies::disks::{self, WHOLE_TOPICS};

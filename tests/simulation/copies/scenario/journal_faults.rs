@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use corelog::io::simulation::{DiskFaults, Files};
-use corelog::storage::journal::ring::{HEADER_BYTES, Ring, RingId};
+use corelog_io::simulation::{DiskFaults, Files};
+use corelog_storage::journal::ring::{HEADER_BYTES, Ring, RingId};
 use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use corelog::io::planted::Planted;
-use corelog::io::simulation::DiskFaults;
-use corelog::metadata::BrokerFault;
-use corelog::model::NodeId;
+use corelog_base::model::NodeId;
+use corelog_io::planted::Planted;
+use corelog_io::simulation::DiskFaults;
+use corelog_metadata::BrokerFault;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 

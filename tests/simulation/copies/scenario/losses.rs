@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use corelog::metadata::MetadataImage;
-use corelog::model::NodeId;
-use corelog::record::header::CRC_COVERS_FROM;
+use corelog_base::model::NodeId;
+use corelog_base::record::header::CRC_COVERS_FROM;
+use corelog_metadata::MetadataImage;
 use rand::RngExt;
 use rand::seq::{IndexedRandom, SliceRandom};
 

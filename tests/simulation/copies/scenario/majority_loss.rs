@@ -1,7 +1,6 @@
 //! The cluster loses its controller majority. Every partition whose ISR is still up must continue to serve its clients.
 
-use corelog::metadata;
-use corelog::model::internal_topic::OFFSETS_TOPIC;
+use corelog_base::model::internal_topic::OFFSETS_TOPIC;
 use rand::RngExt;
 use rand::seq::SliceRandom;
 
@@ -106,7 +105,7 @@ impl Scenario {
     }
 
     /// Whether enough replicas are in sync, all of them are up, and all know the last metadata change.
-    fn has_isr_up(&self, topic: &metadata::Topic, lost: &[usize]) -> bool {
+    fn has_isr_up(&self, topic: &corelog_metadata::Topic, lost: &[usize]) -> bool {
         let (state, version) = (&topic.partitions[0], self.load.image().version());
         let is_up = |at: usize| {
             let view = self.stage.machines[at].broker.view();

@@ -1,6 +1,6 @@
 //! Brings reassignments and faults together. `mover` reassigns at random times; the steps here aim at the short moments in between.
 
-use corelog::model::NodeId;
+use corelog_base::model::NodeId;
 use rand::RngExt;
 
 use super::{HARMLESS_STRIKE_COUNT, Scenario};

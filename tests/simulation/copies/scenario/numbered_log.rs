@@ -2,10 +2,10 @@
 
 use std::ops::RangeInclusive;
 
-use corelog::io::clock::Clock;
-use corelog::model::{Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
-use corelog::record::RecordBatchHeader;
-use corelog::record::encode::BatchBuilder;
+use corelog_base::model::{Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
+use corelog_base::record::RecordBatchHeader;
+use corelog_base::record::encode::BatchBuilder;
+use corelog_io::clock::Clock;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{FetchRequest, ListOffsetsRequest};

@@ -3,9 +3,9 @@
 use std::ops::Range;
 use std::path::Path;
 
-use corelog::io::planted::Planted;
-use corelog::model::{NodeId, ProducerId};
-use corelog::storage::local_start::{LOCAL_START_FILE, LocalStart};
+use corelog_base::model::{NodeId, ProducerId};
+use corelog_io::planted::Planted;
+use corelog_storage::local_start::{LOCAL_START_FILE, LocalStart};
 use corelog_tiering::SimulatedStore;
 use rand::RngExt;
 

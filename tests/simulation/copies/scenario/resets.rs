@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use corelog::model::ProducerId;
+use corelog_base::model::ProducerId;
 use kafka_protocol::messages::DeleteRecordsRequest;
 use kafka_protocol::messages::delete_records_request::{
     DeleteRecordsPartition, DeleteRecordsTopic,

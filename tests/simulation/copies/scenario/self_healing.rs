@@ -1,8 +1,8 @@
 //! A broker is lost while self-healing is on, and returns later. The rules of `disks` and `move_rules` apply to the controller's moves too.
 
-use corelog::io::planted::Planted;
-use corelog::metadata::Partition;
-use corelog::model::NodeId;
+use corelog_base::model::NodeId;
+use corelog_io::planted::Planted;
+use corelog_metadata::Partition;
 use rand::RngExt;
 
 use super::{HARMLESS_STRIKE_COUNT, Scenario};

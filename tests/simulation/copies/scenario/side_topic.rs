@@ -1,6 +1,6 @@
 //! A topic with one partition that a single step creates, writes and deletes, so that the other checks need not know of its faults.
 
-use corelog::record::encode::BatchBuilder;
+use corelog_base::record::encode::BatchBuilder;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{

@@ -1,9 +1,9 @@
 //! All nodes are killed, and one disk loses records in a way that recovery may not notice. That node starts first.
 
-use corelog::io::simulation::{Files, PowerLoss};
-use corelog::model::limits::PAGE_BYTES;
-use corelog::model::{NodeId, TopicPartition};
-use corelog::record::header::CRC_COVERS_FROM;
+use corelog_base::model::limits::PAGE_BYTES;
+use corelog_base::model::{NodeId, TopicPartition};
+use corelog_base::record::header::CRC_COVERS_FROM;
+use corelog_io::simulation::{Files, PowerLoss};
 use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;

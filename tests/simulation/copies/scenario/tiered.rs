@@ -3,8 +3,8 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use corelog::io::planted::Planted;
-use corelog::io::simulation::Running;
+use corelog_io::planted::Planted;
+use corelog_io::simulation::Running;
 use corelog_tiering::{SimulatedStore, StoreFaults, StorePermission};
 use rand::RngExt;
 

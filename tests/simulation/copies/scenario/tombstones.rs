@@ -4,15 +4,15 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use corelog::io::clock::Clock;
-use corelog::io::planted::Planted;
-use corelog::io::simulation::{Files, NodeId as Host};
-use corelog::metadata::Partition;
-use corelog::model::{NodeId, ProducerEpoch, ProducerId, Sequence};
-use corelog::record::RecordBatchHeader;
-use corelog::record::encode::BatchBuilder;
-use corelog::record::header::Attributes;
-use corelog::storage::cleaner::checkpoint::CLEANER_CHECKPOINT_FILE;
+use corelog_base::model::{NodeId, ProducerEpoch, ProducerId, Sequence};
+use corelog_base::record::RecordBatchHeader;
+use corelog_base::record::encode::BatchBuilder;
+use corelog_base::record::header::Attributes;
+use corelog_io::clock::Clock;
+use corelog_io::planted::Planted;
+use corelog_io::simulation::{Files, NodeId as Host};
+use corelog_metadata::Partition;
+use corelog_storage::cleaner::checkpoint::CLEANER_CHECKPOINT_FILE;
 use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
 use kafka_protocol::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig,

@@ -2,9 +2,9 @@
 
 use std::rc::Rc;
 
-use corelog::io::planted::Planted;
-use corelog::io::simulation::Running;
-use corelog::model::{NodeId, TransactionFlow};
+use corelog_base::model::{NodeId, TransactionFlow};
+use corelog_io::planted::Planted;
+use corelog_io::simulation::Running;
 use rand::RngExt;
 
 use super::{Scenario, self_healing, tombstones};

@@ -3,8 +3,8 @@
 
 use std::mem;
 
-use corelog::io::planted::Planted;
-use corelog::model::{NodeId, ProducerId, TopicPartition};
+use corelog_base::model::{NodeId, ProducerId, TopicPartition};
+use corelog_io::planted::Planted;
 use rand::RngExt;
 
 use super::Scenario;

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use corelog::io::random::up_to;
-use corelog::io::simulation::tell;
-use corelog::record::records::RecordReader;
-use corelog::record::{InflateBounds, RecordBatchHeader};
+use corelog_base::record::records::RecordReader;
+use corelog_base::record::{InflateBounds, RecordBatchHeader};
+use corelog_io::random::up_to;
+use corelog_io::simulation::tell;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};

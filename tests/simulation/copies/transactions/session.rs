@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 
-use corelog::io::clock::Clock;
-use corelog::io::random::up_to;
-use corelog::io::simulation::tell;
-use corelog::model::{Offset, ProducerEpoch, ProducerId, Sequence, TransactionFlow};
-use corelog::record::encode::BatchBuilder;
-use corelog::record::header::Attributes;
-use corelog::record::{Codec, RecordBatchHeader};
+use corelog_base::model::{Offset, ProducerEpoch, ProducerId, Sequence, TransactionFlow};
+use corelog_base::record::encode::BatchBuilder;
+use corelog_base::record::header::Attributes;
+use corelog_base::record::{Codec, RecordBatchHeader};
+use corelog_io::clock::Clock;
+use corelog_io::random::up_to;
+use corelog_io::simulation::tell;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};

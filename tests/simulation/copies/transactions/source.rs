@@ -3,9 +3,9 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use corelog::io::executor::sleep;
-use corelog::io::random::up_to;
-use corelog::model::TransactionFlow;
+use corelog_base::model::TransactionFlow;
+use corelog_io::executor::sleep;
+use corelog_io::random::up_to;
 
 use super::ledger::Log;
 use super::session::{Failed, Session};

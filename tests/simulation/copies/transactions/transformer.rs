@@ -3,7 +3,7 @@
 
 use std::rc::Rc;
 
-use corelog::io::random::up_to;
+use corelog_io::random::up_to;
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestTopic;
 use kafka_protocol::messages::{GroupId, OffsetFetchRequest};
 

@@ -14,7 +14,7 @@ use super::{print, tell, to_json};
 use corelog_base::model::{NodeId, counted};
 use corelog_client::cluster::{Cluster, Topics};
 use corelog_metadata::health::detailed::{
-    self, ClusterState, HealthReport, Problem, ProblemKind, StalledUploads, StopReport,
+    self, ClusterState, Finding, FullReport, ProblemKind, StalledUploads, StopReport,
     StoreFaultKind,
 };
 use corelog_metadata::health::{NodeFault, Verdict};
@@ -75,7 +75,7 @@ pub(super) struct HealthArguments {
 #[derive(Debug, Serialize)]
 #[serde(untagged)]
 enum Report {
-    Health(HealthReport),
+    Health(FullReport),
     Stop(StopReport),
 }
 
@@ -111,7 +111,7 @@ fn check(
     let Some(node) = arguments.can_stop.map(NodeId) else {
         let mut report = detailed::assess_with_faults(cluster, faults);
         flags.add_to(&mut report.problems);
-        return Ok(Report::Health(report));
+        return Ok(Report::Health(FullReport::new(report)));
     };
     // A mistyped id has no replicas and no vote, so it would always be safe to stop.
     if !cluster.brokers.contains_key(&node) && !cluster.voters.contains_key(&node) {
@@ -170,8 +170,8 @@ fn wait(arguments: &HealthArguments) -> Result<Report, CliError> {
         }
         let reason = match &result {
             Ok(report) => {
-                let problems = report.problems().iter();
-                let summaries: Vec<_> = problems.map(|problem| problem.summary.as_str()).collect();
+                let problems = report.problems().into_iter();
+                let summaries: Vec<_> = problems.map(|problem| problem.summary).collect();
                 summaries.join("; ")
             }
             Err(error) => error.to_string(),
@@ -206,7 +206,6 @@ impl Report {
             Ok(metadata) => metadata.brokers,
             Err(error) => return tell(&format!("cannot check the remote store: {error}")),
         };
-        let known_count = report.problems.len();
         let (mut faults, mut is_store_in_use) = (Vec::new(), false);
         for broker in brokers {
             match cluster.store_fault(&broker) {
@@ -223,12 +222,8 @@ impl Report {
             if is_store_in_use && fault.kind == StoreFaultKind::Unusable {
                 fault.takeover_token = None;
             }
-            report.add_store_fault(node, &fault);
+            report.add_store_fault(node, &fault, &arguments.cluster.flags());
         }
-        arguments
-            .cluster
-            .flags()
-            .add_to(&mut report.problems[known_count..]);
     }
 
     /// The verdict does not depend on the answers, so a request that fails is only mentioned.
@@ -254,26 +249,28 @@ impl Report {
                 )),
             }
         }
-        report.add_stalled_uploads(state, &stalled);
+        report.cluster.add_stalled_uploads(state, &stalled);
     }
 
     fn passes(&self) -> bool {
         match self {
-            Self::Health(report) => report.verdict == Verdict::Healthy,
+            Self::Health(report) => report.cluster.verdict == Verdict::Healthy,
             Self::Stop(report) => report.can_stop,
         }
     }
 
-    fn problems(&self) -> &[Problem] {
+    fn problems(&self) -> Vec<Finding> {
         match self {
-            Self::Health(report) => &report.problems,
-            Self::Stop(report) => &report.problems,
+            Self::Health(report) => report.findings(),
+            Self::Stop(report) => report.problems.iter().map(Finding::from).collect(),
         }
     }
 
     fn text(&self) -> String {
         let headline = match self {
-            Self::Health(report) => format!(
+            Self::Health(FullReport {
+                cluster: report, ..
+            }) => format!(
                 "{}: {} of {} serving, {}, {}, {}",
                 report.verdict,
                 report.serving_broker_count,
@@ -287,14 +284,14 @@ impl Report {
             Self::Stop(report) if report.can_stop => format!("node {} can be stopped", report.node),
             Self::Stop(report) => format!("node {} cannot be stopped safely", report.node),
         };
-        let problems = self.problems().iter().map(problem_text);
+        let problems = self.problems().into_iter().map(problem_text);
         let paragraphs: Vec<_> = [headline].into_iter().chain(problems).collect();
         paragraphs.join("\n\n")
     }
 }
 
-fn problem_text(problem: &Problem) -> String {
-    let mut text = problem.summary.clone();
+fn problem_text(problem: Finding) -> String {
+    let mut text = problem.summary;
     let shown = problem.partitions.iter().take(PARTITIONS_SHOWN_MAX);
     let names: Vec<_> = shown
         .map(|affected| format!("{}-{}", printable(&affected.topic), affected.partition))

@@ -10,6 +10,7 @@ mod can_stop;
 mod command;
 mod disks;
 mod faults;
+mod full_report;
 mod problem;
 mod released;
 mod state;
@@ -29,11 +30,12 @@ pub use released::{
 pub use state::METADATA_AGE_MAX;
 pub use verdict::Verdict;
 
-/// What the command line and the console use. These types gain fields and variants, so they are not a released interface.
+/// What the command line and the console use. The types of 0.2.0 cannot grow, so `FullReport` holds the newer kinds of problems.
 #[doc(hidden)]
 pub mod detailed {
     pub use super::can_stop::{StopReport, can_stop, can_stop_with_faults};
     pub use super::faults::allow_for_own_fault;
+    pub use super::full_report::{Finding, FindingKind, FullReport};
     pub use super::problem::{AffectedPartition, Problem, ProblemKind};
     pub use super::state::{ClusterState, PartitionState, TopicState};
     pub use super::store::{StoreFault, StoreFaultKind};

@@ -31,10 +31,6 @@ pub enum ProblemKind {
     SingleReplica,
     LastInSyncReplica,
     AtMinIsr,
-    // The following kinds are a broker's faults with the remote store.
-    StoreUnusable,
-    StoreConflict,
-    StoreReadOnly,
 }
 
 impl ProblemKind {

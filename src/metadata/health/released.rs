@@ -171,8 +171,7 @@ macro_rules! convert_kinds {
                 match kind {
                     $(detailed::ProblemKind::$kind => Self::$kind,)*
                     detailed::ProblemKind::UnverifiedLeader => Self::UnderMinIsr,
-                    detailed::ProblemKind::UploadsStalled | detailed::ProblemKind::StoreReadOnly => Self::DiskNearlyFull,
-                    detailed::ProblemKind::StoreUnusable | detailed::ProblemKind::StoreConflict => Self::DiskUnwritable,
+                    detailed::ProblemKind::UploadsStalled => Self::DiskNearlyFull,
                 }
             }
         }

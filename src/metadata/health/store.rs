@@ -1,7 +1,11 @@
 //! Adds the brokers that cannot use the remote store to a health report.
 
-use super::problem::{Problem, ProblemKind, Remedy};
-use super::verdict::{HealthReport, Verdict};
+use serde::Serialize;
+
+use super::command::ConnectionFlags;
+use super::full_report::{Finding, FindingKind, FullReport};
+use super::problem::Remedy;
+use super::verdict::Verdict;
 use corelog_base::model::NodeId;
 
 /// Why a broker cannot use the store that the cluster's topics need.
@@ -13,12 +17,15 @@ pub struct StoreFault {
     pub takeover_token: Option<String>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub enum StoreFaultKind {
+    #[serde(rename = "store_unusable")]
     Unusable,
     /// Another copy of the cluster may be using the store.
+    #[serde(rename = "store_conflict")]
     Conflict,
     /// Only a warning, because that is how a copy should run.
+    #[serde(rename = "store_read_only")]
     ReadOnly,
 }
 
@@ -70,11 +77,10 @@ impl StoreFault {
     }
 }
 
-impl HealthReport {
-    pub fn add_store_fault(&mut self, node: NodeId, fault: &StoreFault) {
-        let (kind, effect, fix, takeover) = match fault.kind {
+impl FullReport {
+    pub fn add_store_fault(&mut self, node: NodeId, fault: &StoreFault, flags: &ConnectionFlags) {
+        let (effect, fix, takeover) = match fault.kind {
             StoreFaultKind::ReadOnly => (
-                ProblemKind::StoreReadOnly,
                 "uploads, evicts and deletes nothing",
                 Remedy::new(
                     "unless this cluster is a copy, remove that config and restart the broker",
@@ -83,7 +89,6 @@ impl HealthReport {
                 "",
             ),
             StoreFaultKind::Conflict => (
-                ProblemKind::StoreConflict,
                 "has stopped its uploads and deletions in the remote store",
                 Remedy::new(
                     "if this cluster is a copy, stop it, or restart it with remote.storage.read.only=true",
@@ -92,7 +97,6 @@ impl HealthReport {
                 "if no other copy of this cluster will run again, take the store over; this deletes the records that only another copy has uploaded",
             ),
             StoreFaultKind::Unusable => (
-                ProblemKind::StoreUnusable,
                 "cannot use the remote store",
                 Remedy::new(
                     format!(
@@ -104,16 +108,15 @@ impl HealthReport {
             ),
         };
         let takeover = fault.takeover_token.as_ref().map(|token| {
-            let command = format!(
-                "corelog config alter --broker {node} --set remote.storage.takeover={token}"
-            );
-            Remedy::new(takeover, command)
+            let arguments =
+                format!("config alter --broker {node} --set remote.storage.takeover={token}");
+            Remedy::new(takeover, flags.command(&arguments))
         });
         if fault.kind != StoreFaultKind::ReadOnly {
-            self.verdict = self.verdict.max(Verdict::Degraded);
+            self.cluster.verdict = self.cluster.verdict.max(Verdict::Degraded);
         }
-        self.problems.push(Problem {
-            kind,
+        self.store_faults.push(Finding {
+            kind: FindingKind::Store(fault.kind),
             summary: format!("broker {node} {effect}: {}", fault.reason),
             nodes: vec![node.0],
             partitions: Vec::new(),

@@ -17,8 +17,8 @@ use crate::console::survey::{Coverage, Nodes, Surveyed};
 use corelog_base::metrics::Gauge;
 use corelog_metadata::health::Verdict;
 use corelog_metadata::health::detailed::{
-    self, AffectedPartition, ClusterState, HealthReport, Problem, ProblemKind, StoreFault,
-    StoreFaultKind,
+    self, AffectedPartition, ClusterState, Finding, FindingKind, FullReport, ProblemKind,
+    StoreFault, StoreFaultKind,
 };
 
 /// A problem names this many topics, and this many partitions of each. A link leads to the rest.
@@ -28,7 +28,7 @@ const PARTITIONS_NAMED_MAX: usize = 8;
 #[derive(Serialize)]
 pub struct Overview {
     #[serde(flatten)]
-    health: HealthReport,
+    health: FullReport,
     /// `null` until this node has joined its cluster.
     quorum: Option<Quorum>,
     nodes: Vec<NodeRow>,
@@ -50,21 +50,24 @@ pub fn build(context: &Context, survey: Option<&Surveyed<Nodes>>) -> Result<Over
     health.add_disks(&nodes.iter().filter_map(NodeRow::disk_state).collect());
     let node = context.console.node.config.node_id;
     let shards = node_summary::shards(context, None).iter();
+    let stall_seconds = shards
+        .clone()
+        .map(|shard| shard.gauge(Gauge::RemoteUploadStallSeconds))
+        .max();
+    health.add_upload_stall(node, Duration::from_secs(stall_seconds.unwrap_or(0)));
+    detailed::allow_for_own_fault(node, &faults, &mut health.problems);
+    let flags = context.connection_flags();
+    flags.add_to(&mut health.problems);
+    let mut health = FullReport::new(health);
     for (gauge, kind) in [
         (Gauge::RemoteStoreUnusable, StoreFaultKind::Unusable),
         (Gauge::RemoteStoreConflict, StoreFaultKind::Conflict),
     ] {
         if shards.clone().any(|shard| shard.gauge(gauge) > 0) {
             let fault = StoreFault::unusable("corelog cluster health shows the reason");
-            health.add_store_fault(node, &StoreFault { kind, ..fault });
+            health.add_store_fault(node, &StoreFault { kind, ..fault }, &flags);
         }
     }
-    let stall_seconds = shards
-        .map(|shard| shard.gauge(Gauge::RemoteUploadStallSeconds))
-        .max();
-    health.add_upload_stall(node, Duration::from_secs(stall_seconds.unwrap_or(0)));
-    detailed::allow_for_own_fault(node, &faults, &mut health.problems);
-    context.connection_flags().add_to(&mut health.problems);
     let history = lock(&context.console.history).points(None);
     Ok(Overview {
         health,
@@ -91,7 +94,7 @@ impl Page for Overview {
 
     fn headline(&self) -> Markup {
         html! {
-            (verdict(self.health.verdict))
+            (verdict(self.health.cluster.verdict))
             @if self.quorum.is_none() {
                 p.notice.warn { "This node has not joined its cluster yet, so the cluster itself may be healthy. Ask another node." }
             }
@@ -99,7 +102,7 @@ impl Page for Overview {
     }
 
     fn body(&self, _: &Query) -> Markup {
-        let health = &self.health;
+        let health = &self.health.cluster;
         let affected = |tone: Tone, label, kind| {
             let problem = health.problems.iter().find(|problem| problem.kind == kind);
             let count = problem.map_or(0, |problem| problem.partitions.len());
@@ -115,7 +118,7 @@ impl Page for Overview {
                 (affected(Tone::Bad, "below min ISR", ProblemKind::UnderMinIsr))
                 (affected(Tone::Warn, "under-replicated", ProblemKind::UnderReplicated))
             }
-            @for found in &health.problems { (problem(found)) }
+            @for found in &self.health.findings() { (problem(found)) }
             @if let Some(quorum) = &self.quorum {
                 h2 { "Nodes" a href="/brokers" { "Details" } }
                 (brokers::short_table(&self.nodes))
@@ -150,12 +153,16 @@ fn verdict(verdict: Verdict) -> Markup {
     }
 }
 
-fn problem(problem: &Problem) -> Markup {
+fn problem(problem: &Finding) -> Markup {
     let (tone, state) = match problem.kind {
-        ProblemKind::Offline => (Tone::Bad, "offline"),
-        ProblemKind::UnderMinIsr | ProblemKind::UnverifiedLeader => (Tone::Bad, "under_min_isr"),
-        ProblemKind::UnderReplicated => (Tone::Warn, "under_replicated"),
-        ProblemKind::NoController | ProblemKind::DiskUnwritable => (Tone::Bad, ""),
+        FindingKind::Cluster(ProblemKind::Offline) => (Tone::Bad, "offline"),
+        FindingKind::Cluster(ProblemKind::UnderMinIsr | ProblemKind::UnverifiedLeader) => {
+            (Tone::Bad, "under_min_isr")
+        }
+        FindingKind::Cluster(ProblemKind::UnderReplicated) => (Tone::Warn, "under_replicated"),
+        FindingKind::Cluster(ProblemKind::NoController | ProblemKind::DiskUnwritable) => {
+            (Tone::Bad, "")
+        }
         _ => (Tone::Warn, ""),
     };
     let topics: Vec<_> = problem

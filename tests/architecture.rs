@@ -7,6 +7,8 @@ mod build_commit;
 mod one_world;
 #[path = "architecture/perf_layers.rs"]
 mod perf_layers;
+#[path = "architecture/public_api.rs"]
+mod public_api;
 #[path = "architecture/rules.rs"]
 mod rules;
 #[path = "architecture/scanner.rs"]

@@ -33,6 +33,7 @@ mod memory_of_clients;
 mod peers;
 mod produce;
 mod retention;
+mod rust_client;
 mod segment_roll;
 mod settings;
 mod small_disk;

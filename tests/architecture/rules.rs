@@ -4,6 +4,7 @@ use std::fmt;
 
 use super::one_world::one_world;
 use super::perf_layers::perf_layers;
+use super::public_api::inner_crates_only;
 use super::scanner::{Token, named_paths, root_modules, tokens};
 
 /// Modules that share a crate, whose order Cargo cannot enforce. Each may import the rest of its crate, but none of the others in its list.
@@ -82,7 +83,7 @@ impl<'a> Source<'a> {
     }
 
     /// The crate and the modules of the file: `src/io/clock.rs` is in io, clock; `src/io/lib.rs` in io; `src/lib.rs` in none.
-    fn modules(&self) -> Option<Vec<&str>> {
+    pub fn modules(&self) -> Option<Vec<&str>> {
         let path = self.path.strip_prefix("src/")?.strip_suffix(".rs")?;
         let mut modules: Vec<&str> = path.split('/').collect();
         if matches!(modules.last(), Some(&("mod" | "lib" | "main"))) {
@@ -111,6 +112,7 @@ pub fn check(source: Source<'_>) -> Vec<Violation> {
         upper_modules,
         shard_folders,
         main_only_calls_cli,
+        inner_crates_only,
         perf_layers,
         files_through_io,
         one_world,

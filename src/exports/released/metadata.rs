@@ -1,0 +1,22 @@
+//! The released paths below `corelog::metadata`.
+
+pub use crate::authorizer;
+pub use crate::balance;
+pub use crate::health;
+pub use crate::quota;
+pub use corelog_metadata::{
+    Acl, AclFilter, Acls, ApplyError, AssignmentHistory, AssignmentRecord, BrokerFault, Candidate,
+    ClientQuotas, ClusterId, ClusterLevel, CopiesRecord, DirectoryId, Ending, GroupConfigs,
+    GroupSettingsRecord, ImageVersion, IsrChange, LevelSupport, LogBounds, LogEnd, Loss,
+    ManifestId, Member, MetadataDelta, MetadataImage, MetadataRecord, MetadataUpdate,
+    MetadataVersion, NodeRecord, Nodes, Operation, Partition, PartitionChange, PartitionRecord,
+    Partitions, PatternAcls, PatternFilter, PatternType, Permission, Petition, QuotaEntity,
+    QuotaName, QuotaValue, RECORD_LAYOUT_VERSION, RecordError, Registration, RemotePointer,
+    RemoteRecord, RemoteRequest, ReplicaCounts, ResourceType, ScramCredentials, Seat,
+    SecurityRecord, Topic, TopicChange, UnfittingNode, Verification, Wish, decode_records,
+    encode_records, layout_version_of,
+};
+
+pub mod placement {
+    pub use corelog_metadata::placement::BrokerLoads;
+}

@@ -1,0 +1,3 @@
+//! The released paths below `corelog::quota`.
+
+pub use corelog_metadata::quota::{Budget, Budgets, Direction, Rate, Windows};

@@ -219,7 +219,7 @@ mod tests {
     #[test]
     fn a_producer_continues_although_the_broker_has_restarted_since_the_deletion() {
         TestShard::run(async |shard| {
-            let id = created_again(&shard).await.partition;
+            let id = created_again(&shard).await.id();
             let shard = shard.restart().await;
             let topic = shard.parts.table.get(id).unwrap();
             assert_eq!(send(&shard, &topic, &[7, 7]).await, "ra");

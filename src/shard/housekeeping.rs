@@ -108,7 +108,7 @@ impl Housekeeping {
                 .table
                 .all()
                 .into_iter()
-                .map(|it| it.replica.borrow().log().size_bytes());
+                .map(|it| it.replica().log().size_bytes());
             context.metrics().set_gauge(Gauge::DiskBytes, sizes.sum());
             publish_transaction_gauges(parts);
         }
@@ -173,7 +173,7 @@ fn publish_transaction_gauges(parts: &Parts) {
     let now = parts.context.append_time();
     let mut index_bytes = 0;
     let since = parts.table.all().into_iter().filter_map(|partition| {
-        let mut replica = partition.replica.borrow_mut();
+        let mut replica = partition.replica_mut();
         let transactions = replica.producers_mut().transactions_mut();
         index_bytes += transactions.aborted().memory_bytes() as u64;
         let since = transactions.oldest_open_since(now);

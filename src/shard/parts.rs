@@ -212,11 +212,10 @@ impl Parts {
         self.context.set_stopping();
         for partition in self.table.all() {
             let hands_over = partition
-                .replica
-                .borrow()
+                .replica()
                 .leader()
                 .is_ok_and(|it| it.hand_over().is_some());
-            if hands_over || partition.replication.is_replicated() {
+            if hands_over || partition.replication().is_replicated() {
                 self.roles.resign(&partition, &PartitionError::Stopping);
             }
         }
@@ -233,9 +232,9 @@ impl Parts {
             // What is being prepared or deleted changes files, and what is being checked may be the broker's own; it ends soon, since nothing
             // more is admitted.
             let is_quiet = |it: &HostedPartition| {
-                !it.preparation.is_running()
+                !it.preparation().is_running()
                     && !self.retention.is_deleting(it)
-                    && !it.parked.is_checking()
+                    && !it.parked().is_checking()
             };
             drop(partition.until(is_quiet).await);
             self.replies
@@ -247,11 +246,11 @@ impl Parts {
                 if partition.is_gone() || !partition.has_grown() {
                     continue;
                 }
-                first_failure = first_failure.and(Err(format!("{}: {error}", partition.topic)));
+                first_failure = first_failure.and(Err(format!("{}: {error}", partition.topic())));
                 continue;
             }
-            if partition.places.is_active()
-                && let Some(turn) = partition.directory.turn().await
+            if partition.places().is_active()
+                && let Some(turn) = partition.directory().lock().await
             {
                 self.activity.put_to_rest(&partition, turn).await;
             }

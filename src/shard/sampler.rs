@@ -30,8 +30,8 @@ async fn sample(parts: &Parts) -> ShardSample {
     for partition in parts.table.all() {
         if !partition.is_gone() {
             replicas.push(ReplicaSample {
-                partition: partition.partition,
-                size_bytes: partition.replica.borrow().log().size_bytes(),
+                partition: partition.id(),
+                size_bytes: partition.replica().log().size_bytes(),
                 leader: sample_leader(&partition, &parts.context),
             });
         }
@@ -50,14 +50,14 @@ async fn sample(parts: &Parts) -> ShardSample {
 }
 
 fn sample_leader(partition: &HostedPartition, context: &ShardContext) -> Option<LeaderSample> {
-    let replica = partition.replica.borrow();
+    let replica = partition.replica();
     let followers = replica.leader().ok()?.followers();
     let in_sync_count = context.in_sync_count(followers);
     let replication_factor = context
         .newest_image()
-        .partition(partition.partition)
+        .partition(partition.id())
         .map_or(0, Partition::replication_factor);
-    let is_replicated = partition.replication.is_replicated();
+    let is_replicated = partition.replication().is_replicated();
     Some(LeaderSample {
         high_watermark: replica
             .settled_high_watermark()

@@ -214,7 +214,7 @@ impl TestShard {
             .table
             .all()
             .into_iter()
-            .find(|it| it.topic.as_str() == name)
+            .find(|it| it.topic().as_str() == name)
             .unwrap()
     }
 
@@ -223,13 +223,13 @@ impl TestShard {
         partition: &HostedPartition,
     ) -> impl Future<Output = MetadataApplied> + use<> {
         self.apply(MetadataRecord::TopicDeleted {
-            topic_id: partition.partition.topic.0.as_u128(),
+            topic_id: partition.id().topic.0.as_u128(),
         })
     }
 
     pub async fn configure(&self, partition: &HostedPartition, settings: Settings<'_>) {
         self.apply(MetadataRecord::TopicSettingsReplaced {
-            topic_id: partition.partition.topic.0.as_u128(),
+            topic_id: partition.id().topic.0.as_u128(),
             settings: owned(settings),
         })
         .await;
@@ -240,7 +240,7 @@ impl TestShard {
         partition: &HostedPartition,
         change: impl FnOnce(&mut Partition),
     ) {
-        let id = partition.partition;
+        let id = partition.id();
         let mut state = self.sent.borrow().1.partition(id).unwrap().clone();
         change(&mut state);
         self.apply(MetadataRecord::PartitionChanged {
@@ -289,7 +289,7 @@ impl TestShard {
     ) -> impl Future<Output = Result<Offset, PartitionError>> + use<> {
         let items = vec![AppendItem {
             expected_end: None,
-            partition: partition.partition,
+            partition: partition.id(),
             records,
         }];
         let (reply, replies) = ReplyTo::outside();
@@ -332,7 +332,7 @@ impl TestShard {
         loop {
             let request = ReadRequest {
                 items: vec![ReadItem {
-                    partition: partition.partition,
+                    partition: partition.id(),
                     offset,
                     max_bytes: 1,
                     current_epoch: LeaderEpoch::UNKNOWN,
@@ -392,14 +392,14 @@ pub fn granted(id: TopicPartition, state: Partition, wish: Wish) -> Partition {
 }
 
 pub fn stored_checkpoint(partition: &HostedPartition) -> PartitionCheckpoint {
-    PartitionCheckpoint::read(partition.directory.path())
+    PartitionCheckpoint::read(partition.directory().path())
         .unwrap()
         .unwrap()
 }
 
 /// How many files of the partition's directory have a name that ends so.
 pub fn file_count(partition: &HostedPartition, suffix: &str) -> usize {
-    let names = fs::read_dir(partition.directory.path())
+    let names = fs::read_dir(partition.directory().path())
         .unwrap()
         .map(|it| it.unwrap().file_name());
     names

@@ -66,5 +66,5 @@ pub fn resign(hosted: &impl HostedCoordinator) {
     hosted.writer().wake();
     hosted.tenure().wake_timer();
     hosted.writer().notify_settled();
-    hosted.tenure().partition().changes.notify();
+    hosted.tenure().partition().changes().notify();
 }

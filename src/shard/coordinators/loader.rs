@@ -52,14 +52,14 @@ pub async fn load(
     let (context, partition) = (tenure.context(), tenure.partition());
     // The previous coordinator may have acknowledged records above this replica's high watermark. An unverified leader may even lack such
     // records, so its coordinator never loads.
-    let end = partition.replica.borrow().log().end().offset;
+    let end = partition.replica().log().end().offset;
     let waited = partition
         .until(|partition| {
-            partition.replica.borrow().high_watermark() >= end && !partition.is_unverified_leader()
+            partition.replica().high_watermark() >= end && !partition.is_unverified_leader()
                 || !tenure.is_loading()
         })
         .await;
-    if waited.is_err() && partition.replication.is_replicated() {
+    if waited.is_err() && partition.replication().is_replicated() {
         resign(hosted);
         return None;
     }
@@ -101,7 +101,7 @@ impl<R: Fn(&RecordBatchHeader, &Record<'_>) -> Result<(), Unreadable>> Loader<'_
             loads.take().await
         };
         let (mut offset, end) = {
-            let replica = self.partition.replica.borrow();
+            let replica = self.partition.replica();
             (replica.log().start(), replica.high_watermark())
         };
         let mut is_skipping = false;
@@ -118,7 +118,7 @@ impl<R: Fn(&RecordBatchHeader, &Record<'_>) -> Result<(), Unreadable>> Loader<'_
                 Ok(run) if !run.is_empty() => run,
                 Err(error @ (ReadError::Disk(_) | ReadError::Index(_))) => {
                     // The disk failed, not the log. Skipping would lose acknowledged state.
-                    tracing::error!(topic = %self.partition.topic, partition = %self.partition.partition.partition, %error, "cannot load the coordinator yet; retrying");
+                    tracing::error!(topic = %self.partition.topic(), partition = %self.partition.id().partition, %error, "cannot load the coordinator yet; retrying");
                     turn = pause(turn).await;
                     continue;
                 }
@@ -183,7 +183,7 @@ impl<R: Fn(&RecordBatchHeader, &Record<'_>) -> Result<(), Unreadable>> Loader<'_
 
     fn skip(&self, offset: Offset, why: &dyn std::fmt::Display) {
         self.context.metrics().count(self.skipped, 1);
-        let (topic, index) = (&self.partition.topic, self.partition.partition.partition);
+        let (topic, index) = (self.partition.topic(), self.partition.id().partition);
         tracing::error!(%topic, partition = %index, %offset, reason = %why, "skipping damaged data while loading a coordinator");
     }
 
@@ -195,11 +195,11 @@ impl<R: Fn(&RecordBatchHeader, &Record<'_>) -> Result<(), Unreadable>> Loader<'_
             first_whole: true,
             below: end,
         };
-        let plan = self.partition.replica.borrow().log().plan_read(
-            wanted,
-            None,
-            &mut ReadSteps::unbounded(),
-        );
+        let plan =
+            self.partition
+                .replica()
+                .log()
+                .plan_read(wanted, None, &mut ReadSteps::unbounded());
         match plan {
             ReadPlan::Nothing => Ok(ByteRun::starting_at(FilePosition::ZERO)),
             ReadPlan::Memory { run, .. } => Ok(run),
@@ -215,7 +215,7 @@ impl<R: Fn(&RecordBatchHeader, &Record<'_>) -> Result<(), Unreadable>> Loader<'_
                 run
             }
             ReadPlan::Corrupt { segment, position } => {
-                let path = self.partition.replica.borrow().log().segment_path(segment);
+                let path = self.partition.replica().log().segment_path(segment);
                 Err(ReadError::Corrupt { path, position })
             }
         }

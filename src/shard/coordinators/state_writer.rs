@@ -173,7 +173,7 @@ async fn confirm_writes<H: HostedCoordinator>(hosted: Rc<H>) {
             continue;
         };
         let partition = tenure.partition();
-        let (topic, index) = (&partition.topic, partition.partition.partition);
+        let (topic, index) = (partition.topic(), partition.id().partition);
         let why = refusal(&error);
         match append.receipt.get() {
             Some(base_offset) if !Planted::TimedOutGroupWriteDropped.is_here() => {
@@ -211,7 +211,7 @@ async fn await_late_appends<H: HostedCoordinator>(hosted: Rc<H>) {
         let waited = tenure
             .partition()
             .until(|partition| {
-                partition.replica.borrow().high_watermark() > offset || tenure.has_resigned()
+                partition.replica().high_watermark() > offset || tenure.has_resigned()
             })
             .await;
         if waited.is_err() || tenure.has_resigned() {
@@ -225,7 +225,7 @@ async fn await_late_appends<H: HostedCoordinator>(hosted: Rc<H>) {
 /// Reports the timed-out batches that the high watermark has passed.
 pub fn apply_late_appends(hosted: &impl HostedCoordinator) {
     let partition = hosted.tenure().partition();
-    let high_watermark = partition.replica.borrow().high_watermark();
+    let high_watermark = partition.replica().high_watermark();
     let next = || hosted.writer().late.borrow_mut().pop_below(high_watermark);
     while let Some(append) = next() {
         report(hosted, &append.writes, WriteOutcome::Committed);

@@ -45,7 +45,7 @@ impl<H: HostedCoordinator> CoordinatorTable<H> {
     }
 
     pub fn insert(&self, hosted: &Rc<H>) {
-        let id = hosted.tenure().partition().partition;
+        let id = hosted.tenure().partition().id();
         let before = self.hosted.borrow_mut().insert(id, hosted.clone());
         assert!(before.is_none(), "the previous coordinator has resigned");
     }

@@ -44,7 +44,7 @@ pub struct Tenure {
 impl Tenure {
     /// Serves at once if the log is empty, else after `begin_serving`.
     pub fn new(context: &Rc<ShardContext>, partition: &Rc<HostedPartition>) -> Self {
-        let replica = partition.replica.borrow();
+        let replica = partition.replica();
         let is_empty = replica.log().start() == replica.log().end().offset;
         let phase = if is_empty && !partition.is_unverified_leader() {
             Phase::Serving
@@ -94,7 +94,7 @@ impl Tenure {
     /// that is in this image and missing in a later one was deleted, and is not just unknown yet.
     pub fn current_image(&self) -> Result<Arc<MetadataImage>, NotServing> {
         let image = self.context.committed_image();
-        let state = image.partition(self.partition.partition);
+        let state = image.partition(self.partition.id());
         if state.map(|state| state.leader_epoch) != self.partition.leader_epoch().ok() {
             return Err(NotServing::NotCoordinator);
         }

@@ -47,7 +47,7 @@ impl GroupHost {
 
     /// This broker has begun to lead the partition. If it is one of the offsets topic, its groups are loaded in the background.
     pub fn on_elected(self: &Rc<Self>, partition: &Rc<HostedPartition>) {
-        if partition.topic.as_str() != OFFSETS_TOPIC {
+        if partition.topic().as_str() != OFFSETS_TOPIC {
             return;
         }
         let rules = rules_of(&self.context.config().groups);

@@ -125,7 +125,7 @@ impl HostedGroups {
         self.context
             .metrics()
             .record_latency(Latency::GroupLoad, took.as_nanos() as u64);
-        let index = self.tenure.partition().partition.partition;
+        let index = self.tenure.partition().id().partition;
         tracing::debug!(partition = %index, took_ms = took.as_millis() as u64, "loaded groups");
     }
 
@@ -283,7 +283,7 @@ impl HostedCoordinator for HostedGroups {
     }
 
     fn on_batch_lost(&self, offset: Offset) {
-        let replica = self.tenure.partition().replica.borrow();
+        let replica = self.tenure.partition().replica();
         let transactions = replica.producers().transactions();
         self.coordinator()
             .settle_pending_offsets(|producer| transactions.outcome_at(producer, offset));

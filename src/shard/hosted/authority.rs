@@ -42,17 +42,17 @@ pub struct LeaderCheck {
 impl HostedPartition {
     /// Whether the controller cannot have fenced this broker for its silence. A single replica has no successor, and needs no lease.
     pub fn has_lease(&self, context: &ShardContext) -> bool {
-        !self.replication.is_replicated() || context.holds_lease()
+        !self.replication().is_replicated() || context.holds_lease()
     }
 
     /// Whether a replica outside the ISR may lead by now.
     pub fn may_be_replaced_uncleanly(&self, context: &ShardContext) -> bool {
-        self.replication.allows_unclean_election() && !self.has_lease(context)
+        self.replication().allows_unclean_election() && !self.has_lease(context)
     }
 
     /// Whether this replica leads, but may lack committed records.
     pub fn is_unverified_leader(&self) -> bool {
-        let replica = self.replica.borrow();
+        let replica = self.replica();
         replica.leader().is_ok_and(Leader::is_unverified)
     }
 
@@ -100,33 +100,33 @@ impl HostedPartition {
     }
 
     pub fn begin_leader_check(self: &Rc<Self>) -> Result<LeaderCheck, PartitionError> {
-        let mut replica = self.replica.borrow_mut();
+        let mut replica = self.replica_mut();
         let leader = replica.leader_mut()?;
         let check = LeaderCheck {
             partition: self.clone(),
             epoch: leader.epoch(),
             round: leader.followers_mut().begin_probe_round(),
         };
-        self.streams.call();
+        self.streams().call();
         Ok(check)
     }
 
     fn reaches_all_successors(&self) -> bool {
-        !self.replication.allows_unclean_election() && self.with_followers(Followers::are_reachable)
+        !self.replication().allows_unclean_election()
+            && self.with_followers(Followers::are_reachable)
     }
 
     fn is_transferring(&self) -> bool {
-        self.replication.is_replicated()
+        self.replication().is_replicated()
             && self
-                .replica
-                .borrow()
+                .replica()
                 .leader()
                 .is_ok_and(|leader| leader.hand_over().is_some())
     }
 
     /// False unless this replica leads.
     fn with_followers(&self, holds: impl FnOnce(&Followers) -> bool) -> bool {
-        let replica = self.replica.borrow();
+        let replica = self.replica();
         replica
             .leader()
             .is_ok_and(|leader| holds(leader.followers()))

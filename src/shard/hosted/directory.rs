@@ -1,4 +1,4 @@
-//! The lock on a partition's directory. Only the task that holds the lock (a `DirectoryTurn`) creates, renames, truncates or removes files.
+//! The lock on a partition's directory. Only the task that holds the lock (a `DirectoryLock`) creates, renames, truncates or removes files.
 //! Appends and reads do not take the lock.
 
 use std::path::Path;
@@ -14,7 +14,7 @@ pub struct Directory {
 
 /// The proof that nobody else changes the directory's files, and that its path is still this partition's.
 #[must_use = "the lock is released when this guard is dropped"]
-pub struct DirectoryTurn {
+pub struct DirectoryLock {
     path: Arc<Path>,
     _turn: Turn,
 }
@@ -32,30 +32,30 @@ impl Directory {
     }
 
     /// Completes when everybody who asked before is done. `None`: the partition is gone, and the path may be another's.
-    pub async fn turn(&self) -> Option<DirectoryTurn> {
+    pub async fn lock(&self) -> Option<DirectoryLock> {
         self.turns.take().await.map(|turn| self.proof(turn))
     }
 
     /// The turn now, if nobody has it.
-    pub fn free_turn(&self) -> Option<DirectoryTurn> {
+    pub fn try_lock(&self) -> Option<DirectoryLock> {
         self.turns.try_take().map(|turn| self.proof(turn))
     }
 
     /// From this call on nobody else gets a turn. The future is the last one.
-    pub fn close(&self) -> impl Future<Output = DirectoryTurn> {
+    pub fn close(&self) -> impl Future<Output = DirectoryLock> {
         let last = self.turns.close();
         async { self.proof(last.await) }
     }
 
-    fn proof(&self, turn: Turn) -> DirectoryTurn {
-        DirectoryTurn {
+    fn proof(&self, turn: Turn) -> DirectoryLock {
+        DirectoryLock {
             path: self.path.clone(),
             _turn: turn,
         }
     }
 }
 
-impl DirectoryTurn {
+impl DirectoryLock {
     pub fn path(&self) -> &Path {
         &self.path
     }

@@ -23,7 +23,7 @@ impl PartitionList {
 
     /// True if it was not there.
     pub fn add(&self, partition: &Rc<HostedPartition>) -> bool {
-        let is_new = partition.places.enter(self.kind);
+        let is_new = partition.places().enter(self.kind);
         if is_new {
             self.members.borrow_mut().push_back(partition.clone());
         }
@@ -34,7 +34,7 @@ impl PartitionList {
     pub fn take(&self) -> Vec<Rc<HostedPartition>> {
         let members = Vec::from(self.members.take());
         for member in &members {
-            member.places.leave(self.kind);
+            member.places().leave(self.kind);
         }
         members
     }
@@ -42,7 +42,7 @@ impl PartitionList {
     /// Removes the member that came first.
     pub fn pop(&self) -> Option<Rc<HostedPartition>> {
         let first = self.members.borrow_mut().pop_front()?;
-        first.places.leave(self.kind);
+        first.places().leave(self.kind);
         Some(first)
     }
 

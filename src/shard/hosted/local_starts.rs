@@ -103,17 +103,17 @@ impl LocalStarts {
 
 impl HostedPartition {
     pub fn was_ever_tiered(&self, context: &ShardContext) -> bool {
-        self.config.get().tiering.is_enabled
+        self.config().tiering.is_enabled
             || context
                 .newest_image()
-                .last_remote_discard(self.partition.topic)
+                .last_remote_discard(self.id().topic)
                 .is_some()
     }
 
     /// The offset below which this replica has evicted the log's records. Zero if its disk has the whole log.
     pub fn evicted_end(&self) -> Offset {
         if self.has_evicted() {
-            self.replica.borrow().log().base()
+            self.replica().log().base()
         } else {
             Offset::ZERO
         }
@@ -121,19 +121,19 @@ impl HostedPartition {
 
     /// Whether some of the log's records below `end` are not in the store.
     pub fn is_unstored_below(&self, end: Offset, image: &MetadataImage) -> bool {
-        self.replica.borrow().log().start() < end
-            && remote_log(image, self.partition).is_none_or(|pointer| pointer.end < end)
+        self.replica().log().start() < end
+            && remote_log(image, self.id()).is_none_or(|pointer| pointer.end < end)
     }
 
     /// Whether a replica with this [`Self::evicted_end`] is short.
     pub fn is_short_at(&self, evicted_end: Offset, image: &MetadataImage) -> bool {
-        self.replica.borrow().log().start() < evicted_end
-            && (self.config.get().keeps_whole_log() || self.is_unstored_below(evicted_end, image))
+        self.replica().log().start() < evicted_end
+            && (self.config().keeps_whole_log() || self.is_unstored_below(evicted_end, image))
     }
 
     /// For a leader: whether `follower`, once elected, would have to give leadership back.
     pub fn has_more_than(&self, follower: NodeId, image: &MetadataImage) -> bool {
-        let reported = self.replication.local_starts().reported_by(follower);
+        let reported = self.replication().local_starts().reported_by(follower);
         reported.is_some_and(|end| {
             self.evicted_end() < self.useful_below(end, image) && self.is_short_at(end, image)
         })
@@ -145,14 +145,14 @@ impl HostedPartition {
         if !self.is_short_at(end, &image) {
             return None;
         }
-        let elected_at = self.replica.borrow().leader().ok()?.elected_at();
-        let replicas = image.partition(self.partition)?.replicas.iter();
+        let elected_at = self.replica().leader().ok()?.elected_at();
+        let replicas = image.partition(self.id())?.replicas.iter();
         let followers = replicas
             .filter(|node| **node != context.me())
             .map(|&node| (node, image.nodes().serves(node)));
         let (below, now) = (self.useful_below(end, &image), context.clock().monotonic());
         Some(
-            self.replication
+            self.replication()
                 .local_starts()
                 .find(below, followers, elected_at, now),
         )
@@ -170,7 +170,7 @@ impl HostedPartition {
         if self.is_unstored_below(evicted_end, image) {
             evicted_end
         } else {
-            self.replica.borrow().log().start().plus(1)
+            self.replica().log().start().plus(1)
         }
     }
 }

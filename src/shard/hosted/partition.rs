@@ -1,6 +1,6 @@
 //! A partition as its shard hosts it: the replica, and the state that the parts working on the partition share.
 
-use std::cell::{Cell, OnceCell, RefCell};
+use std::cell::{Cell, OnceCell, Ref, RefCell, RefMut};
 use std::rc::Rc;
 
 use crate::command::{PartitionError, ReadClient};
@@ -37,26 +37,26 @@ pub type HostedReplica = Replica<AppendToken, DataWaiter>;
 pub type HostedProgress = Progress<AppendToken, DataWaiter>;
 
 pub struct HostedPartition {
-    pub partition: TopicPartition,
-    pub topic: TopicName,
-    pub config: Cell<TopicConfig>,
-    pub replica: RefCell<HostedReplica>,
-    pub replication: Replication,
-    pub streams: Streams,
-    pub health: Health,
-    pub reset: ResetState,
-    pub uploads: Uploads,
-    pub directory: Directory,
-    pub parked: ParkedBatches,
-    pub appends: Appends,
-    pub preparation: Preparation,
-    pub places: Places,
-    pub writes: WriteState,
-    pub new_names: UnsyncedNames,
-    pub checkpoints: Checkpoints,
-    pub traffic: Rc<TopicTraffic>,
+    partition: TopicPartition,
+    topic: TopicName,
+    config: Cell<TopicConfig>,
+    replica: RefCell<HostedReplica>,
+    replication: Replication,
+    streams: Streams,
+    health: Health,
+    reset: ResetState,
+    uploads: Uploads,
+    directory: Directory,
+    parked: ParkedBatches,
+    appends: Appends,
+    preparation: Preparation,
+    places: Places,
+    writes: WriteState,
+    new_names: UnsyncedNames,
+    checkpoints: Checkpoints,
+    traffic: Rc<TopicTraffic>,
     /// Fires when the log or the role changes, when a segment is replaced, and when a task that works on the partition ends.
-    pub changes: Event,
+    changes: Event,
     /// The error for requests that arrive after the partition was closed.
     why_gone: OnceCell<PartitionError>,
     log_id: LogId,
@@ -98,6 +98,91 @@ impl HostedPartition {
         }
     }
 
+    pub fn id(&self) -> TopicPartition {
+        self.partition
+    }
+
+    pub fn config(&self) -> TopicConfig {
+        self.config.get()
+    }
+
+    pub fn set_config(&self, config: TopicConfig) {
+        self.config.set(config);
+    }
+
+    /// Never hold the result across an await.
+    pub fn replica(&self) -> Ref<'_, HostedReplica> {
+        self.replica.borrow()
+    }
+
+    pub fn replica_mut(&self) -> RefMut<'_, HostedReplica> {
+        self.replica.borrow_mut()
+    }
+
+    pub fn topic(&self) -> &TopicName {
+        &self.topic
+    }
+
+    pub fn replication(&self) -> &Replication {
+        &self.replication
+    }
+
+    pub fn streams(&self) -> &Streams {
+        &self.streams
+    }
+
+    pub fn health(&self) -> &Health {
+        &self.health
+    }
+
+    pub fn reset(&self) -> &ResetState {
+        &self.reset
+    }
+
+    pub fn uploads(&self) -> &Uploads {
+        &self.uploads
+    }
+
+    pub fn directory(&self) -> &Directory {
+        &self.directory
+    }
+
+    pub fn parked(&self) -> &ParkedBatches {
+        &self.parked
+    }
+
+    pub fn appends(&self) -> &Appends {
+        &self.appends
+    }
+
+    pub fn preparation(&self) -> &Preparation {
+        &self.preparation
+    }
+
+    pub fn places(&self) -> &Places {
+        &self.places
+    }
+
+    pub fn writes(&self) -> &WriteState {
+        &self.writes
+    }
+
+    pub fn new_names(&self) -> &UnsyncedNames {
+        &self.new_names
+    }
+
+    pub fn checkpoints(&self) -> &Checkpoints {
+        &self.checkpoints
+    }
+
+    pub fn traffic(&self) -> &TopicTraffic {
+        &self.traffic
+    }
+
+    pub fn changes(&self) -> &Event {
+        &self.changes
+    }
+
     /// Marks the partition as closed. From now on, its directory may belong to another partition.
     pub fn set_gone(&self, why: PartitionError) {
         assert!(
@@ -123,12 +208,12 @@ impl HostedPartition {
     }
 
     pub fn leader_epoch(&self) -> Result<LeaderEpoch, NotLeader> {
-        Ok(self.replica.borrow().leader()?.epoch())
+        Ok(self.replica().leader()?.epoch())
     }
 
     /// The result of a fetch has changed, although the high watermark and the role have not.
     pub fn report_to_sessions(&self) {
-        self.replica.borrow_mut().report_to_sessions();
+        self.replica_mut().report_to_sessions();
     }
 
     /// Whether this replica may answer reads of `client`. A follower must be undamaged, and its leader must have accepted its log.
@@ -140,7 +225,7 @@ impl HostedPartition {
     }
 
     pub fn follower(&self) -> Option<Follower> {
-        self.replica.borrow().follower()
+        self.replica().follower()
     }
 
     /// Records that the log is damaged at `from`. Returns whether another replica has all committed records.
@@ -181,18 +266,17 @@ impl HostedPartition {
 
     /// Completes when the log is in its segments up to `end`. A write-back must have been requested.
     pub async fn until_in_segment(&self, end: Offset) -> Result<(), PartitionError> {
-        self.until(|it| it.replica.borrow().log().marks().in_segment().offset >= end)
+        self.until(|it| it.replica().log().marks().in_segment().offset >= end)
             .await
     }
 
     /// Completes when the segment has been deleted or replaced by a compacted one. A reader waits here if the segment's file is retired.
     pub async fn segment_replaced(&self, key: SegmentKey) -> Result<(), PartitionError> {
-        self.until(|it| !it.replica.borrow().log().has_segment(key))
-            .await
+        self.until(|it| !it.replica().log().has_segment(key)).await
     }
 
     pub fn is_sealed_up(&self) -> bool {
-        self.replica.borrow().log().is_sealed_up()
+        self.replica().log().is_sealed_up()
     }
 
     pub fn why_gone(&self) -> PartitionError {
@@ -203,16 +287,14 @@ impl HostedPartition {
     /// Drops everything that the cache holds of this log.
     pub fn leave_cache(&self, context: &ShardContext) {
         let log = self.log_id();
-        context
-            .cache()
-            .forget_log(self.replica.borrow().log().tail(), log);
+        context.cache().forget_log(self.replica().log().tail(), log);
     }
 
     /// Drops what the cache holds of a segment that has left the log.
     pub fn uncache_segment(&self, segment: SegmentKey, context: &ShardContext) {
         context
             .cache()
-            .forget_segment(self.replica.borrow().log().tail(), segment);
+            .forget_segment(self.replica().log().tail(), segment);
     }
 
     pub fn log_id(&self) -> LogId {
@@ -222,14 +304,7 @@ impl HostedPartition {
     /// Stops all reads and rebuilds of the segments' index files, whose names another partition may reuse. Completes when none is in
     /// progress.
     pub async fn retire_indexes(&self) {
-        let sealed: Vec<_> = self
-            .replica
-            .borrow()
-            .log()
-            .sealed()
-            .iter()
-            .cloned()
-            .collect();
+        let sealed: Vec<_> = self.replica().log().sealed().iter().cloned().collect();
         for segment in sealed {
             segment.retire().await;
         }
@@ -237,13 +312,12 @@ impl HostedPartition {
 
     /// Whether a recovery now would have something to read.
     pub fn has_grown(&self) -> bool {
-        self.replica.borrow().log().end().offset > self.checkpoints.last().offset
+        self.replica().log().end().offset > self.checkpoints.last().offset
     }
 
     /// Whether the log end or the high watermark has advanced since the last checkpoint.
     pub fn is_behind(&self) -> bool {
-        self.has_grown()
-            || self.replica.borrow().high_watermark() > self.checkpoints.last().high_watermark
+        self.has_grown() || self.replica().high_watermark() > self.checkpoints.last().high_watermark
     }
 
     /// Whether this follower has dropped batches for lack of space, and the disk guard would refuse them again.
@@ -255,14 +329,14 @@ impl HostedPartition {
 
     /// The unused end of the active segment, and the spare file.
     pub fn preallocated_bytes(&self) -> u64 {
-        let replica = self.replica.borrow();
+        let replica = self.replica();
         let active = replica.log().active();
         active.space.prepared().0 - active.size().0 + self.preparation.spare().size_bytes()
     }
 
     /// How much a recovery would read.
     pub fn behind_bytes(&self) -> u64 {
-        let size_bytes = self.replica.borrow().log().size_bytes();
+        let size_bytes = self.replica().log().size_bytes();
         size_bytes.saturating_sub(self.checkpoints.last().size_bytes)
     }
 }

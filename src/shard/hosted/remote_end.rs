@@ -87,13 +87,13 @@ impl ResetState {
 impl HostedPartition {
     /// Whether the log's first records are not on this broker.
     pub fn has_evicted(&self) -> bool {
-        let replica = self.replica.borrow();
+        let replica = self.replica();
         replica.log().start() < replica.log().base()
     }
 
     /// The part of `offsets` that is on this broker's disk.
     pub fn local_offsets_in(&self, offsets: Range<Offset>) -> Range<Offset> {
-        let replica = self.replica.borrow();
+        let replica = self.replica();
         offsets.start.max(replica.log().local_start())..offsets.end.min(replica.log().end().offset)
     }
 
@@ -106,15 +106,15 @@ impl HostedPartition {
 
     /// Sends such reads to the store, up to the end of the damaged segment. Returns false unless the store has the damaged offset.
     fn fall_back_to_store(&self, read: Range<Offset>, image: &MetadataImage) -> bool {
-        let (offset, replica) = (read.end, self.replica.borrow());
+        let (offset, replica) = (read.end, self.replica());
         let (Some(pointer), Some(segment)) = (
-            remote_log_with(image, self.partition, offset),
+            remote_log_with(image, self.id(), offset),
             replica.log().sealed().find(offset),
         ) else {
             return false;
         };
         let damaged = read.start.max(pointer.start)..segment.next_offset().min(pointer.end);
-        if self.uploads.on_damage(damaged) {
+        if self.uploads().on_damage(damaged) {
             let path = replica.log().segment_path(segment.base_offset());
             tracing::error!(path = %path.display(), %offset, "an uploaded segment is damaged; consumers get the rest of it from the remote store");
         }
@@ -124,8 +124,8 @@ impl HostedPartition {
     /// If a read of `offset` needs the store: the offset at which the local log serves again.
     #[inline]
     pub fn remote_until(&self, offset: Offset, context: &ShardContext) -> Option<Offset> {
-        let local = offset.max(self.replica.borrow().log().local_start());
-        let damage_end = self.uploads.end_of_damage_at(local);
+        let local = offset.max(self.replica().log().local_start());
+        let damage_end = self.uploads().end_of_damage_at(local);
         let until = damage_end
             .filter(|end| self.is_in_store(local..*end, context))
             .unwrap_or(local);
@@ -134,12 +134,12 @@ impl HostedPartition {
 
     /// The offsets that a lookup by time searches in the store: the evicted ones, and all others up to the last known damage.
     pub fn offsets_to_search_remotely(&self, context: &ShardContext) -> Range<Offset> {
-        let replica = self.replica.borrow();
+        let replica = self.replica();
         let (start, local_start) = (replica.log().start(), replica.log().local_start());
         if self.is_prefix_unavailable(context) {
             return local_start..local_start;
         }
-        let damage_end = self.uploads.end_of_last_damage();
+        let damage_end = self.uploads().end_of_last_damage();
         start
             ..damage_end
                 .filter(|end| local_start < *end && self.is_in_store(start..*end, context))
@@ -147,24 +147,24 @@ impl HostedPartition {
     }
 
     fn is_in_store(&self, offsets: Range<Offset>, context: &ShardContext) -> bool {
-        remote_log_with(&context.newest_image(), self.partition, offsets.start)
+        remote_log_with(&context.newest_image(), self.id(), offsets.start)
             .is_some_and(|pointer| offsets.end <= pointer.end)
     }
 
     /// For a leader: whether every in-sync follower has `offset` in one of the tiers. After tiered storage is switched off, a follower
     /// may lack any record that was in the store.
     pub fn is_on_all_followers(&self, offset: Offset, image: &MetadataImage) -> bool {
-        let Some(discard) = image.last_remote_discard(self.partition.topic) else {
+        let Some(discard) = image.last_remote_discard(self.id().topic) else {
             return true;
         };
-        let log_end = self.replica.borrow().log().end().offset;
-        offset >= self.uploads.end_at_discard(discard, log_end)
-            || remote_log(image, self.partition).is_some_and(|pointer| offset < pointer.end)
+        let log_end = self.replica().log().end().offset;
+        offset >= self.uploads().end_at_discard(discard, log_end)
+            || remote_log(image, self.id()).is_some_and(|pointer| offset < pointer.end)
     }
 
     /// Whether the log cannot continue the remote log: it is shorter, has other records at its end, or has lost those that follow it.
     pub fn lacks_remote_end(&self, pointer: &RemotePointer, state: &Partition) -> bool {
-        let replica = self.replica.borrow();
+        let replica = self.replica();
         let log = replica.log();
         if pointer.is_empty() {
             return log.end().offset < pointer.start;
@@ -180,7 +180,7 @@ impl HostedPartition {
             let last_epoch = log.epochs().epoch_of(pointer.end.plus(-1));
             return last_epoch.is_some_and(|epoch| epoch != pointer.last_epoch);
         }
-        let damage = self.health.damage();
+        let damage = self.health().damage();
         state.log_start < pointer.end
             && pointer.end < log.start()
             && damage.is_some_and(|damage| damage.from <= pointer.end)
@@ -188,15 +188,15 @@ impl HostedPartition {
 
     /// The reset that the replica on `me` needs. A follower resets only if its leader cannot send the next records.
     pub fn wanted_reset(&self, image: &MetadataImage, me: NodeId) -> Option<WantedReset> {
-        let pointer = *image.remote_pointer(self.partition)?;
-        let state = image.partition(self.partition)?;
+        let pointer = *image.remote_pointer(self.id())?;
+        let state = image.partition(self.id())?;
         self.check_usable().ok()?;
         if state.leader == Some(me) {
             let must_reset = self.leader_epoch().is_err() && self.lacks_remote_end(&pointer, state);
             let from = pointer.end;
             return must_reset.then_some(WantedReset { pointer, from });
         }
-        let (epoch, from) = self.reset.leader_local_start.get()?;
+        let (epoch, from) = self.reset().leader_local_start.get()?;
         let is_wanted = self.follower()?.epoch() == epoch
             && !pointer.is_empty()
             && pointer.start.max(state.log_start) < from

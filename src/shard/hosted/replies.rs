@@ -26,13 +26,13 @@ impl Replies {
     /// Advances the durable end and the high watermark, and answers the requests that waited for them. Returns whether `flush.messages`
     /// requires an fdatasync before more can be acknowledged.
     pub fn advance(&self, partition: &HostedPartition) -> bool {
-        let progress = partition.replica.borrow_mut().progress();
-        partition.changes.notify();
+        let progress = partition.replica_mut().progress();
+        partition.changes().notify();
         for token in progress.acks {
             self.acknowledge(partition, token);
         }
         progress.waiters.iter().for_each(|it| self.wake(it));
-        partition.streams.call();
+        partition.streams().call();
         progress.needs_sync
     }
 
@@ -48,7 +48,7 @@ impl Replies {
             return token.answer(&self.context);
         }
         let (confirm_at, token) = (token.confirm_at(), token.with_acks(Acks::All));
-        let mut replica = partition.replica.borrow_mut();
+        let mut replica = partition.replica_mut();
         if let Some(token) = replica.wait_for_ack(Acks::All, confirm_at, token) {
             token.answer(&self.context);
         }
@@ -67,16 +67,16 @@ impl Replies {
 
     /// Refuses the batches that wait for their check or for room.
     pub fn refuse_parked(&self, partition: &HostedPartition, why: &PartitionError) {
-        if partition.parked.drop_copied() {
+        if partition.parked().drop_copied() {
             let is_full = matches!(why, PartitionError::NoRoom(_) | PartitionError::DiskFull(_));
             partition
-                .health
+                .health()
                 .on_setback(is_full, self.context.clock().monotonic());
-            partition.streams.call();
-            self.context.reviews().call(partition.partition);
+            partition.streams().call();
+            self.context.reviews().call(partition.id());
         }
-        for token in partition.parked.take_tokens() {
-            self.refuse_unread(partition.partition, token, why.clone());
+        for token in partition.parked().take_tokens() {
+            self.refuse_unread(partition.id(), token, why.clone());
         }
     }
 
@@ -94,8 +94,8 @@ impl Replies {
 
     /// Drops the parked batches and the pending acks of closed connections.
     pub fn drop_abandoned(&self, partition: &HostedPartition) {
-        let mut tokens = partition.parked.take_abandoned();
-        if let Ok(leader) = partition.replica.borrow_mut().leader_mut() {
+        let mut tokens = partition.parked().take_abandoned();
+        if let Ok(leader) = partition.replica_mut().leader_mut() {
             for acks in [Acks::Leader, Acks::All] {
                 tokens.extend(leader.take_acks(acks, AppendToken::is_abandoned));
             }
@@ -116,12 +116,12 @@ impl Replies {
             self.refuse(token, why.clone());
         }
         waiting.waiters.iter().for_each(|it| self.wake(it));
-        partition.changes.notify();
+        partition.changes().notify();
     }
 
     /// Fails all pending acks and wakes all long polls, because nothing more will be committed. The partition keeps its role and stays readable.
     pub fn give_up(&self, partition: &HostedPartition, why: &PartitionError) {
-        let waiting = partition.replica.borrow_mut().give_up();
+        let waiting = partition.replica_mut().give_up();
         self.dismiss(partition, waiting, why);
         self.refuse_parked(partition, why);
     }

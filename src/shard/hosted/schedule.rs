@@ -27,7 +27,7 @@ impl Schedule {
     pub fn set(&self, partition: &Rc<HostedPartition>, due: Monotonic) {
         self.remove(partition);
         if !partition.is_gone() {
-            partition.places.schedule(self.deadline, due);
+            partition.places().schedule(self.deadline, due);
             self.by_time
                 .borrow_mut()
                 .insert((due, partition.log_id()), partition.clone());
@@ -35,7 +35,7 @@ impl Schedule {
     }
 
     pub fn remove(&self, partition: &HostedPartition) {
-        if let Some(due) = partition.places.unschedule(self.deadline) {
+        if let Some(due) = partition.places().unschedule(self.deadline) {
             self.by_time.borrow_mut().remove(&(due, partition.log_id()));
         }
     }

@@ -98,11 +98,8 @@ impl PartitionTable {
     }
 
     pub fn insert(&self, partition: Rc<HostedPartition>) {
-        self.pending.borrow_mut().remove(&partition.partition);
-        let before = self
-            .open
-            .borrow_mut()
-            .insert(partition.partition, partition);
+        self.pending.borrow_mut().remove(&partition.id());
+        let before = self.open.borrow_mut().insert(partition.id(), partition);
         assert!(before.is_none(), "a partition is hosted once");
     }
 
@@ -174,7 +171,7 @@ mod tests {
     fn a_partition_is_open_or_pending_or_unknown() {
         TestShard::run(async |shard| {
             let (table, partition) = (PartitionTable::default(), shard.create("t", &[]).await);
-            let id = partition.partition;
+            let id = partition.id();
             table.set_pending(
                 id,
                 Occasion::Start,

@@ -250,7 +250,7 @@ mod tests {
     fn an_update_waits_for_the_one_before_and_each_is_reported_with_its_version() {
         TestShard::run(async |shard| {
             let old = shard.create("t", &[]).await;
-            let turn = old.directory.turn().await;
+            let turn = old.directory().lock().await;
             let (deleted, created) = (
                 shard.delete(&old),
                 shard.apply(TestShard::creation("u", &[])),
@@ -268,7 +268,7 @@ mod tests {
     fn a_preview_changes_roles_and_the_update_after_it_changes_them_again() {
         TestShard::run(async |shard| {
             let partition = shard.create("t", &[]).await;
-            let (id, image) = (partition.partition, shard.parts.context.newest_image());
+            let (id, image) = (partition.id(), shard.parts.context.newest_image());
             let leaderless = image
                 .partition(id)
                 .unwrap()
@@ -299,7 +299,7 @@ mod tests {
                 })
                 .await;
             assert_eq!(
-                [plain, own].map(|it| it.config.get().retention_ms),
+                [plain, own].map(|it| it.config().retention_ms),
                 [Some(5), Some(7)]
             );
         });

@@ -97,7 +97,7 @@ impl ReplicaDeleter {
                 }
             }
             if let Some(partition) = open {
-                self.count_deleted(partition.replica.borrow().log(), reason);
+                self.count_deleted(partition.replica().log(), reason);
                 let why = if is_reassigned {
                     PartitionError::NotLeader
                 } else {
@@ -224,16 +224,16 @@ mod tests {
         TestShard::run(async |shard| {
             let partition = shard.create("t", &[]).await;
             shard.fill_segments(&partition, 1).await;
-            let turn = partition.directory.turn().await;
+            let turn = partition.directory().lock().await;
             let parked = shard.produce(&partition, TestShard::LARGE_BYTES);
             let meanwhile = async {
                 assert!(matches!(parked.await, Err(PartitionError::Unknown(_))));
                 shard.pass(5).await;
-                assert!(fs::is_dir(partition.directory.path()));
+                assert!(fs::is_dir(partition.directory().path()));
                 drop(turn);
             };
             future::zip(shard.delete(&partition), meanwhile).await;
-            assert!(!fs::is_dir(partition.directory.path()));
+            assert!(!fs::is_dir(partition.directory().path()));
             let again = shard.create("t", &[]).await;
             assert_eq!(shard.produce(&again, 10).await.unwrap(), Offset(0));
         });
@@ -256,9 +256,9 @@ mod tests {
             for (name, first_seen) in [("seen", 0), ("merged", 1)] {
                 let old = shard.create(name, &[]).await;
                 shard.produce(&old, 10).await.unwrap();
-                let (id, image) = (old.partition, shard.parts.context.image());
+                let (id, image) = (old.id(), shard.parts.context.image());
                 let states = removed_and_returned(image.partition(id).unwrap());
-                let turn = old.directory.turn().await;
+                let turn = old.directory().lock().await;
                 let apply =
                     |state| shard.apply_all(&Vec::from_iter(MetadataRecord::setting(id, state)));
                 let applied: Vec<_> = states[first_seen..].iter().map(apply).collect();
@@ -272,7 +272,7 @@ mod tests {
                 shard.pass(1).await;
                 shard = shard.restart_after_kill().await;
                 let new = shard.parts.table.get(id).unwrap();
-                assert_eq!(new.replica.borrow().log().end().offset, Offset(0));
+                assert_eq!(new.replica().log().end().offset, Offset(0));
             }
         });
     }

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use crate::command::{PartitionError, UnopenedPartition};
 use crate::context::ShardContext;
-use crate::hosted::directory::DirectoryTurn;
+use crate::hosted::directory::DirectoryLock;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::table::{Occasion, PartitionTable};
 use crate::lifecycle::created_replicas::TopicList;
@@ -69,7 +69,7 @@ impl Hosting {
             ..
         } = occasion
         {
-            partition.health.on_damage(damage);
+            partition.health().on_damage(damage);
         }
         self.roles.follow_image(&partition);
         self.table.insert(partition);
@@ -193,8 +193,8 @@ impl Hosting {
     }
 
     /// Gives back the memory and files of a closed partition. Completes with the last turn at its directory.
-    pub async fn release(&self, partition: &HostedPartition) -> DirectoryTurn {
-        let last_turn = partition.directory.close();
+    pub async fn release(&self, partition: &HostedPartition) -> DirectoryLock {
+        let last_turn = partition.directory().close();
         self.flusher.forget(partition);
         partition.leave_cache(&self.context);
         self.context

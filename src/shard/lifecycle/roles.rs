@@ -60,7 +60,7 @@ impl Roles {
 
     /// Gives the copy the role that the newest image has for it; none if its topic is deleted there.
     pub fn follow_image(&self, partition: &Rc<HostedPartition>) {
-        match self.context.newest_image().partition(partition.partition) {
+        match self.context.newest_image().partition(partition.id()) {
             Some(state) => self.assume(partition, state),
             None => self.resign(partition, &PartitionError::NotLeader),
         }
@@ -68,17 +68,14 @@ impl Roles {
 
     /// A new epoch is a new role, also for a copy that led before.
     pub fn assume(&self, partition: &Rc<HostedPartition>, state: &Partition) {
-        if !self
-            .context
-            .hosts_assigned_replica(partition.partition, state)
-        {
+        if !self.context.hosts_assigned_replica(partition.id(), state) {
             return self.resign(partition, &PartitionError::NotLeader);
         }
-        let was_replicated = partition.replication.is_replicated();
-        partition.replication.follow_metadata(state);
+        let was_replicated = partition.replication().is_replicated();
+        partition.replication().follow_metadata(state);
         partition
-            .replication
-            .set_allows_unclean_election(partition.config.get().unclean_leader_election);
+            .replication()
+            .set_allows_unclean_election(partition.config().unclean_leader_election);
         match state
             .leader
             .filter(|_| !(state.is_replicated() && self.context.is_stopping()))
@@ -99,8 +96,8 @@ impl Roles {
         self.syncer.advance(partition);
         if state.is_replicated() {
             self.retention.follow_start(partition, state.log_start);
-            self.context.new_roles().call(partition.partition);
-            self.context.reviews().call(partition.partition);
+            self.context.new_roles().call(partition.id());
+            self.context.reviews().call(partition.id());
         } else if was_replicated {
             self.retention.take_over_start(partition, state.log_start);
         }
@@ -114,13 +111,13 @@ impl Roles {
     /// A log that lacks records of the remote store would give their offsets to other records.
     fn must_reset(&self, partition: &HostedPartition, state: &Partition) -> bool {
         let image = self.context.newest_image();
-        let pointer = image.remote_pointer(partition.partition);
+        let pointer = image.remote_pointer(partition.id());
         let Some(pointer) = pointer.filter(|_| partition.leader_epoch() != Ok(state.leader_epoch))
         else {
             return false;
         };
         // A log that has those records may still lack the markers of their transactions.
-        self.context.resets().call(partition.partition);
+        self.context.resets().call(partition.id());
         partition.lacks_remote_end(pointer, state)
     }
 
@@ -131,7 +128,7 @@ impl Roles {
         {
             return;
         }
-        let mut waiting = partition.replica.borrow_mut().resign();
+        let mut waiting = partition.replica_mut().resign();
         let kept: Vec<_> = waiting
             .acks
             .extract_if(.., |it| {
@@ -140,7 +137,7 @@ impl Roles {
             .collect();
         kept.into_iter().for_each(|it| it.answer(&self.context));
         self.resign(partition, &PartitionError::NotLeader);
-        partition.replica.borrow_mut().follow(role);
+        partition.replica_mut().follow(role);
         if waiting.acks.is_empty() && waiting.waiters.is_empty() {
             return;
         }
@@ -160,16 +157,15 @@ impl Roles {
         if !continues {
             self.end_role(partition, &PartitionError::NotLeader);
             // Parked batches have no epoch yet, and keep their place; but the next coordinator knows nothing of those of the one before.
-            if is_internal(partition.topic.as_str()) {
+            if is_internal(partition.topic().as_str()) {
                 self.replies
                     .refuse_parked(partition, &PartitionError::NotLeader);
             }
         }
         let min_in_sync_count = partition
-            .config
-            .get()
+            .config()
             .min_in_sync_count(state.replication_factor());
-        partition.replica.borrow_mut().lead(Leadership {
+        partition.replica_mut().lead(Leadership {
             state,
             min_in_sync_count,
             now: self.context.clock().monotonic(),
@@ -180,7 +176,7 @@ impl Roles {
             if state.unclean_election_epoch() == Some(state.leader_epoch) {
                 let metrics = self.context.metrics();
                 metrics.count(Counter::UncleanLeaderElections, 1);
-                tracing::warn!(topic = %partition.topic, partition = %partition.partition.partition, "leading after an unclean election; acknowledged records that this replica lacks are lost");
+                tracing::warn!(topic = %partition.topic(), partition = %partition.id().partition, "leading after an unclean election; acknowledged records that this replica lacks are lost");
             }
             if state.adding.contains(&self.context.me()) {
                 // The reassignment completes only when this log is synced, and `flush.ms` may never ask for that.
@@ -196,28 +192,26 @@ impl Roles {
     }
 
     fn end_role(&self, partition: &HostedPartition, why: &PartitionError) {
-        self.groups.on_resigned(partition.partition);
-        self.transactions.on_resigned(partition.partition);
-        partition.streams.dismiss();
-        partition.parked.drop_copied();
-        partition.replication.on_role_ended();
-        let waiting = partition.replica.borrow_mut().resign();
+        self.groups.on_resigned(partition.id());
+        self.transactions.on_resigned(partition.id());
+        partition.streams().dismiss();
+        partition.parked().drop_copied();
+        partition.replication().on_role_ended();
+        let waiting = partition.replica_mut().resign();
         self.replies.dismiss(partition, waiting, why);
     }
 
     pub fn reconfigure(&self, partition: &Rc<HostedPartition>, config: TopicConfig) {
-        partition.config.set(config);
+        partition.set_config(config);
         partition
-            .replica
-            .borrow_mut()
+            .replica_mut()
             .log_mut()
             .set_settings(log_settings(&config));
         partition
-            .replica
-            .borrow_mut()
+            .replica_mut()
             .set_flush_messages(flush_message_count(
                 &self.context,
-                &partition.topic,
+                partition.topic(),
                 &config,
             ));
         self.syncer.on_reconfigured(partition);
@@ -235,7 +229,7 @@ mod tests {
 
     fn state_of(shard: &TestShard, partition: &HostedPartition) -> Partition {
         let image = shard.parts.context.newest_image();
-        image.partition(partition.partition).unwrap().clone()
+        image.partition(partition.id()).unwrap().clone()
     }
 
     /// Starts a reassignment to `target`, and puts node 2 into the ISR. Node 2 acknowledges nothing.
@@ -243,7 +237,7 @@ mod tests {
         let target: Vec<_> = target.iter().copied().map(NodeId).collect();
         let started = state_of(shard, partition).reassigned(&target, 1, &Nodes::example());
         let joined = started.unwrap().changed(|state| state.isr.push(NodeId(2)));
-        shard.set_partition(partition.partition, &joined).await;
+        shard.set_partition(partition.id(), &joined).await;
     }
 
     #[test]
@@ -295,15 +289,7 @@ mod tests {
                 .create("t", &[("flush.ms", &i64::MAX.to_string())])
                 .await;
             shard.produce(&partition, 10).await.unwrap();
-            let synced = || {
-                partition
-                    .replica
-                    .borrow()
-                    .log()
-                    .marks()
-                    .durable_synced()
-                    .offset
-            };
+            let synced = || partition.replica().log().marks().durable_synced().offset;
             shard.pass(1).await;
             assert_eq!(synced(), Offset(0));
             let elected = state_of(&shard, &partition).changed(|state| {
@@ -311,7 +297,7 @@ mod tests {
                 (state.adding, state.removing) = (vec![TestShard::NODE], vec![NodeId(2)]);
                 state.set_leader(Some(TestShard::NODE));
             });
-            shard.set_partition(partition.partition, &elected).await;
+            shard.set_partition(partition.id(), &elected).await;
             shard.pass(1).await;
             assert_eq!(synced(), Offset(1));
         });
@@ -330,22 +316,22 @@ mod tests {
         }
         add_silent_replica(&shard, &partition, &[1, 2]).await;
         let state = state_of(&shard, &partition);
-        let state = granted(partition.partition, state, Wish::RaiseStart(Offset(2)));
+        let state = granted(partition.id(), state, Wish::RaiseStart(Offset(2)));
         let state = state.reassigned(&[TestShard::NODE], 1, &Nodes::example());
         let state = state.unwrap();
         let completion = Wish::CompleteReassignment {
             partition_epoch: state.partition_epoch,
             min_in_sync_count: 1,
         };
-        let mut shrunk = granted(partition.partition, state, completion);
+        let mut shrunk = granted(partition.id(), state, completion);
         assert!(!shrunk.is_replicated());
         for target in later_targets {
             shrunk = shrunk.reassigned(target, 1, &Nodes::example()).unwrap();
         }
-        std::mem::forget(partition.directory.turn().await);
-        shard.set_partition(partition.partition, &shrunk).await;
+        std::mem::forget(partition.directory().lock().await);
+        shard.set_partition(partition.id(), &shrunk).await;
         let shard = shard.restart_after_kill().await;
-        let partition = shard.parts.table.get(partition.partition).unwrap();
+        let partition = shard.parts.table.get(partition.id()).unwrap();
         (shard, partition)
     }
 
@@ -353,7 +339,7 @@ mod tests {
     fn records_stay_deleted_after_a_crash_while_the_partition_shrinks_to_one_replica() {
         TestShard::run(async |shard| {
             let (_shard, partition) = killed_while_shrinking(shard, 3, &[]).await;
-            assert_eq!(partition.replica.borrow().log().start(), Offset(2));
+            assert_eq!(partition.replica().log().start(), Offset(2));
         });
     }
 
@@ -363,7 +349,7 @@ mod tests {
         for later_targets in [&[GROWN][..], &[GROWN, &[TestShard::NODE]]] {
             TestShard::run(async move |shard| {
                 let (_shard, partition) = killed_while_shrinking(shard, 3, later_targets).await;
-                assert_eq!(partition.replica.borrow().log().start(), Offset(2));
+                assert_eq!(partition.replica().log().start(), Offset(2));
             });
         }
     }
@@ -393,7 +379,7 @@ mod tests {
                 .resign(&partition, &PartitionError::NotLeader);
             assert!(matches!(in_flight.await, Err(PartitionError::NotLeader)));
             shard.pass(1).await;
-            assert_eq!(partition.replica.borrow().high_watermark(), Offset(1));
+            assert_eq!(partition.replica().high_watermark(), Offset(1));
             shard.elect(&partition, Some(TestShard::NODE)).await;
             assert!(!partition.is_gone(), "it was not opened anew");
             assert_eq!(
@@ -464,7 +450,7 @@ mod tests {
     fn a_parked_batch_keeps_its_place_when_the_same_copy_leads_in_a_new_epoch() {
         TestShard::run(async |shard| {
             let partition = shard.create("t", &[]).await;
-            let turn = partition.directory.turn().await;
+            let turn = partition.directory().lock().await;
             let parked = shard.produce(&partition, 10);
             shard.elect(&partition, Some(TestShard::NODE)).await;
             drop(turn);

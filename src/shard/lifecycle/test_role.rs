@@ -69,7 +69,7 @@ impl TestRole {
         let mut state = self
             .context
             .newest_image()
-            .partition(partition.partition)?
+            .partition(partition.id())?
             .clone();
         state.isr.push(SILENT_FOLLOWER);
         self.roles.assume(&partition, &state);
@@ -82,8 +82,8 @@ impl TestRole {
             return;
         }
         self.roles.resign(partition, &PartitionError::NotLeader);
-        let end_of = |it: &HostedPartition| it.replica.borrow().log().end().offset;
-        let confirmed = partition.replica.borrow().high_watermark();
+        let end_of = |it: &HostedPartition| it.replica().log().end().offset;
+        let confirmed = partition.replica().high_watermark();
         let to = confirmed.plus(random::up_to(end_of(partition).since(confirmed) as u64) as i64);
         match self.truncator.truncate_to(partition, to, &turn).await {
             Ok(end) => {

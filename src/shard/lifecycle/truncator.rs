@@ -99,7 +99,7 @@ impl Truncator {
         if let Some(to) = to {
             return self.truncate(partition, to, None, Removed::SetAside).await;
         }
-        let id = partition.partition;
+        let id = partition.id();
         self.cut(partition, Offset::ZERO, move |dir| {
             truncation::set_segments_aside(dir, Offset::ZERO)?;
             truncation::start_over(dir, id, Offset::ZERO)
@@ -118,14 +118,11 @@ impl Truncator {
             partition.leader_epoch().is_err(),
             "a leader never truncates"
         );
-        let end = partition.replica.borrow().log().end().offset;
+        let end = partition.replica().log().end().offset;
         if to >= end {
             return Ok(end);
         }
-        let (producers, config) = (
-            partition.replica.borrow().producers().clone(),
-            partition.config.get(),
-        );
+        let (producers, config) = (partition.replica().producers().clone(), partition.config());
         let rules = TruncationRules {
             index_interval_bytes: config.index_interval_bytes,
             is_compacted: config.cleanup_policy.compact,
@@ -144,7 +141,7 @@ impl Truncator {
         at: Offset,
         _turn: &Turn,
     ) -> Result<Offset, NotTruncated> {
-        let id = partition.partition;
+        let id = partition.id();
         self.cut(partition, at, move |dir| {
             truncation::start_over(dir, id, at)
         })
@@ -157,10 +154,7 @@ impl Truncator {
         partition: &Rc<HostedPartition>,
         _turn: &Turn,
     ) -> Result<Offset, NotTruncated> {
-        let (id, start) = (
-            partition.partition,
-            partition.replica.borrow().log().start(),
-        );
+        let (id, start) = (partition.id(), partition.replica().log().start());
         self.cut(partition, Offset::ZERO, move |dir| {
             truncation::remove_local_records(dir, id, start)
         })
@@ -178,8 +172,8 @@ impl Truncator {
     ) -> Result<Offset, NotTruncated> {
         // In a repair, the leader has read the records that follow.
         let is_repair = partition.follower().is_some()
-            && partition.health.damage().is_some()
-            && start.offset < partition.replica.borrow().log().end().offset;
+            && partition.health().damage().is_some()
+            && start.offset < partition.replica().log().end().offset;
         let set_aside_from = match evicted {
             Removed::SetAside => Some(Offset::ZERO),
             Removed::Discard if is_repair => None,
@@ -192,11 +186,11 @@ impl Truncator {
             truncation::reset(dir, &start)
         });
         let end = reset.await?;
-        if let Some(reopened) = self.table.get(partition.partition) {
-            reopened.health.forget_damage_below(end);
+        if let Some(reopened) = self.table.get(partition.id()) {
+            reopened.health().forget_damage_below(end);
         }
         self.context.metrics().count(Counter::RemoteResets, 1);
-        tracing::info!(topic = %partition.topic, partition = %partition.partition.partition, %end, "reset a log to continue after evicted records");
+        tracing::info!(topic = %partition.topic(), partition = %partition.id().partition, %end, "reset a log to continue after evicted records");
         Ok(end)
     }
 
@@ -206,7 +200,7 @@ impl Truncator {
         partition: &HostedPartition,
         remote: &LocalStart,
     ) -> Option<Offset> {
-        let (replica, image) = (partition.replica.borrow(), self.context.newest_image());
+        let (replica, image) = (partition.replica(), self.context.newest_image());
         let (log, end) = (replica.log(), replica.log_end());
         let is_stored_up_to = |offset: Offset| {
             let epoch = log
@@ -217,9 +211,7 @@ impl Truncator {
             divergence::contains(&remote.epochs, stored, LogEnd { epoch, offset })
         };
         // After a crash the high watermark lags, so it does not show all committed records.
-        let unclean_epoch = image
-            .partition(partition.partition)?
-            .unclean_election_epoch();
+        let unclean_epoch = image.partition(partition.id())?.unclean_election_epoch();
         let committed_end = if unclean_epoch > Some(end.epoch) {
             end.offset
         } else {
@@ -242,10 +234,10 @@ impl Truncator {
         let epoch_now = || {
             self.context
                 .newest_image()
-                .partition(partition.partition)
+                .partition(partition.id())
                 .map(|it| it.leader_epoch)
         };
-        let (epoch, end) = (epoch_now(), partition.replica.borrow().log().end().offset);
+        let (epoch, end) = (epoch_now(), partition.replica().log().end().offset);
         match self.checkpointer.checkpoint(partition).await {
             // The log is synced and sealed all the same, and the cut may make the room that is missing.
             Err(PartitionError::Checkpoint(error)) if error.shortage().is_some() => {}
@@ -255,14 +247,14 @@ impl Truncator {
         if epoch_now() != epoch || partition.leader_epoch().is_ok() || self.context.is_stopping() {
             return Err(PartitionError::NotLeader.into());
         }
-        let (id, damage) = (partition.partition, partition.health.damage());
+        let (id, damage) = (partition.id(), partition.health().damage());
         let agreed = self
             .context
             .newest_image()
             .partition(id)
             .map(|it| it.log_start);
         let start = start
-            .max(partition.replica.borrow().log().start())
+            .max(partition.replica().log().start())
             .max(agreed.unwrap_or(start));
         let occasion = |damage| Occasion::Truncation { start, damage };
         self.table
@@ -277,7 +269,7 @@ impl Truncator {
             return Err(offline.into());
         }
         let cut = turn.change(cut_files).await;
-        let (topic, index) = (&partition.topic, id.partition);
+        let (topic, index) = (partition.topic(), id.partition);
         match &cut {
             Ok(to) => {
                 self.context.metrics().count(Counter::LogTruncations, 1);
@@ -361,7 +353,7 @@ mod tests {
             let _unconfirmed = [5_000; 4].map(|bytes| shard.produce(&partition, bytes));
             executor::sleep(Duration::from_millis(1)).await;
             shard.disk.set_faults(DiskFaults::default());
-            assert!(!partition.replica.borrow().log().is_all_durable());
+            assert!(!partition.replica().log().is_all_durable());
             assert_eq!(truncate(&shard, &partition, 2).await.unwrap(), Offset(2));
             assert_eq!(shard.produce(&partition, 5_000).await.unwrap(), Offset(2));
             shard.pass(5).await;
@@ -397,8 +389,8 @@ mod tests {
                 stored_checkpoint(&partition).high_watermark.offset,
                 Offset(1)
             );
-            let partition = shard.parts.table.get(partition.partition).unwrap();
-            assert_eq!(partition.replica.borrow().log().epochs().entries().len(), 1);
+            let partition = shard.parts.table.get(partition.id()).unwrap();
+            assert_eq!(partition.replica().log().epochs().entries().len(), 1);
             assert!(shard.append(&partition, sequenced(2, 10)).await.is_err());
             shard.append(&partition, sequenced(1, 10)).await.unwrap();
             assert_eq!(shard.offsets(&partition, 0).await.unwrap(), [0, 1]);
@@ -413,7 +405,7 @@ mod tests {
             shard
                 .parts
                 .retention
-                .delete_before(partition.partition, DeleteBefore::Offset(Offset(1)))
+                .delete_before(partition.id(), DeleteBefore::Offset(Offset(1)))
                 .await
                 .unwrap();
             assert_eq!(truncate(&shard, &partition, 9).await.unwrap(), Offset(2));
@@ -431,10 +423,10 @@ mod tests {
         TestShard::run(async |shard| {
             let (partition, other) = (shard.create("t", &[]).await, shard.create("u", &[]).await);
             let deletion = MetadataRecord::TopicDeleted {
-                topic_id: other.partition.topic.0.as_u128(),
+                topic_id: other.id().topic.0.as_u128(),
             };
             for record in [TestShard::creation("new", &[]), deletion] {
-                let partition = shard.parts.table.get(partition.partition).unwrap();
+                let partition = shard.parts.table.get(partition.id()).unwrap();
                 shard.produce(&partition, 10).await.unwrap();
                 shard.pass(1).await;
                 shard.disk.set_faults(DiskFaults {
@@ -456,10 +448,10 @@ mod tests {
     fn a_truncated_log_does_not_keep_a_config_that_only_a_preview_had() {
         TestShard::run(async |shard| {
             let partition = shard.create("t", &[]).await;
-            let segment_bytes = partition.config.get().segment_bytes;
+            let segment_bytes = partition.config().segment_bytes;
             shard.produce(&partition, 10).await.unwrap();
             let change = MetadataRecord::TopicSettingsReplaced {
-                topic_id: partition.partition.topic.0.as_u128(),
+                topic_id: partition.id().topic.0.as_u128(),
                 settings: vec![("segment.bytes".into(), (2 * segment_bytes).to_string())],
             };
             let preview = shard.parts.context.image().apply(&[change]).unwrap();
@@ -467,8 +459,8 @@ mod tests {
             assert_eq!(truncate(&shard, &partition, 0).await.unwrap(), Offset(0));
             // The change was reverted before the next update.
             shard.create("u", &[]).await;
-            let reopened = shard.parts.table.get(partition.partition).unwrap();
-            assert_eq!(reopened.config.get().segment_bytes, segment_bytes);
+            let reopened = shard.parts.table.get(partition.id()).unwrap();
+            assert_eq!(reopened.config().segment_bytes, segment_bytes);
         });
     }
 
@@ -513,7 +505,7 @@ mod tests {
             shard
                 .parts
                 .retention
-                .delete_before(partition.partition, DeleteBefore::Offset(Offset(1)))
+                .delete_before(partition.id(), DeleteBefore::Offset(Offset(1)))
                 .await
                 .unwrap();
             assert_eq!(truncate(&shard, &partition, 2).await.unwrap(), Offset(1));

@@ -25,7 +25,7 @@ pub fn check(
     item: &ReadItem,
     context: &ShardContext,
 ) -> Result<Option<LogEnd>, PartitionError> {
-    let (replica, image) = (partition.replica.borrow(), context.newest_image());
+    let (replica, image) = (partition.replica(), context.newest_image());
     let role = replica.follower().filter(|_| partition.serves(item.client));
     let (Some(role), Some(state)) = (role, image.partition(item.partition)) else {
         return Err(PartitionError::NotLeader);

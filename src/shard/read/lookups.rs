@@ -163,14 +163,14 @@ impl Lookups {
         };
         // As in Kafka, a debugging client gets the end of this replica's log instead of the high watermark.
         let latest = if is_debugging {
-            Some(partition.replica.borrow().durable_end())
+            Some(partition.replica().durable_end())
         } else {
-            partition.replica.borrow().settled_high_watermark()
+            partition.replica().settled_high_watermark()
         };
         let settled = knows_end.and(latest.ok_or(PartitionError::OffsetNotAvailable));
         // `None`: the high watermark is the only bound.
         let stable = (item.isolation == IsolationLevel::ReadCommitted && !is_debugging)
-            .then(|| partition.replica.borrow().last_stable_offset());
+            .then(|| partition.replica().last_stable_offset());
         let found = match item.at {
             OffsetAt::Nowhere => None,
             // A new consumer does not wait for a replica that may never return.
@@ -180,8 +180,7 @@ impl Lookups {
             OffsetAt::Earliest => Some(without_time(self.log_start(partition))),
             OffsetAt::EarliestLocal => Some(without_time(
                 partition
-                    .replica
-                    .borrow()
+                    .replica()
                     .log()
                     .local_start()
                     .max(self.log_start(partition)),
@@ -197,7 +196,7 @@ impl Lookups {
                     }));
             }
             OffsetAt::EarliestPendingUpload => {
-                let is_tiered = partition.config.get().tiering.is_enabled;
+                let is_tiered = partition.config().tiering.is_enabled;
                 is_tiered.then(|| without_time(self.pending_upload_start(partition)))
             }
             OffsetAt::Latest => Some(without_time(
@@ -217,7 +216,7 @@ impl Lookups {
                 self.newest_in_both_tiers(partition, deadline).await?
             }
         };
-        let replica = partition.replica.borrow();
+        let replica = partition.replica();
         let epochs = replica.log().epochs();
         let is_hidden = |found: &TimestampedOffset| {
             let is_record = matches!(item.at, OffsetAt::Timestamp(_) | OffsetAt::MaxTimestamp);
@@ -239,21 +238,21 @@ impl Lookups {
     }
 
     fn log_start(&self, partition: &HostedPartition) -> Offset {
-        let own = partition.replica.borrow().log().start();
+        let own = partition.replica().log().start();
         if !partition.is_unverified_leader() {
             return own;
         }
         // Its log may end below the log start offset.
         let image = self.context.newest_image();
         image
-            .partition(partition.partition)
+            .partition(partition.id())
             .map_or(own, |state| state.log_start.max(own))
     }
 
     fn pending_upload_start(&self, partition: &HostedPartition) -> Offset {
         let start = self.log_start(partition);
         self.objects
-            .pointer(partition.partition)
+            .pointer(partition.id())
             .map_or(start, |pointer| pointer.end.max(start))
     }
 
@@ -263,15 +262,15 @@ impl Lookups {
         let current = partition.leader_epoch()?;
         check_epoch(current, item.current_epoch)?;
         partition.check_knows_end(&self.context).await?;
-        let end = partition.replica.borrow().end_of_epoch(item.epoch, current);
+        let end = partition.replica().end_of_epoch(item.epoch, current);
         Ok(end.map_or((LeaderEpoch::UNKNOWN, Offset::UNKNOWN), |end| {
             (end.epoch, end.offset)
         }))
     }
 
     pub fn log_size(&self, partition: &HostedPartition) -> LogSize {
-        let replica = partition.replica.borrow();
-        let (log, tiering) = (replica.log(), partition.config.get().tiering);
+        let replica = partition.replica();
+        let (log, tiering) = (replica.log(), partition.config().tiering);
         let tiers = tiering.is_enabled.then(|| {
             let start = self.pending_upload_start(partition);
             let pending = log
@@ -281,15 +280,15 @@ impl Lookups {
             Tiers {
                 remote_bytes: self
                     .objects
-                    .pointer(partition.partition)
+                    .pointer(partition.id())
                     .map_or(0, |pointer| pointer.size_bytes),
                 upload_lag_bytes: pending.map(|segment| segment.size().0).sum(),
                 local_start: log.local_start(),
-                upload_stall: partition.uploads.stall(),
+                upload_stall: partition.uploads().stall(),
             }
         });
         LogSize {
-            partition: partition.partition,
+            partition: partition.id(),
             size_bytes: log.size_bytes(),
             tiers,
         }
@@ -301,7 +300,7 @@ impl Lookups {
             Err(PartitionError::NotLeader) => self.table.get(id).ok_or(PartitionError::NotLeader),
             other => other,
         }?;
-        let (replica, expiry) = (partition.replica.borrow(), self.context.producer_expiry());
+        let (replica, expiry) = (partition.replica(), self.context.producer_expiry());
         let mut active = replica.producers().active_producers();
         active.retain(|producer| {
             !replica
@@ -330,7 +329,7 @@ mod tests {
             let mut ends = Vec::new();
             for epoch in 0..=5 {
                 let item = EpochEndItem {
-                    partition: partition.partition,
+                    partition: partition.id(),
                     current_epoch: LeaderEpoch(4),
                     epoch: LeaderEpoch(epoch),
                 };
@@ -340,7 +339,7 @@ mod tests {
             assert_eq!(ends, [(0, 1), (0, 1), (2, 2), (2, 2), (4, 2), (-1, -1)]);
             let item = ListOffsetsItem {
                 client: ReadClient::LeaderOnly,
-                partition: partition.partition,
+                partition: partition.id(),
                 current_epoch: LeaderEpoch(4),
                 at: OffsetAt::Latest,
                 isolation: Default::default(),
@@ -359,7 +358,7 @@ mod tests {
             shard.fill_segments(&partition, 2).await;
             let item = ListOffsetsItem {
                 client: ReadClient::LeaderOnly,
-                partition: partition.partition,
+                partition: partition.id(),
                 current_epoch: LeaderEpoch::UNKNOWN,
                 at,
                 isolation: Default::default(),

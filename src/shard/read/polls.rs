@@ -66,7 +66,7 @@ impl Polls {
             return false;
         };
         let is_valid = matches!(check_position(&partition, item, &self.context), Ok(None));
-        let mut replica = partition.replica.borrow_mut();
+        let mut replica = partition.replica_mut();
         let marks = (replica.high_watermark(), replica.log().start());
         if !is_valid || marks != (item.offset, watched.log_start) {
             return false;
@@ -101,7 +101,7 @@ impl Polls {
                 return;
             };
             let position = check_position(&partition, item, &self.context);
-            let replica = partition.replica.borrow();
+            let replica = partition.replica();
             let mut room_bytes = item.max_bytes.max(1) as u64;
             let bytes = match position {
                 Ok(None) => match self.cursors.supply(&partition, item) {
@@ -130,7 +130,7 @@ impl Polls {
             }
             let room_bytes = room_bytes.saturating_sub(bytes);
             drop(replica);
-            let mut replica = partition.replica.borrow_mut();
+            let mut replica = partition.replica_mut();
             replica.wait_for_data(waiter.clone(), room_bytes, item.isolation);
         }
     }
@@ -160,7 +160,7 @@ mod tests {
     #[test]
     fn a_poll_is_woken_at_once_if_its_read_would_fail() {
         TestShard::run(async |shard| {
-            let good = from_start(shard.create("t", &[]).await.partition);
+            let good = from_start(shard.create("t", &[]).await.id());
             let is_woken = |item| {
                 let (reply, woken) = ReplyTo::outside();
                 let poll = Arc::new(LongPoll::new(1, reply));
@@ -191,7 +191,7 @@ mod tests {
                 let watch = changes.watch(key);
                 let item = ReadItem {
                     offset: Offset(offset),
-                    ..from_start(partition.partition)
+                    ..from_start(partition.id())
                 };
                 let is_accepted = shard.parts.polls.watch(WatchItem {
                     item,
@@ -225,7 +225,7 @@ mod tests {
                 [1_000, 100_000].map(|missing_bytes| {
                     let (reply, woken) = ReplyTo::outside();
                     let poll = Arc::new(LongPoll::new(missing_bytes, reply));
-                    let item = from_start(partition.partition);
+                    let item = from_start(partition.id());
                     shard
                         .parts
                         .polls

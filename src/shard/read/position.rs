@@ -32,7 +32,7 @@ pub fn check_position(
     item: &ReadItem,
     context: &ShardContext,
 ) -> Result<Option<Detour>, PartitionError> {
-    let replica = partition.replica.borrow();
+    let replica = partition.replica();
     let Ok(leader) = replica.leader() else {
         return Ok(follower_position::check(partition, item, context)?.map(Detour::Diverged));
     };
@@ -96,7 +96,7 @@ pub async fn await_new_leaders(
     replies: &[ReadReply],
 ) -> bool {
     let is_settled = |partition: &HostedPartition| {
-        let replica = partition.replica.borrow();
+        let replica = partition.replica();
         replica.settled_high_watermark().is_some()
     };
     let began = context.clock().monotonic();
@@ -109,8 +109,7 @@ pub async fn await_new_leaders(
             continue;
         };
         let elected_at = partition
-            .replica
-            .borrow()
+            .replica()
             .leader()
             .map_or(began, |leader| leader.elected_at());
         let wait = (elected_at.min(began) + NEW_LEADER_WAIT_MAX).since(context.clock().monotonic());
@@ -189,10 +188,7 @@ mod tests {
                 .await;
             let can_answer = |offset| {
                 let now = shard.parts.context.clock().monotonic();
-                partition
-                    .replica
-                    .borrow()
-                    .can_answer_fetch(Offset(offset), now)
+                partition.replica().can_answer_fetch(Offset(offset), now)
             };
             let refused = shard.offsets(&partition, 0).await;
             assert!(matches!(refused, Err(PartitionError::OffsetNotAvailable)));
@@ -214,7 +210,7 @@ mod tests {
             }
             let check = |epoch, offset| {
                 let item = ReadItem {
-                    partition: partition.partition,
+                    partition: partition.id(),
                     offset: Offset(offset),
                     max_bytes: 1,
                     current_epoch: LeaderEpoch::UNKNOWN,

@@ -209,7 +209,7 @@ impl Reader {
             count.add_refusal();
             return;
         };
-        let replica = partition.replica.borrow();
+        let replica = partition.replica();
         match check_position(&partition, item, &self.context) {
             Ok(None) => {}
             Err(PartitionError::OffsetNotAvailable) => return,
@@ -235,7 +235,7 @@ impl Reader {
         let partition = self
             .table
             .readable(item.partition, item.current_epoch, item.client)?;
-        let replica = partition.replica.borrow();
+        let replica = partition.replica();
         if let Some(detour) = check_position(&partition, item, &self.context)? {
             return Ok(detoured(&partition, detour));
         }
@@ -262,7 +262,7 @@ impl Reader {
         let at_once_bytes = match first_batch {
             Some(_) => item.max_bytes,
             // A batch may be larger than a block, and is then read whole.
-            None => READ_BLOCK_BYTES.max(partition.config.get().max_message_bytes),
+            None => READ_BLOCK_BYTES.max(partition.config().max_message_bytes),
         };
         offering(Unread {
             bytes,
@@ -288,7 +288,7 @@ impl Reader {
                 return None;
             }
         };
-        let replica = partition.replica.borrow();
+        let replica = partition.replica();
         if let Some(rejection) = check_position(&partition, &item, &self.context).transpose() {
             progress.add(rejection.map(|detour| detoured(&partition, detour)));
             return None;
@@ -408,7 +408,8 @@ impl Reader {
                     disk_since.get_or_insert_with(|| self.context.clock().monotonic());
                     let key = read.key;
                     is_limited = !wanted.first_whole && wanted.max_bytes == progress.left_bytes;
-                    match read_batches(read, &self.context.read_ahead_for(&partition.topic)).await {
+                    match read_batches(read, &self.context.read_ahead_for(partition.topic())).await
+                    {
                         // After a truncation other batches may lie where this read looked.
                         _ if partition.is_gone() => return progress.add(Err(partition.why_gone())),
                         Ok(run) if skip_to(&run, wanted.below).is_some() => {
@@ -418,7 +419,7 @@ impl Reader {
                         }
                         Ok(run) => {
                             let after_hole = match run.is_empty() {
-                                true => partition.replica.borrow().log().after_hole(key, wanted),
+                                true => partition.replica().log().after_hole(key, wanted),
                                 false => None,
                             };
                             let Some(next) = after_hole else {
@@ -426,7 +427,7 @@ impl Reader {
                                     .metrics()
                                     .count(Counter::CacheBlockReadBytes, run.len() as u64);
                                 // `with_records` does this for compacted topics. Others may have been compacted or salvaged.
-                                let is_compacted = partition.config.get().cleanup_policy.compact;
+                                let is_compacted = partition.config().cleanup_policy.compact;
                                 got = if is_compacted { run } else { hide(run) };
                                 break Ok(());
                             };
@@ -435,7 +436,7 @@ impl Reader {
                             {
                                 return progress.add(Err(PartitionError::NotLeader));
                             }
-                            tracing::debug!(path = %partition.directory.path().display(), offset = %wanted.offset, %next, "records are missing at the end of a segment");
+                            tracing::debug!(path = %partition.directory().path().display(), offset = %wanted.offset, %next, "records are missing at the end of a segment");
                             wanted.offset = next;
                             executor::yield_if_needed().await;
                             None
@@ -451,7 +452,7 @@ impl Reader {
                     }
                 }
                 ReadPlan::Corrupt { segment, position } => {
-                    let path = partition.replica.borrow().log().segment_path(segment);
+                    let path = partition.replica().log().segment_path(segment);
                     break Err(ReadError::Corrupt { path, position });
                 }
             };
@@ -494,7 +495,7 @@ impl Reader {
                 .replies
                 .push(Err(PartitionError::Read(Arc::new(error)))),
             Err(error) => {
-                tracing::error!(topic = %partition.topic, partition = %partition.partition.partition, %error, "read failed");
+                tracing::error!(topic = %partition.topic(), partition = %partition.id().partition, %error, "read failed");
                 progress.add(Err(PartitionError::Read(Arc::new(error))));
             }
         }
@@ -523,7 +524,7 @@ fn plan_again(
     if partition.is_gone() {
         return Err(partition.why_gone());
     }
-    let replica = partition.replica.borrow();
+    let replica = partition.replica();
     let start = replica.log().start();
     if wanted.offset < start {
         return Err(PartitionError::OffsetOutOfRange {

@@ -105,7 +105,7 @@ impl RemoteCursors {
     /// Starts the downloads that a valid fetch position needs.
     #[inline]
     pub fn supply(self: &Rc<Self>, partition: &HostedPartition, item: &ReadItem) -> Supply {
-        let replica = partition.replica.borrow();
+        let replica = partition.replica();
         let Some(local_start) = partition
             .remote_until(item.offset, &self.context)
             .filter(|_| item.offset < replica.visible_end(item.isolation).offset)
@@ -130,7 +130,7 @@ impl RemoteCursors {
         if let Some((cursor, _)) = self
             .cursors
             .borrow()
-            .get(&position(&partition.replica.borrow(), item))
+            .get(&position(&partition.replica(), item))
             && let Some(error) = cursor.failure.take()
         {
             return Err(error);
@@ -148,7 +148,7 @@ impl RemoteCursors {
         mut wanted: Wanted,
         (pieces_max, steps): (usize, &mut ReadSteps),
     ) -> ReadDone {
-        let from = position(&partition.replica.borrow(), item);
+        let from = position(&partition.replica(), item);
         let cursor = self.cursors.borrow()[&from].0.clone();
         let mut ready = cursor.ready.borrow_mut();
         let first_segment = ready[0].segment;

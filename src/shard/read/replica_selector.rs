@@ -55,7 +55,7 @@ mod tests {
                 })
                 .await;
             let image = shard.parts.context.newest_image();
-            let mut replica = partition.replica.borrow_mut();
+            let mut replica = partition.replica_mut();
             let followers = replica.leader_mut().unwrap().followers_mut();
             for (node, durable) in [(2, 8), (3, 6), (4, 9)] {
                 followers.on_report(

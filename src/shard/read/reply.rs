@@ -18,9 +18,9 @@ pub fn nothing() -> ByteRun {
 }
 
 pub fn done(partition: &HostedPartition, run: ByteRun) -> ReadDone {
-    let replica = partition.replica.borrow();
+    let replica = partition.replica();
     Reached::ReadFromFollower.count_if(!run.is_empty() && replica.follower().is_some());
-    partition.traffic.count_read(run.len());
+    partition.traffic().count_read(run.len());
     ReadDone {
         high_watermark: replica.high_watermark(),
         last_stable_offset: replica.last_stable_offset(),
@@ -40,12 +40,12 @@ pub fn done(partition: &HostedPartition, run: ByteRun) -> ReadDone {
 
 /// Like `done`, with the aborted transactions that a `read_committed` consumer must filter out of `run`.
 pub fn with_records(partition: &HostedPartition, item: &ReadItem, run: ByteRun) -> ReadDone {
-    let run = if partition.config.get().cleanup_policy.compact {
+    let run = if partition.config().cleanup_policy.compact {
         empty_batches::hide(run)
     } else {
         run
     };
-    let replica = partition.replica.borrow();
+    let replica = partition.replica();
     let index = replica.producers().transactions().aborted();
     let may_have_aborted = item.isolation == IsolationLevel::ReadCommitted
         && index.reaches(item.offset)
@@ -70,7 +70,7 @@ fn end_offset(run: &ByteRun) -> Option<Offset> {
 }
 
 pub fn aborted_removal_count(partition: &HostedPartition) -> u64 {
-    let replica = partition.replica.borrow();
+    let replica = partition.replica();
     replica.producers().transactions().aborted().removal_count()
 }
 

@@ -20,11 +20,10 @@ use corelog_storage::recovery::sealed_scan::has_compaction_gaps;
 /// The offset at which a new replica starts. It is a batch boundary at or before the log start offset.
 pub fn first_offset(partition: &HostedPartition) -> Offset {
     partition
-        .replica
-        .borrow()
+        .replica()
         .log()
         .base()
-        .max(partition.health.readable_from())
+        .max(partition.health().readable_from())
 }
 
 /// Why a log has no batches to give.
@@ -46,19 +45,19 @@ pub async fn read(
     max_bytes: usize,
 ) -> Result<Gapless, Unreadable> {
     let (run, end) = read_stored(context, partition, from, max_bytes).await?;
-    let made = Gapless::of(&run, from, end, partition.replica.borrow().log().epochs());
+    let made = Gapless::of(&run, from, end, partition.replica().log().epochs());
     if let Some(made) = made
         && (!made.had_gap || was_compacted(partition, from).await?)
     {
         return Ok(made);
     }
-    if from < partition.replica.borrow().log().base() && partition.has_evicted() {
+    if from < partition.replica().log().base() && partition.has_evicted() {
         return Err(Unreadable::Gone);
     }
-    let start = partition.replica.borrow().log().start();
+    let start = partition.replica().log().start();
     if from < start {
         partition
-            .health
+            .health()
             .set_readable_from(batch_of(context, partition, start).await?);
         return Err(Unreadable::Gone);
     }
@@ -75,16 +74,16 @@ pub async fn read_or_give_up(
     max_bytes: usize,
 ) -> Result<Gapless, Unreadable> {
     match read(context, partition, from, max_bytes).await {
-        Err(Unreadable::Damaged) if partition.config.get().unclean_leader_election => {}
+        Err(Unreadable::Damaged) if partition.config().unclean_leader_election => {}
         other => return other,
     }
     let (again, end) = read_stored(context, partition, from, max_bytes).await?;
-    let replica = partition.replica.borrow();
+    let replica = partition.replica();
     let (start, epochs) = (replica.log().local_start(), replica.log().epochs());
     let is_lost = from >= start
         && Gapless::of(&again, from, end, epochs).is_none()
         && !partition.report_damage(from, context)
-        && remote_log_with(&context.newest_image(), partition.partition, from).is_none();
+        && remote_log_with(&context.newest_image(), partition.id(), from).is_none();
     Gapless::without(from, epochs)
         .filter(|_| is_lost)
         .ok_or(Unreadable::Damaged)
@@ -96,7 +95,7 @@ pub async fn batch_of(
     partition: &HostedPartition,
     offset: Offset,
 ) -> Result<Offset, Unreadable> {
-    if offset == partition.replica.borrow().log().durable().offset {
+    if offset == partition.replica().log().durable().offset {
         return Ok(offset);
     }
     let (run, _) = read_stored(context, partition, offset, 1).await?;
@@ -110,7 +109,7 @@ pub async fn mark_of(
     offset: Offset,
 ) -> Option<LogMark> {
     let key = {
-        let replica = partition.replica.borrow();
+        let replica = partition.replica();
         let log = replica.log();
         if offset == log.end().offset {
             return Some(log.end());
@@ -119,8 +118,8 @@ pub async fn mark_of(
         sealed.map_or(log.active_key(), |segment| segment.key(log.id()))
     };
     let (run, _) = read_stored(context, partition, offset, 1).await.ok()?;
-    let is_found = first_header(&run)?.base_offset == offset
-        && partition.replica.borrow().log().has_segment(key);
+    let is_found =
+        first_header(&run)?.base_offset == offset && partition.replica().log().has_segment(key);
     is_found.then_some(LogMark {
         segment: key.segment,
         position: run.start(),
@@ -144,7 +143,7 @@ async fn read_stored(
     max_bytes: usize,
 ) -> Result<(ByteRun, Offset), Unreadable> {
     let (plan, end) = {
-        let replica = partition.replica.borrow();
+        let replica = partition.replica();
         let (log, written) = (replica.log(), replica.log().durable().offset);
         if partition.is_gone() || from < log.base() {
             return Err(Unreadable::Gone);
@@ -176,7 +175,7 @@ async fn read_stored(
                 Ok(run) => Some(run),
                 Err(error) if error.shortage().is_some() => return Err(Unreadable::Retry),
                 Err(error) => {
-                    if partition.health.damage().is_none() {
+                    if partition.health().damage().is_none() {
                         tracing::warn!(%error, "cannot read batches for a follower");
                     }
                     None
@@ -192,12 +191,12 @@ async fn read_stored(
 /// Without the cleaner's checkpoint the segment itself decides: earlier releases left logs with gaps and no checkpoint when a first
 /// cleaning was interrupted, and a truncation on a full disk removes the file.
 async fn was_compacted(partition: &HostedPartition, offset: Offset) -> Result<bool, Unreadable> {
-    let health = &partition.health;
-    if partition.config.get().cleanup_policy.compact || health.is_known_compacted() {
+    let health = partition.health();
+    if partition.config().cleanup_policy.compact || health.is_known_compacted() {
         return Ok(true);
     }
     let segment = {
-        let replica = partition.replica.borrow();
+        let replica = partition.replica();
         let sealed = replica.log().sealed().find(offset);
         sealed.map(|it| (it.path().to_owned(), it.base_offset()..it.next_offset()))
     };
@@ -207,7 +206,7 @@ async fn was_compacted(partition: &HostedPartition, offset: Offset) -> Result<bo
             .damage()
             .is_none_or(|damage| !offsets.contains(&damage.from))
     });
-    let directory = partition.directory.path().to_owned();
+    let directory = partition.directory().path().to_owned();
     let found = blocking::run(move || {
         if cleaner::checkpoint::read(&directory)?.is_some() {
             return Ok(true);
@@ -244,12 +243,12 @@ mod tests {
             let written = shard.create("t", &[]).await;
             shard.fill_segments(&written, 3).await;
             let shard = shard.restart().await;
-            let partition = shard.parts.table.get(written.partition).unwrap();
+            let partition = shard.parts.table.get(written.id()).unwrap();
             shard
                 .change_partition(&partition, |it| it.replicas.push(NodeId(2)))
                 .await;
             for segment in [Offset(0), Offset(1)] {
-                fs::remove_file(partition.replica.borrow().log().segment_path(segment)).unwrap();
+                fs::remove_file(partition.replica().log().segment_path(segment)).unwrap();
             }
             let failure = async |offset| {
                 let context = &shard.parts.context;
@@ -258,9 +257,9 @@ mod tests {
             assert_eq!(failure(-1).await, Some(Unreadable::Gone));
             assert_eq!(failure(99).await, Some(Unreadable::Retry));
             assert_eq!(failure(1).await, Some(Unreadable::Damaged));
-            assert_eq!(partition.health.damage().unwrap().from, Offset(1));
+            assert_eq!(partition.health().damage().unwrap().from, Offset(1));
             assert!(shard.offsets(&partition, 0).await.is_err());
-            assert_eq!(partition.health.damage().unwrap().from, Offset(0));
+            assert_eq!(partition.health().damage().unwrap().from, Offset(0));
         });
     }
 
@@ -278,17 +277,17 @@ mod tests {
             }
             drop(cleaner);
             shard.configure(&written, &[]).await;
-            fs::remove_file(written.directory.path().join(CLEANER_CHECKPOINT_FILE)).unwrap();
+            fs::remove_file(written.directory().path().join(CLEANER_CHECKPOINT_FILE)).unwrap();
 
             let shard = shard.restart().await;
-            let partition = shard.parts.table.get(written.partition).unwrap();
+            let partition = shard.parts.table.get(written.id()).unwrap();
             shard
                 .change_partition(&partition, |it| it.replicas.push(NodeId(2)))
                 .await;
             // Offset 0 keeps an empty batch, as the start of its leader epoch.
             let first = read(&shard.parts.context, &partition, Offset(1), 1).await;
             assert!(first.unwrap().had_gap);
-            assert!(partition.health.damage().is_none());
+            assert!(partition.health().damage().is_none());
         });
     }
 }

@@ -20,7 +20,7 @@ use corelog_storage::transactions::aborted_index::AbortedTransaction;
 /// The producers of a leader's open transactions that lie wholly below `remote_end`. A later batch may belong to the producer's next
 /// transaction, whose marker then ends both.
 pub fn of(partition: &HostedPartition, remote_end: Offset) -> Vec<(ProducerId, ProducerEpoch)> {
-    let replica = partition.replica.borrow();
+    let replica = partition.replica();
     let transactions = replica.producers().transactions();
     let open = transactions.open_transactions();
     let mut old = open.take_while(|(_, first)| *first < remote_end).peekable();
@@ -51,9 +51,9 @@ pub async fn end(
         } else {
             TransactionOutcome::Commit
         };
-        tracing::warn!(topic = %partition.topic, partition = %partition.partition.partition, ?producer_id, ?outcome, "ending a transaction whose marker is lost, with the outcome in the remote store");
+        tracing::warn!(topic = %partition.topic(), partition = %partition.id().partition, ?producer_id, ?outcome, "ending a transaction whose marker is lost, with the outcome in the remote store");
         let item = MarkerItem {
-            partition: partition.partition,
+            partition: partition.id(),
             marker: Marker {
                 producer_id,
                 producer_epoch,

@@ -104,8 +104,8 @@ impl Resets {
         loop {
             executor::sleep(ROUND).await;
             for partition in self.table.all() {
-                if partition.config.get().tiering.is_enabled && self.has_work(&partition) {
-                    self.context.resets().call(partition.partition);
+                if partition.config().tiering.is_enabled && self.has_work(&partition) {
+                    self.context.resets().call(partition.id());
                 }
                 executor::yield_if_needed().await;
             }
@@ -113,20 +113,20 @@ impl Resets {
     }
 
     fn has_work(&self, partition: &HostedPartition) -> bool {
-        let pointer = remote_log(&self.context.newest_image(), partition.partition);
+        let pointer = remote_log(&self.context.newest_image(), partition.id());
         self.wanted_reset(partition).is_some()
             || pointer
                 .is_some_and(|pointer| !decided_transactions::of(partition, pointer.end).is_empty())
     }
 
     fn wanted_reset(&self, partition: &HostedPartition) -> Option<WantedReset> {
-        let is_possible = !self.context.is_stopping() && !partition.health.is_being_cut();
+        let is_possible = !self.context.is_stopping() && !partition.health().is_being_cut();
         let wanted = partition.wanted_reset(&self.context.newest_image(), self.context.me());
         wanted.filter(|_| is_possible)
     }
 
     async fn attempt(self: Rc<Self>, partition: Rc<HostedPartition>) {
-        let id = partition.partition;
+        let id = partition.id();
         let pointer = || self.context.newest_image().remote_pointer(id).copied();
         if let Some(tried) = pointer()
             && let Err(error) = self.work(&partition, tried).await
@@ -134,9 +134,9 @@ impl Resets {
             if pointer() != Some(tried) {
                 // A later commit may have deleted the objects.
                 self.context.resets().call(id);
-            } else if partition.reset.is_first_failure() {
+            } else if partition.reset().is_first_failure() {
                 let is_leader = partition.follower().is_none();
-                tracing::warn!(topic = %partition.topic, partition = %id.partition, is_leader, %error, "cannot load the state at the end of the remote log; retrying");
+                tracing::warn!(topic = %partition.topic(), partition = %id.partition, is_leader, %error, "cannot load the state at the end of the remote log; retrying");
             }
         }
         self.running.borrow_mut().remove(&id);
@@ -151,13 +151,12 @@ impl Resets {
         let wanted = self.wanted_reset(partition);
         if pointer.is_empty() {
             if wanted.is_some() {
-                let start =
-                    LocalStart::without_state(partition.partition, pointer.start..pointer.start);
+                let start = LocalStart::without_state(partition.id(), pointer.start..pointer.start);
                 self.truncations.reset(partition, start, Removed::Discard);
             }
             return Ok(());
         }
-        let location = self.context.store_location(partition.partition);
+        let location = self.context.store_location(partition.id());
         let recovery = Recovery::new(&self.context, &self.store, location);
         let manifest = recovery.repair_later(recovery.manifest(pointer).await?);
         let last = manifest.last_segment().copied();
@@ -185,7 +184,7 @@ impl Resets {
             return Ok(());
         };
         // A topic that evicts relies on the store anyway, and copying its whole local tier could take hours.
-        let keeps_whole_log = partition.config.get().keeps_whole_log();
+        let keeps_whole_log = partition.config().keeps_whole_log();
         let end = if keeps_whole_log { from } else { pointer.end };
         let nearest = async {
             let segment = self.segment_at(partition, &manifest, end.plus(-1)).await?;
@@ -208,7 +207,7 @@ impl Resets {
                         .wanted_reset(partition)
                         .is_some_and(|now| now.pointer.start == pointer.start) =>
             {
-                tracing::error!(topic = %partition.topic, partition = %partition.partition.partition, %error, "the remote store lacks records of this replica; setting its segments aside");
+                tracing::error!(topic = %partition.topic(), partition = %partition.id().partition, %error, "the remote store lacks records of this replica; setting its segments aside");
                 Removed::SetAside
             }
             Err(error) => return Err(error.into()),
@@ -228,7 +227,7 @@ impl Resets {
         manifest: &Manifest,
         offset: Offset,
     ) -> Result<Option<SegmentEntry>, StoreError> {
-        let location = self.context.store_location(partition.partition);
+        let location = self.context.store_location(partition.id());
         let recovery = Recovery::new(&self.context, &self.store, location);
         let load = async |entry| Ok(recovery.repair_later(recovery.page(entry).await?));
         manifest.segment_at(offset, load).await
@@ -240,7 +239,7 @@ impl Resets {
         manifest: &Manifest,
         mut offsets: Range<Offset>,
     ) -> Result<(), StoreError> {
-        let location = self.context.store_location(partition.partition);
+        let location = self.context.store_location(partition.id());
         while !offsets.is_empty()
             && let Some(segment) = self.segment_at(partition, manifest, offsets.start).await?
         {
@@ -257,10 +256,7 @@ impl Resets {
         manifest: &Manifest,
         last: &SegmentEntry,
     ) -> Result<LocalStart, ResetError> {
-        let (location, offset) = (
-            self.context.store_location(partition.partition),
-            last.span.end,
-        );
+        let (location, offset) = (self.context.store_location(partition.id()), last.span.end);
         // A restored topic has no producers.
         let mut producers = no_producers(offset);
         if last.producers_bytes > 0 {
@@ -271,14 +267,14 @@ impl Resets {
             return Err(ResetError::Producers { object, damage });
         }
         let mut log_start = manifest.log_start.max(manifest.start());
-        if !partition.replication.is_replicated() {
+        if !partition.replication().is_replicated() {
             // Only its checkpoint may know of the last deletion.
-            log_start = log_start.max(partition.replica.borrow().log().start());
+            log_start = log_start.max(partition.replica().log().start());
         }
         let mut epochs = manifest.epochs.clone();
         epochs.truncate_from_end(offset);
         Ok(LocalStart {
-            partition: partition.partition,
+            partition: partition.id(),
             log_start: log_start.min(offset),
             offset,
             epochs,

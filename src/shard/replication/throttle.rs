@@ -108,7 +108,7 @@ mod tests {
     fn the_throttles_follow_the_lists_and_the_isr() {
         TestShard::run(async |shard| {
             let (partition, follower) = (shard.create("t", &[]).await, NodeId(2));
-            let mut throttles = Throttles::new(partition.partition, TestShard::NODE, follower);
+            let mut throttles = Throttles::new(partition.id(), TestShard::NODE, follower);
             let mut sides = || {
                 let image = shard.parts.context.newest_image();
                 let throttled = throttles.look_up(&image).unwrap_or_default();

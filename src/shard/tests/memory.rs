@@ -32,7 +32,7 @@ fn stall_segment_writes(shard: &TestShard, stall: Duration) {
 }
 
 fn held_bytes(partition: &HostedPartition) -> usize {
-    partition.replica.borrow().log().held_bytes()
+    partition.replica().log().held_bytes()
 }
 
 /// The limit for producers' batches, and the chunks of the last append below it.
@@ -47,7 +47,7 @@ fn send(shard: &TestShard, partition: &HostedPartition) -> Call<Vec<AppendReply>
     let request = AppendRequest {
         items: vec![AppendItem {
             expected_end: None,
-            partition: partition.partition,
+            partition: partition.id(),
             records: batch(BATCH_BYTES),
         }],
         transaction: None,
@@ -67,10 +67,10 @@ fn batches_wait_in_order_for_a_slow_disk_and_no_partition_starves() {
         stall_segment_writes(&shard, Duration::from_secs(2));
         let calls: Vec<_> = (0..60).map(|_| send(&shard, &busy)).collect();
         executor::sleep(Duration::from_millis(500)).await;
-        assert!(busy.parked.first_needs_memory());
+        assert!(busy.parked().first_needs_memory());
         shard.produce(&quiet, 10).await.unwrap();
-        assert!(busy.parked.first_needs_memory(), "the quiet one overtook");
-        while !busy.parked.is_empty() {
+        assert!(busy.parked().first_needs_memory(), "the quiet one overtook");
+        while !busy.parked().is_empty() {
             assert!(held_bytes(&busy) <= held_bytes_max(&shard));
             executor::sleep(Duration::from_millis(50)).await;
         }
@@ -105,7 +105,7 @@ fn batches_of_closed_connections_do_not_pile_up_while_the_disk_hangs() {
         let answer = open.await.remove(0);
         assert!(matches!(answer, Err(PartitionError::LogDirOffline(_))));
         shard.pass(1).await;
-        assert!(!partition.preparation.is_running());
+        assert!(!partition.preparation().is_running());
     });
 }
 
@@ -117,7 +117,7 @@ fn coordinator_writes_pass_waiting_producers_and_have_a_limit_of_their_own() {
         stall_segment_writes(&shard, Duration::from_secs(1_000_000));
         let _calls: Vec<_> = (0..30).map(|_| send(&shard, &busy)).collect();
         shard.pass(1).await;
-        assert!(busy.parked.first_needs_memory());
+        assert!(busy.parked().first_needs_memory());
         let mut appended_count = 0;
         for _ in 0..30 {
             let (intake, receipt) = (&shard.parts.intake, AppendReceipt::default());
@@ -173,7 +173,7 @@ fn a_flood_of_producers_is_forgotten_across_partitions_oldest_first() {
             let builder = builder(1).producer(ProducerId(id), ProducerEpoch(0), Sequence(0));
             bytes::Bytes::from(builder.build())
         };
-        let count = |partition: &Rc<HostedPartition>| partition.replica.borrow().producers().len();
+        let count = |partition: &Rc<HostedPartition>| partition.replica().producers().len();
         let quiet = shard.create("quiet", &[]).await;
         let flooded = [shard.create("a", &[]).await, shard.create("b", &[]).await];
         for partition in &flooded {
@@ -212,7 +212,7 @@ fn a_partition_with_too_many_aborted_transactions_refuses_new_ones_until_they_le
         };
         let mut end = Offset::ZERO;
         {
-            let mut replica = fixture.partition.replica.borrow_mut();
+            let mut replica = fixture.partition.replica_mut();
             let state = replica.producers_mut().transactions_mut();
             while state.aborted().memory_bytes() <= limit_bytes {
                 state.on_batch(&header, LogMark::segment_start(end), TimestampMs(0));
@@ -229,7 +229,7 @@ fn a_partition_with_too_many_aborted_transactions_refuses_new_ones_until_they_le
         ));
         fixture.shard.produce(&fixture.partition, 1).await.unwrap();
         {
-            let mut replica = fixture.partition.replica.borrow_mut();
+            let mut replica = fixture.partition.replica_mut();
             let state = replica.producers_mut().transactions_mut();
             state.aborted_mut().forget_below(end);
         }
@@ -246,7 +246,7 @@ fn at_the_limit_of_transactional_producers_new_ones_wait_and_known_ones_stay_fen
         let context = &fixture.shard.parts.context;
         let ended_count = context.cache_loans().transactional_count as i64 / 3 + 1;
         let end_transactions = |partition: &HostedPartition, at: TimestampMs| {
-            let mut replica = partition.replica.borrow_mut();
+            let mut replica = partition.replica_mut();
             let state = replica.producers_mut().transactions_mut();
             for id in 100..100 + ended_count {
                 let marker = Marker {
@@ -285,14 +285,8 @@ fn at_the_limit_of_transactional_producers_new_ones_wait_and_known_ones_stay_fen
         end_transactions(&others[0], TimestampMs(now.0 - i64::from(timeout_ms)));
         fixture.shard.pass(2).await;
         fixture.send((1, 0), 0).await.unwrap();
-        let counts = others.map(|other| {
-            other
-                .replica
-                .borrow()
-                .producers()
-                .transactions()
-                .producer_count() as i64
-        });
+        let counts =
+            others.map(|other| other.replica().producers().transactions().producer_count() as i64);
         assert_eq!(counts, [0, ended_count]);
     });
 }

@@ -82,7 +82,7 @@ impl Fixture {
         shard.parts.intake.set_verifier(coordinator.clone());
         shard.parts.context.grant_lease();
         Self {
-            partition: shard.parts.table.get(partition.partition).unwrap(),
+            partition: shard.parts.table.get(partition.id()).unwrap(),
             shard,
             coordinator,
             flow,
@@ -109,7 +109,7 @@ impl Fixture {
             .truncator
             .truncate_to(&self.partition, Offset(to), &turn);
         let end = cut.await.unwrap();
-        self.partition = parts.table.get(self.partition.partition).unwrap();
+        self.partition = parts.table.get(self.partition.id()).unwrap();
         end.0
     }
 
@@ -128,7 +128,7 @@ impl Fixture {
         let request = AppendRequest {
             items: vec![AppendItem {
                 expected_end: None,
-                partition: self.partition.partition,
+                partition: self.partition.id(),
                 records,
             }],
             transaction: Some(ProducerTransaction {
@@ -159,7 +159,7 @@ impl Fixture {
         coordinator_epoch: i32,
     ) -> impl Future<Output = Result<i64, PartitionError>> + use<> {
         let item = MarkerItem {
-            partition: self.partition.partition,
+            partition: self.partition.id(),
             marker: Marker {
                 producer_id: ProducerId(id),
                 producer_epoch: ProducerEpoch(epoch),
@@ -178,12 +178,12 @@ impl Fixture {
     }
 
     fn last_stable_offset(&self) -> i64 {
-        self.partition.replica.borrow().last_stable_offset().0
+        self.partition.replica().last_stable_offset().0
     }
 
     fn item(&self, offset: i64, isolation: IsolationLevel) -> ReadItem {
         ReadItem {
-            partition: self.partition.partition,
+            partition: self.partition.id(),
             offset: Offset(offset),
             max_bytes: 1 << 20,
             current_epoch: LeaderEpoch::UNKNOWN,

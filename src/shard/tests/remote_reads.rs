@@ -69,7 +69,7 @@ impl Tiered {
             log.shard.pass(1).await;
         }
         let topic = TopicDescription {
-            name: log.partition.topic.clone(),
+            name: log.partition.topic().clone(),
             partition_count: 1,
             replication_factor: 1,
             configs: Default::default(),
@@ -77,7 +77,7 @@ impl Tiered {
         let context = &log.shard.parts.context;
         let (store, location) = (
             context.store().unwrap(),
-            context.store_location(log.partition.partition),
+            context.store_location(log.partition.id()),
         );
         let mut manifest = Manifest::new(fresh_id(LeaderEpoch(0), 0), topic, Offset(0));
         for (end, batches) in segments {
@@ -113,7 +113,7 @@ impl Tiered {
 
     /// Points the metadata to a new manifest, and deletes the previous one.
     async fn commit(&mut self) {
-        let (shard, partition) = (&self.log.shard, self.log.partition.partition);
+        let (shard, partition) = (&self.log.shard, self.log.partition.id());
         let previous = self.key(Object::Manifest(self.manifest.id));
         self.manifest.id = fresh_id(LeaderEpoch(0), self.manifest.id.sequence + 1);
         let manifest = &self.manifest;
@@ -136,9 +136,7 @@ impl Tiered {
 
     fn key(&self, object: Object) -> Key {
         let context = &self.log.shard.parts.context;
-        context
-            .store_location(self.log.partition.partition)
-            .key(object)
+        context.store_location(self.log.partition.id()).key(object)
     }
 
     fn set_delay(&self, delay_max: Duration) {
@@ -238,7 +236,7 @@ impl Tiered {
 
     async fn list(&self, at: OffsetAt) -> Result<Option<i64>, PartitionError> {
         let item = ListOffsetsItem {
-            partition: self.log.partition.partition,
+            partition: self.log.partition.id(),
             current_epoch: LeaderEpoch::UNKNOWN,
             at,
             client: ReadClient::LeaderOnly,
@@ -259,7 +257,7 @@ impl Tiered {
             DeleteBefore::Offset(Offset(offset)),
         );
         retention
-            .delete_before(self.log.partition.partition, before)
+            .delete_before(self.log.partition.id(), before)
             .await
             .unwrap();
     }

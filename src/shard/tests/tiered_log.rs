@@ -41,7 +41,7 @@ impl Fixture {
 
     /// Commits a remote log up to `end`. It has no data object, because nothing here reads one.
     async fn upload(&self, end: i64) {
-        let (context, id) = (&self.shard.parts.context, self.partition.partition);
+        let (context, id) = (&self.shard.parts.context, self.partition.id());
         let (store, location) = (context.store().unwrap(), context.store_location(id));
         let state = sealed_state::of(context, &self.partition, Offset(0)..Offset(end));
         let state = state.await.unwrap();
@@ -56,7 +56,7 @@ impl Fixture {
         let key = location.key(entry.index());
         store.put(&key, index).await.unwrap();
         let topic = TopicDescription {
-            name: self.partition.topic.clone(),
+            name: self.partition.topic().clone(),
             partition_count: 1,
             replication_factor: 1,
             configs: Default::default(),
@@ -78,7 +78,7 @@ impl Fixture {
     }
 
     async fn point_to(&self, pointer: RemotePointer) {
-        let partition = self.partition.partition;
+        let partition = self.partition.id();
         let record = RemoteRecord::PointerSet { partition, pointer };
         self.shard.apply(record.into()).await;
     }
@@ -91,24 +91,24 @@ impl Fixture {
 
     /// The log start offset, the local start offset and the log end offset.
     fn bounds(&self) -> [i64; 3] {
-        let replica = self.partition.replica.borrow();
+        let replica = self.partition.replica();
         let log = replica.log();
         [log.start().0, log.local_start().0, log.end().offset.0]
     }
 
     fn aborted_first_offsets(&self) -> Vec<i64> {
-        let replica = self.partition.replica.borrow();
+        let replica = self.partition.replica();
         let aborted = replica.producers().transactions().aborted().iter();
         aborted.map(|entry| entry.first_offset.0).collect()
     }
 
     fn first_epoch_start(&self) -> Offset {
-        self.partition.replica.borrow().log().epochs().entries()[0].start_offset
+        self.partition.replica().log().epochs().entries()[0].start_offset
     }
 
     async fn restart_without(self, is_lost: impl Fn(&str) -> bool) -> Self {
         self.shard.parts.stop().await.unwrap();
-        let entries = fs::read_dir(self.partition.directory.path()).unwrap();
+        let entries = fs::read_dir(self.partition.directory().path()).unwrap();
         let paths: Vec<PathBuf> = entries.map(|entry| entry.unwrap().path()).collect();
         for path in paths {
             if is_lost(path.file_name().unwrap().to_str().unwrap()) {
@@ -134,12 +134,7 @@ impl Fixture {
 
     async fn pass(&mut self, seconds: u64) {
         self.shard.pass(seconds).await;
-        self.partition = self
-            .shard
-            .parts
-            .table
-            .get(self.partition.partition)
-            .unwrap();
+        self.partition = self.shard.parts.table.get(self.partition.id()).unwrap();
     }
 
     async fn retry(&self, sequence: i32) -> Result<i64, PartitionError> {
@@ -187,10 +182,7 @@ fn a_truncation_reopens_transactions_that_began_in_evicted_segments() {
         log.evict().await;
         assert_eq!(log.truncate(4).await, 4);
         assert_eq!(log.bounds(), [0, 4, 4]);
-        assert_eq!(
-            log.partition.replica.borrow().last_stable_offset(),
-            Offset(1)
-        );
+        assert_eq!(log.partition.replica().last_stable_offset(), Offset(1));
         assert_eq!(log.retry(1).await.unwrap(), 3);
     });
 }
@@ -226,9 +218,7 @@ fn segments_that_retention_has_deleted_have_no_state() {
             &log.shard.parts,
             crate::command::DeleteBefore::Offset(Offset(5)),
         );
-        let deleted = parts
-            .retention
-            .delete_before(log.partition.partition, before);
+        let deleted = parts.retention.delete_before(log.partition.id(), before);
         deleted.await.unwrap();
         log.shard.pass(1).await;
         let state = sealed_state::of(&parts.context, &log.partition, Offset(0)..Offset(3)).await;
@@ -296,10 +286,7 @@ fn a_leader_that_lost_its_log_accepts_nothing_until_it_continues_the_remote_log(
         log.pass(3).await;
         assert_eq!(log.bounds(), [0, 5, 7], "both transactions have a marker");
         assert_eq!(log.aborted_first_offsets(), [1]);
-        assert_eq!(
-            log.partition.replica.borrow().last_stable_offset(),
-            Offset(7)
-        );
+        assert_eq!(log.partition.replica().last_stable_offset(), Offset(7));
         assert_eq!(log.first_epoch_start(), Offset(0));
         assert_eq!(log.retry(2).await.unwrap(), 4);
         assert_eq!(log.retry(3).await.unwrap(), 7);
@@ -337,7 +324,7 @@ fn a_follower_resets_only_if_its_current_leader_lacks_the_next_records() {
             .change_partition(partition, |state| state.replicas.push(NodeId(2)))
             .await;
         log.shard.elect(partition, Some(NodeId(2))).await;
-        let uploaded = remote_log(&context.newest_image(), partition.partition).unwrap();
+        let uploaded = remote_log(&context.newest_image(), partition.id()).unwrap();
         let is_wanted = async |end, size_bytes| {
             log.point_to(RemotePointer {
                 end: Offset(end),
@@ -351,7 +338,7 @@ fn a_follower_resets_only_if_its_current_leader_lacks_the_next_records() {
         assert!(!is_wanted(8, 1 << 40).await);
         assert!(!is_wanted(16, 1 << 40).await);
         let epoch = partition.follower().unwrap().epoch();
-        partition.reset.on_leader_evicted(epoch, Offset(12));
+        partition.reset().on_leader_evicted(epoch, Offset(12));
         assert!(is_wanted(16, 4 << 20).await);
         assert!(!is_wanted(10, 4 << 20).await, "the metadata is behind");
         log.shard.elect(partition, Some(NodeId(2))).await;
@@ -369,7 +356,7 @@ fn without_a_remote_log_the_log_starts_at_the_first_local_segment() {
         log.upload(4).await;
         log.evict().await;
         let discarded = RemoteRecord::Discarded {
-            topic: log.partition.partition.topic,
+            topic: log.partition.id().topic,
             below_sequence: 2,
         };
         log.shard.apply(discarded.into()).await;

@@ -46,7 +46,7 @@ fn a_marker_or_an_election_during_the_verification_voids_it() {
         executor::sleep(Duration::from_millis(1)).await;
         log.shard.elect(&log.partition, Some(TestShard::NODE)).await;
         assert!(matches!(late.await, Err(PartitionError::NotLeader)));
-        assert_eq!(log.partition.replica.borrow().log().end().offset, Offset(1));
+        assert_eq!(log.partition.replica().log().end().offset, Offset(1));
     });
 }
 
@@ -121,7 +121,7 @@ fn older_epochs_and_batches_outside_the_transaction_are_refused_also_after_a_res
         assert!(matches!(deposed, ProducerRefusal::CoordinatorFenced { .. }));
         log.end((2, 3), Abort).await.unwrap();
         let lookups = &log.shard.parts.lookups;
-        let producers = lookups.active_producers(log.partition.partition).unwrap();
+        let producers = lookups.active_producers(log.partition.id()).unwrap();
         let described = producers.iter().map(|producer| {
             let epochs = (producer.epoch.0, producer.coordinator_epoch.0);
             (epochs, producer.last_sequence.0, producer.transaction_start)
@@ -145,7 +145,7 @@ fn a_producer_does_not_expire_while_its_transaction_is_open() {
         log.shard.apply(short_expiry).await;
         log.shard.pass(5).await;
         log.shard.parts.retention.expire_everywhere().await;
-        let replica = log.partition.replica.borrow();
+        let replica = log.partition.replica();
         let producers = replica.producers().active_producers();
         assert_eq!(producers.len(), 1);
         assert_eq!(producers[0].last_sequence, Sequence(0));
@@ -159,7 +159,7 @@ fn write_caching_never_applies_to_transactional_batches_or_markers() {
         let configs = [("write.caching", "true"), ("flush.ms", "60000")];
         let log = Fixture::new(shard, Classic, &configs).await;
         let has_cached = || {
-            let replica = log.partition.replica.borrow();
+            let replica = log.partition.replica();
             replica.log().marks().has_cached_writes()
         };
         let written_bytes = || log.shard.figures.counter(Counter::DiskWriteBytes);
@@ -182,7 +182,7 @@ fn only_transactional_batches_and_markers_are_synced_before_their_acks() {
     TestShard::run(async |shard| {
         let log = Fixture::new(shard, Classic, &[("flush.ms", "60000")]).await;
         let synced = || {
-            let replica = log.partition.replica.borrow();
+            let replica = log.partition.replica();
             replica.log().marks().durable_synced().offset.0
         };
         log.shard.produce(&log.partition, 10).await.unwrap();

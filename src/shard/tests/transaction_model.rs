@@ -156,7 +156,7 @@ async fn disturb(log: &mut Fixture, model: &mut Model, upkeep: Upkeep, random: &
         model.start = random.random_range(model.start..=model.end);
         let before = DeleteBefore::Offset(Offset(model.start));
         let retention = &log.shard.parts.retention;
-        let deleted = retention.delete_before(log.partition.partition, before);
+        let deleted = retention.delete_before(log.partition.id(), before);
         deleted.await.unwrap();
     } else if upkeep == Upkeep::CompactionAndTruncation && random.random_ratio(5, 6) {
         log.shard.parts.cleaner.round().await;
@@ -200,7 +200,7 @@ fn run(upkeep: Upkeep) {
             }
             log.shard.parts.stop().await.unwrap();
             let verified =
-                verify_partition(log.partition.directory.path(), Default::default(), true);
+                verify_partition(log.partition.directory().path(), Default::default(), true);
             let problems = verified.unwrap().problems;
             assert!(problems.is_empty(), "seed {seed}: {problems:?}");
         });

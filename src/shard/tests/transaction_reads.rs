@@ -31,7 +31,7 @@ fn an_open_transaction_bounds_fetches_polls_and_offset_lookups() {
         };
         let list = async |at, isolation| {
             let item = ListOffsetsItem {
-                partition: log.partition.partition,
+                partition: log.partition.id(),
                 current_epoch: LeaderEpoch::UNKNOWN,
                 at,
                 client: ReadClient::LeaderOnly,
@@ -113,8 +113,7 @@ fn a_follower_derives_the_transactions_from_the_batches_that_it_receives() {
         for (high_watermark, stable, committed) in [(3, 1, &[][..]), (4, 2, &[]), (6, 5, &[2])] {
             let _none = log
                 .partition
-                .replica
-                .borrow_mut()
+                .replica_mut()
                 .hear_leader(1, Offset(high_watermark));
             assert_eq!(log.last_stable_offset(), stable);
             assert_eq!(log.committed(0, ALL).await, committed);
@@ -129,7 +128,7 @@ fn a_lost_or_damaged_index_file_is_reported_by_verify_and_rebuilt_by_recovery() 
         log.send((1, 0), 0).await.unwrap();
         log.end((1, 0), Abort).await.unwrap();
         log = log.restart().await;
-        let dir = log.partition.directory.path().to_owned();
+        let dir = log.partition.directory().path().to_owned();
         let path = dir.join("00000000000000000000.txnindex");
         let intact = atomic_file::read(&path, 100).unwrap().unwrap();
         let mut flipped = intact.clone();

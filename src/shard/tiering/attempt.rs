@@ -61,7 +61,7 @@ impl Attempt {
             access: access.clone(),
             log: log.clone(),
             previous: log.pointer(),
-            sequence: image.next_remote_sequence(log.partition.partition),
+            sequence: image.next_remote_sequence(log.partition.id()),
             written: RefCell::default(),
             has_failed_upload: Cell::new(false),
             has_segment_to_commit: Cell::new(false),
@@ -81,11 +81,9 @@ impl Attempt {
             epoch: self.log.epoch,
             nonce: 0,
         };
-        context.newest_image().may_commit_remote(
-            self.log.partition.partition,
-            context.me(),
-            manifest,
-        )
+        context
+            .newest_image()
+            .may_commit_remote(self.log.partition.id(), context.me(), manifest)
     }
 
     pub fn check(&self) -> Result<(), UploadError> {
@@ -146,14 +144,14 @@ impl Attempt {
         if error.is_stale() {
             return;
         }
-        self.log.partition.uploads.on_failure();
+        self.log.partition.uploads().on_failure();
         self.access
             .context
             .metrics()
             .count(Counter::RemoteUploadErrors, 1);
         let (topic, index) = (
-            &self.log.partition.topic,
-            self.log.partition.partition.partition,
+            self.log.partition.topic(),
+            self.log.partition.id().partition,
         );
         tracing::warn!(%topic, partition = %index, %error, "cannot update the remote log; segments stay on disk, retrying");
     }

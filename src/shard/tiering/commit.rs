@@ -167,7 +167,7 @@ enum Outcome {
 /// Repeats the request until the metadata has decided. A request is granted at most once.
 async fn propose(attempt: &Attempt, pointer: RemotePointer) -> Outcome {
     let context = &attempt.access.context;
-    let (partition, from) = (attempt.log.partition.partition, context.me());
+    let (partition, from) = (attempt.log.partition.id(), context.me());
     while !context.is_stopping() {
         let broker_epoch = context.newest_image().nodes().serving_epoch(from);
         if let Some(broker_epoch) = broker_epoch {

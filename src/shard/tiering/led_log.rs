@@ -51,7 +51,7 @@ impl LedLog {
     ) -> Rc<Self> {
         let log = Self {
             context: context.clone(),
-            location: context.store_location(partition.partition),
+            location: context.store_location(partition.id()),
             partition,
             epoch,
             is_uploader_running: Cell::new(false),
@@ -70,12 +70,12 @@ impl LedLog {
     pub fn pointer(&self) -> Option<RemotePointer> {
         self.context
             .newest_image()
-            .remote_pointer(self.partition.partition)
+            .remote_pointer(self.partition.id())
             .copied()
     }
 
     pub fn start(&self) -> Offset {
-        self.partition.replica.borrow().log().start()
+        self.partition.replica().log().start()
     }
 
     /// Where the next upload continues the remote log. `None` if the store has no record from the log start on.
@@ -86,12 +86,12 @@ impl LedLog {
 
     /// `ready` has at most `count_max` segments.
     pub fn backlog(&self, count_max: usize) -> Backlog {
-        let (config, mut backlog) = (self.partition.config.get(), Backlog::default());
+        let (config, mut backlog) = (self.partition.config(), Backlog::default());
         if config.tiering.is_copy_disabled {
             return backlog;
         }
         let from = self.remote_end(self.pointer()).unwrap_or(self.start());
-        let replica = self.partition.replica.borrow();
+        let replica = self.partition.replica();
         let stable_end = replica.visible_end(IsolationLevel::ReadCommitted).offset;
         let (mut newer_bytes, now) = (replica.log().size_bytes(), self.context.judging_time());
         for segment in replica.log().sealed().settled() {
@@ -112,7 +112,7 @@ impl LedLog {
 
     /// Leaves out a segment that is partly below `offset`, so that retention counts no record twice.
     pub fn bytes_above(&self, offset: Offset) -> u64 {
-        let replica = self.partition.replica.borrow();
+        let replica = self.partition.replica();
         let log = replica.log();
         match log.sealed().find(offset) {
             Some(segment) if segment.base_offset() < offset => {

@@ -77,7 +77,7 @@ impl LocalRetention {
             && let Err(error) = self.evictor.evict_below(partition, end).await
             && partition.check_usable().is_ok()
         {
-            let (topic, index) = (&partition.topic, partition.partition.partition);
+            let (topic, index) = (partition.topic(), partition.id().partition);
             tracing::warn!(%topic, partition = %index, %error, "cannot evict uploaded segments; retrying");
         }
         self.preparer
@@ -104,17 +104,17 @@ impl LocalRetention {
         let current_pointer = || {
             self.context
                 .newest_image()
-                .remote_pointer(partition.partition)
+                .remote_pointer(partition.id())
                 .copied()
         };
         let Some((end, pointer)) = self.due_end(partition).zip(current_pointer()) else {
             return (None, Ok(()));
         };
         let mut offsets = {
-            let replica = partition.replica.borrow();
+            let replica = partition.replica();
             replica.log().local_start().max(replica.log().start())..end
         };
-        let location = self.context.store_location(partition.partition);
+        let location = self.context.store_location(partition.id());
         match find_copies(&self.access, location, pointer, &mut offsets).await {
             // A later commit has deleted the object.
             Err(error) if error.is_not_found() && current_pointer() != Some(pointer) => {
@@ -126,7 +126,7 @@ impl LocalRetention {
 
     /// The identity check reports a store that fails as a whole.
     fn report(&self, partition: &HostedPartition, error: &StoreError) {
-        let (topic, index) = (&partition.topic, partition.partition.partition);
+        let (topic, index) = (partition.topic(), partition.id().partition);
         if !is_lost(error) && !matches!(error.failure, Failure::Denied(_)) {
             return tracing::warn!(%topic, partition = %index, %error, "cannot check the remote copies; segments stay on disk, retrying");
         }
@@ -151,14 +151,14 @@ impl LocalRetention {
             return None;
         }
         let below = evictable_end(partition, &self.context);
-        let replica = partition.replica.borrow();
+        let replica = partition.replica();
         let due = DueSegments::to_evict(replica.log(), rules, below, self.context.judging_time());
         (!due.bases().is_empty() && due.start() > replica.log().start()).then_some(due.start())
     }
 
     /// Only if no sealed segment is left, so that a store that is down causes no rolls.
     fn is_roll_due(&self, partition: &HostedPartition) -> bool {
-        let (replica, now) = (partition.replica.borrow(), self.context.judging_time());
+        let (replica, now) = (partition.replica(), self.context.judging_time());
         let log = replica.log();
         self.rules(partition).is_some_and(|rules| {
             let idle_ms = u64::try_from(now.0.saturating_sub(log.active().last_append().0));
@@ -171,7 +171,7 @@ impl LocalRetention {
     }
 
     fn rules(&self, partition: &HostedPartition) -> Option<RetentionRules> {
-        let config = partition.config.get();
+        let config = partition.config();
         let applies = !config.keeps_whole_log()
             && partition.check_usable().is_ok()
             && !self.context.is_stopping();

@@ -77,22 +77,22 @@ impl Tiering {
         let mut uploaders = BTreeMap::new();
         let (mut remote_bytes, mut lag_bytes, mut stall_max) = (0, 0, Duration::ZERO);
         let mut tiered = self.table.all();
-        tiered.retain(|partition| partition.config.get().tiering.is_enabled);
+        tiered.retain(|partition| partition.config().tiering.is_enabled);
         for partition in tiered {
             executor::yield_if_needed().await;
             self.retention.expire(&partition);
             self.local_retention.start_what_is_due(&partition);
             if let Some(uploader) = self.uploader_of(&partition) {
                 let (lag, stall) = uploader.start_what_is_due();
-                partition.uploads.set_wait(stall);
+                partition.uploads().set_wait(stall);
                 remote_bytes += uploader
                     .log()
                     .pointer()
                     .map_or(0, |pointer| pointer.size_bytes);
                 (lag_bytes, stall_max) = (lag_bytes + lag, stall_max.max(stall));
-                uploaders.insert(partition.partition, uploader);
+                uploaders.insert(partition.id(), uploader);
             } else {
-                partition.uploads.set_wait(Duration::ZERO);
+                partition.uploads().set_wait(Duration::ZERO);
             }
         }
         self.uploaders.replace(uploaders);
@@ -104,7 +104,7 @@ impl Tiering {
 
     fn uploader_of(&self, partition: &Rc<HostedPartition>) -> Option<Rc<Uploader>> {
         let epoch = LedLog::epoch_of(partition)?;
-        let current = self.uploaders.borrow().get(&partition.partition).cloned();
+        let current = self.uploaders.borrow().get(&partition.id()).cloned();
         Some(
             current
                 .filter(|uploader| uploader.log().is_led())
@@ -145,7 +145,7 @@ impl Tiering {
             if log.is_led() {
                 let pointer = log.pointer();
                 samples.push(TieredSample {
-                    topic: log.partition.partition.topic,
+                    topic: log.partition.id().topic,
                     remote_bytes: pointer.map_or(0, |pointer| pointer.size_bytes),
                     remote_segment_count: pointer.map_or(0, |pointer| pointer.segment_count),
                     upload_lag_bytes: log.backlog(0).size_bytes,

@@ -71,7 +71,7 @@ async fn watch(attempt: &Attempt, store: &Store, is_worth_keeping: &Cell<bool>) 
 fn is_wanted(attempt: &Attempt) -> bool {
     attempt.log.is_led()
         && attempt.is_allowed()
-        && !attempt.log.partition.config.get().tiering.is_copy_disabled
+        && !attempt.log.partition.config().tiering.is_copy_disabled
 }
 
 /// Sets `is_worth_keeping` once a new start would cost more than the retry of one request.
@@ -139,7 +139,7 @@ async fn read(attempt: &Attempt, from: Offset) -> Result<Gapless, UploadError> {
     let (context, partition) = (&attempt.access.context, &attempt.log.partition);
     loop {
         attempt.await_right_to_write().await?;
-        if partition.config.get().tiering.is_copy_disabled {
+        if partition.config().tiering.is_copy_disabled {
             return Err(UploadError::Stale);
         }
         match backlog::read(context, partition, from, READ_BLOCK_BYTES).await {

@@ -14,11 +14,11 @@ use corelog_tiering::{Object, ObjectId, StoreError};
 pub async fn sweep(access: &StoreAccess, log: &LedLog) {
     log.postpone_sweep();
     let (pointer, image) = (log.pointer(), access.context.newest_image());
-    let Some(state) = image.partition(log.partition.partition) else {
+    let Some(state) = image.partition(log.partition.id()) else {
         return;
     };
     let next = NextCommit {
-        sequence: image.next_remote_sequence(log.partition.partition),
+        sequence: image.next_remote_sequence(log.partition.id()),
         epoch: state.leader_epoch,
     };
     drop(image);
@@ -71,12 +71,9 @@ async fn delete_garbage(
                     > access
                         .context
                         .newest_image()
-                        .next_remote_sequence(log.partition.partition)
+                        .next_remote_sequence(log.partition.id())
             {
-                access
-                    .store
-                    .standing()
-                    .raise_suspicion(log.partition.partition);
+                access.store.standing().raise_suspicion(log.partition.id());
                 log.request_sweep();
                 return result;
             }

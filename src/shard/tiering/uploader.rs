@@ -79,7 +79,7 @@ impl Uploader {
         self.waiting_since
             .set((!backlog.ready.is_empty()).then_some(since));
         if !self.access.store.standing().may_write() {
-            self.log.partition.uploads.on_failure();
+            self.log.partition.uploads().on_failure();
         } else if !self.log.is_uploader_running() && now >= self.retry_at.get() {
             let attempt = Attempt::new(&self.access, &self.log);
             if !backlog.ready.is_empty()
@@ -287,7 +287,7 @@ impl Uploader {
         attempt.check()?;
         if start > self.log.start() {
             // If this fails, the next round repeats it.
-            let deletion = (self.log.partition.partition, DeleteBefore::Offset(start));
+            let deletion = (self.log.partition.id(), DeleteBefore::Offset(start));
             self.retention.delete_each_before(vec![deletion]).await;
         }
         Ok(())
@@ -315,7 +315,7 @@ impl Uploader {
 
     fn description(&self) -> Option<TopicDescription> {
         let image = self.access.context.newest_image();
-        let topic = image.topic_by_id(self.log.partition.partition.topic)?;
+        let topic = image.topic_by_id(self.log.partition.id().topic)?;
         Some(TopicDescription::of(topic))
     }
 

@@ -220,7 +220,7 @@ mod tests {
                 Command::WriteMarkers(items, reply) => groups.write_markers(items, reply),
                 other => panic!("{other:?}"),
             }));
-            let partitions = [&moved, &calm].map(|hosted| (hosted.partition, LeaderEpoch::FIRST));
+            let partitions = [&moved, &calm].map(|hosted| (hosted.id(), LeaderEpoch::FIRST));
             let request = Request::WriteMarkers(WriteMarkers {
                 producer_id: 1,
                 producer_epoch: 0,
@@ -233,7 +233,7 @@ mod tests {
                 local.start(ShardId(0), request).response().await,
                 Response::WriteMarkers(vec![MarkerResult::Retry, MarkerResult::Replicated])
             );
-            let ends = [&moved, &calm].map(|hosted| hosted.replica.borrow().log().end().offset);
+            let ends = [&moved, &calm].map(|hosted| hosted.replica().log().end().offset);
             assert_eq!(ends, [Offset(0), Offset(1)]);
         });
     }

@@ -41,7 +41,7 @@ impl TransactionHost {
 
     /// This broker has begun to lead the partition. If it is one of `__transaction_state`, its ids are loaded in the background.
     pub fn on_elected(self: &Rc<Self>, partition: &Rc<HostedPartition>) {
-        if partition.topic.as_str() != TRANSACTION_STATE_TOPIC {
+        if partition.topic().as_str() != TRANSACTION_STATE_TOPIC {
             return;
         }
         let transactions =

@@ -133,8 +133,7 @@ impl Cleaner {
         for partition in compacted {
             executor::yield_if_needed().await;
             let is_aged = |it: &HostedPartition| {
-                it.replica
-                    .borrow()
+                it.replica()
                     .log()
                     .is_active_aged(self.context.judging_time())
             };
@@ -170,16 +169,16 @@ impl Cleaner {
     async fn dirtiness(&self, partition: &HostedPartition) -> Option<Dirtiness> {
         let state = self.state(partition);
         if state.first_dirty.get().is_none() {
-            if partition.replica.borrow().log().sealed().is_empty() {
+            if partition.replica().log().sealed().is_empty() {
                 return None;
             }
-            let directory = partition.directory.path().to_owned();
+            let directory = partition.directory().path().to_owned();
             let read = blocking::run(move || checkpoint::read(&directory)).await;
             let first_dirty = match read {
                 Ok(Some(Ok(offset))) => offset,
                 Ok(None) => Offset::ZERO,
                 Ok(Some(Err(damage))) => {
-                    tracing::warn!(topic = %partition.topic, partition = %partition.partition.partition, %damage, "the cleaner checkpoint is invalid; treating the whole log as dirty");
+                    tracing::warn!(topic = %partition.topic(), partition = %partition.id().partition, %damage, "the cleaner checkpoint is invalid; treating the whole log as dirty");
                     Offset::ZERO
                 }
                 Err(error) => {
@@ -189,13 +188,13 @@ impl Cleaner {
             };
             state.first_dirty.set(Some(first_dirty));
             if first_dirty > Offset::ZERO {
-                let retention_ms = partition.config.get().delete_retention_ms;
+                let retention_ms = partition.config().delete_retention_ms;
                 let now = self.context.stamping_time();
                 let horizon = TimestampMs(now.0.saturating_add_unsigned(retention_ms));
                 state.expiring.set(Some(Expiring::anywhere(horizon)));
             }
         }
-        let replica = partition.replica.borrow();
+        let replica = partition.replica();
         let log = replica.log();
         if !log.is_sealed_up() {
             return None;
@@ -204,13 +203,13 @@ impl Cleaner {
         // An offset from another time of this log is of no use.
         let first_dirty = state.first_dirty.get().filter(|offset| *offset <= active);
         let first_dirty = first_dirty.unwrap_or(Offset::ZERO);
-        partition.replication.set_compacted_end(first_dirty);
+        partition.replication().set_compacted_end(first_dirty);
         let bounds = CleaningBounds {
             first_dirty: first_dirty.max(log.start()),
             below: replica
                 .last_stable_offset()
                 .min(log.marks().durable_synced().offset),
-            min_lag_ms: partition.config.get().min_compaction_lag_ms,
+            min_lag_ms: partition.config().min_compaction_lag_ms,
             now: self.context.judging_time(),
         };
         Some(Dirtiness::of(log.sealed().iter(), bounds))
@@ -218,7 +217,7 @@ impl Cleaner {
 
     async fn is_dirty_enough(&self, partition: &HostedPartition, dirtiness: &Dirtiness) -> bool {
         !dirtiness.is_clean()
-            && (dirtiness.ratio() > partition.config.get().min_cleanable_dirty_ratio
+            && (dirtiness.ratio() > partition.config().min_cleanable_dirty_ratio
                 || self.is_overdue(partition, dirtiness).await)
     }
 
@@ -235,12 +234,12 @@ impl Cleaner {
 
     /// Whether the first dirty segment is older than `max.compaction.lag.ms`.
     async fn is_overdue(&self, partition: &HostedPartition, dirtiness: &Dirtiness) -> bool {
-        let max_lag_ms = partition.config.get().max_compaction_lag_ms;
+        let max_lag_ms = partition.config().max_compaction_lag_ms;
         if max_lag_ms == TopicConfig::NEVER {
             return false;
         }
         let segment = {
-            let replica = partition.replica.borrow();
+            let replica = partition.replica();
             replica.log().sealed().find(dirtiness.first_dirty).cloned()
         };
         let Some(segment) = segment else {
@@ -270,8 +269,8 @@ impl Cleaner {
 
     async fn clean(&self, partition: &Rc<HostedPartition>, dirtiness: Dirtiness) {
         let started = self.context.clock().monotonic();
-        let before_bytes = partition.replica.borrow().log().size_bytes();
-        let (topic, index) = (&partition.topic, partition.partition.partition);
+        let before_bytes = partition.replica().log().size_bytes();
+        let (topic, index) = (partition.topic(), partition.id().partition);
         let cleaned = self.clean_log(partition, dirtiness).await;
         let took = self.context.clock().monotonic().since(started);
         self.context
@@ -280,7 +279,7 @@ impl Cleaner {
         let is_gone = partition.is_gone() || self.context.is_stopping();
         match cleaned {
             Ok(()) => {
-                let after_bytes = partition.replica.borrow().log().size_bytes();
+                let after_bytes = partition.replica().log().size_bytes();
                 self.context.metrics().count(Counter::CleanerRuns, 1);
                 tracing::info!(%topic, partition = %index, before_bytes, after_bytes, took_ms = took.as_millis() as u64, "compacted");
             }
@@ -337,15 +336,15 @@ impl Cleaner {
             let map_bytes = wanted_bytes.min(map_bytes_max);
             let _keys = budgets.cleaner_keys.reserve(map_bytes, buffer_bytes).await;
             self.swapper.check_may_clean(partition)?;
-            let config = partition.config.get();
+            let config = partition.config();
             let transactions = TransactionFilter::new(
-                partition.replica.borrow().producers().transactions(),
+                partition.replica().producers().transactions(),
                 dirtiness.first_uncleanable,
             );
             let cleaning = Cleaning {
                 transactions,
                 log: partition.log_id(),
-                dir: partition.directory.path(),
+                dir: partition.directory().path(),
                 files: self.context.files(),
                 pool: self.context.pool(),
                 index_interval_bytes: config.index_interval_bytes,
@@ -355,13 +354,13 @@ impl Cleaner {
                 bounds: bounds.kept_in(CLEANED_BATCH_WINDOWS),
             };
             let pass = Pass::new(
-                partition.replica.borrow().log().epochs(),
+                partition.replica().log().epochs(),
                 self.removable_below(partition, first_dirty),
             )
-            .keeping_last_batch(partition.replica.borrow().last_stable_offset())
+            .keeping_last_batch(partition.replica().last_stable_offset())
             .stopping_at_unreadable(large_bounds.is_some() && !needs_large_bounds);
             let (segments, last_of_producers) = {
-                let replica = partition.replica.borrow();
+                let replica = partition.replica();
                 let sealed = replica.log().sealed().iter();
                 let cleanable = sealed
                     .take_while(|it| it.next_offset() <= dirtiness.first_uncleanable)
@@ -416,7 +415,7 @@ impl Cleaner {
         emptied: &[Offset],
     ) -> Result<(), CleaningError> {
         let has_index = {
-            let mut replica = partition.replica.borrow_mut();
+            let mut replica = partition.replica_mut();
             let aborted = replica.producers_mut().transactions_mut().aborted_mut();
             let has_index = !aborted.is_empty();
             aborted.forget_markers(emptied);
@@ -435,7 +434,7 @@ impl Cleaner {
     /// removed tombstone has deleted. That includes this replica, whose old segments are readable during the pass. Nothing is removed while
     /// a replica is out of sync, because it may have copied a transaction's batches and not yet the marker.
     fn removable_below(&self, partition: &HostedPartition, first_dirty: Offset) -> Offset {
-        match self.context.newest_image().partition(partition.partition) {
+        match self.context.newest_image().partition(partition.id()) {
             None => Offset::ZERO,
             Some(state) if state.isr.len() < state.replicas.len() => Offset::ZERO,
             Some(state) if state.is_replicated() && !Planted::LaggingCleanerIgnored.is_here() => {
@@ -471,7 +470,7 @@ impl Cleaner {
         partition: &Rc<HostedPartition>,
         first_dirty: Offset,
     ) -> Result<(), CleaningError> {
-        let turn = partition.directory.turn().await;
+        let turn = partition.directory().lock().await;
         let turn = turn.ok_or(CleaningError::Ended)?;
         self.swapper.check_may_clean(partition)?;
         let written = turn

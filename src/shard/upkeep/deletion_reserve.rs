@@ -94,7 +94,7 @@ fn release_step(path: &Path) -> io::Result<bool> {
 /// Nothing is lost, because recovery would rebuild the indexes of these segments.
 async fn remove_indexes(partition: &HostedPartition, bases: Vec<Offset>) {
     // Once the partition is gone its path may be another's.
-    let Some(turn) = partition.directory.turn().await else {
+    let Some(turn) = partition.directory().lock().await else {
         return;
     };
     let removed = turn.change(move |directory| {
@@ -127,7 +127,7 @@ mod tests {
                 check_space(context).await;
                 let retention = &shard.parts.retention;
                 retention
-                    .delete_before(partition.partition, DeleteBefore::HighWatermark)
+                    .delete_before(partition.id(), DeleteBefore::HighWatermark)
                     .await
             };
             let refilled_bytes = async || {
@@ -142,7 +142,7 @@ mod tests {
             assert_eq!(delete().await.unwrap(), Offset(1));
             shard.pass(5).await;
             assert_eq!(stored_checkpoint(&partition).log_start_offset, Offset(1));
-            assert_eq!(partition.replica.borrow().log().size_bytes(), 0);
+            assert_eq!(partition.replica().log().size_bytes(), 0);
             assert_eq!(refilled_bytes().await, reserve_bytes);
         });
     }

@@ -32,9 +32,9 @@ pub struct Evictor {
 /// The offset below which this replica's records are committed, and known to be the same as those in the store.
 pub fn evictable_end(partition: &HostedPartition, context: &ShardContext) -> Offset {
     if Planted::EvictedBeforeCommit.is_here() {
-        return partition.replica.borrow().high_watermark();
+        return partition.replica().high_watermark();
     }
-    let (image, id) = (context.newest_image(), partition.partition);
+    let (image, id) = (context.newest_image(), partition.id());
     let Some((pointer, state)) = remote_log(&image, id).zip(image.partition(id)) else {
         return Offset::ZERO;
     };
@@ -44,10 +44,10 @@ pub fn evictable_end(partition: &HostedPartition, context: &ShardContext) -> Off
         return Offset::ZERO;
     }
     let held_from = partition
-        .reset
+        .reset()
         .held_from(context.clock().monotonic())
         .filter(|_| context.log_dir().room() == Room::Free);
-    let end = pointer.end.min(partition.replica.borrow().high_watermark());
+    let end = pointer.end.min(partition.replica().high_watermark());
     held_from.map_or(end, |held_from| held_from.min(end))
 }
 
@@ -59,7 +59,7 @@ pub fn drop_unstored_prefix(
     retention: &Rc<Retention>,
 ) {
     let end = partition.evicted_end();
-    if !partition.replication.is_replicated()
+    if !partition.replication().is_replicated()
         && partition.leader_epoch().is_ok()
         && partition.is_unstored_below(end, &context.newest_image())
     {
@@ -91,7 +91,7 @@ impl Evictor {
             return Ok(0);
         };
         let producers = sealed_state::producers_at(context, partition, end).await?;
-        if partition.checkpoints.last().offset <= end {
+        if partition.checkpoints().last().offset <= end {
             deletion_reserve::checkpoint(context, &self.checkpointer, partition, Vec::new())
                 .await?;
         }
@@ -112,9 +112,9 @@ impl Evictor {
         let size_bytes = evicted.iter().map(|segment| segment.size().0).sum();
         let metrics = context.metrics();
         metrics.count_deleted(Deletion::LocalRetention, evicted.len() as u64, size_bytes);
-        partition.checkpoints.on_removed(size_bytes);
-        let has_forgotten = partition.replica.borrow_mut().forget_deleted_transactions();
-        partition.changes.notify();
+        partition.checkpoints().on_removed(size_bytes);
+        let has_forgotten = partition.replica_mut().forget_deleted_transactions();
+        partition.changes().notify();
         drop_unstored_prefix(partition, context, &self.retention);
         self.retention.delete_files(partition, &evicted).await;
         if has_forgotten {
@@ -127,7 +127,7 @@ impl Evictor {
     /// `None` if no segment can go, or if those that can are below the log start offset and left to retention.
     fn new_local_start(&self, partition: &HostedPartition, below: Offset) -> Option<Offset> {
         let below = below.min(evictable_end(partition, &self.context));
-        let replica = partition.replica.borrow();
+        let replica = partition.replica();
         let ends = replica.log().sealed().settled();
         let ends = ends.map(|segment| segment.next_offset());
         ends.take_while(|end| *end <= below)
@@ -141,7 +141,7 @@ impl Evictor {
         end: Offset,
         producers: &[u8],
     ) -> Result<Vec<Rc<SealedSegment>>, StateError> {
-        let turn = partition.directory.turn().await;
+        let turn = partition.directory().lock().await;
         let turn = turn.ok_or_else(|| partition.why_gone())?;
         partition.check_usable()?;
         // Tiered storage may have been switched off meanwhile.
@@ -149,11 +149,11 @@ impl Evictor {
             return Ok(Vec::new());
         }
         let start = {
-            let replica = partition.replica.borrow();
+            let replica = partition.replica();
             let mut epochs = replica.log().epochs().clone();
             epochs.truncate_from_end(end);
             LocalStart {
-                partition: partition.partition,
+                partition: partition.id(),
                 log_start: replica.log().start(),
                 offset: end,
                 epochs,
@@ -163,6 +163,6 @@ impl Evictor {
         let written = turn.change(move |dir| start.write(dir)).await;
         partition.check_usable()?;
         written?;
-        Ok(partition.replica.borrow_mut().log_mut().evict_below(end))
+        Ok(partition.replica_mut().log_mut().evict_below(end))
     }
 }

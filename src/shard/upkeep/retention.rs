@@ -102,14 +102,10 @@ impl Retention {
         let mut starts = Vec::new();
         for partition in self.table.all() {
             executor::yield_if_needed().await;
-            partition
-                .replica
-                .borrow_mut()
-                .producers_mut()
-                .expire(expiry);
+            partition.replica_mut().producers_mut().expire(expiry);
             self.tell_of_future(&partition, &told);
-            if partition.config.get().tiering.is_enabled && self.context.store().is_none() {
-                let topic = &partition.topic;
+            if partition.config().tiering.is_enabled && self.context.store().is_none() {
+                let topic = partition.topic();
                 tracing::error!(%topic, "the topic is tiered, but this broker has no remote store: set remote.log.storage.system.enable");
             }
             self.expire(&partition);
@@ -153,7 +149,7 @@ impl Retention {
     ) -> DeleteRecordsReply {
         let partition = self.table.led(id)?;
         partition.check_usable()?;
-        let policy = partition.config.get().cleanup_policy;
+        let policy = partition.config().cleanup_policy;
         if policy.compact && !policy.delete {
             return Err(PartitionError::OnlyCompacted);
         }
@@ -161,7 +157,7 @@ impl Retention {
             return Err(PartitionError::OffsetNotAvailable);
         }
         let start = {
-            let replica = partition.replica.borrow();
+            let replica = partition.replica();
             let end = match before {
                 DeleteBefore::Offset(offset) if offset <= replica.high_watermark() => {
                     replica.high_watermark()
@@ -180,19 +176,19 @@ impl Retention {
             }
             offset
         };
-        if partition.replication.is_replicated() {
+        if partition.replication().is_replicated() {
             return self.delete_everywhere(&partition, start).await;
         }
-        partition.replica.borrow_mut().log_mut().plan_start(start);
+        partition.replica_mut().log_mut().plan_start(start);
         let bases = {
-            let replica = partition.replica.borrow();
+            let replica = partition.replica();
             let sealed = replica.log().sealed().iter();
             let deleted = sealed.take_while(|segment| segment.next_offset() <= start);
             deleted.map(|segment| segment.base_offset()).collect()
         };
         deletion_reserve::checkpoint(&self.context, &self.checkpointer, &partition, bases).await?;
         let start = {
-            let mut replica = partition.replica.borrow_mut();
+            let mut replica = partition.replica_mut();
             replica.log_mut().raise_start(start);
             replica.log().start()
         };
@@ -208,7 +204,7 @@ impl Retention {
         start: Offset,
     ) -> DeleteRecordsReply {
         let (epoch, start_of) = (partition.leader_epoch(), |it: &HostedPartition| {
-            it.replica.borrow().log().start()
+            it.replica().log().start()
         });
         self.ask_for_start(partition, start);
         let over = partition.until(|it| start_of(it) >= start || it.leader_epoch() != epoch);
@@ -222,8 +218,8 @@ impl Retention {
 
     /// Of several replicas only the leader judges what is due.
     fn ask_for_due_start(&self, partition: &HostedPartition) {
-        let replica = partition.replica.borrow();
-        if !partition.replication.is_replicated() || replica.leader().is_err() {
+        let replica = partition.replica();
+        if !partition.replication().is_replicated() || replica.leader().is_err() {
             return;
         }
         let (log, high_watermark) = (replica.log(), replica.high_watermark());
@@ -243,7 +239,7 @@ impl Retention {
 
     /// Whether this leader's high watermark may be unable to advance until followers have deleted records.
     fn is_blocked(&self, partition: &HostedPartition) -> bool {
-        let replica = partition.replica.borrow();
+        let replica = partition.replica();
         self.is_follower_short_of_space.get()
             && replica
                 .leader()
@@ -253,23 +249,23 @@ impl Retention {
     /// Whether a blocked leader has committed and uncommitted records in its active segment. The leader rolls that segment, because
     /// further records with `acks=1` would keep the committed records from expiring.
     fn is_roll_overdue(&self, partition: &HostedPartition) -> bool {
-        let replica = partition.replica.borrow();
+        let replica = partition.replica();
         let (log, high_watermark) = (replica.log(), replica.high_watermark());
         self.is_blocked(partition)
-            && partition.config.get().cleanup_policy.delete
+            && partition.config().cleanup_policy.delete
             && log.active().base_offset() < high_watermark
             && high_watermark < log.end().offset
             && log.is_all_durable()
     }
 
     fn ask_for_start(&self, partition: &HostedPartition, start: Offset) {
-        partition.replication.want_start(start);
-        self.context.reviews().call(partition.partition);
+        partition.replication().want_start(start);
+        self.context.reviews().call(partition.id());
     }
 
     /// The image says that a replicated log starts here. A follower goes no further than it knows its log to be the leader's.
     pub fn follow_start(self: &Rc<Self>, partition: &Rc<HostedPartition>, start: Offset) {
-        let mut replica = partition.replica.borrow_mut();
+        let mut replica = partition.replica_mut();
         let start = start.min(if replica.leader().is_ok() {
             replica.durable_end()
         } else {
@@ -280,7 +276,7 @@ impl Retention {
             replica.log_mut().raise_start(start);
             drop(replica);
             partition.report_to_sessions();
-            partition.changes.notify();
+            partition.changes().notify();
             self.delete_due_segments(partition);
         }
     }
@@ -311,7 +307,7 @@ impl Retention {
                 offset: state.log_start,
             });
         for deleted in at_shrink.into_iter().chain(state.bounds.deleted_end()) {
-            let replica = partition.replica.borrow();
+            let replica = partition.replica();
             let end = replica.end_of_epoch(deleted.epoch, state.leader_epoch);
             drop(replica);
             if let Some(end) = end {
@@ -331,7 +327,7 @@ impl Retention {
             // DeleteRecords may make more due meanwhile.
             while retention.has_due(&partition) && retention.delete_due(&partition).await {}
             retention.deleting.borrow_mut().remove(&partition.log_id());
-            partition.changes.notify();
+            partition.changes().notify();
         })
         .detach();
     }
@@ -343,14 +339,15 @@ impl Retention {
     }
 
     fn due(&self, partition: &HostedPartition) -> DueSegments {
-        let replica = partition.replica.borrow();
-        let below = match partition.replication.is_replicated() {
+        let replica = partition.replica();
+        let below = match partition.replication().is_replicated() {
             true => replica.log().start(),
             false => replica.high_watermark(),
         };
         let log = replica.log();
         let due = self.due_below(partition, below);
-        if self.context.log_dir().room() != Room::Free || partition.preparation.is_out_of_space() {
+        if self.context.log_dir().room() != Room::Free || partition.preparation().is_out_of_space()
+        {
             due.with_emptied_active(log)
         } else {
             due
@@ -359,8 +356,8 @@ impl Retention {
 
     /// While the oldest records are in the remote store, the partition's uploader applies the limits.
     fn due_below(&self, partition: &HostedPartition, below: Offset) -> DueSegments {
-        let (replica, mut rules) = (partition.replica.borrow(), topic_rules(partition));
-        let remote = remote_log(&self.context.newest_image(), partition.partition);
+        let (replica, mut rules) = (partition.replica(), topic_rules(partition));
+        let remote = remote_log(&self.context.newest_image(), partition.id());
         if remote.is_some_and(|pointer| pointer.end > replica.log().start()) {
             (rules.bytes, rules.ms) = (None, None);
         }
@@ -375,21 +372,13 @@ impl Retention {
             })
             .await;
         let due = self.due(partition);
-        partition
-            .replica
-            .borrow_mut()
-            .log_mut()
-            .plan_start(due.start());
+        partition.replica_mut().log_mut().plan_start(due.start());
         if due.reasons().is_empty() || !self.store_start(partition, due.bases()).await {
             return false;
         }
-        let dropped = partition
-            .replica
-            .borrow_mut()
-            .log_mut()
-            .drop_below(due.start());
+        let dropped = partition.replica_mut().log_mut().drop_below(due.start());
         partition.report_to_sessions();
-        let has_forgotten = partition.replica.borrow_mut().forget_deleted_transactions();
+        let has_forgotten = partition.replica_mut().forget_deleted_transactions();
         self.count_deleted(due.reasons(), &dropped);
         self.delete_files(partition, &dropped).await;
         if has_forgotten {
@@ -430,14 +419,14 @@ impl Retention {
                 .retire(Retired::Segment(segment.key(log)))
                 .await;
         }
-        let (topic, index) = (&partition.topic, partition.partition.partition);
-        let start = partition.replica.borrow().log().local_start();
+        let (topic, index) = (partition.topic(), partition.id().partition);
+        let start = partition.replica().log().local_start();
         if partition.has_evicted() {
             tracing::info!(%topic, partition = %index, segments = dropped.len(), local_start = %start, "evicting uploaded segments");
         } else {
             tracing::info!(%topic, partition = %index, segments = dropped.len(), log_start = %start, "deleting old segments");
         }
-        let Some(turn) = partition.directory.turn().await else {
+        let Some(turn) = partition.directory().lock().await else {
             return;
         };
 
@@ -459,12 +448,12 @@ impl Retention {
             tracing::warn!(%error, "cannot delete old segments; retrying at the next start");
         }
         // The disk may have too little for a segment while the guard sees room.
-        let delay = match partition.preparation.is_out_of_space() {
+        let delay = match partition.preparation().is_out_of_space() {
             true => Duration::ZERO,
-            false => Duration::from_millis(partition.config.get().file_delete_delay_ms),
+            false => Duration::from_millis(partition.config().file_delete_delay_ms),
         };
         self.remover
-            .remove_after(delay, partition.directory.path(), bases_of(dropped));
+            .remove_after(delay, partition.directory().path(), bases_of(dropped));
         if delay.is_zero() {
             self.remover.remove_due();
         }
@@ -486,10 +475,10 @@ impl Retention {
     /// Says once that a timestamp in the future keeps a log from being deleted by age.
     fn tell_of_future(&self, partition: &HostedPartition, told: &FxHashSet<LogId>) {
         let has_limit = topic_rules(partition).ms.is_some();
-        let newest = oldest_newest(partition.replica.borrow().log());
+        let newest = oldest_newest(partition.replica().log());
         let is_future = has_limit && newest > self.context.clock().now();
         if is_future && !told.contains(&partition.log_id()) {
-            let (topic, index) = (&partition.topic, partition.partition.partition);
+            let (topic, index) = (partition.topic(), partition.id().partition);
             tracing::warn!(%topic, partition = %index, timestamp = %newest, "the oldest segment has a timestamp in the future; time-based retention deletes \
                  nothing until retention.ms after that timestamp");
         }
@@ -501,7 +490,7 @@ impl Retention {
 
 /// Kafka's rule: without the policy `delete` nothing goes by age or size.
 pub(crate) fn topic_rules(partition: &HostedPartition) -> RetentionRules {
-    let config = partition.config.get();
+    let config = partition.config();
     let deletes = config.cleanup_policy.delete;
     RetentionRules {
         bytes: config.retention_bytes.filter(|_| deletes),
@@ -522,7 +511,7 @@ mod tests {
     use crate::test_shard::{TestShard, file_count, stored_checkpoint};
 
     fn start(partition: &HostedPartition) -> Offset {
-        partition.replica.borrow().log().start()
+        partition.replica().log().start()
     }
 
     #[test]
@@ -530,7 +519,7 @@ mod tests {
         TestShard::run(async |shard| {
             let partition = shard.create("t", &[("retention.bytes", "1")]).await;
             shard.fill_segments(&partition, 3).await;
-            let turn = partition.directory.turn().await;
+            let turn = partition.directory().lock().await;
             shard.parts.retention.expire_everywhere().await;
             shard.pass(5).await;
             assert_eq!(
@@ -569,12 +558,7 @@ mod tests {
             shard.produce(&partition, 10).await.unwrap();
             shard.add_silent_follower(&partition).await;
             let _unconfirmed = shard.produce(&partition, 10);
-            let delete = |before| {
-                shard
-                    .parts
-                    .retention
-                    .delete_before(partition.partition, before)
-            };
+            let delete = |before| shard.parts.retention.delete_before(partition.id(), before);
             assert!(delete(DeleteBefore::Offset(Offset(2))).await.is_err());
             assert_eq!(
                 delete(DeleteBefore::HighWatermark).await.unwrap(),

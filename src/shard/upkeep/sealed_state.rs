@@ -56,7 +56,7 @@ pub async fn of(
     offsets: Range<Offset>,
 ) -> Result<SealedState, StateError> {
     let producers = producers_at(context, partition, offsets.end).await?;
-    let replica = partition.replica.borrow();
+    let replica = partition.replica();
     if offsets.start < replica.log().base() {
         return Err(StateError::Deleted(offsets.start));
     }
@@ -77,7 +77,7 @@ pub(super) async fn producers_at(
     end: Offset,
 ) -> Result<Vec<u8>, StateError> {
     let (base, epochs) = {
-        let replica = partition.replica.borrow();
+        let replica = partition.replica();
         (
             replica.log().base(),
             Arc::new(replica.log().epochs().clone()),
@@ -87,7 +87,7 @@ pub(super) async fn producers_at(
         return Err(StateError::Deleted(end));
     }
     let stored = {
-        let (directory, epochs) = (partition.directory.path().to_owned(), epochs.clone());
+        let (directory, epochs) = (partition.directory().path().to_owned(), epochs.clone());
         blocking::run(move || roll_snapshot::read(&directory, end, &epochs)).await
     };
     // The directory of a closed partition may be another log's.
@@ -96,7 +96,7 @@ pub(super) async fn producers_at(
         return Ok(snapshot);
     }
     let (directory, now_ns) = (
-        partition.directory.path().to_owned(),
+        partition.directory().path().to_owned(),
         context.clock().monotonic().as_ns(),
     );
     let latest = move || roll_snapshot::latest_below(&directory, base, end, &epochs, now_ns);
@@ -109,9 +109,8 @@ pub(super) async fn producers_at(
         }
         state.transactions_mut().on_recovered(offset);
         state.transactions_mut().aborted_mut().forget_below(offset);
-        let snapshot =
-            RollSnapshot::take(&state, offset, partition.replica.borrow().log().epochs());
-        let turn = partition.directory.turn().await;
+        let snapshot = RollSnapshot::take(&state, offset, partition.replica().log().epochs());
+        let turn = partition.directory().lock().await;
         let turn = turn.ok_or_else(|| partition.why_gone())?;
         if let Err(error) = turn.change(move |dir| snapshot.write(dir)).await {
             tracing::debug!(%error, "cannot store a rebuilt producer snapshot");
@@ -129,7 +128,7 @@ async fn replay_segment(
     state: &mut ProducerState,
 ) -> Result<Offset, StateError> {
     let end = {
-        let replica = partition.replica.borrow();
+        let replica = partition.replica();
         let found = replica.log().sealed().find(segment);
         let found = found.filter(|found| found.base_offset() == segment);
         found.ok_or(StateError::Deleted(segment))?.next_offset()
@@ -174,7 +173,7 @@ async fn read(
 ) -> Result<ByteRun, StateError> {
     let check_is_local = || {
         partition.check_usable()?;
-        if offsets.start < partition.replica.borrow().log().base() {
+        if offsets.start < partition.replica().log().base() {
             return Err(StateError::Deleted(offsets.start));
         }
         Ok(())
@@ -187,7 +186,7 @@ async fn read(
         below: offsets.end,
     };
     let plan = {
-        let replica = partition.replica.borrow();
+        let replica = partition.replica();
         let steps = &mut ReadSteps::unbounded();
         replica.log().plan_read(wanted, None, steps)
     };

@@ -17,22 +17,22 @@ const CONTROLLER_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// The request for the controller, if the metadata lacks the offset. On a full disk, the request waits until there is room.
 pub fn request(partition: &HostedPartition, context: &ShardContext) -> Option<Petition> {
-    let replica = partition.replica.borrow();
+    let replica = partition.replica();
     let start = replica.log().start();
-    if partition.replication.is_replicated()
-        || start <= replica.log().base() && !partition.config.get().tiering.is_enabled
+    if partition.replication().is_replicated()
+        || start <= replica.log().base() && !partition.config().tiering.is_enabled
         || context.log_dir().room() == Room::Full
     {
         return None;
     }
     let (image, from) = (context.newest_image(), context.me());
     let leader_epoch = replica.leader().ok()?.epoch();
-    let bounds = image.partition(partition.partition)?.bounds;
+    let bounds = image.partition(partition.id())?.bounds;
     let broker_epoch = image.nodes().serving_epoch(from)?;
     let is_due =
         image.level() >= ClusterLevel::DiskFaults && bounds.lacks_start(start, leader_epoch);
     is_due.then_some(Petition {
-        partition: partition.partition,
+        partition: partition.id(),
         from,
         broker_epoch,
         leader_epoch,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::command::PartitionError;
 use crate::context::ShardContext;
-use crate::hosted::directory::DirectoryTurn;
+use crate::hosted::directory::DirectoryLock;
 use crate::hosted::partition::{HostedPartition, HostedReplica};
 use crate::hosted::replies::Replies;
 use crate::upkeep::remover::Remover;
@@ -48,7 +48,7 @@ impl Swapper {
     pub fn check_may_clean(&self, partition: &HostedPartition) -> Result<(), CleaningError> {
         let may = !self.context.is_stopping()
             && !partition.is_gone()
-            && partition.config.get().cleanup_policy.compact
+            && partition.config().cleanup_policy.compact
             && self.context.log_dir().failure().is_none();
         may.then_some(()).ok_or(CleaningError::Ended)
     }
@@ -60,18 +60,18 @@ impl Swapper {
         group: &SegmentGroup,
         cleaned: CleanedSegment,
     ) -> Result<(), CleaningError> {
-        let turn = partition.directory.turn().await;
+        let turn = partition.directory().lock().await;
         let turn = turn.ok_or(CleaningError::Ended)?;
         // Retention may have been faster.
         let has_begun = self.check_may_clean(partition).is_ok()
-            && partition.replica.borrow_mut().log_mut().begin_swap(group);
+            && partition.replica_mut().log_mut().begin_swap(group);
         if !has_begun {
             drop(turn);
             self.discard(partition, group).await;
             return Err(CleaningError::Ended);
         }
         let index_tail = cleaned.index_tail();
-        let active = partition.replica.borrow().log().active().base_offset();
+        let active = partition.replica().log().active().base_offset();
         let is_last = group.next_offset() == active;
         let stored = turn.change(move |dir| {
             // Recovery takes a gap in the last file for damage, and a roll may have failed to create the active segment's file.
@@ -140,17 +140,16 @@ impl Swapper {
         self.remover
             .remove_after(Duration::ZERO, turn.path(), linked);
         let removed_bytes = group.size_bytes().saturating_sub(cleaned.size.0);
-        partition.checkpoints.on_removed(removed_bytes);
+        partition.checkpoints().on_removed(removed_bytes);
         partition
-            .replica
-            .borrow_mut()
+            .replica_mut()
             .log_mut()
             .end_swap(group, Some(cleaned));
-        partition.changes.notify();
+        partition.changes().notify();
         drop(turn);
-        if !partition.places.is_active() {
+        if !partition.places().is_active() {
             // Nobody puts it to rest again.
-            partition.replica.borrow_mut().log_mut().release_memory();
+            partition.replica_mut().log_mut().release_memory();
         }
         for segment in group.segments() {
             partition.uncache_segment(segment.key(log), &self.context);
@@ -163,7 +162,7 @@ impl Swapper {
     async fn swap(
         &self,
         partition: &HostedPartition,
-        turn: &DirectoryTurn,
+        turn: &DirectoryLock,
         swap: &Arc<Swap>,
         taken: &mut usize,
         until: usize,
@@ -206,10 +205,10 @@ impl Swapper {
         &self,
         partition: &Rc<HostedPartition>,
         group: &SegmentGroup,
-        turn: DirectoryTurn,
+        turn: DirectoryLock,
     ) {
         let end_swap = |replica: &mut HostedReplica| replica.log_mut().end_swap(group, None);
-        end_swap(&mut partition.replica.borrow_mut());
+        end_swap(&mut partition.replica_mut());
         drop(turn);
         self.discard(partition, group).await;
     }
@@ -219,7 +218,7 @@ impl Swapper {
         self.context
             .files()
             .close(group.cleaned_key(partition.log_id()));
-        let Some(turn) = partition.directory.turn().await else {
+        let Some(turn) = partition.directory().lock().await else {
             return;
         };
         let base_offset = group.base_offset();

@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures_lite::future;
 
 use crate::context::ShardContext;
-use crate::hosted::directory::DirectoryTurn;
+use crate::hosted::directory::DirectoryLock;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::places::Deadline;
 use crate::hosted::preparation::Spare;
@@ -62,7 +62,7 @@ impl Activity {
 
     /// Has the partition looked after until it is idle.
     pub fn mark_active(&self, partition: &Rc<HostedPartition>) {
-        if !partition.places.is_active() {
+        if !partition.places().is_active() {
             self.active.set(partition, self.context.clock().monotonic());
         }
     }
@@ -94,27 +94,27 @@ impl Activity {
             && checkpoints_left > 0
         {
             let until_idle = Duration::from_millis(IDLE_AFTER_MS)
-                .saturating_sub(now.since(partition.appends.last_at()));
-            let until_old = interval.saturating_sub(now.since(partition.checkpoints.last().at));
+                .saturating_sub(now.since(partition.appends().last_at()));
+            let until_old = interval.saturating_sub(now.since(partition.checkpoints().last().at));
             let wait = until_idle.min(until_old);
             self.active.set(
                 &partition,
                 now + wait.max(Duration::from_millis(LOOK_AGAIN_MS)),
             );
             if caching::has_outdated_mark(&partition)
-                && let Some(turn) = partition.directory.free_turn()
+                && let Some(turn) = partition.directory().try_lock()
             {
                 let partition = partition.clone();
                 executor::spawn_local(async move { caching::remove_mark(&partition, &turn).await })
                     .detach();
             }
             if partition.is_behind() {
-                if wait.is_zero() && partition.checkpoints.may_begin(now) {
+                if wait.is_zero() && partition.checkpoints().may_begin(now) {
                     checkpoints_left -= 1;
                     self.checkpoint_in_background(&partition);
                 }
             } else if until_idle.is_zero()
-                && let Some(turn) = partition.directory.free_turn()
+                && let Some(turn) = partition.directory().try_lock()
             {
                 self.put_to_rest(&partition, turn).await;
             }
@@ -135,7 +135,7 @@ impl Activity {
         let now = self.context.clock().monotonic();
         let free = active
             .iter()
-            .filter(|it| it.is_behind() && it.checkpoints.may_begin(now));
+            .filter(|it| it.is_behind() && it.checkpoints().may_begin(now));
         if self.headroom_bytes.get() == 0
             && let Some(farthest_behind) = free.max_by_key(|it| it.behind_bytes())
         {
@@ -152,9 +152,9 @@ impl Activity {
     }
 
     /// Frees what an idle partition holds: prepared space, open files, what of its memory is not cache.
-    pub async fn put_to_rest(&self, partition: &Rc<HostedPartition>, turn: DirectoryTurn) {
+    pub async fn put_to_rest(&self, partition: &Rc<HostedPartition>, turn: DirectoryLock) {
         let end = {
-            let mut replica = partition.replica.borrow_mut();
+            let mut replica = partition.replica_mut();
             let log = replica.log_mut();
             if !log.is_all_in_segment() || !log.is_sealed_up() {
                 return;
@@ -169,7 +169,7 @@ impl Activity {
         let released = self.release_space(partition, end, &turn);
         future::zip(caching::remove_mark(partition, &turn), released).await;
         drop(turn);
-        if !partition.preparation.is_running() {
+        if !partition.preparation().is_running() {
             self.context.files().close_log(partition.log_id());
         }
     }
@@ -179,17 +179,17 @@ impl Activity {
         &self,
         partition: &HostedPartition,
         kept: FilePosition,
-        turn: &DirectoryTurn,
+        turn: &DirectoryLock,
     ) {
         let to_cut = {
-            let mut replica = partition.replica.borrow_mut();
+            let mut replica = partition.replica_mut();
             let log = replica.log_mut();
             assert!(kept >= log.active().size(), "only unused space is released");
             // From here on a batch that needs more space waits for the end of this turn.
             let gives_back = log.space().give_back(kept);
             gives_back.then(|| (log.active_key(), log.active().path().to_owned()))
         };
-        if let Spare::Ready(_) = partition.preparation.forget_spare() {
+        if let Spare::Ready(_) = partition.preparation().forget_spare() {
             let _ = turn
                 .change(|dir| fs::remove_file(dir.join(segment_name::spare_file())))
                 .await;
@@ -231,7 +231,7 @@ mod tests {
             }
             assert!(activity.active.all().is_empty() && !partition.is_behind());
             assert!(shard.parts.context.files().is_empty());
-            let path = partition.replica.borrow().log().segment_path(Offset(0));
+            let path = partition.replica().log().segment_path(Offset(0));
             assert_eq!(
                 fs::metadata(path).unwrap().size_bytes(),
                 batch(100).len() as u64

@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use crate::context::ShardContext;
-use crate::hosted::directory::DirectoryTurn;
+use crate::hosted::directory::DirectoryLock;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::places::Deadline;
 use crate::hosted::schedule::Schedule;
@@ -37,16 +37,18 @@ impl Caching {
     /// Whether the partition's new bytes may be acknowledged from memory. Until the mark exists, they take the usual path.
     pub fn applies_to(&self, partition: &Rc<HostedPartition>) -> bool {
         // Paced catch-up is acknowledged after its writes, so that the leader sends no faster than the disk scheduler admits them.
-        if !is_enabled(partition) || partition.appends.is_paced() {
+        if !is_enabled(partition) || partition.appends().is_paced() {
             return false;
         }
         // A transaction is atomic only if none of its partitions can lose its records or its marker.
-        if partition.replica.borrow().has_unwritten_transactions() {
+        if partition.replica().has_unwritten_transactions() {
             return false;
         }
-        let mark = partition.writes.caching_mark();
+        let mark = partition.writes().caching_mark();
         if mark == CachingMark::Absent {
-            partition.writes.set_caching_mark(CachingMark::BeingCreated);
+            partition
+                .writes()
+                .set_caching_mark(CachingMark::BeingCreated);
             executor::spawn_local(create_mark(self.context.clone(), partition.clone())).detach();
         }
         mark == CachingMark::Present
@@ -54,8 +56,8 @@ impl Caching {
 
     /// Counts the partition's log as durable up to its end.
     pub fn cache(&self, partition: &Rc<HostedPartition>) {
-        partition.replica.borrow_mut().log_mut().cache_writes();
-        if partition.places.due(Deadline::WriteBack).is_none()
+        partition.replica_mut().log_mut().cache_writes();
+        if partition.places().due(Deadline::WriteBack).is_none()
             && let Some(interval) = flush_interval(partition)
         {
             let now = self.context.clock().monotonic();
@@ -78,28 +80,28 @@ impl Caching {
 }
 
 fn is_enabled(partition: &HostedPartition) -> bool {
-    let config = partition.config.get();
+    let config = partition.config();
     config.write_caching
         && config.flush_message_count != 1
-        && !is_internal(partition.topic.as_str())
+        && !is_internal(partition.topic().as_str())
 }
 
 /// Whether the mark remains from an earlier config, and everything that was acknowledged from memory is written.
 pub fn has_outdated_mark(partition: &HostedPartition) -> bool {
-    partition.writes.caching_mark() == CachingMark::Present
+    partition.writes().caching_mark() == CachingMark::Present
         && !is_enabled(partition)
-        && !partition.replica.borrow().log().marks().has_cached_writes()
+        && !partition.replica().log().marks().has_cached_writes()
 }
 
 async fn create_mark(context: Rc<ShardContext>, partition: Rc<HostedPartition>) {
-    let turn = partition.directory.turn().await;
+    let turn = partition.directory().lock().await;
     // A partition that has gone idle meanwhile would keep the mark until the next start.
-    let is_wanted = !context.is_stopping() && partition.places.is_active();
+    let is_wanted = !context.is_stopping() && partition.places().is_active();
     let is_created = match &turn {
         Some(turn) if is_wanted => turn.change(caching_mark::create).await.is_ok(),
         _ => false,
     };
-    partition.writes.set_caching_mark(if is_created {
+    partition.writes().set_caching_mark(if is_created {
         CachingMark::Present
     } else {
         CachingMark::Absent
@@ -107,9 +109,9 @@ async fn create_mark(context: Rc<ShardContext>, partition: Rc<HostedPartition>) 
 }
 
 /// For a partition that has no acknowledged bytes only in memory.
-pub async fn remove_mark(partition: &HostedPartition, turn: &DirectoryTurn) {
-    if partition.writes.caching_mark() == CachingMark::Present {
-        partition.writes.set_caching_mark(CachingMark::Absent);
+pub async fn remove_mark(partition: &HostedPartition, turn: &DirectoryLock) {
+    if partition.writes().caching_mark() == CachingMark::Present {
+        partition.writes().set_caching_mark(CachingMark::Absent);
         if let Err(error) = turn.change(caching_mark::remove).await {
             tracing::warn!(%error, "the next start will treat this replica as if it had lost records");
         }

@@ -80,7 +80,7 @@ impl Checker {
         partition: &HostedPartition,
         acks: Acks,
     ) -> Result<(), PartitionError> {
-        let replica = partition.replica.borrow();
+        let replica = partition.replica();
         let leader = replica.leader()?;
         let followers = leader.followers();
         let in_sync_count = self.context.in_sync_count(followers);
@@ -112,7 +112,7 @@ impl Checker {
         if batch.source == BatchSource::Marker {
             return Ok(Some(ValidBatch::of_marker(&batch.records)));
         }
-        let config = partition.config.get();
+        let config = partition.config();
         if recompression_for(&config, batch.source, &batch.records).is_some() {
             return Ok(None);
         }
@@ -142,7 +142,7 @@ impl Checker {
         }
         // The topic may have been deleted while the batch was parked, and then its config no longer applies.
         partition.check_usable()?;
-        let config = partition.config.get();
+        let config = partition.config();
         let target = recompression_for(&config, source, &records);
         let mut rules = rules_for(&config, source);
         if target.is_some() {
@@ -333,7 +333,7 @@ mod tests {
         TestShard::run(async |shard| {
             let partition = shard.create("t", &[("max.message.bytes", "1000")]).await;
             let checker = Checker::new(&shard.parts.context);
-            partition.set_gone(PartitionError::Unknown(partition.partition));
+            partition.set_gone(PartitionError::Unknown(partition.id()));
             let checked = checker.check_in_steps(&partition, batch(2000), BatchSource::Producer);
             assert!(matches!(checked.await, Err(PartitionError::Unknown(_))));
         });

@@ -46,22 +46,22 @@ impl Checkpointer {
 
     /// Completes when a checkpoint of everything appended so far, or of more, is on disk.
     pub async fn checkpoint(&self, partition: &Rc<HostedPartition>) -> Result<(), PartitionError> {
-        let checkpoints = &partition.checkpoints;
+        let checkpoints = partition.checkpoints();
         let _under_way = checkpoints.begin();
         partition.until(HostedPartition::is_sealed_up).await?;
         let (number, mut snapshot) = (checkpoints.on_taken(), snapshot_of(partition));
         // Of the moment of the snapshot: what is appended while it waits for its fdatasync, it does not cover.
         let at = self.context.clock().monotonic();
-        let size_bytes = partition.replica.borrow().log().size_bytes();
+        let size_bytes = partition.replica().log().size_bytes();
         if !Planted::CheckpointAhead.is_here() {
             self.await_sync(partition, snapshot.offset()).await?;
         }
         if Planted::ProducerSnapshotAhead.is_here() {
             // Much is appended meanwhile, as where others use the directory for long.
             executor::sleep(Duration::from_millis(500)).await;
-            snapshot.take_producers_again(partition.replica.borrow().producers());
+            snapshot.take_producers_again(partition.replica().producers());
         }
-        let turn = partition.directory.turn().await;
+        let turn = partition.directory().lock().await;
         let turn = turn.ok_or_else(|| partition.why_gone())?;
         partition.check_usable()?;
         let (segment, saved) = snapshot.saves();
@@ -69,14 +69,13 @@ impl Checkpointer {
             offset: snapshot.offset(),
             segment,
             log_start: snapshot.log_start(),
-            high_watermark: snapshot
-                .raise_high_watermark(partition.replica.borrow().confirmed_end()),
+            high_watermark: snapshot.raise_high_watermark(partition.replica().confirmed_end()),
         };
         let transaction_indexes = snapshot.transaction_indexes();
         if !checkpoints.is_news(number, point, transaction_indexes.is_some()) {
             return Ok(());
         }
-        if !partition.replica.borrow().log().may_save_indexes(segment) {
+        if !partition.replica().log().may_save_indexes(segment) {
             // Sealed meanwhile, and its index files are whole.
             snapshot.leave_indexes();
         }
@@ -84,7 +83,7 @@ impl Checkpointer {
         let written = turn.change(move |dir| snapshot.write(dir, before)).await;
         match written {
             Ok(()) => {
-                let mut replica = partition.replica.borrow_mut();
+                let mut replica = partition.replica_mut();
                 replica.log_mut().on_indexes_saved(segment, saved);
                 if let Some(files) = transaction_indexes {
                     replica
@@ -124,7 +123,7 @@ impl Checkpointer {
     ) -> Result<(), PartitionError> {
         if Planted::RecoveryPointByJournalSync.is_here() {
             let marks = |it: &HostedPartition| {
-                let replica = it.replica.borrow();
+                let replica = it.replica();
                 (
                     replica.log().durable(),
                     replica.log().marks().durable_synced(),
@@ -142,9 +141,9 @@ impl Checkpointer {
 }
 
 fn snapshot_of(partition: &HostedPartition) -> Snapshot {
-    let replica = partition.replica.borrow();
+    let replica = partition.replica();
     Snapshot::take(
-        partition.partition,
+        partition.id(),
         replica.log(),
         replica.producers(),
         replica.confirmed_end(),
@@ -170,13 +169,7 @@ mod tests {
                 .await
                 .unwrap();
             assert_eq!(
-                partition
-                    .replica
-                    .borrow()
-                    .log()
-                    .marks()
-                    .segment_synced()
-                    .offset,
+                partition.replica().log().marks().segment_synced().offset,
                 Offset(2)
             );
             let stored = stored_checkpoint(&partition);
@@ -200,7 +193,7 @@ mod tests {
             ));
             assert!(
                 !partition
-                    .checkpoints
+                    .checkpoints()
                     .may_begin(shard.parts.context.clock().monotonic())
             );
             shard.disk.set_full(false);

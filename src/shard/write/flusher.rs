@@ -136,11 +136,7 @@ impl Flusher {
         };
         let now = self.context.clock().monotonic();
         for (partition, range) in written.iter().filter(|it| !it.0.is_gone()) {
-            partition
-                .replica
-                .borrow_mut()
-                .log_mut()
-                .on_journaled(*range);
+            partition.replica_mut().log_mut().on_journaled(*range);
             let size_bytes = range.end.bytes - range.start_bytes;
             self.syncer.on_written(partition, size_bytes as usize, now);
         }
@@ -151,21 +147,21 @@ impl Flusher {
         if uncovered_bytes(partition) > 0 {
             if !self.avoids_journal(partition) {
                 let bypass_bytes = self.bypass_bytes(partition);
-                let mut replica = partition.replica.borrow_mut();
+                let mut replica = partition.replica_mut();
                 replica.log_mut().bypass_full_chunks(bypass_bytes);
                 self.unjournaled.add(partition);
             }
-            partition.streams.call();
-        } else if !partition.replica.borrow().log().is_all_durable() {
+            partition.streams().call();
+        } else if !partition.replica().log().is_all_durable() {
             // A checkpoint or a roll may have sent the new bytes to the segment already.
-            partition.streams.call();
+            partition.streams().call();
         }
         self.start_awaited_writes(partition);
     }
 
     /// From this many new bytes on, the partition bypasses the journal.
     fn bypass_bytes(&self, partition: &HostedPartition) -> u64 {
-        let factor = if partition.replica.borrow().syncs_next_ack() {
+        let factor = if partition.replica().syncs_next_ack() {
             SYNCED_BYPASS_FACTOR
         } else {
             1
@@ -188,7 +184,7 @@ impl Flusher {
             || self.journal.is_none()
             || transaction_follows_cached(partition)
         {
-            let mut replica = partition.replica.borrow_mut();
+            let mut replica = partition.replica_mut();
             replica.log_mut().write_back(Urgency::Awaited);
         } else {
             return false;
@@ -239,10 +235,9 @@ impl Flusher {
                     continue;
                 }
                 // Without an entry, the partition has a segment write to wait for, whose completion brings it back.
-                let mut replica = partition.replica.borrow_mut();
+                let mut replica = partition.replica_mut();
                 let log = replica.log_mut();
-                if let Some(range) = log.add_to_block(&mut block, partition.partition, bypass_bytes)
-                {
+                if let Some(range) = log.add_to_block(&mut block, partition.id(), bypass_bytes) {
                     ranges.push((partition.clone(), range));
                     self.write_back.on_journaled(&partition);
                 }
@@ -277,7 +272,7 @@ impl Flusher {
             let partition = match next {
                 Next::Ready(partition) => partition,
                 Next::Oldest(partition) => {
-                    let mut replica = partition.replica.borrow_mut();
+                    let mut replica = partition.replica_mut();
                     replica.log_mut().write_back(Urgency::Background);
                     drop(replica);
                     partition
@@ -316,7 +311,7 @@ impl Flusher {
     }
 
     fn start_write(self: &Rc<Self>, partition: &Rc<HostedPartition>, urgency: Urgency) {
-        let write = partition.replica.borrow_mut().log_mut().next_write();
+        let write = partition.replica_mut().log_mut().next_write();
         let write = write.expect("the log has announced a write");
         let size_bytes = write.chunk.padded_len();
         if urgency == Urgency::Background {
@@ -336,15 +331,15 @@ impl Flusher {
 
 /// A journal entry would not count until the cached bytes before it are written, which may take `flush.ms`.
 fn transaction_follows_cached(partition: &HostedPartition) -> bool {
-    let replica = partition.replica.borrow();
+    let replica = partition.replica();
     replica.has_unwritten_transactions() && replica.log().marks().has_cached_writes()
 }
 
 fn uncovered_bytes(partition: &HostedPartition) -> u64 {
-    partition.replica.borrow().log().uncovered_bytes()
+    partition.replica().log().uncovered_bytes()
 }
 
 fn next_urgency(partition: &HostedPartition) -> Option<Urgency> {
     partition.check_usable().ok()?;
-    partition.replica.borrow().log().next_urgency()
+    partition.replica().log().next_urgency()
 }

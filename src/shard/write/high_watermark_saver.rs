@@ -50,11 +50,11 @@ impl HighWatermarkSaver {
     async fn collect(&self) {
         let mut entries = Vec::new();
         for partition in self.table.all() {
-            if partition.replication.is_replicated() && !partition.is_gone() {
-                let replica = partition.replica.borrow();
+            if partition.replication().is_replicated() && !partition.is_gone() {
+                let replica = partition.replica();
                 let entry =
                     StoredHighWatermark::new(replica.confirmed_end(), replica.log().epochs());
-                entries.push((partition.partition, entry));
+                entries.push((partition.id(), entry));
             }
             executor::yield_if_needed().await;
         }
@@ -115,11 +115,11 @@ mod tests {
     }
 
     fn reopened(shard: &TestShard, before: &HostedPartition) -> Rc<HostedPartition> {
-        shard.parts.table.get(before.partition).unwrap()
+        shard.parts.table.get(before.id()).unwrap()
     }
 
     fn high_watermark(shard: &TestShard, before: &HostedPartition) -> i64 {
-        reopened(shard, before).replica.borrow().high_watermark().0
+        reopened(shard, before).replica().high_watermark().0
     }
 
     #[test]
@@ -172,7 +172,7 @@ mod tests {
             for end in 2..5 {
                 append(&shard, &reopened(&shard, &partition), 1, 10).await;
                 shard = shard.restart_after_kill().await;
-                let log_end = reopened(&shard, &partition).replica.borrow().log_end();
+                let log_end = reopened(&shard, &partition).replica().log_end();
                 assert_eq!(log_end.offset, Offset(end));
                 assert_eq!(high_watermark(&shard, &partition), 1);
             }
@@ -193,7 +193,7 @@ mod tests {
             assert_eq!(high_watermark(&shard, &partition), 0);
             save(&shard).await;
             let stored = high_watermarks::read(shard.parts.context.log_dir().path()).unwrap();
-            assert!(stored.keys().eq([&partition.partition]));
+            assert!(stored.keys().eq([&partition.id()]));
         });
     }
 
@@ -203,7 +203,7 @@ mod tests {
             let partition = replicated(&shard, "t").await;
             let stored = || {
                 let all = high_watermarks::read(shard.parts.context.log_dir().path()).unwrap();
-                all.get(&partition.partition).map(|it| it.mark.offset.0)
+                all.get(&partition.id()).map(|it| it.mark.offset.0)
             };
             for (append_count, is_full, expected) in
                 [(1, true, None), (0, false, Some(1)), (2, true, Some(3))]

@@ -23,15 +23,15 @@ pub async fn enforce(partitions: &[Rc<HostedPartition>], limit_bytes: usize) {
     for spacing_bytes in spacings_bytes() {
         for partition in partitions {
             // A checkpoint in flight has counted the entries that it will save.
-            if !partition.checkpoints.is_under_way() {
-                let mut replica = partition.replica.borrow_mut();
+            if !partition.checkpoints().is_under_way() {
+                let mut replica = partition.replica_mut();
                 replica.log_mut().thin_active_indexes(spacing_bytes);
             }
             executor::yield_if_needed().await;
         }
         let settled = partitions
             .iter()
-            .filter(|partition| !partition.checkpoints.is_under_way());
+            .filter(|partition| !partition.checkpoints().is_under_way());
         if memory_bytes(settled) <= limit_bytes / THINNED_DIVISOR {
             return;
         }
@@ -40,7 +40,7 @@ pub async fn enforce(partitions: &[Rc<HostedPartition>], limit_bytes: usize) {
 
 fn memory_bytes<'a>(partitions: impl IntoIterator<Item = &'a Rc<HostedPartition>>) -> usize {
     let of_one = |partition: &Rc<HostedPartition>| {
-        let replica = partition.replica.borrow();
+        let replica = partition.replica();
         replica.log().active().indexes().memory_bytes()
     };
     partitions.into_iter().map(of_one).sum()
@@ -76,11 +76,11 @@ mod tests {
             assert_eq!(offsets, Vec::from_iter(0..100));
 
             let end = SegmentEnd {
-                position: partition.replica.borrow().log().active().size(),
+                position: partition.replica().log().active().size(),
                 offset: Offset(100),
             };
             shard.fill_segments(partition, 1).await;
-            let directory = partition.directory.path();
+            let directory = partition.directory().path();
             let stored = index_files::load_sealed(directory, Offset::ZERO, end, 4096);
             let (stored, _) = stored.unwrap().unwrap();
             assert!(stored.len() >= 49, "saved entries stay in the file");

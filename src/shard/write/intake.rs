@@ -201,8 +201,8 @@ impl Intake {
     /// Appends what continues a follower's log, now or when there is room. Where there will be none, the copy has a setback.
     pub fn append_copied(self: &Rc<Self>, partition: &Rc<HostedPartition>, run: CopiedRun) {
         self.producer_memory.enforce();
-        partition.appends.set_paced(run.makes_way);
-        partition.parked.push_copied(run);
+        partition.appends().set_paced(run.makes_way);
+        partition.parked().push_copied(run);
         // It may use the reserve, so that of equally full disks the leader's refuses first.
         if let Err(why) = self.checker.check_takes(partition, BatchSource::Broker) {
             return self.replies.refuse_parked(partition, &why);
@@ -212,13 +212,13 @@ impl Intake {
     }
 
     fn append_waiting_copies(&self, partition: &Rc<HostedPartition>) {
-        partition.parked.append_copied(|run| {
-            if partition.preparation.is_rolling() || !self.flusher.memory().has_room() {
+        partition.parked().append_copied(|run| {
+            if partition.preparation().is_rolling() || !self.flusher.memory().has_room() {
                 return Err(run);
             }
             let (now, wall) = (self.context.clock().monotonic(), self.context.append_time());
             let size_bytes = run.headers.iter().map(|header| header.size_bytes()).sum();
-            let mut replica = partition.replica.borrow_mut();
+            let mut replica = partition.replica_mut();
             self.counting_memory(&mut replica, |replica| {
                 replica.append_copied(run, wall, now.as_ns())
             })?;
@@ -252,7 +252,7 @@ impl Intake {
         let partition = self.table.led(id)?;
         self.checker
             .check_takes(&partition, BatchSource::Producer)?;
-        if let Some(why) = partition.appends.shortage() {
+        if let Some(why) = partition.appends().shortage() {
             return Err(PartitionError::Shortage(why));
         }
         self.checker.check_copies(&partition, acks)?;
@@ -266,7 +266,7 @@ impl Intake {
         batch: UncheckedBatch,
         at_once_bytes: &mut usize,
     ) {
-        let checked = if partition.parked.is_empty() {
+        let checked = if partition.parked().is_empty() {
             self.checker.check_at_once(partition, &batch, at_once_bytes)
         } else {
             Ok(None)
@@ -281,12 +281,10 @@ impl Intake {
                 self.make_room(partition);
             }
             Ok(None) => {
-                partition.parked.push(Parked::Unchecked(batch));
+                partition.parked().push(Parked::Unchecked(batch));
                 self.check_parked(partition);
             }
-            Err(why) => self
-                .replies
-                .refuse_unread(partition.partition, batch.token, why),
+            Err(why) => self.replies.refuse_unread(partition.id(), batch.token, why),
         }
     }
 
@@ -305,8 +303,8 @@ impl Intake {
             return Start::AsUsual;
         }
         let target = Target {
-            topic: &partition.topic,
-            partition: partition.partition,
+            topic: partition.topic(),
+            partition: partition.id(),
             leader_epoch: leader.epoch(),
             log_end: replica.log().end().offset,
         };
@@ -321,21 +319,21 @@ impl Intake {
         mut token: AppendToken,
     ) -> bool {
         if !token.is_of_broker() && !self.flusher.memory().has_room() {
-            partition.parked.put_back(batch, token);
+            partition.parked().put_back(batch, token);
             return false;
         }
         let (now, wall) = (self.context.clock().monotonic(), self.context.append_time());
-        let end_before = partition.replica.borrow().log().end().offset;
+        let end_before = partition.replica().log().end().offset;
         if let Some(offset) = token.expected_end().filter(|&offset| offset != end_before) {
-            let (start, end) = (partition.replica.borrow().log().start(), end_before);
+            let (start, end) = (partition.replica().log().start(), end_before);
             let why = PartitionError::OffsetOutOfRange { offset, start, end };
             self.replies.refuse(token, why);
             return true;
         }
-        let outcome = if partition.preparation.is_rolling() {
+        let outcome = if partition.preparation().is_rolling() {
             Outcome::NotNow(Admission::AfterRoll)
         } else {
-            let mut replica = partition.replica.borrow_mut();
+            let mut replica = partition.replica_mut();
             replica
                 .producers_mut()
                 .forget_if_expired(batch.header(), || self.context.producer_expiry());
@@ -357,10 +355,10 @@ impl Intake {
             }
         };
         let may_be_replaced = partition.may_be_replaced(&self.context);
-        let mut replica = partition.replica.borrow_mut();
+        let mut replica = partition.replica_mut();
         let (answer, confirm_at) = match outcome {
             Outcome::NotNow(_) => {
-                partition.parked.put_back(batch, token);
+                partition.parked().put_back(batch, token);
                 return false;
             }
             Outcome::NotLeader => {
@@ -398,10 +396,10 @@ impl Intake {
                 if base_offset >= end_before {
                     let header = batch.header();
                     let continuing = self.context.continuing_producers();
-                    continuing.on_appended(partition.partition, header.producer_id);
+                    continuing.on_appended(partition.id(), header.producer_id);
                     let record_count = header.record_count as u64;
                     partition
-                        .traffic
+                        .traffic()
                         .count_append(header.size_bytes(), record_count);
                 }
                 let done = AppendDone {
@@ -412,9 +410,9 @@ impl Intake {
                 (Ok(done), confirm_at)
             }
         };
-        partition.appends.set_paced(false);
+        partition.appends().set_paced(false);
         // A single replica acknowledges what consumers can read. A leader that may have a successor acknowledges what the whole ISR has.
-        let acks = if !partition.replication.allows_leader_acks()
+        let acks = if !partition.replication().allows_leader_acks()
             || may_be_replaced && !Planted::LoneAckWithoutLease.is_here()
         {
             Acks::All
@@ -436,8 +434,8 @@ impl Intake {
     }
 
     fn on_appended(&self, partition: &Rc<HostedPartition>, size_bytes: usize, now: Monotonic) {
-        partition.appends.on_appended(now);
-        let is_compacted = partition.config.get().cleanup_policy.compact;
+        partition.appends().on_appended(now);
+        let is_compacted = partition.config().cleanup_policy.compact;
         self.context.disk().on_appended(size_bytes, is_compacted);
         self.context.send_turns().on_produce();
         self.flusher.mark_dirty(partition);
@@ -460,7 +458,7 @@ impl Intake {
 
     /// Has the batches checked that wait for it, if nobody does yet. What takes no longer than a step is appended within this call.
     fn check_parked(self: &Rc<Self>, partition: &Rc<HostedPartition>) {
-        if !partition.parked.begin_check() {
+        if !partition.parked().begin_check() {
             return;
         }
         let (intake, partition) = (self.clone(), partition.clone());
@@ -469,7 +467,7 @@ impl Intake {
                 records,
                 source,
                 token,
-            }) = partition.parked.next_unchecked()
+            }) = partition.parked().next_unchecked()
             {
                 match intake
                     .checker
@@ -482,7 +480,7 @@ impl Intake {
                     Err(why) => {
                         intake
                             .replies
-                            .refuse_unread(partition.partition, token, why.clone());
+                            .refuse_unread(partition.id(), token, why.clone());
                         // It passes: what came later must not be appended before this one is sent again.
                         if matches!(why, PartitionError::NoRoom(_)) {
                             intake.replies.refuse_parked(&partition, &why);
@@ -490,7 +488,7 @@ impl Intake {
                     }
                 }
             }
-            partition.changes.notify();
+            partition.changes().notify();
             intake.make_room(&partition);
         })
         .detach();
@@ -498,17 +496,17 @@ impl Intake {
 
     /// Has space prepared if the partition needs some and nobody prepares it yet, and appends what waits for it.
     fn make_room(self: &Rc<Self>, partition: &Rc<HostedPartition>) {
-        if partition.preparation.is_running() || !self.lacks_room(partition) {
+        if partition.preparation().is_running() || !self.lacks_room(partition) {
             return;
         }
-        partition.preparation.begin();
+        partition.preparation().begin();
         let (intake, partition) = (self.clone(), partition.clone());
         executor::spawn_local(async move {
             if let Err(why) = intake.prepare_and_append(&partition).await {
                 intake.replies.refuse_parked(&partition, &why);
             }
-            partition.preparation.end();
-            partition.changes.notify();
+            partition.preparation().end();
+            partition.changes().notify();
         })
         .detach();
     }
@@ -521,7 +519,7 @@ impl Intake {
             self.preparer.prepare(partition).await?;
             let _turn = self.await_memory(partition).await;
             partition.check_usable()?;
-            while let Some((batch, token)) = partition.parked.take_checked() {
+            while let Some((batch, token)) = partition.parked().take_checked() {
                 if !self.append_checked(partition, batch, token) {
                     break;
                 }
@@ -537,12 +535,12 @@ impl Intake {
     /// Completes when the first parked batch may be appended, or the partition has become unusable.
     async fn await_memory(&self, partition: &HostedPartition) -> Option<Turn> {
         let memory = self.flusher.memory();
-        if memory.has_room() || !partition.parked.first_needs_memory() {
+        if memory.has_room() || !partition.parked().first_needs_memory() {
             return None;
         }
         let unneeded = async {
             let _unusable = partition
-                .until(|partition| !partition.parked.first_needs_memory())
+                .until(|partition| !partition.parked().first_needs_memory())
                 .await;
             None
         };
@@ -550,7 +548,7 @@ impl Intake {
     }
 
     fn lacks_room(&self, partition: &HostedPartition) -> bool {
-        partition.parked.first_extent().is_some() || self.preparer.has_work(partition)
+        partition.parked().first_extent().is_some() || self.preparer.has_work(partition)
     }
 }
 
@@ -558,7 +556,7 @@ impl Intake {
 fn release_when_written(growth: Growth, partition: Rc<HostedPartition>, end: Offset) {
     executor::spawn_local(async move {
         let is_written =
-            |partition: &HostedPartition| partition.replica.borrow().log().durable().offset >= end;
+            |partition: &HostedPartition| partition.replica().log().durable().offset >= end;
         // After an error nothing more is written.
         let _unusable = partition.until(is_written).await;
         drop(growth);

@@ -128,7 +128,7 @@ impl Journal {
             self.context.metrics().count(Counter::JournalFull, 1);
         }
         for (partition, _) in &ranges {
-            partition.writes.on_journaled(head.sequence);
+            partition.writes().on_journaled(head.sequence);
         }
         self.in_flight.borrow_mut().push_back(InFlight {
             ranges,
@@ -204,13 +204,13 @@ impl Journal {
         partition: &HostedPartition,
     ) -> Result<(), PartitionError> {
         assert!(partition.is_gone(), "a revoked log gets no more entries");
-        let is_live = |ring: &Ring| partition.writes.last_block() >= Some(ring.tail().sequence);
+        let is_live = |ring: &Ring| partition.writes().last_block() >= Some(ring.tail().sequence);
         self.until(|ring| ring.has_room() || !is_live(ring)).await?;
         if !is_live(&self.ring()) || Planted::RevokeSkipped.is_here() {
             return Ok(());
         }
         let mut block = BlockBuilder::default();
-        block.revoke(partition.partition);
+        block.revoke(partition.id());
         self.submit(block, Vec::new(), false);
         let end = self.ring().head().sequence;
         self.until(|ring| ring.progress().written_below >= end)

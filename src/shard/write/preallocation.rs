@@ -10,7 +10,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use crate::context::ShardContext;
-use crate::hosted::directory::DirectoryTurn;
+use crate::hosted::directory::DirectoryLock;
 use crate::hosted::partition::HostedPartition;
 use crate::write::activity::Activity;
 use crate::write::space_check::check_space;
@@ -42,7 +42,7 @@ impl Preallocation {
     }
 
     pub fn limit_bytes(&self, partition: &HostedPartition) -> u64 {
-        let of_log_bytes = partition.replica.borrow().log().size_bytes() / 4 + BASE_BYTES;
+        let of_log_bytes = partition.replica().log().size_bytes() / 4 + BASE_BYTES;
         // Partitions are spread evenly, so this shard's count stands for the others'.
         let active_count = self.activity.active_count().max(1) as u64
             * u64::from(self.context.router().shard_count());
@@ -77,10 +77,10 @@ impl Preallocation {
             let is_over =
                 partition.preallocated_bytes() > limit_bytes * 3 / 2 + PREPARE_STEP_BYTES_MIN;
             if is_over
-                && !partition.preparation.is_running()
+                && !partition.preparation().is_running()
                 && partition.check_usable().is_ok()
                 && !self.context.is_stopping()
-                && let Some(turn) = partition.directory.free_turn()
+                && let Some(turn) = partition.directory().try_lock()
             {
                 self.release(&partition, limit_bytes, &turn).await;
             }
@@ -88,8 +88,8 @@ impl Preallocation {
         }
     }
 
-    async fn release(&self, partition: &HostedPartition, kept_bytes: u64, turn: &DirectoryTurn) {
-        let end = partition.replica.borrow().log().active().size();
+    async fn release(&self, partition: &HostedPartition, kept_bytes: u64, turn: &DirectoryLock) {
+        let end = partition.replica().log().active().size();
         // Rounded up, because writes in flight cover whole pages.
         let kept = FilePosition((end.0 + kept_bytes).next_multiple_of(PREPARE_STEP_BYTES_MIN));
         self.activity.release_space(partition, kept, turn).await;
@@ -110,7 +110,7 @@ mod tests {
 
     /// By the lengths of its files.
     fn unused_bytes(partition: &HostedPartition) -> u64 {
-        let paths = fs::read_dir(partition.directory.path()).unwrap();
+        let paths = fs::read_dir(partition.directory().path()).unwrap();
         let file_bytes: u64 = paths
             .map(|entry| entry.unwrap().path())
             .filter(|path| {
@@ -119,7 +119,7 @@ mod tests {
             })
             .map(|path| fs::metadata(path).unwrap().size_bytes())
             .sum();
-        file_bytes - partition.replica.borrow().log().size_bytes()
+        file_bytes - partition.replica().log().size_bytes()
     }
 
     async fn produce_mib(shard: &TestShard, partition: &HostedPartition, mib: u64) {
@@ -141,7 +141,7 @@ mod tests {
                 for _ in 0..60 {
                     shard.produce(&partition, 150_000).await.unwrap();
                     executor::sleep(Duration::from_millis(500)).await;
-                    let log_bytes = partition.replica.borrow().log().size_bytes();
+                    let log_bytes = partition.replica().log().size_bytes();
                     let unused_bytes = unused_bytes(&partition);
                     assert!(
                         unused_bytes <= log_bytes / 4 + BASE_BYTES + PREPARE_STEP_BYTES_MIN,
@@ -206,9 +206,9 @@ mod tests {
         TestShard::run(async |shard| {
             let partition = shard.create("t", &[("segment.bytes", "8388608")]).await;
             produce_mib(&shard, &partition, 16).await;
-            let base = partition.replica.borrow().log().active().base_offset();
+            let base = partition.replica().log().active().base_offset();
             let retention = &shard.parts.retention;
-            let deleted = retention.delete_before(partition.partition, DeleteBefore::Offset(base));
+            let deleted = retention.delete_before(partition.id(), DeleteBefore::Offset(base));
             deleted.await.unwrap();
             shard.pass(1).await;
             assert!(partition.preallocated_bytes() > MIB);

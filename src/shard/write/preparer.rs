@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::command::PartitionError;
 use crate::context::ShardContext;
 use crate::disk_guard::Room;
-use crate::hosted::directory::DirectoryTurn;
+use crate::hosted::directory::DirectoryLock;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::preparation::Spare;
 use crate::hosted::replies::Replies;
@@ -74,9 +74,9 @@ impl Preparer {
         self.let_seals_catch_up(partition).await;
         let growth_bytes = self.growth_bytes(partition);
         self.preallocation.refresh_guard(growth_bytes).await;
-        let turn = partition.directory.turn().await;
+        let turn = partition.directory().lock().await;
         let turn = turn.ok_or_else(|| partition.why_gone())?;
-        let state = &partition.preparation;
+        let state = partition.preparation();
         let guard = self.context.log_dir().guard();
         let growth_bytes = self.growth_bytes(partition);
         if growth_bytes > 0 && guard.room() == Room::Full {
@@ -108,13 +108,13 @@ impl Preparer {
         let why = self.space_error(error);
         if matches!(why, PartitionError::DiskFull(_)) {
             check_space(&self.context).await;
-            if partition.parked.first_extent().is_some() {
+            if partition.parked().first_extent().is_some() {
                 guard.on_refused(self.context.clock().monotonic());
             }
         }
         let is_told = matches!(why, PartitionError::Shortage(_));
         if !is_told && state.on_out_of_space() {
-            let (topic, index) = (&partition.topic, partition.partition.partition);
+            let (topic, index) = (partition.topic(), partition.id().partition);
             tracing::warn!(%topic, partition = %index, reason = %why, "no disk space: rejecting batches");
         }
         Err(why)
@@ -131,7 +131,7 @@ impl Preparer {
         if !is_due(partition) {
             return;
         }
-        let Some(turn) = partition.directory.turn().await else {
+        let Some(turn) = partition.directory().lock().await else {
             return;
         };
         match sync_names(partition, &turn).await {
@@ -143,7 +143,7 @@ impl Preparer {
             return;
         }
         self.roll(partition, FilePosition::ZERO);
-        let path = partition.replica.borrow().log().active().path().to_owned();
+        let path = partition.replica().log().active().path().to_owned();
         let made = turn.change(move |directory| {
             // An empty file says where the log goes on, should the checkpoint be lost.
             fs::File::create(&path).map_err(FileError::of("create", &path))?;
@@ -168,7 +168,7 @@ impl Preparer {
     /// somebody wants one, though not for ever: the system may be short of what a seal needs.
     async fn let_seals_catch_up(&self, partition: &HostedPartition) {
         let is_roll = matches!(self.need(partition), Some(Need::Segment { .. }));
-        if is_roll && partition.checkpoints.is_under_way() {
+        if is_roll && partition.checkpoints().is_under_way() {
             let patience = Duration::from_millis(ROLL_AWAITS_SEAL_MS);
             let waited =
                 executor::timeout(patience, partition.until(HostedPartition::is_sealed_up)).await;
@@ -177,13 +177,13 @@ impl Preparer {
     }
 
     fn need(&self, partition: &HostedPartition) -> Option<Need> {
-        let replica = partition.replica.borrow();
+        let replica = partition.replica();
         let log = replica.log();
         let space = &log.active().space;
-        let spare = partition.preparation.spare();
+        let spare = partition.preparation().spare();
         let limit_bytes = self.preallocation.limit_bytes(partition);
         let ahead_bytes_max = limit_bytes.saturating_sub(spare.size_bytes());
-        if let Some(first) = partition.parked.first_extent() {
+        if let Some(first) = partition.parked().first_extent() {
             let batch_bytes = first.size_bytes;
             if log.admission(first, self.context.append_time()) == Admission::AfterRoll {
                 return Some(Need::Segment {
@@ -197,7 +197,7 @@ impl Preparer {
         if let Some(to) = space.next_step(end, ahead_bytes_max) {
             return Some(Need::Step(to));
         }
-        let is_half_full = end.0 >= partition.config.get().segment_bytes / 2;
+        let is_half_full = end.0 >= partition.config().segment_bytes / 2;
         if !is_half_full || spare != Spare::Absent {
             return None;
         }
@@ -211,11 +211,9 @@ impl Preparer {
     fn growth_bytes(&self, partition: &HostedPartition) -> u64 {
         match self.need(partition) {
             None => 0,
-            Some(Need::Step(to)) => {
-                to.0 - partition.replica.borrow().log().active().space.prepared().0
-            }
+            Some(Need::Step(to)) => to.0 - partition.replica().log().active().space.prepared().0,
             Some(Need::Segment { first_bytes }) => {
-                let spare = partition.preparation.spare();
+                let spare = partition.preparation().spare();
                 self.first_space(partition, spare, first_bytes).0 - spare.size_bytes()
             }
             Some(Need::Spare(prepared)) => prepared.0,
@@ -243,16 +241,16 @@ impl Preparer {
         &self,
         partition: &HostedPartition,
         to: FilePosition,
-        _turn: &DirectoryTurn,
+        _turn: &DirectoryLock,
     ) -> Result<(), DiskError> {
         let (key, path) = {
-            let replica = partition.replica.borrow();
+            let replica = partition.replica();
             let log = replica.log();
             (log.active_key(), log.active().path().to_owned())
         };
         let is_new = self.context.files().opened(key).is_none()
-            && partition.replica.borrow().log().active().size() == FilePosition::ZERO;
-        let before = partition.replica.borrow().log().active().space.prepared();
+            && partition.replica().log().active().size() == FilePosition::ZERO;
+        let before = partition.replica().log().active().space.prepared();
         let result = async {
             let file = self
                 .context
@@ -268,10 +266,10 @@ impl Preparer {
         }
         .await;
         if is_new {
-            partition.new_names.on_made();
+            partition.new_names().on_made();
         }
         result?;
-        partition.replica.borrow_mut().log_mut().space().on_step(to);
+        partition.replica_mut().log_mut().space().on_step(to);
         Ok(())
     }
 
@@ -281,10 +279,10 @@ impl Preparer {
         &self,
         partition: &Rc<HostedPartition>,
         first_bytes: u64,
-        turn: &DirectoryTurn,
+        turn: &DirectoryLock,
     ) -> Result<(), DiskError> {
         let (key, next) = {
-            let replica = partition.replica.borrow();
+            let replica = partition.replica();
             let (log, base_offset) = (replica.log(), replica.log().end().offset);
             (
                 SegmentKey::appended(log.id(), base_offset),
@@ -317,8 +315,8 @@ impl Preparer {
             // Deleted meanwhile: the file goes with its directory.
             return Ok(());
         }
-        partition.new_names.on_made();
-        let end = partition.replica.borrow().log().end().offset;
+        partition.new_names().on_made();
+        let end = partition.replica().log().end().offset;
         assert_eq!(
             end, key.segment,
             "batches wait while the next segment is created"
@@ -328,9 +326,9 @@ impl Preparer {
     }
 
     fn roll(&self, partition: &Rc<HostedPartition>, prepared: FilePosition) {
-        partition.replica.borrow_mut().log_mut().roll(prepared);
-        if partition.config.get().tiering.is_enabled {
-            partition.replica.borrow_mut().keep_roll_snapshot();
+        partition.replica_mut().log_mut().roll(prepared);
+        if partition.config().tiering.is_enabled {
+            partition.replica_mut().keep_roll_snapshot();
         }
         // What the roll closed is written, and the full segment sealed, though nothing may follow in the new one.
         self.flusher.mark_dirty(partition);
@@ -344,9 +342,9 @@ impl Preparer {
         key: SegmentKey,
         next: &NextSegment,
         first_bytes: u64,
-        turn: &DirectoryTurn,
+        turn: &DirectoryLock,
     ) -> Result<FilePosition, DiskError> {
-        let spare = partition.preparation.use_spare();
+        let spare = partition.preparation().use_spare();
         let file = self
             .context
             .files()
@@ -360,7 +358,7 @@ impl Preparer {
         sync_names(partition, turn).await?;
         turn.change(move |_| names.put_in_place()).await?;
         file.note_renamed(next.segment_path());
-        partition.preparation.forget_spare();
+        partition.preparation().forget_spare();
         Ok(prepared)
     }
 
@@ -369,7 +367,7 @@ impl Preparer {
         &self,
         partition: &HostedPartition,
         prepared: FilePosition,
-        turn: &DirectoryTurn,
+        turn: &DirectoryLock,
     ) {
         let path = turn.path().join(segment_name::spare_file());
         let made = async {
@@ -381,10 +379,10 @@ impl Preparer {
             file.allocate(prepared.0).await
         };
         match made.await {
-            Ok(()) => partition.preparation.set_spare(Spare::Ready(prepared)),
+            Ok(()) => partition.preparation().set_spare(Spare::Ready(prepared)),
             Err(error) => {
                 tracing::debug!(%error, "cannot preallocate the next segment");
-                partition.preparation.set_spare(Spare::Failed);
+                partition.preparation().set_spare(Spare::Failed);
                 let _ = turn.change(move |_| fs::remove_file(&path)).await;
             }
         }
@@ -406,11 +404,11 @@ impl Preparer {
 }
 
 /// Before a segment gets its name: a power cut that kept it and lost that of the segment before would leave a log that begins there.
-async fn sync_names(partition: &HostedPartition, turn: &DirectoryTurn) -> Result<(), FileError> {
-    if partition.new_names.are_there() {
-        let names = partition.new_names.mark();
+async fn sync_names(partition: &HostedPartition, turn: &DirectoryLock) -> Result<(), FileError> {
+    if partition.new_names().are_there() {
+        let names = partition.new_names().mark();
         turn.change(dir::sync_dir).await?;
-        partition.new_names.on_synced(names);
+        partition.new_names().on_synced(names);
     }
     Ok(())
 }
@@ -418,10 +416,9 @@ async fn sync_names(partition: &HostedPartition, turn: &DirectoryTurn) -> Result
 /// The space that a new segment starts with, by the one before: after a full one it is likely to fill as well, after one that was rolled for
 /// its age it may stay as small.
 fn segment_space(partition: &HostedPartition, first_bytes: u64, limit_bytes: u64) -> FilePosition {
-    let before_bytes = partition.replica.borrow().log().active().size().0;
+    let before_bytes = partition.replica().log().active().size().0;
     let most_bytes = partition
-        .config
-        .get()
+        .config()
         .segment_bytes
         .min(PREPARE_STEP_BYTES_MAX)
         .min(limit_bytes);
@@ -457,7 +454,7 @@ mod tests {
             let partition = shard.create("t", &[]).await;
             // A shorter log may not preallocate a whole batch of this size.
             shard.fill_segments(&partition, 12).await;
-            assert!(matches!(partition.preparation.spare(), Spare::Ready(_)));
+            assert!(matches!(partition.preparation().spare(), Spare::Ready(_)));
             shard.disk.set_full(true);
             shard.fill_segments(&partition, 1).await;
             assert_eq!(file_count(&partition, ".log"), 13);
@@ -470,17 +467,14 @@ mod tests {
             let partition = shard.create("t", &[]).await;
             shard.fill_segments(&partition, 1).await;
             let large = shard.produce(&partition, TestShard::LARGE_BYTES);
-            assert!(partition.preparation.is_rolling());
+            assert!(partition.preparation().is_rolling());
             shard
                 .parts
                 .replies
                 .refuse_parked(&partition, &PartitionError::NotLeader);
             assert_eq!(shard.produce(&partition, 10).await.unwrap(), Offset(1));
             assert!(large.await.is_err());
-            assert_eq!(
-                partition.replica.borrow().log().active().base_offset(),
-                Offset(1)
-            );
+            assert_eq!(partition.replica().log().active().base_offset(), Offset(1));
         });
     }
 
@@ -491,7 +485,7 @@ mod tests {
             shard.produce(&partition, 10).await.unwrap();
             shard.pass(2).await;
             shard.produce(&partition, 10).await.unwrap();
-            let path = partition.replica.borrow().log().segment_path(Offset(1));
+            let path = partition.replica().log().segment_path(Offset(1));
             assert_eq!(
                 fs::metadata(path).unwrap().size_bytes(),
                 PREPARE_STEP_BYTES_MIN

@@ -111,7 +111,7 @@ impl ProducerMemory {
             self.transactional_share_count
                 .get()
                 .is_some_and(|share_count| {
-                    let replica = partition.replica.borrow();
+                    let replica = partition.replica();
                     let state = replica.producers().transactions();
                     state.producer_count() > share_count && state.producer(producer).is_none()
                 })
@@ -137,18 +137,13 @@ impl ProducerMemory {
     fn limit_transactional(&self, partitions: &[Rc<HostedPartition>]) {
         let limit_count = self.transactional_count_max;
         let count_of = |hosted: &Rc<HostedPartition>| {
-            hosted
-                .replica
-                .borrow()
-                .producers()
-                .transactions()
-                .producer_count()
+            hosted.replica().producers().transactions().producer_count()
         };
         let is_over = || partitions.iter().map(count_of).sum::<usize>() > limit_count;
         if is_over() {
             let expiry = fencing_expiry(&self.context.config(), self.context.judging_time());
             for partition in partitions {
-                let mut replica = partition.replica.borrow_mut();
+                let mut replica = partition.replica_mut();
                 replica.producers_mut().transactions_mut().expire(expiry);
             }
         }
@@ -183,14 +178,14 @@ impl ProducerMemory {
     }
 
     fn limit_idempotent(&self, partitions: &[Rc<HostedPartition>]) {
-        let count_of = |hosted: &Rc<HostedPartition>| hosted.replica.borrow().producers().len();
+        let count_of = |hosted: &Rc<HostedPartition>| hosted.replica().producers().len();
         let count: usize = partitions.iter().map(count_of).sum();
         if count <= self.producer_count_max {
             return;
         }
         let mut writes = Vec::with_capacity(count);
         for partition in partitions {
-            writes.extend(partition.replica.borrow().producers().last_writes());
+            writes.extend(partition.replica().producers().last_writes());
         }
         let excess_count = count - self.producer_count_max / 4 * 3;
         let Some(last) = excess_count.min(writes.len()).checked_sub(1) else {
@@ -198,7 +193,7 @@ impl ProducerMemory {
         };
         let (_, &mut newest_forgotten, _) = writes.select_nth_unstable(last);
         for partition in partitions {
-            let mut replica = partition.replica.borrow_mut();
+            let mut replica = partition.replica_mut();
             replica.producers_mut().forget_up_to(newest_forgotten);
         }
         if self.may_warn() {
@@ -224,6 +219,6 @@ impl ProducerMemory {
 }
 
 fn aborted_bytes(partition: &HostedPartition) -> usize {
-    let replica = partition.replica.borrow();
+    let replica = partition.replica();
     replica.producers().transactions().aborted().memory_bytes()
 }

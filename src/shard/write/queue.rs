@@ -30,7 +30,7 @@ impl WriteQueue {
 
     /// Has everything that was appended so far written to the segment.
     pub fn write_back(&self, partition: &Rc<HostedPartition>, urgency: Urgency) {
-        let mut replica = partition.replica.borrow_mut();
+        let mut replica = partition.replica_mut();
         if !replica.log().is_all_in_segment() {
             replica.log_mut().write_back(urgency);
             self.add(partition);

@@ -151,7 +151,7 @@ impl Reclaimer {
     ) -> Vec<(Rc<HostedPartition>, Offset)> {
         let mut ends = Vec::with_capacity(group.len());
         for partition in group {
-            let end = partition.replica.borrow().log().end().offset;
+            let end = partition.replica().log().end().offset;
             ends.push((partition.clone(), end));
             self.queue.write_back(partition, Urgency::Background);
         }

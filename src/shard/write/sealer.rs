@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::context::ShardContext;
 use crate::disk_guard::Room;
-use crate::hosted::directory::DirectoryTurn;
+use crate::hosted::directory::DirectoryLock;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::replies::Replies;
 use crate::write::checkpointer::Checkpointer;
@@ -40,7 +40,7 @@ impl Sealer {
 
     /// Begins to seal every segment that is ready for it, in the background.
     pub fn seal_written(self: &Rc<Self>, partition: &Rc<HostedPartition>) {
-        let to_seal = partition.replica.borrow_mut().log_mut().take_to_seal();
+        let to_seal = partition.replica_mut().log_mut().take_to_seal();
         for segment in to_seal {
             let (sealer, partition) = (self.clone(), partition.clone());
             executor::spawn_background(async move { sealer.seal(&partition, segment).await })
@@ -57,7 +57,7 @@ impl Sealer {
             let error = match self.sync_full(&segment).await {
                 Err(error) => error,
                 Ok(()) => {
-                    let Some(turn) = partition.directory.turn().await else {
+                    let Some(turn) = partition.directory().lock().await else {
                         return;
                     };
                     match self.cut(&segment, &turn).await {
@@ -78,7 +78,7 @@ impl Sealer {
         };
         let index_tail = segment.index_tail;
         let base_offset = segment.key.segment;
-        let (producers, log_base) = (segment.producers, partition.replica.borrow().log().base());
+        let (producers, log_base) = (segment.producers, partition.replica().log().base());
         let stored = turn.change(move |directory| {
             if let Some(producers) = producers
                 && let Err(error) = roll_snapshot::remove_below(directory, log_base)
@@ -109,15 +109,14 @@ impl Sealer {
             }
         }
         partition
-            .replica
-            .borrow_mut()
+            .replica_mut()
             .log_mut()
             .on_sealed(base_offset, matches!(stored, Ok(true)));
-        if let Some(sealed) = partition.replica.borrow().log().sealed().find(base_offset) {
+        if let Some(sealed) = partition.replica().log().sealed().find(base_offset) {
             self.context.read_ahead().count_indexes(sealed);
         }
         drop(turn);
-        partition.changes.notify();
+        partition.changes().notify();
         self.context.metrics().count(Counter::SegmentsSealed, 1);
         // Where others are still to be sealed, the last one of them sees to it.
         if partition.is_sealed_up() {
@@ -133,7 +132,7 @@ impl Sealer {
         file.await?.fdatasync().await
     }
 
-    async fn cut(&self, segment: &ToSeal, _turn: &DirectoryTurn) -> Result<(), DiskError> {
+    async fn cut(&self, segment: &ToSeal, _turn: &DirectoryLock) -> Result<(), DiskError> {
         let file = self
             .context
             .files()
@@ -151,11 +150,11 @@ impl Sealer {
         let partition = partition.clone();
         executor::spawn_background(async move {
             for segment in unstored {
-                let Some(turn) = partition.directory.turn().await else {
+                let Some(turn) = partition.directory().lock().await else {
                     return;
                 };
                 let is_here = |it: &Rc<SealedSegment>| Rc::ptr_eq(it, &segment);
-                let is_left = partition.replica.borrow().log().sealed().iter().any(is_here);
+                let is_left = partition.replica().log().sealed().iter().any(is_here);
                 let Some(indexes) = segment.unstored_indexes().filter(|_| is_left) else {
                     continue;
                 };
@@ -193,8 +192,7 @@ mod tests {
             let partition = shard.create("t", &[]).await;
             shard.fill_segments(&partition, 2).await;
             let sealed = partition
-                .replica
-                .borrow()
+                .replica()
                 .log()
                 .sealed()
                 .find(Offset(0))

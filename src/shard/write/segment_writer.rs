@@ -53,8 +53,9 @@ impl SegmentWriter {
     ) {
         let size_bytes = write.chunk.padded_len();
         // Write-back is never paced, because all partitions wait for its memory. The page that two runs share delays no other write.
-        let makes_way =
-            partition.appends.is_paced() && urgency == Urgency::Awaited && size_bytes > PAGE_BYTES;
+        let makes_way = partition.appends().is_paced()
+            && urgency == Urgency::Awaited
+            && size_bytes > PAGE_BYTES;
         let slot = if makes_way {
             Some(self.context.disk().admit_catch_up(size_bytes).await)
         } else {
@@ -77,14 +78,10 @@ impl SegmentWriter {
             return;
         }
         self.activity.on_written(size_bytes);
-        partition
-            .replica
-            .borrow_mut()
-            .log_mut()
-            .on_written(write.id);
+        partition.replica_mut().log_mut().on_written(write.id);
         self.context
             .cache()
-            .admit_chunks(partition.replica.borrow().log().tail());
+            .admit_chunks(partition.replica().log().tail());
         self.syncer.on_written(partition, size_bytes, now);
         self.sealer.seal_written(partition);
         self.syncer.sync_ahead(now, makes_way);
@@ -111,14 +108,14 @@ impl SegmentWriter {
             self.context.metrics().count(Counter::ShortageRetries, 1);
             was_short = true;
             let error = Arc::new(error);
-            if partition.appends.on_shortage(error.clone()) {
-                let (topic, index) = (&partition.topic, partition.partition.partition);
+            if partition.appends().on_shortage(error.clone()) {
+                let (topic, index) = (partition.topic(), partition.id().partition);
                 tracing::debug!(%topic, partition = %index, %error, "a write is pending");
             }
             executor::sleep(Duration::from_millis(SHORTAGE_RETRY_MS)).await;
         };
         if was_short {
-            partition.appends.end_shortage();
+            partition.appends().end_shortage();
         }
         result
     }
@@ -132,7 +129,7 @@ impl SegmentWriter {
         let file = match self.context.files().opened(key) {
             Some(file) => file,
             None => {
-                let path = partition.replica.borrow().log().segment_path(write.segment);
+                let path = partition.replica().log().segment_path(write.segment);
                 self.context
                     .files()
                     .get(key, &path, OpenMode::Existing)

@@ -135,7 +135,7 @@ impl Syncer {
     ) {
         self.unsynced_bytes
             .update(|bytes| bytes + written_bytes as u64);
-        if partition.places.due(Deadline::Sync).is_none() && is_unsynced(partition) {
+        if partition.places().due(Deadline::Sync).is_none() && is_unsynced(partition) {
             self.schedule(partition, now);
         }
         self.advance(partition);
@@ -150,7 +150,7 @@ impl Syncer {
     }
 
     fn write_cached(&self, partition: &Rc<HostedPartition>) {
-        let has_cached = partition.replica.borrow().log().marks().has_cached_writes();
+        let has_cached = partition.replica().log().marks().has_cached_writes();
         if has_cached {
             self.queue.write_back(partition, Urgency::Awaited);
         }
@@ -160,7 +160,7 @@ impl Syncer {
         let shared = |wait| self.context.disk().shared_wait(wait, now);
         if let Some(wait) = flush_interval(partition).map(shared)
             && partition
-                .places
+                .places()
                 .due(Deadline::Sync)
                 .is_none_or(|due| now + wait < due)
         {
@@ -266,7 +266,7 @@ impl Syncer {
     /// `None` if the partition has nothing to sync.
     fn plan(&self, partition: Rc<HostedPartition>) -> Option<(Rc<HostedPartition>, SyncPlan)> {
         self.unschedule(&partition);
-        let plan = partition.replica.borrow().log().marks().plan_sync();
+        let plan = partition.replica().log().marks().plan_sync();
         (plan.segments.is_some() || plan.needs_journal).then_some((partition, plan))
     }
 
@@ -279,7 +279,7 @@ impl Syncer {
         loop {
             partition.check_usable()?;
             let plan = {
-                let replica = partition.replica.borrow();
+                let replica = partition.replica();
                 let marks = replica.log().marks();
                 assert!(
                     marks.in_segment().offset >= end,
@@ -327,8 +327,8 @@ impl Syncer {
             return;
         }
         let plan = |partition: &'a Rc<HostedPartition>| {
-            let plan = partition.replica.borrow().log().marks().plan_segment_sync();
-            (partition, plan, partition.new_names.mark())
+            let plan = partition.replica().log().marks().plan_segment_sync();
+            (partition, plan, partition.new_names().mark())
         };
         let plans: Vec<_> = partitions.map(plan).collect();
         let path = log_dir.path().to_owned();
@@ -352,8 +352,8 @@ impl Syncer {
         Reached::FileSystemSynced.count();
         for (partition, plan, names) in plans {
             if partition.check_usable().is_ok() {
-                partition.new_names.on_synced(names);
-                partition.replica.borrow_mut().log_mut().on_synced(plan);
+                partition.new_names().on_synced(names);
+                partition.replica_mut().log_mut().on_synced(plan);
                 self.advance(partition);
             }
             executor::yield_if_needed().await;
@@ -368,9 +368,9 @@ impl Syncer {
         journal_end: BlockSequence,
     ) -> Result<Synced, PartitionError> {
         if plan.segments.is_some() {
-            let _turn = partition.writes.syncs().take().await;
+            let _turn = partition.writes().syncs().take().await;
             partition.check_usable()?;
-            let files = partition.replica.borrow().log().files_to_sync(plan);
+            let files = partition.replica().log().files_to_sync(plan);
             let started = self.context.clock().monotonic();
             match self.sync_files(partition, &files).await {
                 Ok(()) => {}
@@ -391,7 +391,7 @@ impl Syncer {
             self.replies.give_up(partition, &why);
         }
         partition.check_usable()?;
-        partition.replica.borrow_mut().log_mut().on_synced(plan);
+        partition.replica_mut().log_mut().on_synced(plan);
         self.advance(partition);
         Ok(Synced::Now)
     }
@@ -414,13 +414,13 @@ impl Syncer {
         partition: &HostedPartition,
         files: &[(SegmentKey, PathBuf)],
     ) -> Result<(), SyncError> {
-        if partition.new_names.are_there() {
+        if partition.new_names().are_there() {
             let (path, names) = (
-                partition.directory.path().to_owned(),
-                partition.new_names.mark(),
+                partition.directory().path().to_owned(),
+                partition.new_names().mark(),
             );
             blocking::run(move || dir::sync_dir(&path)).await?;
-            partition.new_names.on_synced(names);
+            partition.new_names().on_synced(names);
         }
         for (key, path) in files {
             // What retention deletes meanwhile was synced before it left the log.
@@ -436,14 +436,14 @@ impl Syncer {
 }
 
 fn is_unsynced(partition: &HostedPartition) -> bool {
-    let replica = partition.replica.borrow();
+    let replica = partition.replica();
     let marks = replica.log().marks();
     marks.durable().offset > marks.durable_synced().offset
 }
 
 /// `None` if `flush.ms` is never.
 pub fn flush_interval(partition: &HostedPartition) -> Option<Duration> {
-    let flush_ms = partition.config.get().flush_ms;
+    let flush_ms = partition.config().flush_ms;
     (flush_ms != TopicConfig::NEVER).then(|| Duration::from_millis(flush_ms.min(FLUSH_MS_MAX)))
 }
 
@@ -455,14 +455,7 @@ mod tests {
     use corelog_io::simulation::DiskFaults;
 
     fn synced(partition: &HostedPartition) -> i64 {
-        partition
-            .replica
-            .borrow()
-            .log()
-            .marks()
-            .durable_synced()
-            .offset
-            .0
+        partition.replica().log().marks().durable_synced().offset.0
     }
 
     #[test]
@@ -502,7 +495,7 @@ mod tests {
         TestShard::run(async |shard| {
             let partition = shard.create("t", &[]).await;
             shard.produce(&partition, 100).await.unwrap();
-            let path = partition.replica.borrow().log().active().path().to_owned();
+            let path = partition.replica().log().active().path().to_owned();
             let file = LogFile::open(&path, OpenMode::Existing).await.unwrap();
             shard.disk.set_faults(DiskFaults {
                 sync_fails: 1.0,

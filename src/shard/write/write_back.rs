@@ -74,7 +74,7 @@ impl WriteBack {
 
     /// Counts the partition's memory after a change of its log.
     pub fn recount(&self, partition: &Rc<HostedPartition>) {
-        let replica = partition.replica.borrow();
+        let replica = partition.replica();
         let log = replica.log();
         let held_bytes = log.held_bytes();
         self.set_held(partition, held_bytes, log.cached_backlog_bytes());
@@ -84,17 +84,19 @@ impl WriteBack {
     }
 
     fn set_held(&self, partition: &HostedPartition, held_bytes: usize, backlog_bytes: usize) {
-        let before_bytes = partition.writes.replace_cached_backlog_bytes(backlog_bytes);
+        let before_bytes = partition
+            .writes()
+            .replace_cached_backlog_bytes(backlog_bytes);
         self.cached_backlog_bytes
             .update(|all_bytes| all_bytes - before_bytes + backlog_bytes);
-        let before_bytes = partition.writes.replace_held_bytes(held_bytes);
+        let before_bytes = partition.writes().replace_held_bytes(held_bytes);
         self.held_bytes
             .update(|all_bytes| all_bytes - before_bytes + held_bytes);
     }
 
     /// The partition has a background write ready.
     pub fn enqueue(&self, partition: &Rc<HostedPartition>) {
-        let is_cached = partition.replica.borrow().log().marks().has_cached_writes();
+        let is_cached = partition.replica().log().marks().has_cached_writes();
         self.has_cached_in_backlog
             .update(|has_cached| is_cached || has_cached && self.has_backlog());
         self.backlog.add(partition);

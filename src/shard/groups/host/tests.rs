@@ -28,7 +28,7 @@ fn ask(
     let (reply, replies) = ReplyTo::outside();
     shard.parts.groups.ask(
         vec![GroupItem {
-            partition: offsets.partition,
+            partition: offsets.id(),
             request,
         }],
         reply,
@@ -224,8 +224,8 @@ fn a_load_skips_nothing_that_an_absent_copy_has_and_keeps_no_other_load_waiting(
                 })
                 .await;
             let shard = shard.restart().await;
-            let offsets = shard.parts.table.get(offsets.partition).unwrap();
-            let file = File::create(offsets.replica.borrow().log().segment_path(Offset::ZERO));
+            let offsets = shard.parts.table.get(offsets.id()).unwrap();
+            let file = File::create(offsets.replica().log().segment_path(Offset::ZERO));
             file.unwrap()
                 .set_len(u64::from(keeps_length) << 20)
                 .unwrap();
@@ -234,7 +234,7 @@ fn a_load_skips_nothing_that_an_absent_copy_has_and_keeps_no_other_load_waiting(
                 committed(&shard, &offsets).await,
                 Err(GroupError::CoordinatorLoading)
             );
-            assert!(offsets.health.damage().is_some());
+            assert!(offsets.health().damage().is_some());
             drop(shard.parts.groups.hosted.loads().take().await);
         });
     }
@@ -242,7 +242,7 @@ fn a_load_skips_nothing_that_an_absent_copy_has_and_keeps_no_other_load_waiting(
 
 /// Fails the batches that wait for followers, as the periodic review of a replicated partition does.
 fn fail_pending_acks(shard: &TestShard, offsets: &HostedPartition, why: &PartitionError) {
-    let mut replica = offsets.replica.borrow_mut();
+    let mut replica = offsets.replica_mut();
     let tokens = replica.leader_mut().unwrap().take_acks(Acks::All, |_| true);
     drop(replica);
     for token in tokens {
@@ -373,7 +373,7 @@ fn an_offset_of_a_recreated_topic_survives_a_failover_to_a_shard_that_is_still_d
         TestShard::run(async move |shard| {
             let offsets = shard.create(OFFSETS_TOPIC, &[]).await;
             let old = shard.create("t", &[]).await;
-            let slow_disk = old.directory.turn().await;
+            let slow_disk = old.directory().lock().await;
             let deleted = shard.delete(&old);
             apply_on_controller(&shard, &[TestShard::creation("t", &[])]);
             let request = GroupRequest::Commit(CommitRequest {

@@ -37,8 +37,8 @@ impl HostedGroups {
             transactional_id: transaction.id,
             producer_id: id,
             producer_epoch: epoch,
-            partition: partition.partition,
-            topic: partition.topic.clone(),
+            partition: partition.id(),
+            topic: partition.topic().clone(),
             flow: transaction.flow,
         };
         let verified = self.writer.intake().verify(partition, request).await;

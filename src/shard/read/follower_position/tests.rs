@@ -29,7 +29,7 @@ async fn follower(shard: &TestShard) -> Rc<HostedPartition> {
 }
 
 fn hear(shard: &TestShard, partition: &HostedPartition, high_watermark: i64) {
-    let mut replica = partition.replica.borrow_mut();
+    let mut replica = partition.replica_mut();
     for waiter in replica.hear_leader(SUBSCRIPTION, Offset(high_watermark)) {
         shard.parts.replies.wake(&waiter);
     }
@@ -37,7 +37,7 @@ fn hear(shard: &TestShard, partition: &HostedPartition, high_watermark: i64) {
 
 fn item(partition: &HostedPartition, offset: i64) -> ReadItem {
     ReadItem {
-        partition: partition.partition,
+        partition: partition.id(),
         offset: Offset(offset),
         max_bytes: 1 << 20,
         current_epoch: LeaderEpoch::UNKNOWN,
@@ -177,7 +177,7 @@ fn the_end_of_the_subscription_sends_waiting_consumers_to_the_leader() {
         let poll = Arc::new(LongPoll::new(1, reply));
         let polls = &shard.parts.polls;
         polls.await_data(vec![item(&partition, 1)], Arc::downgrade(&poll));
-        let woken_count = |number| partition.replica.borrow_mut().on_unsubscribed(number).len();
+        let woken_count = |number| partition.replica_mut().on_unsubscribed(number).len();
         assert_eq!(
             [woken_count(SUBSCRIPTION - 1), woken_count(SUBSCRIPTION)],
             [0, 1]
@@ -206,7 +206,7 @@ fn a_truncation_wakes_the_readers_and_hides_the_log_until_the_leader_accepts_it(
         shard.pass(1).await;
         assert!(woken.is_ready());
         assert_eq!(outcome(&shard, item(&partition, 0)).await, "NotLeader");
-        hear(&shard, &parts.table.get(partition.partition).unwrap(), 1);
+        hear(&shard, &parts.table.get(partition.id()).unwrap(), 1);
         assert_eq!(outcome(&shard, item(&partition, 0)).await, "records");
     });
 }
@@ -218,7 +218,7 @@ fn only_a_debugging_client_lists_the_offsets_of_a_follower() {
         hear(&shard, &partition, 1);
         let list = async |at, client| {
             let item = ListOffsetsItem {
-                partition: partition.partition,
+                partition: partition.id(),
                 current_epoch: LeaderEpoch::UNKNOWN,
                 at,
                 client,

@@ -37,7 +37,7 @@ impl Lookups {
             if start.max(searched) < end {
                 let search =
                     self.remote
-                        .first_at(partition.partition, timestamp, start.max(searched)..end);
+                        .first_at(partition.id(), timestamp, start.max(searched)..end);
                 if let Some(found) = self.until(deadline, Box::pin(search)).await? {
                     return Ok(Some(found));
                 }
@@ -65,14 +65,14 @@ impl Lookups {
         from: Offset,
     ) -> Option<Offset> {
         let (last, plan) = {
-            let replica = partition.replica.borrow();
+            let replica = partition.replica();
             let log = replica.log();
             let next = found.map_or(replica.high_watermark(), |found| found.offset);
             let last = Some(next.plus(-1)).filter(|last| *last >= from.max(log.local_start()))?;
             log.sealed()
                 .find(last)
                 .filter(|segment| segment.next_offset() == next)?;
-            remote_log_with(&self.context.newest_image(), partition.partition, last)?;
+            remote_log_with(&self.context.newest_image(), partition.id(), last)?;
             let wanted = Wanted {
                 offset: last,
                 max_bytes: 1,
@@ -91,7 +91,7 @@ impl Lookups {
         let is_missing = read_batches(read, self.context.read_ahead())
             .await
             .is_ok_and(|run| run.is_empty());
-        (is_missing && partition.replica.borrow().log().has_segment(key)).then_some(last)
+        (is_missing && partition.replica().log().has_segment(key)).then_some(last)
     }
 
     /// Searches the local log first. Whatever is evicted meanwhile is in the remote store by then.
@@ -107,7 +107,7 @@ impl Lookups {
             return Ok(local);
         }
         let least = local.map_or(TimestampMs(0), |local| local.timestamp);
-        let search = self.remote.newest(partition.partition, remote.start, least);
+        let search = self.remote.newest(partition.id(), remote.start, least);
         Ok(self.until(deadline, Box::pin(search)).await?.or(local))
     }
 
@@ -153,7 +153,7 @@ impl Lookups {
         from: Offset,
     ) -> Result<FoundByTime, LookUpError> {
         let (views, from, below) = {
-            let replica = partition.replica.borrow();
+            let replica = partition.replica();
             let log = replica.log();
             let mut views = log.plan_time_lookup(timestamp, replica.confirmed_end());
             views.retain(|view| reaches_past(log, view.key, from));
@@ -179,7 +179,7 @@ impl Lookups {
         from: Offset,
     ) -> Result<Option<TimestampedOffset>, LookUpError> {
         // The log's largest is the answer as long as it is not one that was deleted, or is not confirmed yet.
-        let of_log = partition.replica.borrow().log().max_timestamp();
+        let of_log = partition.replica().log().max_timestamp();
         if of_log == TimestampMs::NONE {
             return Ok(None);
         }
@@ -196,7 +196,7 @@ impl Lookups {
                 .as_ref()
                 .map_or(self.context.inflate_bounds(), |(bounds, _)| *bounds);
             let (segments, start, below) = {
-                let replica = partition.replica.borrow();
+                let replica = partition.replica();
                 let (log, end) = (replica.log(), replica.confirmed_end());
                 let mut segments = log.plan_newest(end, &misleading);
                 segments
@@ -241,8 +241,8 @@ impl Lookups {
         {
             return LookUpError::SegmentReplaced(key);
         }
-        tracing::error!(topic = %partition.topic, partition = %partition.partition.partition, %error, "timestamp lookup failed");
-        let start = partition.replica.borrow().log().start();
+        tracing::error!(topic = %partition.topic(), partition = %partition.id().partition, %error, "timestamp lookup failed");
+        let start = partition.replica().log().start();
         let from = keys.first().map_or(start, |it| it.segment.max(start));
         if error.shortage().is_none() && partition.report_read_damage(from..from, &self.context) {
             return LookUpError::Refused(PartitionError::NotLeader);

@@ -28,7 +28,7 @@ fn a_read_takes_no_turn_and_sleeps_on_a_retired_segment_until_it_is_told() {
         let partition = shard.create("t", &[]).await;
         shard.fill_segments(&partition, 6).await;
         let key = SegmentKey::appended(partition.log_id(), Offset(0));
-        let _turn = partition.directory.turn().await;
+        let _turn = partition.directory().lock().await;
         assert_eq!(shard.offsets(&partition, 1).await.unwrap(), [1, 2, 3, 4, 5]);
         shard
             .parts
@@ -38,7 +38,7 @@ fn a_read_takes_no_turn_and_sleeps_on_a_retired_segment_until_it_is_told() {
             .await;
         let swap_fails = async {
             shard.pass(5).await;
-            assert_eq!(partition.changes.waiter_count(), 1);
+            assert_eq!(partition.changes().waiter_count(), 1);
             shard.parts.replies.fail(&partition, &"broken");
         };
         let (read, ()) = future::zip(shard.offsets(&partition, 0), swap_fails).await;
@@ -51,7 +51,7 @@ fn a_read_that_outlasts_its_leader_is_sent_to_the_next() {
     TestShard::run(async |shard| {
         let partition = shard.create("t", &[]).await;
         shard.fill_segments(&partition, 6).await;
-        let resigns = async { drop(partition.replica.borrow_mut().resign()) };
+        let resigns = async { drop(partition.replica_mut().resign()) };
         let (read, ()) = future::zip(shard.offsets(&partition, 0), resigns).await;
         assert!(matches!(read, Err(PartitionError::NotLeader)));
     });

@@ -92,7 +92,7 @@ impl LeaderShard {
         Some(Self {
             node: broker.node,
             life: broker.epoch,
-            shard: placement::owner_of(partition.partition, broker.shard_count.max(1)),
+            shard: placement::owner_of(partition.id(), broker.shard_count.max(1)),
         })
     }
 }
@@ -116,11 +116,8 @@ impl ReplicaFetcher {
 
     /// Adds a partition. The partition is removed automatically when it no longer follows this leader.
     pub fn add(&self, partition: &HostedPartition) {
-        self.members
-            .borrow_mut()
-            .entry(partition.partition)
-            .or_default();
-        partition.streams.add(&self.due);
+        self.members.borrow_mut().entry(partition.id()).or_default();
+        partition.streams().add(&self.due);
     }
 
     pub fn set_window_bytes(&self, bytes: usize) {
@@ -286,7 +283,7 @@ impl ReplicaFetcher {
         };
         let subscription = member.insert(self.subscribe(partition)?);
         // When the follower role ends, the next report must cancel this subscription. The leader check relies on that.
-        subscription.partition().streams.add(&self.due);
+        subscription.partition().streams().add(&self.due);
         Some((subscription.ticket(), subscription.request()))
     }
 
@@ -297,7 +294,7 @@ impl ReplicaFetcher {
             return None;
         }
         if Planted::TruncateToHighWatermark.is_here() {
-            let replica = partition.replica.borrow();
+            let replica = partition.replica();
             let (end, offset) = (replica.log_end(), replica.high_watermark());
             if offset < end.offset {
                 let cut = Cut::Diverged(LogEnd { offset, ..end });
@@ -406,10 +403,10 @@ impl ReplicaFetcher {
 
     /// The setback ends the subscription. The partition subscribes again after a back-off.
     fn reject(&self, partition: &HostedPartition, why: &BadRun) {
-        let (topic, id) = (&partition.topic, partition.partition);
+        let (topic, id) = (partition.topic(), partition.id());
         tracing::error!(%topic, partition = %id.partition, leader = %self.leader.node, %why, "rejected batches from the leader");
         let now = self.context.clock().monotonic();
-        partition.health.on_setback(false, now);
+        partition.health().on_setback(false, now);
         self.due.call(id);
     }
 
@@ -508,7 +505,7 @@ mod tests {
             let subscribes = || fetcher.subscribe(partition.clone()).is_some();
             let meet_full_disk = || {
                 partition
-                    .health
+                    .health()
                     .on_setback(true, parts.context.clock().monotonic())
             };
 
@@ -542,9 +539,9 @@ mod tests {
             parts.context.log_dir().set_room(Room::Full);
             shard.pass(60).await;
             let image = parts.context.newest_image();
-            let mut state = image.partition(partition.partition).unwrap().clone();
+            let mut state = image.partition(partition.id()).unwrap().clone();
             state.log_start = Offset(50);
-            for record in corelog_metadata::MetadataRecord::setting(partition.partition, &state) {
+            for record in corelog_metadata::MetadataRecord::setting(partition.id(), &state) {
                 shard.apply(record).await;
             }
             assert!(subscribes());

@@ -39,9 +39,9 @@ struct Upkeep {
 /// Whether a follower may subscribe now. All batches received so far must be durable. Otherwise a follower with a stalled disk would be sent
 /// a new window of batches with each subscription.
 pub fn is_ready(partition: &HostedPartition, context: &ShardContext) -> bool {
-    let (replica, health) = (partition.replica.borrow(), &partition.health);
+    let (replica, health) = (partition.replica(), partition.health());
     let (end, image) = (replica.log().end().offset, context.newest_image());
-    let Some(state) = image.partition(partition.partition) else {
+    let Some(state) = image.partition(partition.id()) else {
         return false;
     };
     // Retention stops at the follower's high watermark, which moves only with a subscription.
@@ -54,7 +54,7 @@ pub fn is_ready(partition: &HostedPartition, context: &ShardContext) -> bool {
     let may_know_more = log.base() < high_watermark
         && replica.follower().is_some_and(|role| {
             let leader = process_of(role.leader(), context);
-            partition.replication.high_watermark_of(leader) < Some(high_watermark)
+            partition.replication().high_watermark_of(leader) < Some(high_watermark)
         });
     let could_free_space = can_delete_more || is_pinned || may_know_more;
     replica.follower().is_some()
@@ -65,7 +65,7 @@ pub fn is_ready(partition: &HostedPartition, context: &ShardContext) -> bool {
             .is_some_and(|damage| damage.is_counted_on(state, context.me()))
         && partition.check_usable().is_ok()
         && replica.durable_end() >= end
-        && partition.parked.first_extent().is_none()
+        && partition.parked().first_extent().is_none()
 }
 
 /// Whether the follower can continue only after a reset.
@@ -92,10 +92,10 @@ fn may_miss_marker(
     epoch: LeaderEpoch,
     context: &ShardContext,
 ) -> bool {
-    let (replica, image) = (partition.replica.borrow(), context.newest_image());
-    partition.replication.copied_in() != Some(epoch)
+    let (replica, image) = (partition.replica(), context.newest_image());
+    partition.replication().copied_in() != Some(epoch)
         && replica.producers().transactions().open_transactions().len() > 0
-        && image.partition(partition.partition).is_some_and(|state| {
+        && image.partition(partition.id()).is_some_and(|state| {
             replica.log().end().offset < state.bounds.compacted_end()
                 && !state.counts_on(context.me(), Loss::Everything)
         })
@@ -106,21 +106,21 @@ impl Subscription {
     pub fn new(context: &ShardContext, partition: Rc<HostedPartition>, number: u64) -> Self {
         let role = partition.follower().expect("only a follower subscribes");
         let ticket = Ticket {
-            partition: partition.partition,
+            partition: partition.id(),
             leader_epoch: role.epoch(),
             number,
         };
-        partition.reset.on_subscribing();
-        let end = partition.replica.borrow().log_end();
-        let damaged_at = partition.health.damage().map(|damage| damage.from);
+        partition.reset().on_subscribing();
+        let end = partition.replica().log_end();
+        let damaged_at = partition.health().damage().map(|damage| damage.from);
         let starts_over = may_miss_marker(&partition, role.epoch(), context);
         if damaged_at.is_none() && !starts_over {
-            partition.replication.set_copied_in(role.epoch());
+            partition.replication().set_copied_in(role.epoch());
         }
         Self {
             state: ReceiveState::new(ticket, end),
             leader: process_of(role.leader(), context),
-            setback_count: partition.health.setback_count(),
+            setback_count: partition.health().setback_count(),
             damaged_at,
             starts_over,
             reported: None,
@@ -139,7 +139,7 @@ impl Subscription {
 
     /// Whether the replica still has the role and the health with which it subscribed.
     pub fn is_current(&self) -> bool {
-        let health = &self.partition.health;
+        let health = self.partition.health();
         self.partition
             .follower()
             .is_some_and(|role| role.epoch() == self.ticket().leader_epoch)
@@ -153,12 +153,12 @@ impl Subscription {
     pub fn request(&self) -> FromFollower {
         match self.damaged_at {
             None if self.starts_over => FromFollower::AskRefill(Span {
-                from: self.partition.replica.borrow().log().base(),
+                from: self.partition.replica().log().base(),
                 end: self.state.received().offset,
             }),
             None => FromFollower::Subscribe(Position {
                 end: self.state.received(),
-                high_watermark: self.partition.replica.borrow().high_watermark(),
+                high_watermark: self.partition.replica().high_watermark(),
             }),
             Some(offset) => {
                 FromFollower::AskRefill(Truncations::span_of_damage(&self.partition, offset))
@@ -168,7 +168,7 @@ impl Subscription {
 
     /// The check for the next run, and the position in the active segment at which that run will start.
     pub fn next_run(&self) -> (RunCheck, FilePosition) {
-        let position = self.partition.replica.borrow().log().end().position;
+        let position = self.partition.replica().log().end().position;
         (self.state.next_run_check(), position)
     }
 
@@ -194,13 +194,13 @@ impl Subscription {
     pub fn hear_leader(&mut self, high_watermark: Offset, replies: &Replies) {
         self.reported.get_or_insert_default();
         self.partition
-            .replication
+            .replication()
             .on_high_watermark(self.leader, high_watermark);
-        let mut replica = self.partition.replica.borrow_mut();
+        let mut replica = self.partition.replica_mut();
         let waiters = replica.hear_leader(self.ticket().number, high_watermark);
         drop(replica);
         waiters.iter().for_each(|waiter| replies.wake(waiter));
-        self.partition.changes.notify();
+        self.partition.changes().notify();
     }
 
     /// Whether the leader is to be told how far the log is compacted or evicted.
@@ -213,7 +213,7 @@ impl Subscription {
     fn upkeep(&self, context: &ShardContext) -> Upkeep {
         let partition = &self.partition;
         Upkeep {
-            compacted_end: partition.replication.compacted_end(),
+            compacted_end: partition.replication().compacted_end(),
             evicted_end: partition
                 .was_ever_tiered(context)
                 .then(|| partition.evicted_end()),
@@ -240,18 +240,18 @@ impl Subscription {
         let durable = if Planted::AckBeforeFollowerWrite.is_here() {
             self.state.received().offset
         } else {
-            self.partition.replica.borrow().durable_end()
+            self.partition.replica().durable_end()
         };
         let acknowledged = self.state.take_acknowledgement(durable)?;
-        self.partition.health.on_progress();
+        self.partition.health().on_progress();
         Some(acknowledged)
     }
 
     /// Ends the subscription. Waiting consumers are woken, because no more records will arrive for them.
     pub fn end(self, replies: &Replies) -> Ticket {
         // The leader's window no longer covers the parked runs. The next subscription receives them again.
-        self.partition.parked.drop_copied();
-        let mut replica = self.partition.replica.borrow_mut();
+        self.partition.parked().drop_copied();
+        let mut replica = self.partition.replica_mut();
         let waiters = replica.on_unsubscribed(self.ticket().number);
         waiters.iter().for_each(|waiter| replies.wake(waiter));
         self.ticket()

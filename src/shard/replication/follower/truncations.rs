@@ -78,7 +78,7 @@ impl Truncations {
     }
 
     pub fn obey(&self, partition: &Rc<HostedPartition>, cut: Cut) {
-        let replica = partition.replica.borrow();
+        let replica = partition.replica();
         let log = replica.log();
         self.order(
             partition,
@@ -89,7 +89,7 @@ impl Truncations {
                         divergence::cut_at(log.epochs(), log.local_start()..end.offset, common);
                     // After a crash the high watermark lags, so it does not show all committed records.
                     let image = self.context.newest_image();
-                    let state = image.partition(partition.partition);
+                    let state = image.partition(partition.id());
                     let unclean_epoch = state.and_then(Partition::unclean_election_epoch);
                     if to.unwrap_or(log.start()) < replica.high_watermark()
                         || unclean_epoch > Some(end.epoch)
@@ -100,11 +100,11 @@ impl Truncations {
                     }
                 }
                 Cut::Refill(verified_from) => {
-                    let damage = partition.health.damage();
+                    let damage = partition.health().damage();
                     let damaged_from = damage.map(|damage| segment_of(partition, damage.from));
                     match verified_from.max(damaged_from.unwrap_or(verified_from)) {
                         to if to > log.local_start() => Left::BelowDamage { to, verified_from },
-                        _ if partition.has_evicted() && !partition.reset.wants_recopy() => {
+                        _ if partition.has_evicted() && !partition.reset().wants_recopy() => {
                             Left::Evicted
                         }
                         _ => Left::NothingAt(Offset::ZERO),
@@ -122,9 +122,11 @@ impl Truncations {
     fn request_reset(&self, partition: &HostedPartition, local_start: Offset) {
         if let Some(role) = partition.follower() {
             let now = self.context.clock().monotonic();
-            partition.health.on_setback(false, now);
-            partition.reset.on_leader_evicted(role.epoch(), local_start);
-            self.context.resets().call(partition.partition);
+            partition.health().on_setback(false, now);
+            partition
+                .reset()
+                .on_leader_evicted(role.epoch(), local_start);
+            self.context.resets().call(partition.id());
         }
     }
 
@@ -132,10 +134,10 @@ impl Truncations {
     fn request_recopy(&self, partition: &HostedPartition) {
         if let Some(role) = partition.follower().filter(|_| partition.has_evicted()) {
             let (from, found_in) = (partition.evicted_end(), role.epoch());
-            tracing::info!(topic = %partition.topic, partition = %partition.partition.partition, local_start = %from, "replica lacks the log's first records; copying the log again");
-            partition.reset.request_recopy();
-            partition.health.on_damage(Damage { from, found_in });
-            self.context.reviews().call(partition.partition);
+            tracing::info!(topic = %partition.topic(), partition = %partition.id().partition, local_start = %from, "replica lacks the log's first records; copying the log again");
+            partition.reset().request_recopy();
+            partition.health().on_damage(Damage { from, found_in });
+            self.context.reviews().call(partition.id());
         }
     }
 
@@ -146,7 +148,7 @@ impl Truncations {
         offset: Offset,
         turn: &Turn,
     ) -> Result<Offset, NotTruncated> {
-        let (id, image) = (partition.partition, self.context.newest_image());
+        let (id, image) = (partition.id(), self.context.newest_image());
         let log_start = image
             .partition(id)
             .map_or(offset, |state| state.log_start.min(offset));
@@ -166,9 +168,9 @@ impl Truncations {
     /// with transactions that is the whole log, because the truncation continues to a point where no transaction is open. If the
     /// truncation finds that it needs more, as in a formerly compacted log, it fails, and the next repair covers the whole log.
     pub fn span_of_damage(partition: &HostedPartition, offset: Offset) -> Span {
-        let replica = partition.replica.borrow();
-        let is_compacted = partition.config.get().cleanup_policy.compact;
-        let from = if partition.reset.wants_recopy() {
+        let replica = partition.replica();
+        let is_compacted = partition.config().cleanup_policy.compact;
+        let from = if partition.reset().wants_recopy() {
             // The leader must also be able to read the records that this replica has evicted.
             replica.log().start().min(replica.log().base())
         } else if is_compacted && !replica.producers().transactions().is_empty() {
@@ -182,7 +184,9 @@ impl Truncations {
 
     fn order(&self, partition: &Rc<HostedPartition>, left: Left) {
         if let Some(role) = partition.follower()
-            && partition.health.is_ready(self.context.clock().monotonic())
+            && partition
+                .health()
+                .is_ready(self.context.clock().monotonic())
         {
             self.push(partition, role.epoch(), left);
         }
@@ -193,20 +197,20 @@ impl Truncations {
         if let Some(epoch) = self.newest_epoch(partition) {
             // The setback ends the subscription.
             let now = self.context.clock().monotonic();
-            partition.health.on_setback(false, now);
-            partition.streams.call();
+            partition.health().on_setback(false, now);
+            partition.streams().call();
             self.push(partition, epoch, Left::Reset(Box::new(start), evicted));
         }
     }
 
     fn newest_epoch(&self, partition: &HostedPartition) -> Option<LeaderEpoch> {
         let image = self.context.newest_image();
-        Some(image.partition(partition.partition)?.leader_epoch)
+        Some(image.partition(partition.id())?.leader_epoch)
     }
 
     fn push(&self, partition: &Rc<HostedPartition>, epoch: LeaderEpoch, left: Left) {
-        partition.parked.drop_copied();
-        partition.health.set_being_cut(true);
+        partition.parked().drop_copied();
+        partition.health().set_being_cut(true);
         self.waiting.borrow_mut().push_back(Order {
             partition: partition.clone(),
             epoch,
@@ -274,24 +278,24 @@ impl Truncations {
             };
             let is_open_anew = self
                 .table
-                .get(partition.partition)
+                .get(partition.id())
                 .filter(|_| partition.is_gone());
             let open = is_open_anew.or_else(|| is_wanted().then(|| partition.clone()));
             if let (Some(open), Err(why)) = (open, cut) {
                 self.on_failed_cut(&open, &why);
             }
         }
-        partition.health.set_being_cut(false);
-        partition.streams.call();
+        partition.health().set_being_cut(false);
+        partition.streams().call();
     }
 
     fn on_failed_cut(&self, open: &HostedPartition, why: &NotTruncated) {
-        open.health
+        open.health()
             .on_setback(false, self.context.clock().monotonic());
         let damaged_from = match why {
             NotTruncated::Refused(_) | NotTruncated::Failed(TruncationError::File(_)) => return,
             NotTruncated::Failed(TruncationError::Damaged { from, .. }) => *from,
-            NotTruncated::Failed(_) => open.replica.borrow().log().local_start(),
+            NotTruncated::Failed(_) => open.replica().log().local_start(),
         };
         open.report_damage(damaged_from, &self.context);
     }
@@ -299,7 +303,7 @@ impl Truncations {
 
 /// The base offset of the segment that holds `offset`.
 fn segment_of(partition: &HostedPartition, offset: Offset) -> Offset {
-    let replica = partition.replica.borrow();
+    let replica = partition.replica();
     let log = replica.log();
     let segment = log.sealed().find(offset.min(log.end().offset.plus(-1)));
     segment.map_or(log.active().base_offset(), |segment| segment.base_offset())

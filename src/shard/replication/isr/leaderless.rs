@@ -37,7 +37,7 @@ impl LeaderlessPartitions {
         now: Monotonic,
     ) -> Option<Wish> {
         let has_waited = self.has_waited(partition, state, now);
-        let (replica, damage) = (partition.replica.borrow(), partition.health.damage());
+        let (replica, damage) = (partition.replica(), partition.health().damage());
         // Writes may still be in flight. On a failed disk they never complete, and the log end is known only after a restart.
         if partition.check_usable().is_err() || replica.durable_end() < replica.log().end().offset {
             return None;
@@ -51,7 +51,7 @@ impl LeaderlessPartitions {
             .replicas
             .iter()
             .all(|it| !nodes.serves(*it) || state.told_end(*it).is_some());
-        let may = partition.config.get().unclean_leader_election && damage.is_none();
+        let may = partition.config().unclean_leader_election && damage.is_none();
         (may && (all_have_told || has_waited)).then_some(Wish::ElectUnclean)
     }
 
@@ -63,14 +63,14 @@ impl LeaderlessPartitions {
 
     fn has_waited(&self, partition: &HostedPartition, state: &Partition, now: Monotonic) -> bool {
         let mut all = self.since.borrow_mut();
-        let since = all.entry(partition.partition).or_insert(Some(now));
+        let since = all.entry(partition.id()).or_insert(Some(now));
         if since
             .take_if(|it| now.since(*it) >= OTHERS_AWAITED)
             .is_some()
         {
             let ids = |nodes: &[NodeId]| nodes.iter().map(|it| it.0).collect::<Vec<_>>();
             tracing::warn!(
-                topic = %partition.topic, partition = %partition.partition.partition, eligible = ?ids(&state.elr), last_known = ?ids(&state.last_known),
+                topic = %partition.topic(), partition = %partition.id().partition, eligible = ?ids(&state.elr), last_known = ?ids(&state.last_known),
                 "partition has no leader: start an eligible replica; if none exists, start all \
                  last-known replicas or run an unclean election"
             );

@@ -9,7 +9,7 @@ use corelog_metadata::{Partition, Wish};
 
 /// `min.insync.replicas` once the reassignment has completed.
 pub(super) fn min_in_sync_count(partition: &HostedPartition, state: &Partition) -> usize {
-    let config = partition.config.get();
+    let config = partition.config();
     config.min_in_sync_count(state.target_replicas().len())
 }
 
@@ -20,7 +20,7 @@ pub(super) fn completion(partition: &HostedPartition, state: &Partition) -> Opti
         return None;
     }
     let min_in_sync_count = min_in_sync_count(partition, state);
-    let replica = partition.replica.borrow();
+    let replica = partition.replica();
     let leader = replica.leader().ok()?;
     let followers = leader.followers();
     let target = state.target_replicas().iter().copied();
@@ -32,7 +32,7 @@ pub(super) fn completion(partition: &HostedPartition, state: &Partition) -> Opti
         && target
             .filter(|node| followers.is_in_sync(*node))
             .all(|node| followers.durable_end_of(node) >= Some(leader.inherited_end()))
-        && partition.health.damage().is_none()
+        && partition.health().damage().is_none()
         && partition.check_usable().is_ok();
     is_due.then_some(Wish::CompleteReassignment {
         partition_epoch: state.partition_epoch,
@@ -44,8 +44,8 @@ pub(super) fn publish_gauges(context: &ShardContext, replicated: &[Rc<HostedPart
     let image = context.newest_image();
     let [mut partition_count, mut replica_count, mut offset_count] = [0; 3];
     for partition in replicated {
-        let replica = partition.replica.borrow();
-        let state = image.partition(partition.partition);
+        let replica = partition.replica();
+        let state = image.partition(partition.id());
         let (Ok(leader), Some(state)) = (replica.leader(), state) else {
             continue;
         };

@@ -84,11 +84,11 @@ impl IsrReview {
             self.leaderless.forget_filled(&self.context.newest_image());
             self.unverified.forget_ended(&self.context);
             let mut replicated = self.table.all();
-            replicated.retain(|it| it.replication.is_replicated());
+            replicated.retain(|it| it.replication().is_replicated());
 
             for id in replicated
                 .iter()
-                .map(|it| it.partition)
+                .map(|it| it.id())
                 .chain(self.table.pending().into_iter().map(|(id, _)| id))
             {
                 self.look_at(id);
@@ -115,10 +115,10 @@ impl IsrReview {
                 self.retention.follow_start(&partition, state.log_start);
                 // While the first segments are missing, the local log start offset is above the one in the metadata. Keep that damage on
                 // record.
-                let start = partition.replica.borrow().log().start();
+                let start = partition.replica().log().start();
                 if start <= state.log_start {
-                    let local_start = partition.replica.borrow().log().local_start();
-                    partition.health.forget_damage_below(local_start);
+                    let local_start = partition.replica().log().local_start();
+                    partition.health().forget_damage_below(local_start);
                 }
                 let wish = match state.leader {
                     None => self.leaderless.wish(
@@ -154,7 +154,7 @@ impl IsrReview {
 
     /// The loss for which this replica must withdraw, if the controller or the leader still relies on the replica but should not.
     fn loss(&self, partition: &Rc<HostedPartition>, state: &Partition) -> Option<Loss> {
-        if let Some(damage) = partition.health.damage() {
+        if let Some(damage) = partition.health().damage() {
             // Report a total loss, because the repair may start by emptying the log.
             return damage
                 .is_counted_on(state, self.context.me())
@@ -162,10 +162,10 @@ impl IsrReview {
         }
         let is_usable = partition.check_usable().is_ok();
         if !is_usable {
-            partition.streams.call();
+            partition.streams().call();
         }
         let is_stuck = !is_usable
-            || partition.health.is_full(self.context.clock().monotonic())
+            || partition.health().is_full(self.context.clock().monotonic())
             || partition.awaits_room();
         (is_stuck && state.is_electable(self.context.me())).then_some(Loss::Something)
     }
@@ -177,7 +177,7 @@ impl IsrReview {
         nodes: &Nodes,
     ) -> Option<Wish> {
         let lag_max = Duration::from_millis(self.context.config().replication.lag_time_max_ms);
-        let mut replica = partition.replica.borrow_mut();
+        let mut replica = partition.replica_mut();
         let (own, high_watermark) = (replica.durable_end(), replica.high_watermark());
         let leader = replica.leader_mut().ok()?;
         let needed = high_watermark.max(leader.inherited_end());
@@ -190,7 +190,7 @@ impl IsrReview {
         );
         let compacted_end = leader
             .followers()
-            .compacted_end(partition.replication.compacted_end());
+            .compacted_end(partition.replication().compacted_end());
         drop(replica);
         if high_watermark < own {
             self.replies.advance(partition);
@@ -198,24 +198,24 @@ impl IsrReview {
         self.fail_pending_acks(partition);
         if !state.has_log_start() {
             // No follower joins before the controller knows the offset. A deletion that is still in flight counts.
-            let start = partition.replica.borrow().log().planned_start();
+            let start = partition.replica().log().planned_start();
             return Some(Wish::RaiseStart(
-                start.max(partition.replica.borrow().log().start()),
+                start.max(partition.replica().log().start()),
             ));
         }
         // After an unclean election, an intact log may start above the log start offset in the metadata. Raise that offset, or every
         // replica would appear damaged at its next startup.
         let own_start = partition
-            .health
+            .health()
             .damage()
             .is_none()
-            .then(|| partition.replica.borrow().log().start());
+            .then(|| partition.replica().log().start());
         let has_bounds = nodes.level() >= ClusterLevel::DiskFaults;
         // The offset in the metadata may be from a lower cluster level.
         let is_unrecorded =
             has_bounds && state.log_start > Offset::ZERO && state.bounds.deleted_end().is_none();
         let start = own_start
-            .max(Some(partition.replication.wanted_start()))
+            .max(Some(partition.replication().wanted_start()))
             .max(short_replicas::lost_end(partition, &self.context))
             .filter(|it| *it > state.log_start)
             .or(is_unrecorded.then_some(state.log_start));
@@ -223,15 +223,14 @@ impl IsrReview {
         let transfer = self.transfers.wish(partition, state);
         let is_steady = change.is_none()
             && partition
-                .replica
-                .borrow()
+                .replica()
                 .leader()
                 .is_ok_and(|leader| leader.hand_over().is_none());
         if is_steady
             && let Some(follower) = short_replicas::next_to_recopy(partition, state, &self.context)
         {
             self.follower_connections
-                .order_recopy(partition.partition, follower);
+                .order_recopy(partition.id(), follower);
         }
         transfer
             .or(change.map(Wish::ChangeIsr))
@@ -247,7 +246,7 @@ impl IsrReview {
         let now = self.context.clock().monotonic();
         let has_lease = partition.has_lease(&self.context);
         let contact = partition.check_in_contact(&self.context);
-        let mut replica = partition.replica.borrow_mut();
+        let mut replica = partition.replica_mut();
         let Ok(leader) = replica.leader_mut() else {
             return;
         };
@@ -294,13 +293,13 @@ impl IsrReview {
         ] = [0; 5];
         let image = self.context.newest_image();
         for partition in replicated {
-            let replica = partition.replica.borrow();
+            let replica = partition.replica();
             let Ok(followers) = replica.leader().map(|it| it.followers()) else {
                 continue;
             };
             let lags = || followers.lags(replica.durable_end(), now);
             let in_sync_count = self.context.in_sync_count(followers);
-            let state = image.partition(partition.partition);
+            let state = image.partition(partition.id());
             short_count +=
                 u64::from(in_sync_count < state.map_or(0, Partition::replication_factor));
             too_short_count += u64::from(in_sync_count < followers.min_in_sync_count());

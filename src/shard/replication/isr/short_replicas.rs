@@ -13,9 +13,9 @@ pub(super) fn lost_end(partition: &HostedPartition, context: &ShardContext) -> O
         return None;
     }
     if let Prefix::PossiblyOn(broker) = prefix
-        && partition.replication.local_starts().is_first_wait()
+        && partition.replication().local_starts().is_first_wait()
     {
-        tracing::warn!(topic = %partition.topic, partition = %partition.partition.partition, %broker, local_start = %end, "the log's first records are neither in the remote store nor on the leader; waiting for a broker that may have them. Start that broker, or give the records up with delete-records --before-offset LOCAL_START");
+        tracing::warn!(topic = %partition.topic(), partition = %partition.id().partition, %broker, local_start = %end, "the log's first records are neither in the remote store nor on the leader; waiting for a broker that may have them. Start that broker, or give the records up with delete-records --before-offset LOCAL_START");
     }
     (prefix == Prefix::OnNoReplica).then_some(end)
 }
@@ -44,17 +44,17 @@ pub(super) fn next_to_recopy(
         .filter(|node| state.isr.contains(node))
         .find(is_short)?;
     let is_settled = |&node: &NodeId| {
-        let reported = partition.replication.local_starts().reported_by(node);
+        let reported = partition.replication().local_starts().reported_by(node);
         node == me || !image.nodes().serves(node) || state.isr.contains(&node) && reported.is_some()
     };
-    let config = partition.config.get();
+    let config = partition.config();
     // The follower empties its log, and an absent replica lacks the newest records.
     let can_spare_one = target.iter().all(|node| state.isr.contains(node))
         && state.isr.len() > config.min_in_sync_count(state.replication_factor());
     // In a topic that evicts, the leader is about to upload the records again.
     let is_due = config.keeps_whole_log()
         && !partition.has_evicted()
-        && partition.health.damage().is_none()
+        && partition.health().damage().is_none()
         && state.replicas.iter().all(is_settled)
         && (can_spare_one || target.iter().all(is_short));
     is_due.then_some(next)

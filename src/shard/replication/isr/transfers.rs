@@ -76,10 +76,9 @@ impl LeadershipTransfers {
         let mut given_counts: BTreeMap<NodeId, usize> = BTreeMap::new();
         let mut led = Vec::new();
         for partition in self.table.all() {
-            let (Ok(epoch), Some(state)) = (
-                partition.leader_epoch(),
-                image.partition(partition.partition),
-            ) else {
+            let (Ok(epoch), Some(state)) =
+                (partition.leader_epoch(), image.partition(partition.id()))
+            else {
                 continue;
             };
             let others = state
@@ -150,7 +149,7 @@ impl LeadershipTransfers {
         self.balanced_at.set(now);
         let image = self.context.newest_image();
         for partition in self.table.all() {
-            if let Some(state) = image.partition(partition.partition)
+            if let Some(state) = image.partition(partition.id())
                 && state.replicas[0] != self.context.me()
                 && state.isr.contains(&state.replicas[0])
                 && self.has_room(&partition, state.replicas[0])
@@ -168,13 +167,7 @@ impl LeadershipTransfers {
         partition: &Rc<HostedPartition>,
         state: &Partition,
     ) -> Option<Wish> {
-        let has_begun = partition
-            .replica
-            .borrow()
-            .leader()
-            .ok()?
-            .hand_over()
-            .is_some();
+        let has_begun = partition.replica().leader().ok()?.hand_over().is_some();
         if self.is_leaving.get() {
             self.begin(partition, state.successor);
         } else if let Some(successor) = state.successor {
@@ -190,7 +183,7 @@ impl LeadershipTransfers {
         } else if !has_begun && let Some(to) = self.successor_in_target(partition, state) {
             self.begin(partition, Some(to));
         }
-        let replica = partition.replica.borrow();
+        let replica = partition.replica();
         let leader = replica.leader().ok()?;
         let hand_over = leader.hand_over()?;
         let (to, is_leaving) = (hand_over.to?, self.is_leaving.get());
@@ -226,7 +219,7 @@ impl LeadershipTransfers {
         if can_lead(room, partition) || !self.context.holds_lease() {
             return None;
         }
-        let replica = partition.replica.borrow();
+        let replica = partition.replica();
         let followers = replica.leader().ok()?.followers();
         let mut candidates = state.isr.clone();
         candidates.retain(|&node| {
@@ -273,7 +266,7 @@ impl LeadershipTransfers {
     }
 
     fn can_take_over(&self, partition: &HostedPartition, state: &Partition, node: NodeId) -> bool {
-        let (replica, now) = (partition.replica.borrow(), self.context.clock().monotonic());
+        let (replica, now) = (partition.replica(), self.context.clock().monotonic());
         self.context.holds_lease()
             && state.isr.contains(&node)
             && self.has_room(partition, node)
@@ -297,7 +290,7 @@ impl LeadershipTransfers {
     /// Returns the intended successor if it has the whole log. A leader that is shutting down or withdrawing accepts any in-sync follower
     /// that has the whole log.
     fn ready_successor(&self, partition: &HostedPartition) -> Option<NodeId> {
-        let replica = partition.replica.borrow();
+        let replica = partition.replica();
         let leader = replica.leader().ok()?;
         let to = leader.hand_over()?.to?;
         let (node, durable) = leader.followers().foremost(to)?;
@@ -310,8 +303,7 @@ impl LeadershipTransfers {
 
     fn is_time(&self, partition: &HostedPartition) -> bool {
         let begun = partition
-            .replica
-            .borrow()
+            .replica()
             .leader()
             .ok()
             .and_then(|it| it.hand_over());
@@ -323,7 +315,7 @@ impl LeadershipTransfers {
 
     /// Starts a leadership transfer. Does nothing if this replica is not the leader or a transfer is already in progress.
     fn begin(self: &Rc<Self>, partition: &Rc<HostedPartition>, to: Option<NodeId>) {
-        match partition.replica.borrow_mut().leader_mut() {
+        match partition.replica_mut().leader_mut() {
             Ok(leader) if leader.hand_over().is_none() => {
                 leader.begin_hand_over(to, self.context.clock().monotonic())
             }
@@ -340,7 +332,7 @@ impl LeadershipTransfers {
                 let is_ready = |it: &_| this.ready_successor(it).is_some();
                 drop(partition.until(|it| is_over(it) || is_ready(it)).await);
             }
-            this.context.reviews().call(partition.partition);
+            this.context.reviews().call(partition.id());
         })
         .detach();
     }
@@ -348,12 +340,12 @@ impl LeadershipTransfers {
 
 /// Whether a broker at this disk guard level accepts client writes to the partition.
 fn can_lead(room: Room, partition: &HostedPartition) -> bool {
-    room.takes(is_internal(partition.topic.as_str()))
+    room.takes(is_internal(partition.topic().as_str()))
 }
 
 /// Whether all in-sync replicas have the whole log.
 fn is_drained(partition: &HostedPartition) -> bool {
-    let replica = partition.replica.borrow();
+    let replica = partition.replica();
     let end = replica.log().end().offset;
     replica.durable_end() >= end
         && replica
@@ -390,7 +382,7 @@ mod tests {
             number: 0,
         };
         let now = shard.parts.context.clock().monotonic();
-        let mut replica = partition.replica.borrow_mut();
+        let mut replica = partition.replica_mut();
         let followers = replica.leader_mut().unwrap().followers_mut();
         followers.on_report(NodeId(node), id, durable, Offset(1), now);
         drop(replica);
@@ -416,7 +408,7 @@ mod tests {
                 transfers.is_leaving.set(is_leaving);
                 transfers.begin(&partition, Some(NodeId(to)));
                 let image = context.newest_image();
-                let state = image.partition(partition.partition).unwrap();
+                let state = image.partition(partition.id()).unwrap();
                 for (time, successor) in [Duration::ZERO, DRAIN_MAX, SUCCESSOR_WAIT_MAX]
                     .into_iter()
                     .zip(successors)

@@ -34,7 +34,7 @@ impl UnverifiedLeaders {
         context: &ShardContext,
     ) -> Option<Wish> {
         let (me, leader) = (context.me(), state.leader?);
-        let replica = partition.replica.borrow();
+        let replica = partition.replica();
         let log = replica.log();
         if partition.check_usable().is_err() || replica.durable_end() < log.end().offset {
             return None;
@@ -73,11 +73,11 @@ impl UnverifiedLeaders {
     ) -> bool {
         let mut timeout =
             Duration::from_millis(context.config().replication.unclean_recovery_timeout_ms);
-        if partition.config.get().unclean_leader_election {
+        if partition.config().unclean_leader_election {
             timeout = timeout.min(OTHERS_AWAITED);
         }
         let (now, mut waits) = (context.clock().monotonic(), self.waits.borrow_mut());
-        let wait = waits.entry(partition.partition).or_insert(Wait {
+        let wait = waits.entry(partition.id()).or_insert(Wait {
             since: now,
             is_logged: false,
         });
@@ -85,7 +85,7 @@ impl UnverifiedLeaders {
         if waited >= timeout.min(OTHERS_AWAITED) && !std::mem::replace(&mut wait.is_logged, true) {
             let awaited = Vec::from_iter(state.awaited_replicas().iter().map(|node| node.0));
             tracing::warn!(
-                topic = %partition.topic, partition = %partition.partition.partition, ?awaited, timeout_ms = timeout.as_millis() as u64,
+                topic = %partition.topic(), partition = %partition.id().partition, ?awaited, timeout_ms = timeout.as_millis() as u64,
                 "partition is read-only because its leader restarted after an unclean stop: start one of the awaited brokers; \
                  an unclean election follows after the timeout"
             );

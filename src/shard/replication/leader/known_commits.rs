@@ -32,7 +32,7 @@ impl KnownCommits {
 
     /// Call this only for a follower whose log is a prefix of the leader's. If the lookup fails, the next subscription repeats it.
     pub fn learn(self: &Rc<Self>, partition: &Rc<HostedPartition>, high_watermark: Offset) {
-        if !partition.replica.borrow().lacks_commit(high_watermark) {
+        if !partition.replica().lacks_commit(high_watermark) {
             return;
         }
         let (commits, partition) = (self.clone(), partition.clone());
@@ -41,7 +41,7 @@ impl KnownCommits {
             let is_news = || {
                 partition.check_usable().is_ok()
                     && partition.leader_epoch() == epoch
-                    && partition.replica.borrow().lacks_commit(high_watermark)
+                    && partition.replica().lacks_commit(high_watermark)
             };
             let _turn = commits.lookups.take().await;
             if is_news()
@@ -49,7 +49,7 @@ impl KnownCommits {
                     backlog::mark_of(&commits.context, &partition, high_watermark).await
                 && is_news()
             {
-                let waiters = partition.replica.borrow_mut().learn_commit(mark);
+                let waiters = partition.replica_mut().learn_commit(mark);
                 waiters
                     .iter()
                     .for_each(|waiter| commits.replies.wake(waiter));

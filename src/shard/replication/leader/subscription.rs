@@ -93,7 +93,7 @@ impl Subscription {
     /// Sends batches directly from the chunks that are being written. A lagging follower goes to a catch-up task if the high watermark does
     /// not wait for it, or if its next batches are no longer in memory.
     pub fn send_live(&mut self, context: &ShardContext, sender: &mut Sender) -> LiveStep {
-        let replica = self.partition.replica.borrow();
+        let replica = self.partition.replica();
         let (written, high_watermark) = (replica.log().durable().offset, replica.high_watermark());
         let leader = replica.leader().expect("the subscription is current");
         let round = leader.followers().probe_round();
@@ -131,7 +131,7 @@ impl Subscription {
 
     /// Returns the next batches if they are among the recent writes.
     pub fn read_from_memory(&mut self, max_bytes: usize) -> Option<Run> {
-        let replica = self.partition.replica.borrow();
+        let replica = self.partition.replica();
         let (bytes, place) = replica
             .log()
             .read_tail(self.state.next(), max_bytes, self.place)?;
@@ -142,7 +142,7 @@ impl Subscription {
 
     /// Queues `run` in the current lane. Afterwards `send_live` chooses the lane again.
     pub fn send_run(&mut self, run: Run, context: &ShardContext, sender: &mut Sender) {
-        let log_end = self.partition.replica.borrow().log().end().offset;
+        let log_end = self.partition.replica().log().end().offset;
         self.state.on_run_sent(run.end, run.bytes.len(), log_end);
         self.send(Some(context.pinned().lend(run.bytes)), sender);
         self.state.end_catch_up();
@@ -153,7 +153,7 @@ impl Subscription {
     }
 
     fn send(&mut self, bytes: Option<ByteRun>, sender: &mut Sender) {
-        let high_watermark = self.partition.replica.borrow().high_watermark();
+        let high_watermark = self.partition.replica().high_watermark();
         self.state.on_high_watermark_sent(high_watermark);
         sender.push_batches(self.ticket, self.lane(), bytes, high_watermark);
     }
@@ -167,7 +167,7 @@ impl Subscription {
     ) -> Result<(), NeverSent> {
         self.state.on_acknowledged(durable)?;
         let now = context.clock().monotonic();
-        let own = self.partition.replica.borrow().durable_end();
+        let own = self.partition.replica().durable_end();
         self.change_followers(|followers| {
             followers.on_report(self.follower, self.id, durable, own, now);
             if !followers.is_in_sync(self.follower) {
@@ -186,12 +186,12 @@ impl Subscription {
         self.change_followers(|followers| {
             followers.on_probe_answered(self.follower, self.id, round);
         });
-        self.partition.changes.notify();
+        self.partition.changes().notify();
     }
 
     pub fn set_silent(&self, is_silent: bool) {
         self.change_followers(|followers| followers.set_silent(self.follower, self.id, is_silent));
-        self.partition.changes.notify();
+        self.partition.changes().notify();
     }
 
     /// Ends the subscription, whether or not it is current.
@@ -203,7 +203,7 @@ impl Subscription {
     }
 
     fn change_followers(&self, change: impl FnOnce(&mut Followers)) {
-        let mut replica = self.partition.replica.borrow_mut();
+        let mut replica = self.partition.replica_mut();
         let leader = replica.leader_mut().expect("the subscription is current");
         change(leader.followers_mut());
     }

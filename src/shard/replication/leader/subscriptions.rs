@@ -131,7 +131,7 @@ impl Subscriptions {
         else {
             return;
         };
-        let (node, replica) = (self.follower.node, partition.replica.borrow());
+        let (node, replica) = (self.follower.node, partition.replica());
         let leader = replica.leader().ok();
         let Some(leader) = leader.filter(|leader| leader.epoch() == ticket.leader_epoch) else {
             return;
@@ -164,10 +164,10 @@ impl Subscriptions {
             Verdict::Prefix => {
                 self.known_commits
                     .learn(&partition, position.high_watermark);
-                partition.streams.add(&self.due);
+                partition.streams().add(&self.due);
                 if partition.was_ever_tiered(&self.context) {
                     let start = FollowerStart::Expected(self.context.clock().monotonic());
-                    partition.replication.local_starts().set(node, start);
+                    partition.replication().local_starts().set(node, start);
                 }
                 let state = SendState::new(position.end.offset, end, self.sender().window());
                 let context = &self.context;
@@ -244,7 +244,7 @@ impl Subscriptions {
             }
             _ => return cut,
         };
-        let starts = partition.replication.local_starts();
+        let starts = partition.replication().local_starts();
         if !are_all_upgraded {
             // The follower cannot be told to set its records aside, and can continue only once the log starts here.
             starts.set(self.follower.node, FollowerStart::Reported(local_start));
@@ -255,7 +255,7 @@ impl Subscriptions {
             }
         }
         partition
-            .reset
+            .reset()
             .hold_eviction(local_start, self.context.clock().monotonic());
         Cut::Evicted(local_start)
     }
@@ -305,7 +305,7 @@ impl Subscriptions {
             let partition = subscription.partition();
             if subscription.ticket() == ticket {
                 partition
-                    .replication
+                    .replication()
                     .local_starts()
                     .set(self.follower.node, FollowerStart::Reported(end));
             }

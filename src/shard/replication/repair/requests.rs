@@ -59,7 +59,7 @@ impl RepairRequests {
         context: &ShardContext,
         partition: &HostedPartition,
     ) -> Result<Checked, Unreadable> {
-        let id = partition.partition;
+        let id = partition.id();
         let Asked {
             ticket,
             span,
@@ -69,7 +69,7 @@ impl RepairRequests {
             return Err(Unreadable::Retry);
         }
         let from = sound_to.max(backlog::first_offset(partition));
-        if from >= span.end.min(partition.replica.borrow().log().end().offset) {
+        if from >= span.end.min(partition.replica().log().end().offset) {
             self.cancel(id);
             return Ok(Checked::Wholly(ticket, Cut::Refill(span.from)));
         }

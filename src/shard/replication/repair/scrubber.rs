@@ -39,11 +39,11 @@ impl Scrubber {
         let replicated = table
             .all()
             .into_iter()
-            .filter(|it| it.replication.is_replicated());
+            .filter(|it| it.replication().is_replicated());
         let open = replicated.map(|it| Unread {
-            id: it.partition,
+            id: it.id(),
             log: Some(it.log_id()),
-            rest: Offset::ZERO..it.checkpoints.last().offset,
+            rest: Offset::ZERO..it.checkpoints().last().offset,
         });
         let image = context.image();
         let pending = table.pending().into_iter().filter_map(|(id, _)| {
@@ -96,10 +96,10 @@ impl Scrubber {
     async fn read(&self, Unread { id, log, rest }: &mut Unread) -> Option<usize> {
         let partition = self.table.get(*id)?;
         *rest = rest.start.max(backlog::first_offset(&partition))
-            ..rest.end.min(partition.replica.borrow().durable_end());
+            ..rest.end.min(partition.replica().durable_end());
         if rest.start >= rest.end
             || partition
-                .health
+                .health()
                 .damage()
                 .is_some_and(|it| it.from <= rest.start)
         {
@@ -133,20 +133,20 @@ mod tests {
         TestShard::run(async |shard| {
             let written = shard.create("t", &[]).await;
             shard.fill_segments(&written, 3).await;
-            let (shard, id) = (shard.restart().await, written.partition);
+            let (shard, id) = (shard.restart().await, written.id());
             let (context, table) = (&shard.parts.context, &shard.parts.table);
             let partition = table.get(id).unwrap();
             shard
                 .change_partition(&partition, |it| it.replicas.push(NodeId(2)))
                 .await;
-            fs::remove_file(partition.replica.borrow().log().segment_path(Offset(1))).unwrap();
+            fs::remove_file(partition.replica().log().segment_path(Offset(1))).unwrap();
 
             table.set_pending(id, Occasion::Start, PartitionError::NotLeader);
             let scrubber = Scrubber::new(context, table);
             table.insert(partition.clone());
             executor::spawn_local(scrubber.run()).detach();
             shard.pass(1).await;
-            assert_eq!(partition.health.damage().unwrap().from, Offset(1));
+            assert_eq!(partition.health().damage().unwrap().from, Offset(1));
         });
     }
 }

@@ -89,7 +89,7 @@ fn a_tombstone_stays_until_all_replicas_are_in_sync_and_have_compacted_past_it()
         let partition = with_tombstone(&shard).await;
         shard.pass(6).await;
         shard.parts.context.grant_lease();
-        let (id, both) = (partition.partition, [TestShard::NODE, NodeId(2)]);
+        let (id, both) = (partition.id(), [TestShard::NODE, NodeId(2)]);
         for (compacted_end, isr_count, expected) in
             [(1, 2, &[1, 2][..]), (2, 1, &[1, 2]), (2, 2, &[2])]
         {
@@ -110,12 +110,12 @@ fn a_lost_leader_epoch_checkpoint_is_rebuilt_exactly_after_compaction() {
         shard.pass(6).await;
         shard.parts.cleaner.round().await;
         assert_eq!(shard.offsets(&partition, 0).await.unwrap(), [2]);
-        let before = partition.replica.borrow().log().epochs().clone();
+        let before = partition.replica().log().epochs().clone();
         assert_eq!(before.entries().len(), 3);
-        fs::remove_file(partition.directory.path().join(LEADER_EPOCHS_FILE)).unwrap();
+        fs::remove_file(partition.directory().path().join(LEADER_EPOCHS_FILE)).unwrap();
         let shard = shard.restart_after_kill().await;
-        let reopened = shard.parts.table.get(partition.partition).unwrap();
-        assert_eq!(reopened.replica.borrow().log().epochs(), &before);
+        let reopened = shard.parts.table.get(partition.id()).unwrap();
+        assert_eq!(reopened.replica().log().epochs(), &before);
     });
 }
 
@@ -124,7 +124,7 @@ fn a_cleaning_that_a_policy_change_interrupts_has_marked_the_log_as_compacted() 
     TestShard::run(async |shard| {
         let partition = shard.create("t", COMPACT).await;
         shard.fill_segments(&partition, 8).await;
-        let size_bytes = || partition.replica.borrow().log().size_bytes();
+        let size_bytes = || partition.replica().log().size_bytes();
         let (before_bytes, cleaner) = (size_bytes(), shard.parts.cleaner.clone());
         let round = executor::spawn_local(async move { cleaner.round().await });
         partition
@@ -134,7 +134,7 @@ fn a_cleaning_that_a_policy_change_interrupts_has_marked_the_log_as_compacted() 
         shard.configure(&partition, &[]).await;
         round.await;
         assert_eq!(shard.figures.counter(Counter::CleanerRuns), 0);
-        let stored = checkpoint::read(partition.directory.path()).unwrap();
+        let stored = checkpoint::read(partition.directory().path()).unwrap();
         assert_eq!(stored, Some(Ok(Offset::ZERO)));
     });
 }

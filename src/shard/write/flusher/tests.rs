@@ -41,7 +41,7 @@ fn a_failed_write_is_not_confirmed_and_takes_the_log_directory_offline() {
         });
         assert!(shard.produce(&partition, 10).await.is_err());
         assert!(shard.parts.context.log_dir().failure().is_some());
-        assert_eq!(partition.replica.borrow().high_watermark(), Offset(1));
+        assert_eq!(partition.replica().high_watermark(), Offset(1));
     });
 }
 
@@ -67,7 +67,7 @@ fn a_write_outlasts_a_shortage_of_descriptors() {
 }
 
 fn in_segment(partition: &HostedPartition) -> i64 {
-    let replica = partition.replica.borrow();
+    let replica = partition.replica();
     replica.log().marks().in_segment().offset.0
 }
 
@@ -163,7 +163,7 @@ fn write_caching_does_not_apply_to_paced_catch_up() {
         shard.pass(1).await;
         let caching = Caching::new(&shard.parts.context, &WriteQueue::new());
         assert!(caching.applies_to(&partition));
-        partition.appends.set_paced(true);
+        partition.appends().set_paced(true);
         assert!(!caching.applies_to(&partition));
     });
 }
@@ -181,7 +181,7 @@ fn flush_messages_overrides_write_caching() {
                 shard.produce(&partition, 10).await.unwrap();
                 shard.pass(1).await;
             }
-            let synced = partition.replica.borrow().log().marks().durable_synced();
+            let synced = partition.replica().log().marks().durable_synced();
             assert_eq!(synced.offset, Offset(4));
         }
     });
@@ -216,7 +216,7 @@ fn write_caching_stops_acknowledging_at_the_memory_limit() {
         }
         let limit_bytes = shard.parts.context.memory().write_back_bytes;
         assert!((1..=limit_bytes / 1_000_000 + 1).contains(&acknowledged));
-        let next_write = partition.replica.borrow().log().next_urgency();
+        let next_write = partition.replica().log().next_urgency();
         assert_eq!(
             next_write,
             Some(Urgency::Background),
@@ -295,7 +295,7 @@ fn only_a_limited_disk_spreads_write_back_and_never_that_of_cached_bytes() {
                 partitions.push(partition);
             }
             for partition in &partitions {
-                let mut replica = partition.replica.borrow_mut();
+                let mut replica = partition.replica_mut();
                 replica.log_mut().write_back(Urgency::Background);
                 drop(replica);
                 shard.parts.flusher.mark_dirty(partition);
@@ -333,7 +333,7 @@ fn on_a_limited_disk_flush_ms_ends_early_at_a_full_second() {
         stall_until_limited(&shard).await;
         let partition = shard.create("t", &[("flush.ms", "1000")]).await;
         shard.produce(&partition, 10).await.unwrap();
-        let due = partition.places.due(Deadline::Sync).unwrap();
+        let due = partition.places().due(Deadline::Sync).unwrap();
         assert_eq!(due.as_ns() % 1_000_000_000, 0);
         assert!(due <= shard.parts.context.clock().monotonic() + Duration::from_secs(1));
     });
@@ -347,7 +347,7 @@ fn a_lookup_by_time_does_not_read_a_batch_whose_last_page_is_not_durable() {
         let _ack = shard.produce(&partition, 10_000);
         let views = {
             // The whole pages complete, and the journal entry of the last page does not.
-            let mut replica = partition.replica.borrow_mut();
+            let mut replica = partition.replica_mut();
             let (end, log) = (replica.confirmed_end(), replica.log_mut());
             log.take_for_journal(8192).unwrap();
             let write = log.next_write().unwrap();
@@ -355,7 +355,7 @@ fn a_lookup_by_time_does_not_read_a_batch_whose_last_page_is_not_durable() {
             assert!(log.durable().position > end.position);
             log.plan_time_lookup(TimestampMs(0), end)
         };
-        let end = partition.replica.borrow().confirmed_end().position;
+        let end = partition.replica().confirmed_end().position;
         assert_eq!(views.last().unwrap().readable.end(), end);
     });
 }
@@ -383,8 +383,7 @@ fn a_syncfs_advances_the_synced_marks_only_if_it_succeeds() {
                 let partition = shard.create(&format!("t{index}"), &[]).await;
                 shard.produce(&partition, 10).await.unwrap();
                 partition
-                    .replica
-                    .borrow_mut()
+                    .replica_mut()
                     .log_mut()
                     .write_back(Urgency::Awaited);
                 shard.parts.flusher.mark_dirty(&partition);
@@ -399,7 +398,7 @@ fn a_syncfs_advances_the_synced_marks_only_if_it_succeeds() {
             let is_offline = shard.parts.context.log_dir().failure().is_some();
             assert_eq!(is_offline, sync_fails > 0.0);
             for (partition, end) in ends {
-                let synced = partition.replica.borrow().log().marks().segment_synced();
+                let synced = partition.replica().log().marks().segment_synced();
                 assert_eq!(synced.offset == end, !is_offline);
             }
         });

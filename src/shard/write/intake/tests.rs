@@ -74,13 +74,9 @@ fn recovery_does_not_revive_a_producer_whose_last_batch_has_expired() {
         assert!(shard.append(&written, old_batch(5)).await.is_err());
 
         let shard = shard.restart().await;
-        let partition = shard.parts.table.get(written.partition).unwrap();
+        let partition = shard.parts.table.get(written.id()).unwrap();
         assert_eq!(
-            shard
-                .parts
-                .lookups
-                .active_producers(written.partition)
-                .unwrap(),
+            shard.parts.lookups.active_producers(written.id()).unwrap(),
             []
         );
         for (sequence, offset) in [(0, 0), (5, 1)] {
@@ -107,7 +103,7 @@ fn recompressed_batches_keep_their_order_and_their_retries_are_recognised() {
         for (sequence, ack) in acks {
             assert_eq!(ack.await.unwrap(), Offset(sequence.into()));
         }
-        assert!(partition.replica.borrow().log().size_bytes() > 16 * 900_000);
+        assert!(partition.replica().log().size_bytes() > 16 * 900_000);
         assert_eq!(shard.figures.counter(Counter::BatchesRecompressed), 23);
     });
 }
@@ -125,7 +121,7 @@ fn jitter_rolls_segments_early_and_at_different_ages() {
                 .await
                 .unwrap();
         }
-        let replica = partition.replica.borrow();
+        let replica = partition.replica();
         let sealed = replica.log().sealed().iter();
         let counts: Vec<_> = sealed
             .map(|segment| segment.next_offset().since(segment.base_offset()))

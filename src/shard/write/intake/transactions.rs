@@ -116,7 +116,7 @@ impl Intake {
         }
         answer.map_err(PartitionError::Unverified)?;
         // Under V2 the marker may be that of the previous transaction, so the producer may try again.
-        let replica = partition.replica.borrow();
+        let replica = partition.replica();
         if guard.flow == TransactionFlow::V2
             && guard.is_voided(replica.producers().transactions(), id)
         {
@@ -138,7 +138,7 @@ impl Intake {
             return self.append_unchecked(partition, batch, at_once_bytes);
         };
         let (id, epoch) = (header.producer_id, header.producer_epoch);
-        let (key, verifications) = ((partition.partition, id), &self.verifications);
+        let (key, verifications) = ((partition.id(), id), &self.verifications);
         let is_verifying = verifications.waiting.borrow().contains_key(&key);
         match guard_for(partition, id, epoch, transaction.flow) {
             Err(why) => return self.replies.refuse(batch.token, why),
@@ -164,8 +164,8 @@ impl Intake {
             transactional_id: transaction.id.clone(),
             producer_id: id,
             producer_epoch: epoch,
-            partition: partition.partition,
-            topic: partition.topic.clone(),
+            partition: partition.id(),
+            topic: partition.topic().clone(),
             flow: transaction.flow,
         };
         let mut waiting = verifications.waiting.borrow_mut();
@@ -227,7 +227,7 @@ impl Intake {
                 return Err(PartitionError::TimedOut);
             }
             let partition = self.admit(request.partition, batch.token.acks())?;
-            if !partition.replica.borrow().producers().knows(id) {
+            if !partition.replica().producers().knows(id) {
                 verifications.check_no_gap(key, epoch, sequence)?;
             }
             Ok((partition, guard))
@@ -303,7 +303,7 @@ impl Intake {
         let marker = match item.sender {
             MarkerSender::Coordinator => item.marker,
             MarkerSender::Operator => {
-                let replica = partition.replica.borrow();
+                let replica = partition.replica();
                 transaction_guard::forced_marker(replica.producers().transactions(), item.marker)
             }
         };
@@ -328,7 +328,7 @@ fn guard_for(
     epoch: ProducerEpoch,
     flow: TransactionFlow,
 ) -> Result<TransactionGuard, PartitionError> {
-    let replica = partition.replica.borrow();
+    let replica = partition.replica();
     let (leader_epoch, state) = (
         replica.leader()?.epoch(),
         replica.producers().transactions(),

@@ -68,7 +68,7 @@ fn mark(
         outcome,
     };
     let item = MarkerItem {
-        partition: offsets.partition,
+        partition: offsets.id(),
         marker,
         flow: TransactionFlow::Classic,
         sender: MarkerSender::Coordinator,
@@ -119,7 +119,7 @@ fn a_commit_that_its_marker_overtakes_is_not_written() {
             Err(GroupError::ProducerFenced)
         );
         assert_eq!(committed(&shard, &offsets).await, Ok(None));
-        assert_eq!(offsets.replica.borrow().log().end().offset, Offset(2));
+        assert_eq!(offsets.replica().log().end().offset, Offset(2));
     });
 }
 

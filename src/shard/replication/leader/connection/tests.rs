@@ -60,7 +60,7 @@ fn subscribe(
         levels: corelog_metadata::LevelSupport::UNANNOUNCED,
     };
     let ticket = Ticket {
-        partition: partition.partition,
+        partition: partition.id(),
         leader_epoch: partition.leader_epoch().unwrap(),
         number: id.number,
     };
@@ -105,9 +105,9 @@ fn a_late_subscription_from_before_a_truncation_does_not_mark_the_leader_as_dama
         };
         subscribe(&shard, &partition, id(2), Offset::ZERO);
         subscribe(&shard, &partition, id(1), Offset(5));
-        assert!(partition.health.damage().is_none());
+        assert!(partition.health().damage().is_none());
         subscribe(&shard, &partition, id(3), Offset(5));
-        assert!(partition.health.damage().is_some());
+        assert!(partition.health().damage().is_some());
     });
 }
 
@@ -124,7 +124,7 @@ fn a_leader_with_too_few_replicas_takes_the_high_watermark_of_a_follower_with_th
             .change_partition(&partition, |state| state.isr = vec![TestShard::NODE])
             .await;
         shard.elect(&partition, Some(TestShard::NODE)).await;
-        assert_eq!(partition.replica.borrow().durable_end(), Offset(3));
+        assert_eq!(partition.replica().durable_end(), Offset(3));
         // The first follower has a record that the leader lacks.
         for (number, follower_end, expected) in [(0, 4, 0), (1, 2, 2), (2, 1, 2), (3, 3, 3)] {
             let life = BrokerEpoch(1);
@@ -135,10 +135,7 @@ fn a_leader_with_too_few_replicas_takes_the_high_watermark_of_a_follower_with_th
                 Offset(follower_end),
             );
             shard.pass(1).await;
-            assert_eq!(
-                partition.replica.borrow().high_watermark(),
-                Offset(expected)
-            );
+            assert_eq!(partition.replica().high_watermark(), Offset(expected));
         }
     });
 }
@@ -163,7 +160,7 @@ fn report(
 ) {
     let subscriptions = &connection.subscriptions;
     let ticket = subscriptions
-        .with(partition.partition, |subscription, _| subscription.ticket())
+        .with(partition.id(), |subscription, _| subscription.ticket())
         .unwrap();
     let report = Report {
         window_bytes: 1 << 20,
@@ -184,7 +181,7 @@ fn without_a_lease_acks_1_waits_for_the_whole_isr() {
             transaction: None,
             items: vec![AppendItem {
                 expected_end: None,
-                partition: partition.partition,
+                partition: partition.id(),
                 records: batch(10),
             }],
             acks: Acks::Leader,
@@ -193,10 +190,10 @@ fn without_a_lease_acks_1_waits_for_the_whole_isr() {
         };
         let (reply, replies) = ReplyTo::outside();
         shard.parts.intake.append(request, reply);
-        connection.send_live(partition.partition);
+        connection.send_live(partition.id());
         shard.pass(1).await;
         assert!(!replies.is_ready());
-        connection.send_live(partition.partition);
+        connection.send_live(partition.id());
         report(
             &connection,
             &partition,
@@ -213,7 +210,7 @@ fn a_leader_check_passes_with_a_receipt_unless_the_follower_has_left_the_epoch()
         let (partition, connection) = followed(&shard).await;
         for item in [None, Some(FromFollower::Cancel)] {
             let check = partition.begin_leader_check().unwrap();
-            connection.send_live(partition.partition);
+            connection.send_live(partition.id());
             connection.next_message().unwrap();
             report(&connection, &partition, 1, item);
             assert_eq!(check.outcome().await.is_ok(), item.is_none());
@@ -226,7 +223,7 @@ fn a_report_without_a_receipt_passes_no_leader_check() {
     TestShard::run(async |shard| {
         let (partition, connection) = followed(&shard).await;
         let check = partition.begin_leader_check().unwrap();
-        connection.send_live(partition.partition);
+        connection.send_live(partition.id());
         connection.next_message().unwrap();
         report(&connection, &partition, 0, None);
         assert!(check.outcome().await.is_err());
@@ -254,7 +251,7 @@ fn without_a_lease_a_silent_follower_ends_the_watch_of_a_fetch_session() {
         let watch = changes.watch(7);
         let watched = || WatchItem {
             item: ReadItem {
-                partition: partition.partition,
+                partition: partition.id(),
                 offset: Offset(0),
                 max_bytes: 1,
                 current_epoch: LeaderEpoch::UNKNOWN,
@@ -281,8 +278,7 @@ fn without_a_lease_a_leadership_transfer_holds_no_batches() {
         let (partition, connection) = followed(&shard).await;
         let now = shard.parts.context.clock().monotonic();
         partition
-            .replica
-            .borrow_mut()
+            .replica_mut()
             .leader_mut()
             .unwrap()
             .begin_hand_over(Some(FOLLOWER), now);
@@ -291,7 +287,7 @@ fn without_a_lease_a_leadership_transfer_holds_no_batches() {
         assert!(matches!(held.await, Err(PartitionError::NotLeader)));
         let produced = shard.produce(&partition, 10);
         shard.pass(1).await;
-        connection.send_live(partition.partition);
+        connection.send_live(partition.id());
         report(
             &connection,
             &partition,

@@ -18,8 +18,11 @@ pub mod command;
 pub mod context;
 mod continuing_producers;
 mod coordinators;
+#[path = "../writer/disk_guard.rs"]
 pub mod disk_guard;
+#[path = "../writer/disk_limit.rs"]
 mod disk_limit;
+#[path = "../writer/disk_scheduler.rs"]
 mod disk_scheduler;
 mod follower_reads;
 mod groups;
@@ -28,11 +31,14 @@ mod hosted;
 mod housekeeping;
 mod lease;
 pub mod lifecycle;
+#[path = "../writer/log_dir.rs"]
 pub mod log_dir;
 pub mod long_poll;
 mod lost_objects;
 pub mod memory_share;
+#[path = "../writer/open_ring.rs"]
 pub mod open_ring;
+#[path = "../writer/paid_until.rs"]
 mod paid_until;
 mod parts;
 mod pinned_buffers;
@@ -47,8 +53,11 @@ mod sampler;
 pub mod send_turns;
 pub mod session_watch;
 pub mod shared_budgets;
+#[path = "../writer/shared_high_watermarks.rs"]
 pub mod shared_high_watermarks;
+#[path = "../io/sync/slots.rs"]
 mod slots;
+#[path = "../writer/sync_interval.rs"]
 mod sync_interval;
 #[cfg(test)]
 mod test_shard;

@@ -15,6 +15,7 @@
 //! Runs on: the controller's executor, which never blocks on the disk.
 //! After a crash: nothing survives.
 
+#[path = "../../io/disk/activity.rs"]
 mod activity;
 mod monitor;
 mod stepping_aside;

@@ -29,23 +29,38 @@
 //! Runs on: the shard's core.
 //! After a crash: every acknowledged batch remains, except with `write.caching`. After a power loss, every synced batch remains.
 
+#[path = "../../writer/activity.rs"]
 pub(super) mod activity;
+#[path = "../../writer/append_memory.rs"]
 mod append_memory;
+#[path = "../../writer/caching.rs"]
 pub(super) mod caching;
 mod checker;
+#[path = "../../writer/checkpointer.rs"]
 pub(super) mod checkpointer;
+#[path = "../../writer/flusher.rs"]
 pub(super) mod flusher;
 pub(super) mod high_watermark_saver;
 pub(super) mod index_memory;
 pub(super) mod intake;
+#[path = "../../writer/journal.rs"]
 pub(super) mod journal;
+#[path = "../../writer/preallocation.rs"]
 pub(super) mod preallocation;
+#[path = "../../writer/preparer.rs"]
 pub(super) mod preparer;
 pub(crate) mod producer_memory;
+#[path = "../../writer/queue.rs"]
 pub(super) mod queue;
+#[path = "../../writer/reclaimer.rs"]
 pub(super) mod reclaimer;
+#[path = "../../writer/sealer.rs"]
 pub(super) mod sealer;
+#[path = "../../writer/segment_writer.rs"]
 pub(super) mod segment_writer;
+#[path = "../../writer/space_check.rs"]
 pub(super) mod space_check;
+#[path = "../../writer/syncer.rs"]
 pub(super) mod syncer;
+#[path = "../../writer/write_back.rs"]
 pub(super) mod write_back;

@@ -33,6 +33,7 @@ use corelog_storage::appender::Urgency;
 use corelog_storage::journal::block::{BlockBuilder, ENTRY_HEAD_BYTES};
 
 #[cfg(test)]
+#[path = "tests/flushing.rs"]
 mod tests;
 
 /// If its ack waits for a sync, a write that bypasses the journal also needs an fdatasync of its own, so the journal pays for larger writes.

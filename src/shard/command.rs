@@ -8,7 +8,6 @@ use bytes::Bytes;
 use smallvec::SmallVec;
 
 use crate::call::{CallSlot, ReplyTo};
-use crate::disk_guard::Room;
 use crate::long_poll::LongPoll;
 use crate::session_watch::Watch;
 use crate::verification::VerifyRefusal;
@@ -30,6 +29,7 @@ use corelog_storage::producers::producer_state::ActiveProducer;
 use corelog_storage::reading::reader::ReadError;
 use corelog_storage::transactions::aborted_index::AbortedTransaction;
 use corelog_tiering::StoreError;
+use corelog_writer::disk_guard::Room;
 
 /// What travels over the mesh.
 #[derive(Debug)]

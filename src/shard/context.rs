@@ -8,13 +8,10 @@ use std::time::Duration;
 
 use crate::attention::Attention;
 use crate::continuing_producers::ContinuingProducers;
-use crate::disk_scheduler::DiskScheduler;
 use crate::follower_reads::FollowerReads;
 use crate::lease::ShardLease;
-use crate::log_dir::LogDir;
 use crate::lost_objects::LostObjects;
 use crate::memory_share::{CacheLoans, MemoryShare};
-use crate::open_ring::OpenRing;
 use crate::pinned_buffers::PinnedBuffers;
 use crate::retention_clock::{ClockStep, RetentionClock};
 use crate::router::Router;
@@ -26,7 +23,7 @@ use corelog_base::config::BrokerConfig;
 use corelog_base::metrics::{Counter, Gauge, ShardMetrics};
 use corelog_base::model::{NodeId, ShardId, TimestampMs, TopicName, TopicPartition};
 use corelog_base::record::InflateBounds;
-use corelog_controller::{ClusterWatch, ControllerClient, DiskActivity};
+use corelog_controller::{ClusterWatch, ControllerClient};
 use corelog_io::chunk::ChunkPool;
 use corelog_io::clock::Clock;
 use corelog_metadata::{MetadataImage, Partition};
@@ -36,6 +33,9 @@ use corelog_storage::producers::producer_state::Expiry;
 use corelog_storage::reading::open_files::OpenFiles;
 use corelog_storage::reading::read_ahead::ReadAhead;
 use corelog_tiering::{Location, Store};
+use corelog_writer::log_dir::LogDir;
+use corelog_writer::open_ring::OpenRing;
+use corelog_writer::{Buffers, DiskScheduler};
 
 /// What a shard is made of besides its partitions.
 pub struct ShardSetup {
@@ -53,6 +53,37 @@ pub struct ShardSetup {
     pub open_files_max: usize,
     /// `None`: the shard writes without a journal.
     pub ring: Option<OpenRing>,
+}
+
+impl ShardSetup {
+    pub(super) fn new_buffers(&self) -> Buffers {
+        let files = OpenFiles::new(self.open_files_max, self.clock.clone());
+        let pool = ChunkPool::new(self.memory.free_chunks_bytes);
+        let cache = Cache::new(
+            self.cache_budget.share(),
+            pool.clone(),
+            self.metrics.clone(),
+        );
+        let read_ahead = ReadAhead::new(
+            cache.clone(),
+            self.memory.read_blocks_bytes,
+            files.clone(),
+            self.metrics.clone(),
+            self.clock.clone(),
+        )
+        .with_index_limit(self.cache_loans().index_bytes);
+        Buffers {
+            pool,
+            files,
+            cache,
+            read_ahead,
+        }
+    }
+
+    fn cache_loans(&self) -> CacheLoans {
+        let shard_count = usize::from(self.router.shard_count());
+        CacheLoans::new(self.cache_budget.size_bytes() / shard_count, self.memory)
+    }
 }
 
 pub struct ShardContext {
@@ -78,12 +109,8 @@ pub struct ShardContext {
     cache_loans: CacheLoans,
     pinned: PinnedBuffers,
     unanswered: UnansweredBatches,
-    pool: ChunkPool,
-    files: OpenFiles,
-    cache: Cache,
-    ahead: ReadAhead,
-    disk: DiskScheduler,
-    disk_activity: DiskActivity,
+    buffers: Buffers,
+    disk: Rc<DiskScheduler>,
     send_turns: SendTurns,
     follower_reads: FollowerReads,
     traffic: TrafficTable,
@@ -91,19 +118,19 @@ pub struct ShardContext {
 }
 
 impl ShardContext {
-    pub(super) fn new(setup: ShardSetup, budgets: SharedBudgets) -> Rc<Self> {
+    pub(super) fn new(
+        setup: ShardSetup,
+        budgets: SharedBudgets,
+        buffers: Buffers,
+        disk: &Rc<DiskScheduler>,
+    ) -> Rc<Self> {
+        let cache_loans = setup.cache_loans();
         let ShardSetup {
             clock,
             metrics,
             memory,
             ..
         } = setup;
-        let files = OpenFiles::new(setup.open_files_max, clock.clone());
-        let pool = ChunkPool::new(memory.free_chunks_bytes);
-        let cache = Cache::new(setup.cache_budget.share(), pool.clone(), metrics.clone());
-        let shard_count = setup.router.shard_count();
-        let cache_bytes = setup.cache_budget.size_bytes() / usize::from(shard_count);
-        let cache_loans = CacheLoans::new(cache_bytes, memory);
         Rc::new(Self {
             budgets,
             continuing: ContinuingProducers::new(setup.image.next_producer_id()),
@@ -114,7 +141,6 @@ impl ShardContext {
             newest_image: RefCell::new(setup.image.clone()),
             me: setup.config.node_id,
             controller: setup.controller,
-            disk_activity: setup.cluster.disk_health().new_activity(clock.clone()),
             cluster: setup.cluster,
             lease: ShardLease::default(),
             new_roles: Attention::default(),
@@ -125,31 +151,15 @@ impl ShardContext {
             send_turns: SendTurns::new(clock.clone()),
             follower_reads: FollowerReads::default(),
             traffic: TrafficTable::default(),
-            disk: DiskScheduler::new(
-                clock.clone(),
-                setup.log_dir.clone(),
-                setup.config.disk_rates,
-                setup.config.remote_log.rates,
-                shard_count,
-            ),
+            disk: disk.clone(),
             log_dir: setup.log_dir,
             config: RefCell::new(setup.config),
             image: RefCell::new(setup.image),
-            pool,
-            ahead: ReadAhead::new(
-                cache.clone(),
-                memory.read_blocks_bytes,
-                files.clone(),
-                metrics.clone(),
-                clock.clone(),
-            )
-            .with_index_limit(cache_loans.index_bytes),
             is_stopping: Cell::new(false),
             clock,
             metrics,
             memory,
-            files,
-            cache,
+            buffers,
         })
     }
 
@@ -240,8 +250,6 @@ impl ShardContext {
     }
 
     pub(super) fn set_config(&self, config: Arc<BrokerConfig>) {
-        self.disk.set_rates(config.disk_rates);
-        self.disk.set_remote_rates(config.remote_log.rates);
         *self.config.borrow_mut() = config;
     }
 
@@ -353,28 +361,28 @@ impl ShardContext {
     }
 
     pub(super) fn files(&self) -> &OpenFiles {
-        &self.files
+        &self.buffers.files
     }
 
     pub(super) fn cache(&self) -> &Cache {
-        &self.cache
+        &self.buffers.cache
     }
 
     pub(super) fn read_ahead(&self) -> &ReadAhead {
-        &self.ahead
+        &self.buffers.read_ahead
     }
 
     /// For a fetch. The schema registry reads its topic once and keeps the contents, so cached blocks would hold them a second time.
     pub(super) fn read_ahead_for(&self, topic: &TopicName) -> ReadAhead {
         if self.config.borrow().is_registry_topic(topic.as_str()) {
-            self.ahead.transient()
+            self.buffers.read_ahead.transient()
         } else {
-            self.ahead.clone()
+            self.buffers.read_ahead.clone()
         }
     }
 
     pub(super) fn pool(&self) -> &ChunkPool {
-        &self.pool
+        &self.buffers.pool
     }
 
     /// Whether this is the shard that does what one must do for all.
@@ -392,10 +400,6 @@ impl ShardContext {
 
     pub(super) fn disk(&self) -> &DiskScheduler {
         &self.disk
-    }
-
-    pub(super) fn disk_activity(&self) -> &DiskActivity {
-        &self.disk_activity
     }
 
     pub fn send_turns(&self) -> &SendTurns {

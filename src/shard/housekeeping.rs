@@ -71,16 +71,14 @@ impl Housekeeping {
         let context = &parts.context;
         context.metrics().count(Counter::Ticks, 1);
         context.watch_clock();
-        parts.caching.write_what_is_due();
-        parts.syncer.sync_what_is_due();
-        parts.write_back.remove_gone();
+        parts.writer.tick();
         self.give_up_if_offline(parts);
         parts.polls.report_lost_contact();
         context.cache().evict_excess();
         context.pool().trim();
         publish_gauges(parts);
         self.tell_of_refusals(context);
-        parts.activity.look_after_active().await;
+        parts.writer.maintain().await;
         let now = context.clock().monotonic();
         if self.retention.take_due(now, parts.retention.interval()) {
             parts.retention.expire_everywhere().await;
@@ -92,9 +90,7 @@ impl Housekeeping {
             parts.groups.publish_gauges();
             parts.transactions.publish_gauges();
         }
-        if parts.activity.active_count() > 0
-            && self.index_memory.take_due(now, INDEX_MEMORY_INTERVAL)
-        {
+        if parts.writer.is_active() && self.index_memory.take_due(now, INDEX_MEMORY_INTERVAL) {
             let limit_bytes = context.cache_loans().active_index_bytes;
             index_memory::enforce(&parts.table.all(), limit_bytes).await;
         }
@@ -122,7 +118,6 @@ impl Housekeeping {
             self.has_given_up = true;
             parts.context.cluster().disk_health().set_offline();
             let why = PartitionError::LogDirOffline(why);
-            parts.journal.iter().for_each(|journal| journal.give_up());
             for partition in parts.table.all() {
                 parts.replies.give_up(&partition, &why);
             }
@@ -195,17 +190,10 @@ fn publish_gauges(parts: &Parts) {
         (Gauge::FilesOpen, context.files().len()),
         (Gauge::LogDirectoriesOffline, is_offline.into()),
         (Gauge::MeshQueueMessages, context.router().untaken_count()),
-        (Gauge::FlushAheadBytes, parts.syncer.ahead_bytes() as usize),
-        (Gauge::WriteBackBytes, parts.write_back.held_bytes()),
         (Gauge::Partitions, parts.table.open_count()),
         (Gauge::PartitionsNotOpen, parts.table.pending_count()),
     ] {
         context.metrics().set_gauge(gauge, value as u64);
-    }
-    if let Some(ring) = parts.journal.as_ref().map(|journal| journal.ring()) {
-        let metrics = context.metrics();
-        metrics.set_gauge(Gauge::JournalSizeBytes, ring.size_bytes());
-        metrics.set_gauge(Gauge::JournalUsedBytes, ring.used_bytes());
     }
 }
 

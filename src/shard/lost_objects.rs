@@ -5,9 +5,9 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
-use crate::slots::{Slot, Slots};
 use corelog_base::model::TopicPartition;
 use corelog_io::clock::Monotonic;
+use corelog_io::slots::{Slot, Slots};
 use corelog_metadata::RemotePointer;
 use corelog_tiering::{Object, PageEntry, SegmentEntry};
 

@@ -32,35 +32,15 @@ use crate::upkeep::remover::Remover;
 use crate::upkeep::retention::Retention;
 use crate::upkeep::strays::Strays;
 use crate::upkeep::swapper::Swapper;
-use crate::write::activity::Activity;
-use crate::write::caching::Caching;
-use crate::write::checkpointer::Checkpointer;
-use crate::write::flusher::{Flusher, FlusherParts};
 use crate::write::intake::Intake;
-use crate::write::journal::Journal;
-use crate::write::preallocation::Preallocation;
-use crate::write::preparer::Preparer;
-use crate::write::queue::WriteQueue;
-use crate::write::reclaimer::Reclaimer;
-use crate::write::sealer::Sealer;
-use crate::write::segment_writer::SegmentWriter;
-use crate::write::syncer::Syncer;
-use crate::write::write_back::WriteBack;
+use corelog_writer::{Writer, WriterSetup};
 
 pub struct Parts {
     pub context: Rc<ShardContext>,
     pub table: Rc<PartitionTable>,
     pub replies: Rc<Replies>,
     pub transaction_calls: TransactionCalls,
-    pub journal: Option<Rc<Journal>>,
-    pub write_back: Rc<WriteBack>,
-    pub caching: Rc<Caching>,
-    pub syncer: Rc<Syncer>,
-    pub reclaimer: Option<Rc<Reclaimer>>,
-    pub checkpointer: Rc<Checkpointer>,
-    pub activity: Rc<Activity>,
-    pub flusher: Rc<Flusher>,
-    pub preallocation: Rc<Preallocation>,
+    pub writer: Rc<Writer>,
     pub intake: Rc<Intake>,
     pub reader: Rc<Reader>,
     pub polls: Rc<Polls>,
@@ -87,41 +67,28 @@ pub struct Parts {
 
 impl Parts {
     pub fn new(mut setup: ShardSetup, budgets: SharedBudgets) -> Rc<Self> {
-        let ring = setup.ring.take();
-        let context = ShardContext::new(setup, budgets);
+        let buffers = setup.new_buffers();
+        let writer = Writer::new(WriterSetup {
+            log_dir: setup.log_dir.clone(),
+            ring: setup.ring.take(),
+            config: setup.config.clone(),
+            clock: setup.clock.clone(),
+            metrics: setup.metrics.clone(),
+            buffers: buffers.clone(),
+            disk_activity: setup
+                .cluster
+                .disk_health()
+                .new_activity(setup.clock.clone()),
+            shard_count: setup.router.shard_count(),
+            write_back_bytes: setup.memory.write_back_bytes,
+            unacknowledged_bytes: setup.memory.request_bytes,
+        });
+        let context = ShardContext::new(setup, budgets, buffers, writer.scheduler());
         let table = Rc::new(PartitionTable::default());
         let replies = Replies::new(&context);
         let transaction_calls = TransactionCalls::new(&context);
 
-        let queue = WriteQueue::new();
-        let journal = ring.map(|ring| Journal::new(&context, &replies, &queue, ring));
-        let write_back = WriteBack::new(
-            context.memory().write_back_bytes,
-            context.router().shard_count(),
-        );
-        let caching = Caching::new(&context, &queue);
-        let syncer = Syncer::new(&context, &replies, &queue, journal.as_ref());
-        let reclaimer = journal
-            .as_ref()
-            .map(|journal| Reclaimer::new(&context, journal, &queue, &write_back, &syncer));
-        let checkpointer = Checkpointer::new(&context, &queue, &syncer);
-        let sealer = Sealer::new(&context, &replies, &checkpointer);
-        let activity = Activity::new(&context, &checkpointer, &sealer);
-        let flusher = Flusher::new(
-            &context,
-            FlusherParts {
-                queue,
-                journal: journal.clone(),
-                write_back: write_back.clone(),
-                caching: caching.clone(),
-                segments: SegmentWriter::new(&context, &replies, &syncer, &sealer, &activity),
-                syncer: syncer.clone(),
-                activity: activity.clone(),
-            },
-        );
-        let preallocation = Preallocation::new(&context, &activity);
-        let preparer = Preparer::new(&context, &replies, &sealer, &flusher, &preallocation);
-        let intake = Intake::new(&context, &table, &replies, &preparer, &flusher);
+        let intake = Intake::new(&context, &table, &replies);
 
         let remote = RemoteObjects::new(&context);
         let cursors = RemoteCursors::new(&context, &replies, &remote);
@@ -131,26 +98,20 @@ impl Parts {
 
         let remover = Remover::new(&context);
         let strays = Strays::new(&context);
-        let retention = Retention::new(&context, &table, &checkpointer, &preparer, &remover);
-        let evictor = Evictor::new(&context, &checkpointer, &retention);
+        let retention = Retention::new(&context, &table, &remover);
+        let evictor = Evictor::new(&context, &retention);
         let swapper = Swapper::new(&context, &replies, &remover);
-        let cleaner = Cleaner::new(&context, &table, &checkpointer, &preparer, &swapper);
+        let cleaner = Cleaner::new(&context, &table, &swapper);
 
         let groups = GroupHost::new(&context, &table, &intake);
         let transactions = TransactionHost::new(&context, &table, &intake, &transaction_calls);
-        let roles = Roles::new(
-            &context,
-            &replies,
-            &syncer,
-            &activity,
-            &retention,
-            &groups,
-            &transactions,
+        let roles = Roles::new(&context, &replies, &retention, &groups, &transactions);
+        let hosting = Hosting::new(&context, &table, &writer, &replies, &roles, &strays);
+        let deleter = ReplicaDeleter::new(&context, &table, &hosting, &remover);
+        let truncator = Truncator::new(&context, &table, &hosting);
+        let applier = MetadataApplier::new(
+            &context, &table, &writer, &groups, &roles, &hosting, &deleter,
         );
-        let hosting = Hosting::new(&context, &table, &flusher, &roles, &strays);
-        let deleter = ReplicaDeleter::new(&context, &table, &hosting, &remover, journal.as_ref());
-        let truncator = Truncator::new(&context, &table, &checkpointer, journal.as_ref(), &hosting);
-        let applier = MetadataApplier::new(&context, &table, &groups, &roles, &hosting, &deleter);
         let truncations = Truncations::new(&context, &table, &hosting, &truncator);
         let follower_connections = FollowerConnections::new(&context, &table, &replies);
         let fetchers = ReplicaFetchers::new(
@@ -168,21 +129,13 @@ impl Parts {
             &retention,
             &follower_connections,
         );
-        let tiering = Tiering::new(&context, &table, &preparer, &retention, &evictor);
+        let tiering = Tiering::new(&context, &table, &retention, &evictor);
         Rc::new(Self {
             context,
             table,
             replies,
             transaction_calls,
-            journal,
-            write_back,
-            caching,
-            syncer,
-            reclaimer,
-            checkpointer,
-            activity,
-            flusher,
-            preallocation,
+            writer,
             intake,
             reader,
             polls,
@@ -210,6 +163,7 @@ impl Parts {
     /// Completes when every partition's appended batches are on disk, synced and checkpointed.
     pub async fn stop(&self) -> Result<(), String> {
         self.context.set_stopping();
+        self.writer.begin_stop();
         for partition in self.table.all() {
             let hands_over = partition
                 .replica()
@@ -222,37 +176,22 @@ impl Parts {
         self.groups.stop().await;
         self.transactions.stop().await;
         let mut first_failure = Ok(());
-        // A stopping shard writes straight to its segments, so the journal stays empty from here on.
-        if let Some(reclaimer) = &self.reclaimer
-            && let Err(error) = reclaimer.close().await
-        {
+        if let Err(error) = self.writer.close_journal().await {
             tracing::warn!(%error, "the journal is not empty: the next start replays it");
         }
         for partition in self.table.all() {
             // What is being prepared or deleted changes files, and what is being checked may be the broker's own; it ends soon, since nothing
             // more is admitted.
             let is_quiet = |it: &HostedPartition| {
-                !it.preparation().is_running()
+                !it.writer().status().is_making_room
                     && !self.retention.is_deleting(it)
                     && !it.parked().is_checking()
             };
             drop(partition.until(is_quiet).await);
             self.replies
                 .refuse_parked(&partition, &PartitionError::Stopping);
-            if partition.is_behind()
-                && let Err(error) = self.checkpointer.checkpoint(&partition).await
-            {
-                // An older high watermark is no failure: a start has nothing to read for it.
-                if partition.is_gone() || !partition.has_grown() {
-                    continue;
-                }
+            if let Err(error) = partition.writer().stop().await {
                 first_failure = first_failure.and(Err(format!("{}: {error}", partition.topic())));
-                continue;
-            }
-            if partition.places().is_active()
-                && let Some(turn) = partition.directory().lock().await
-            {
-                self.activity.put_to_rest(&partition, turn).await;
             }
         }
         for partition in self.table.all() {

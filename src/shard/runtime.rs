@@ -15,7 +15,6 @@ use crate::hosted::table::Occasion;
 use crate::housekeeping::{Housekeeping, evict_on_demand};
 use crate::lifecycle::opening::RecoveredPartition;
 use crate::lifecycle::test_role::TestRole;
-use crate::log_dir::LogDir;
 use crate::memory_share::MemoryShare;
 use crate::parts::Parts;
 use crate::replication::repair::scrubber::Scrubber;
@@ -34,6 +33,7 @@ use corelog_io::planted::Planted;
 use corelog_io::{executor, exercise};
 use corelog_metadata::MetadataImage;
 use corelog_peer::{ShardStream, Target};
+use corelog_writer::log_dir::LogDir;
 
 /// What a start found of the partitions that a shard owns.
 #[derive(Default)]
@@ -77,10 +77,11 @@ impl Shard {
             parts.table.set_lost(partition, Occasion::Start);
         }
         parts.strays.remove_later(found.strays);
-        executor::spawn_local(parts.flusher.clone().run()).detach();
-        if let Some(reclaimer) = &parts.reclaimer {
-            executor::spawn_local(reclaimer.clone().run()).detach();
-        }
+        parts
+            .writer
+            .start()
+            .into_iter()
+            .for_each(executor::Task::detach);
         executor::spawn_local(parts.applier.clone().run()).detach();
         executor::spawn_local(Housekeeping::default().run(parts.clone())).detach();
         executor::spawn_local(evict_on_demand(parts.context.clone())).detach();
@@ -97,7 +98,6 @@ impl Shard {
         executor::spawn_local(parts.fetchers.clone().run()).detach();
         executor::spawn_local(parts.review.clone().run()).detach();
         executor::spawn_background(Scrubber::new(&parts.context, &parts.table).run()).detach();
-        executor::spawn_local(parts.preallocation.clone().run()).detach();
         executor::spawn_local(HighWatermarkSaver::new(&parts.context, &parts.table).run()).detach();
         if let Some(tiering) = &parts.tiering {
             executor::spawn_local(tiering.clone().run()).detach();
@@ -112,7 +112,8 @@ impl Shard {
         if parts.context.is_first() {
             let shard = shard.clone();
             let replica_sizes = async move || shard.replica_sizes().await;
-            executor::spawn_local(DiskWatch::new(&parts.context).run(replica_sizes)).detach();
+            executor::spawn_local(DiskWatch::new(&parts.context, &parts.writer).run(replica_sizes))
+                .detach();
         }
         if let Some(interval) = exercise::truncation_interval() {
             let role = TestRole::new(

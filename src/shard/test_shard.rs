@@ -16,9 +16,7 @@ use crate::command::{
 use crate::context::ShardSetup;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::table::Occasion;
-use crate::log_dir::LogDir;
 use crate::memory_share::MemoryShare;
-use crate::open_ring::OpenRing;
 use crate::parts::Parts;
 use crate::router::Router;
 use crate::shared_budgets::SharedBudgets;
@@ -45,6 +43,9 @@ use corelog_storage::directory::partition_directory::PartitionDirectory;
 use corelog_storage::journal::rings;
 use corelog_storage::journal::stored::StoredJournal;
 use corelog_tiering::SimulatedStore;
+use corelog_writer::disk_guard::Room;
+use corelog_writer::log_dir::LogDir;
+use corelog_writer::open_ring::OpenRing;
 
 const DATA: &str = "/data";
 
@@ -57,8 +58,8 @@ pub struct TestShard {
     pub figures: Arc<ShardFigures>,
     /// The last update that the shard was sent.
     sent: RefCell<(MetadataVersion, Arc<MetadataImage>)>,
-    /// It ends with this shard, so that it does not write to the ring of the next one.
-    reclaimer: executor::Task<()>,
+    /// They end with this shard, so that they do not write to the files of the next one.
+    writer_tasks: Vec<executor::Task<()>>,
 }
 
 impl TestShard {
@@ -144,10 +145,9 @@ impl TestShard {
                 .set_pending(id, Occasion::Start, PartitionError::NotLeader);
         }
         parts.hosting.open_pending().await;
-        executor::spawn_local(parts.flusher.clone().run()).detach();
         executor::spawn_local(parts.applier.clone().run()).detach();
         Self {
-            reclaimer: executor::spawn_local(parts.reclaimer.clone().unwrap().run()),
+            writer_tasks: parts.writer.start(),
             parts,
             disk,
             store,
@@ -164,8 +164,13 @@ impl TestShard {
 
     /// Starts another on the same directory, without a stop. This one must have nothing in flight.
     pub async fn restart_after_kill(self) -> Self {
-        drop(self.reclaimer);
+        drop(self.writer_tasks);
         Self::start(self.disk, self.store, self.parts.context.image()).await
+    }
+
+    pub fn set_room(&self, room: Room) {
+        let guard = self.parts.context.log_dir().guard();
+        guard.set_room(room, Monotonic::ZERO);
     }
 
     /// Lets virtual time pass.

@@ -7,15 +7,15 @@ use std::time::Duration;
 
 use futures_lite::future;
 
-use crate::context::ShardContext;
-use crate::hosted::directory::DirectoryLock;
-use crate::hosted::partition::HostedPartition;
-use crate::hosted::places::Deadline;
-use crate::hosted::preparation::Spare;
-use crate::hosted::schedule::Schedule;
-use crate::write::caching;
-use crate::write::checkpointer::Checkpointer;
-use crate::write::sealer::Sealer;
+use crate::caching;
+use crate::checkpointer::Checkpointer;
+use crate::context::WriterContext;
+use crate::directory::DirectoryLock;
+use crate::partition::OpenPartition;
+use crate::partition::places::Deadline;
+use crate::partition::preparation::Spare;
+use crate::schedule::Schedule;
+use crate::sealer::Sealer;
 use corelog_base::model::FilePosition;
 use corelog_io::disk::OpenMode;
 use corelog_io::{executor, fs};
@@ -35,7 +35,7 @@ const CHECKPOINTS_PER_TICK_MAX: usize = 8;
 const UNCHECKPOINTED_BYTES_PER_SHARD_MAX: u64 = 2 * 1024 * 1024 * 1024;
 
 pub struct Activity {
-    context: Rc<ShardContext>,
+    context: Rc<WriterContext>,
     checkpointer: Rc<Checkpointer>,
     sealer: Rc<Sealer>,
     active: Schedule,
@@ -46,7 +46,7 @@ pub struct Activity {
 
 impl Activity {
     pub fn new(
-        context: &Rc<ShardContext>,
+        context: &Rc<WriterContext>,
         checkpointer: &Rc<Checkpointer>,
         sealer: &Rc<Sealer>,
     ) -> Rc<Self> {
@@ -61,13 +61,13 @@ impl Activity {
     }
 
     /// Has the partition looked after until it is idle.
-    pub fn mark_active(&self, partition: &Rc<HostedPartition>) {
+    pub fn mark_active(&self, partition: &Rc<OpenPartition>) {
         if !partition.places().is_active() {
             self.active.set(partition, self.context.clock().monotonic());
         }
     }
 
-    pub fn active(&self) -> Vec<Rc<HostedPartition>> {
+    pub fn active(&self) -> Vec<Rc<OpenPartition>> {
         self.active.all()
     }
 
@@ -79,12 +79,12 @@ impl Activity {
         self.written_bytes.update(|before| before + bytes as u64);
     }
 
-    pub fn set_inactive(&self, partition: &HostedPartition) {
+    pub fn set_inactive(&self, partition: &OpenPartition) {
         self.active.remove(partition);
     }
 
     /// Of the partitions whose time has come, checkpoints those whose last checkpoint is old and puts to rest those that went idle.
-    pub async fn look_after_active(&self) {
+    pub async fn maintain(&self) {
         self.bound_recovery();
         let now = self.context.clock().monotonic();
         let interval = Duration::from_millis(self.context.config().checkpoint_interval_ms);
@@ -94,7 +94,7 @@ impl Activity {
             && checkpoints_left > 0
         {
             let until_idle = Duration::from_millis(IDLE_AFTER_MS)
-                .saturating_sub(now.since(partition.appends().last_at()));
+                .saturating_sub(now.since(partition.appended_at()));
             let until_old = interval.saturating_sub(now.since(partition.checkpoints().last().at));
             let wait = until_idle.min(until_old);
             self.active.set(
@@ -108,7 +108,7 @@ impl Activity {
                 executor::spawn_local(async move { caching::remove_mark(&partition, &turn).await })
                     .detach();
             }
-            if partition.is_behind() {
+            if partition.needs_checkpoint() {
                 if wait.is_zero() && partition.checkpoints().may_begin(now) {
                     checkpoints_left -= 1;
                     self.checkpoint_in_background(&partition);
@@ -116,7 +116,7 @@ impl Activity {
             } else if until_idle.is_zero()
                 && let Some(turn) = partition.directory().try_lock()
             {
-                self.put_to_rest(&partition, turn).await;
+                self.release_idle(&partition, turn).await;
             }
             executor::yield_if_needed().await;
         }
@@ -128,22 +128,22 @@ impl Activity {
             return;
         }
         let active = self.active.all();
-        let uncovered_bytes: u64 = active.iter().map(|it| it.behind_bytes()).sum();
+        let uncovered_bytes: u64 = active.iter().map(|it| it.uncheckpointed_bytes()).sum();
         self.written_bytes.set(0);
         self.headroom_bytes
             .set(UNCHECKPOINTED_BYTES_PER_SHARD_MAX.saturating_sub(uncovered_bytes));
         let now = self.context.clock().monotonic();
         let free = active
             .iter()
-            .filter(|it| it.is_behind() && it.checkpoints().may_begin(now));
+            .filter(|it| it.needs_checkpoint() && it.checkpoints().may_begin(now));
         if self.headroom_bytes.get() == 0
-            && let Some(farthest_behind) = free.max_by_key(|it| it.behind_bytes())
+            && let Some(farthest_behind) = free.max_by_key(|it| it.uncheckpointed_bytes())
         {
             self.checkpoint_in_background(farthest_behind);
         }
     }
 
-    fn checkpoint_in_background(&self, partition: &Rc<HostedPartition>) {
+    fn checkpoint_in_background(&self, partition: &Rc<OpenPartition>) {
         let (checkpointer, partition) = (self.checkpointer.clone(), partition.clone());
         executor::spawn_background(async move {
             drop(checkpointer.checkpoint(&partition).await);
@@ -152,7 +152,7 @@ impl Activity {
     }
 
     /// Frees what an idle partition holds: prepared space, open files, what of its memory is not cache.
-    pub async fn put_to_rest(&self, partition: &Rc<HostedPartition>, turn: DirectoryLock) {
+    pub async fn release_idle(&self, partition: &Rc<OpenPartition>, turn: DirectoryLock) {
         let end = {
             let mut replica = partition.replica_mut();
             let log = replica.log_mut();
@@ -177,7 +177,7 @@ impl Activity {
     /// Removes the spare file and truncates the active segment to `kept`, which no write in flight may pass.
     pub async fn release_space(
         &self,
-        partition: &HostedPartition,
+        partition: &OpenPartition,
         kept: FilePosition,
         turn: &DirectoryLock,
     ) {
@@ -207,36 +207,5 @@ impl Activity {
                 tracing::warn!(%error, "cannot release preallocated space");
             }
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::test_shard::{TestShard, batch};
-    use corelog_base::model::Offset;
-
-    #[test]
-    fn an_idle_partition_is_checkpointed_gives_back_space_and_files_and_is_not_looked_at_again() {
-        TestShard::run(async |shard| {
-            let (partition, _untouched) =
-                (shard.create("t", &[]).await, shard.create("u", &[]).await);
-            let activity = &shard.parts.activity;
-            shard.produce(&partition, 100).await.unwrap();
-            activity.look_after_active().await;
-            assert_eq!(activity.active.all().len(), 1);
-            for _ in 0..2 {
-                shard.pass(40).await;
-                activity.look_after_active().await;
-            }
-            assert!(activity.active.all().is_empty() && !partition.is_behind());
-            assert!(shard.parts.context.files().is_empty());
-            let path = partition.replica().log().segment_path(Offset(0));
-            assert_eq!(
-                fs::metadata(path).unwrap().size_bytes(),
-                batch(100).len() as u64
-            );
-            shard.produce(&partition, 100).await.unwrap();
-        });
     }
 }

@@ -7,15 +7,21 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
-use crate::write::write_back::WriteBack;
+use crate::write_back::WriteBack;
 use corelog_io::event::Event;
 use corelog_io::reached::Reached;
 use corelog_io::turns::{Turn, Turns};
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AppendPriority {
+    Normal,
+    /// May use a reserve above the limit. For markers and coordinator records, so that producers cannot crowd them out.
+    Reserve,
+}
+
 pub struct AppendMemory {
     write_back: Rc<WriteBack>,
     limit_bytes: usize,
-    /// Above the limit, for markers and coordinator records, so that producers cannot crowd them out.
     reserve_bytes: usize,
     /// What appends have allocated since the flusher last counted the logs' memory.
     uncounted_bytes: Cell<usize>,
@@ -24,12 +30,16 @@ pub struct AppendMemory {
 }
 
 impl AppendMemory {
-    /// Acknowledged bytes may fill `write_back_bytes`. The limit and the reserve each add half of `request_bytes`.
-    pub fn new(write_back: &Rc<WriteBack>, write_back_bytes: usize, request_bytes: usize) -> Self {
+    /// Acknowledged bytes may fill `write_back_bytes`. The limit and the reserve each add half of `unacknowledged_bytes`.
+    pub fn new(
+        write_back: &Rc<WriteBack>,
+        write_back_bytes: usize,
+        unacknowledged_bytes: usize,
+    ) -> Self {
         Self {
             write_back: write_back.clone(),
-            limit_bytes: write_back_bytes + request_bytes / 2,
-            reserve_bytes: request_bytes / 2,
+            limit_bytes: write_back_bytes + unacknowledged_bytes / 2,
+            reserve_bytes: unacknowledged_bytes / 2,
             uncounted_bytes: Cell::new(0),
             freed: Event::new(),
             waiters: Turns::default(),
@@ -41,12 +51,13 @@ impl AppendMemory {
     }
 
     /// Whether one more batch of any size may be appended.
-    pub fn has_room(&self) -> bool {
-        self.used_bytes() < self.limit_bytes
-    }
-
-    pub fn has_reserve(&self) -> bool {
-        self.used_bytes() < self.limit_bytes + self.reserve_bytes
+    #[inline]
+    pub fn has_room(&self, priority: AppendPriority) -> bool {
+        let reserve_bytes = match priority {
+            AppendPriority::Normal => 0,
+            AppendPriority::Reserve => self.reserve_bytes,
+        };
+        self.used_bytes() < self.limit_bytes + reserve_bytes
     }
 
     pub fn on_allocated(&self, bytes: usize) {
@@ -56,7 +67,7 @@ impl AppendMemory {
     /// The flusher has counted every log that was appended to or written.
     pub fn on_counted(&self) {
         self.uncounted_bytes.set(0);
-        if self.has_room() {
+        if self.has_room(AppendPriority::Normal) {
             self.freed.notify();
         }
     }
@@ -65,7 +76,7 @@ impl AppendMemory {
     pub async fn wait(&self) -> Option<Turn> {
         Reached::AppendAwaitedMemory.count();
         let turn = self.waiters.take().await;
-        while !self.has_room() {
+        while !self.has_room(AppendPriority::Normal) {
             self.freed.wait().await;
         }
         turn

@@ -3,14 +3,14 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::context::ShardContext;
-use crate::hosted::directory::DirectoryLock;
-use crate::hosted::partition::HostedPartition;
-use crate::hosted::places::Deadline;
-use crate::hosted::schedule::Schedule;
-use crate::hosted::write_state::CachingMark;
-use crate::write::queue::WriteQueue;
-use crate::write::syncer::flush_interval;
+use crate::context::WriterContext;
+use crate::directory::DirectoryLock;
+use crate::partition::CachingMark;
+use crate::partition::OpenPartition;
+use crate::partition::places::Deadline;
+use crate::queue::WriteQueue;
+use crate::schedule::Schedule;
+use crate::syncer::flush_interval;
 use corelog_base::model::internal_topic::is_internal;
 use corelog_io::executor;
 use corelog_storage::appender::Urgency;
@@ -20,13 +20,13 @@ use corelog_storage::caching_mark;
 const TICK_ALLOWANCE: Duration = Duration::from_millis(100);
 
 pub struct Caching {
-    context: Rc<ShardContext>,
+    context: Rc<WriterContext>,
     queue: Rc<WriteQueue>,
     due: Schedule,
 }
 
 impl Caching {
-    pub fn new(context: &Rc<ShardContext>, queue: &Rc<WriteQueue>) -> Rc<Self> {
+    pub fn new(context: &Rc<WriterContext>, queue: &Rc<WriteQueue>) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
             queue: queue.clone(),
@@ -35,27 +35,25 @@ impl Caching {
     }
 
     /// Whether the partition's new bytes may be acknowledged from memory. Until the mark exists, they take the usual path.
-    pub fn applies_to(&self, partition: &Rc<HostedPartition>) -> bool {
+    pub fn applies_to(&self, partition: &Rc<OpenPartition>) -> bool {
         // Paced catch-up is acknowledged after its writes, so that the leader sends no faster than the disk scheduler admits them.
-        if !is_enabled(partition) || partition.appends().is_paced() {
+        if !is_enabled(partition) || partition.is_paced() {
             return false;
         }
         // A transaction is atomic only if none of its partitions can lose its records or its marker.
         if partition.replica().has_unwritten_transactions() {
             return false;
         }
-        let mark = partition.writes().caching_mark();
+        let mark = partition.caching_mark();
         if mark == CachingMark::Absent {
-            partition
-                .writes()
-                .set_caching_mark(CachingMark::BeingCreated);
+            partition.set_caching_mark(CachingMark::BeingCreated);
             executor::spawn_local(create_mark(self.context.clone(), partition.clone())).detach();
         }
         mark == CachingMark::Present
     }
 
     /// Counts the partition's log as durable up to its end.
-    pub fn cache(&self, partition: &Rc<HostedPartition>) {
+    pub fn cache(&self, partition: &Rc<OpenPartition>) {
         partition.replica_mut().log_mut().cache_writes();
         if partition.places().due(Deadline::WriteBack).is_none()
             && let Some(interval) = flush_interval(partition)
@@ -74,12 +72,12 @@ impl Caching {
         }
     }
 
-    pub fn unschedule(&self, partition: &HostedPartition) {
+    pub fn unschedule(&self, partition: &OpenPartition) {
         self.due.remove(partition);
     }
 }
 
-fn is_enabled(partition: &HostedPartition) -> bool {
+fn is_enabled(partition: &OpenPartition) -> bool {
     let config = partition.config();
     config.write_caching
         && config.flush_message_count != 1
@@ -87,13 +85,13 @@ fn is_enabled(partition: &HostedPartition) -> bool {
 }
 
 /// Whether the mark remains from an earlier config, and everything that was acknowledged from memory is written.
-pub fn has_outdated_mark(partition: &HostedPartition) -> bool {
-    partition.writes().caching_mark() == CachingMark::Present
+pub fn has_outdated_mark(partition: &OpenPartition) -> bool {
+    partition.caching_mark() == CachingMark::Present
         && !is_enabled(partition)
         && !partition.replica().log().marks().has_cached_writes()
 }
 
-async fn create_mark(context: Rc<ShardContext>, partition: Rc<HostedPartition>) {
+async fn create_mark(context: Rc<WriterContext>, partition: Rc<OpenPartition>) {
     let turn = partition.directory().lock().await;
     // A partition that has gone idle meanwhile would keep the mark until the next start.
     let is_wanted = !context.is_stopping() && partition.places().is_active();
@@ -101,7 +99,7 @@ async fn create_mark(context: Rc<ShardContext>, partition: Rc<HostedPartition>) 
         Some(turn) if is_wanted => turn.change(caching_mark::create).await.is_ok(),
         _ => false,
     };
-    partition.writes().set_caching_mark(if is_created {
+    partition.set_caching_mark(if is_created {
         CachingMark::Present
     } else {
         CachingMark::Absent
@@ -109,9 +107,9 @@ async fn create_mark(context: Rc<ShardContext>, partition: Rc<HostedPartition>) 
 }
 
 /// For a partition that has no acknowledged bytes only in memory.
-pub async fn remove_mark(partition: &HostedPartition, turn: &DirectoryLock) {
-    if partition.writes().caching_mark() == CachingMark::Present {
-        partition.writes().set_caching_mark(CachingMark::Absent);
+pub async fn remove_mark(partition: &OpenPartition, turn: &DirectoryLock) {
+    if partition.caching_mark() == CachingMark::Present {
+        partition.set_caching_mark(CachingMark::Absent);
         if let Err(error) = turn.change(caching_mark::remove).await {
             tracing::warn!(%error, "the next start will treat this replica as if it had lost records");
         }

@@ -10,12 +10,12 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::command::PartitionError;
-use crate::context::ShardContext;
-use crate::hosted::checkpoints::{Checkpointed, SavedPoint};
-use crate::hosted::partition::HostedPartition;
-use crate::write::queue::WriteQueue;
-use crate::write::syncer::Syncer;
+use crate::context::WriterContext;
+use crate::error::WriteError;
+use crate::partition::OpenPartition;
+use crate::partition::checkpoints::{Checkpointed, SavedPoint};
+use crate::queue::WriteQueue;
+use crate::syncer::Syncer;
 use corelog_base::model::Offset;
 use corelog_io::executor;
 use corelog_io::planted::Planted;
@@ -26,14 +26,14 @@ use corelog_storage::snapshot::Snapshot;
 const CHECKPOINT_RETRY_MS: u64 = 1_000;
 
 pub struct Checkpointer {
-    context: Rc<ShardContext>,
+    context: Rc<WriterContext>,
     queue: Rc<WriteQueue>,
     syncer: Rc<Syncer>,
 }
 
 impl Checkpointer {
     pub fn new(
-        context: &Rc<ShardContext>,
+        context: &Rc<WriterContext>,
         queue: &Rc<WriteQueue>,
         syncer: &Rc<Syncer>,
     ) -> Rc<Self> {
@@ -45,10 +45,10 @@ impl Checkpointer {
     }
 
     /// Completes when a checkpoint of everything appended so far, or of more, is on disk.
-    pub async fn checkpoint(&self, partition: &Rc<HostedPartition>) -> Result<(), PartitionError> {
+    pub async fn checkpoint(&self, partition: &Rc<OpenPartition>) -> Result<(), WriteError> {
         let checkpoints = partition.checkpoints();
         let _under_way = checkpoints.begin();
-        partition.until(HostedPartition::is_sealed_up).await?;
+        partition.until(OpenPartition::is_sealed_up).await?;
         let (number, mut snapshot) = (checkpoints.on_taken(), snapshot_of(partition));
         // Of the moment of the snapshot: what is appended while it waits for its fdatasync, it does not cover.
         let at = self.context.clock().monotonic();
@@ -62,14 +62,14 @@ impl Checkpointer {
             snapshot.take_producers_again(partition.replica().producers());
         }
         let turn = partition.directory().lock().await;
-        let turn = turn.ok_or_else(|| partition.why_gone())?;
+        let turn = turn.ok_or(WriteError::Closed)?;
         partition.check_usable()?;
         let (segment, saved) = snapshot.saves();
         let point = SavedPoint {
             offset: snapshot.offset(),
             segment,
             log_start: snapshot.log_start(),
-            high_watermark: snapshot.raise_high_watermark(partition.replica().confirmed_end()),
+            high_watermark: snapshot.raise_high_watermark(partition.replica().high_watermark()),
         };
         let transaction_indexes = snapshot.transaction_indexes();
         if !checkpoints.is_news(number, point, transaction_indexes.is_some()) {
@@ -102,7 +102,7 @@ impl Checkpointer {
                 drop(turn);
                 Ok(())
             }
-            Err(_) if partition.is_gone() => Err(partition.why_gone()),
+            Err(_) if partition.is_closed() => Err(WriteError::Closed),
             Err(error) => {
                 if error.shortage().is_none() {
                     self.context.log_dir().fail(&error);
@@ -110,7 +110,7 @@ impl Checkpointer {
                 let retry_at =
                     self.context.clock().monotonic() + Duration::from_millis(CHECKPOINT_RETRY_MS);
                 checkpoints.put_off(retry_at);
-                Err(PartitionError::Checkpoint(Arc::new(error)))
+                Err(WriteError::Checkpoint(Arc::new(error)))
             }
         }
     }
@@ -118,11 +118,11 @@ impl Checkpointer {
     /// Completes when the segments are synced up to `offset`.
     async fn await_sync(
         &self,
-        partition: &Rc<HostedPartition>,
+        partition: &Rc<OpenPartition>,
         offset: Offset,
-    ) -> Result<(), PartitionError> {
+    ) -> Result<(), WriteError> {
         if Planted::RecoveryPointByJournalSync.is_here() {
-            let marks = |it: &HostedPartition| {
+            let marks = |it: &OpenPartition| {
                 let replica = it.replica();
                 (
                     replica.log().durable(),
@@ -140,65 +140,12 @@ impl Checkpointer {
     }
 }
 
-fn snapshot_of(partition: &HostedPartition) -> Snapshot {
+fn snapshot_of(partition: &OpenPartition) -> Snapshot {
     let replica = partition.replica();
     Snapshot::take(
         partition.id(),
         replica.log(),
         replica.producers(),
-        replica.confirmed_end(),
+        replica.high_watermark(),
     )
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::test_shard::{TestShard, stored_checkpoint};
-
-    #[test]
-    fn a_checkpoint_syncs_the_log_and_stores_the_high_watermark_apart_from_the_end() {
-        TestShard::run(async |shard| {
-            let partition = shard.create("t", &[]).await;
-            shard.produce(&partition, 100).await.unwrap();
-            shard.add_silent_follower(&partition).await;
-            let _unconfirmed = shard.produce(&partition, 100);
-            shard
-                .parts
-                .checkpointer
-                .checkpoint(&partition)
-                .await
-                .unwrap();
-            assert_eq!(
-                partition.replica().log().marks().segment_synced().offset,
-                Offset(2)
-            );
-            let stored = stored_checkpoint(&partition);
-            assert_eq!(
-                (stored.high_watermark.offset, stored.recovery_point.offset),
-                (Offset(1), Offset(2))
-            );
-        });
-    }
-
-    #[test]
-    fn a_checkpoint_that_finds_no_room_is_put_off_and_breaks_nothing() {
-        TestShard::run(async |shard| {
-            let partition = shard.create("t", &[]).await;
-            shard.produce(&partition, 100).await.unwrap();
-            let checkpoint = || shard.parts.checkpointer.checkpoint(&partition);
-            shard.disk.set_full(true);
-            assert!(matches!(
-                checkpoint().await,
-                Err(PartitionError::Checkpoint(_))
-            ));
-            assert!(
-                !partition
-                    .checkpoints()
-                    .may_begin(shard.parts.context.clock().monotonic())
-            );
-            shard.disk.set_full(false);
-            checkpoint().await.unwrap();
-            assert!(!partition.is_behind());
-        });
-    }
 }

@@ -20,7 +20,7 @@ pub struct DirectoryLock {
 }
 
 impl Directory {
-    pub fn new(path: &Path) -> Self {
+    pub(crate) fn new(path: &Path) -> Self {
         Self {
             path: path.into(),
             turns: Turns::default(),
@@ -42,7 +42,7 @@ impl Directory {
     }
 
     /// From this call on nobody else gets a turn. The future is the last one.
-    pub fn close(&self) -> impl Future<Output = DirectoryLock> {
+    pub(crate) fn close(&self) -> impl Future<Output = DirectoryLock> {
         let last = self.turns.close();
         async { self.proof(last.await) }
     }

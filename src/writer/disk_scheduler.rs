@@ -21,12 +21,12 @@ use std::time::Duration;
 use crate::disk_limit::DiskLimit;
 use crate::log_dir::LogDir;
 use crate::paid_until::Background;
-use crate::slots::{Slot, Slots};
 use crate::sync_interval::SyncInterval;
 use corelog_base::config::{DiskRates, RemoteRates, ThrottleSide};
 use corelog_io::clock::{Clock, Monotonic};
 use corelog_io::executor;
 use corelog_io::reached::Reached;
+use corelog_io::slots::{Slot, Slots};
 
 /// Write-back of one shard in flight. Each write counts as at least `WRITE_COST_BYTES_MIN`.
 const WRITE_BACK_BYTES_MAX: usize = 1024 * 1024;
@@ -78,7 +78,7 @@ pub struct DiskScheduler {
 }
 
 impl DiskScheduler {
-    pub fn new(
+    pub(crate) fn new(
         clock: Clock,
         log_dir: LogDir,
         rates: DiskRates,
@@ -102,7 +102,7 @@ impl DiskScheduler {
         }
     }
 
-    pub fn set_rates(&self, rates: DiskRates) {
+    pub(crate) fn set_rates(&self, rates: DiskRates) {
         self.rates.set(rates);
     }
 
@@ -124,7 +124,7 @@ impl DiskScheduler {
         self.appended_bytes.get()
     }
 
-    pub fn on_appended(&self, size_bytes: usize, is_compacted: bool) {
+    pub(crate) fn on_appended(&self, size_bytes: usize, is_compacted: bool) {
         self.appended_bytes
             .update(|bytes| bytes + size_bytes as u64);
         let earn = |earned: &Cell<u64>, bytes: u64| {
@@ -153,7 +153,7 @@ impl DiskScheduler {
     }
 
     /// The time until a sync that is due after `wait`. On a limited disk it is shorter, so that the shards sync together.
-    pub(crate) fn shared_wait(&self, wait: Duration, now: Monotonic) -> Duration {
+    pub fn shared_wait(&self, wait: Duration, now: Monotonic) -> Duration {
         self.limit.borrow().shared_wait(wait, now)
     }
 
@@ -176,23 +176,23 @@ impl DiskScheduler {
         self.sync_interval.borrow_mut().on_early_sync(took);
     }
 
-    pub fn admits_write_back(&self) -> bool {
+    pub(crate) fn admits_write_back(&self) -> bool {
         self.write_back_bytes.get() < WRITE_BACK_BYTES_MAX
     }
 
-    pub fn on_write_back_started(&self, size_bytes: usize) {
+    pub(crate) fn on_write_back_started(&self, size_bytes: usize) {
         let cost_bytes = size_bytes.max(WRITE_COST_BYTES_MIN);
         self.write_back_bytes.update(|bytes| bytes + cost_bytes);
         self.limit.borrow_mut().on_write_back_started(cost_bytes);
     }
 
-    pub fn on_write_back_completed(&self, size_bytes: usize) {
+    pub(crate) fn on_write_back_completed(&self, size_bytes: usize) {
         self.write_back_bytes
             .update(|bytes| bytes - size_bytes.max(WRITE_COST_BYTES_MIN));
     }
 
     /// Completes when a catch-up write that yields to clients may start. The write holds the slot until it completes.
-    pub async fn admit_catch_up(&self, size_bytes: usize) -> Slot {
+    pub(crate) async fn admit_catch_up(&self, size_bytes: usize) -> Slot {
         let slot = self.catch_up_writes.take().await;
         self.pace(Background::CatchUp, size_bytes as u64).await;
         slot

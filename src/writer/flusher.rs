@@ -13,34 +13,30 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
-use crate::context::ShardContext;
+use crate::activity::Activity;
+use crate::append_memory::AppendMemory;
+use crate::caching::Caching;
+use crate::context::WriterContext;
 use crate::disk_limit::CREDIT_RECHECK;
-use crate::hosted::list::PartitionList;
-use crate::hosted::partition::HostedPartition;
-use crate::hosted::places::ListKind;
-use crate::write::activity::Activity;
-use crate::write::append_memory::AppendMemory;
-use crate::write::caching::Caching;
-use crate::write::journal::{Journal, is_nearly_full};
-use crate::write::queue::WriteQueue;
-use crate::write::segment_writer::SegmentWriter;
-use crate::write::syncer::Syncer;
-use crate::write::write_back::{Next, WriteBack};
+use crate::journal::{Journal, is_nearly_full};
+use crate::list::PartitionList;
+use crate::partition::OpenPartition;
+use crate::partition::places::ListKind;
+use crate::queue::WriteQueue;
+use crate::segment_writer::SegmentWriter;
+use crate::syncer::Syncer;
+use crate::write_back::{Next, WriteBack};
 use corelog_base::model::limits::SECTOR_BYTES;
 use corelog_io::executor;
 use corelog_io::reached::Reached;
 use corelog_storage::appender::Urgency;
 use corelog_storage::journal::block::{BlockBuilder, ENTRY_HEAD_BYTES};
 
-#[cfg(test)]
-#[path = "tests/flushing.rs"]
-mod tests;
-
 /// If its ack waits for a sync, a write that bypasses the journal also needs an fdatasync of its own, so the journal pays for larger writes.
 const SYNCED_BYPASS_FACTOR: u64 = 8;
 
 pub struct Flusher {
-    context: Rc<ShardContext>,
+    context: Rc<WriterContext>,
     queue: Rc<WriteQueue>,
     journal: Option<Rc<Journal>>,
     write_back: Rc<WriteBack>,
@@ -48,7 +44,7 @@ pub struct Flusher {
     segments: Rc<SegmentWriter>,
     syncer: Rc<Syncer>,
     activity: Rc<Activity>,
-    memory: AppendMemory,
+    memory: Rc<AppendMemory>,
     /// Partitions whose newest bytes wait for a journal block or for write-back memory, oldest first.
     unjournaled: PartitionList,
     /// Partitions with write caching whose newest bytes wait for memory or for a shorter backlog, oldest first.
@@ -64,6 +60,7 @@ pub struct FlusherParts {
     pub queue: Rc<WriteQueue>,
     pub journal: Option<Rc<Journal>>,
     pub write_back: Rc<WriteBack>,
+    pub memory: Rc<AppendMemory>,
     pub caching: Rc<Caching>,
     pub segments: Rc<SegmentWriter>,
     pub syncer: Rc<Syncer>,
@@ -71,16 +68,11 @@ pub struct FlusherParts {
 }
 
 impl Flusher {
-    pub fn new(context: &Rc<ShardContext>, parts: FlusherParts) -> Rc<Self> {
+    pub fn new(context: &Rc<WriterContext>, parts: FlusherParts) -> Rc<Self> {
         let block_bytes_max = parts.journal.as_ref().map(|it| it.ring().block_bytes_max());
         let entry_bytes_max = block_bytes_max.map_or(u64::MAX, |bytes| bytes as u64 / 2);
-        let share = context.memory();
         Rc::new(Self {
-            memory: AppendMemory::new(
-                &parts.write_back,
-                share.write_back_bytes,
-                share.request_bytes,
-            ),
+            memory: parts.memory,
             context: context.clone(),
             queue: parts.queue,
             journal: parts.journal,
@@ -96,18 +88,14 @@ impl Flusher {
         })
     }
 
-    pub(super) fn memory(&self) -> &AppendMemory {
-        &self.memory
-    }
-
     /// The partition has something to write.
-    pub fn mark_dirty(&self, partition: &Rc<HostedPartition>) {
+    pub fn mark_dirty(&self, partition: &Rc<OpenPartition>) {
         self.activity.mark_active(partition);
         self.queue.add(partition);
     }
 
     /// The partition is closed: nothing more is written or synced for it.
-    pub fn forget(&self, partition: &HostedPartition) {
+    pub fn forget(&self, partition: &OpenPartition) {
         self.activity.set_inactive(partition);
         self.syncer.unschedule(partition);
         self.caching.unschedule(partition);
@@ -136,7 +124,7 @@ impl Flusher {
             return;
         };
         let now = self.context.clock().monotonic();
-        for (partition, range) in written.iter().filter(|it| !it.0.is_gone()) {
+        for (partition, range) in written.iter().filter(|it| !it.0.is_closed()) {
             partition.replica_mut().log_mut().on_journaled(*range);
             let size_bytes = range.end.bytes - range.start_bytes;
             self.syncer.on_written(partition, size_bytes as usize, now);
@@ -144,24 +132,26 @@ impl Flusher {
         self.syncer.sync_ahead(now, false);
     }
 
-    fn visit(self: &Rc<Self>, partition: &Rc<HostedPartition>) {
+    fn visit(self: &Rc<Self>, partition: &Rc<OpenPartition>) {
         if uncovered_bytes(partition) > 0 {
             if !self.avoids_journal(partition) {
                 let bypass_bytes = self.bypass_bytes(partition);
-                let mut replica = partition.replica_mut();
-                replica.log_mut().bypass_full_chunks(bypass_bytes);
+                partition
+                    .replica_mut()
+                    .log_mut()
+                    .bypass_full_chunks(bypass_bytes);
                 self.unjournaled.add(partition);
             }
-            partition.streams().call();
+            partition.report_writing();
         } else if !partition.replica().log().is_all_durable() {
             // A checkpoint or a roll may have sent the new bytes to the segment already.
-            partition.streams().call();
+            partition.report_writing();
         }
         self.start_awaited_writes(partition);
     }
 
     /// From this many new bytes on, the partition bypasses the journal.
-    fn bypass_bytes(&self, partition: &HostedPartition) -> u64 {
+    fn bypass_bytes(&self, partition: &OpenPartition) -> u64 {
         let factor = if partition.replica().syncs_next_ack() {
             SYNCED_BYPASS_FACTOR
         } else {
@@ -173,12 +163,12 @@ impl Flusher {
             .min(self.entry_bytes_max)
     }
 
-    fn is_cached(&self, partition: &Rc<HostedPartition>) -> bool {
+    fn is_cached(&self, partition: &Rc<OpenPartition>) -> bool {
         !self.context.is_stopping() && self.caching.applies_to(partition)
     }
 
     /// Leaves the partition's new bytes to write caching or to their segment. False if they need the journal.
-    fn avoids_journal(&self, partition: &Rc<HostedPartition>) -> bool {
+    fn avoids_journal(&self, partition: &Rc<OpenPartition>) -> bool {
         if self.is_cached(partition) {
             self.uncached.add(partition);
         } else if self.context.is_stopping()
@@ -254,7 +244,7 @@ impl Flusher {
     }
 
     /// Starts the segment writes that acks wait for, and queues the partition if a background write follows.
-    fn start_awaited_writes(self: &Rc<Self>, partition: &Rc<HostedPartition>) {
+    fn start_awaited_writes(self: &Rc<Self>, partition: &Rc<OpenPartition>) {
         loop {
             match next_urgency(partition) {
                 Some(Urgency::Awaited) => self.start_write(partition, Urgency::Awaited),
@@ -311,7 +301,7 @@ impl Flusher {
         delays
     }
 
-    fn start_write(self: &Rc<Self>, partition: &Rc<HostedPartition>, urgency: Urgency) {
+    fn start_write(self: &Rc<Self>, partition: &Rc<OpenPartition>, urgency: Urgency) {
         let write = partition.replica_mut().log_mut().next_write();
         let write = write.expect("the log has announced a write");
         let size_bytes = write.chunk.padded_len();
@@ -331,16 +321,16 @@ impl Flusher {
 }
 
 /// A journal entry would not count until the cached bytes before it are written, which may take `flush.ms`.
-fn transaction_follows_cached(partition: &HostedPartition) -> bool {
+fn transaction_follows_cached(partition: &OpenPartition) -> bool {
     let replica = partition.replica();
     replica.has_unwritten_transactions() && replica.log().marks().has_cached_writes()
 }
 
-fn uncovered_bytes(partition: &HostedPartition) -> u64 {
+fn uncovered_bytes(partition: &OpenPartition) -> u64 {
     partition.replica().log().uncovered_bytes()
 }
 
-fn next_urgency(partition: &HostedPartition) -> Option<Urgency> {
+fn next_urgency(partition: &OpenPartition) -> Option<Urgency> {
     partition.check_usable().ok()?;
     partition.replica().log().next_urgency()
 }

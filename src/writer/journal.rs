@@ -5,15 +5,14 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::command::PartitionError;
-use crate::context::ShardContext;
-use crate::hosted::partition::HostedPartition;
-use crate::hosted::replies::Replies;
+use crate::context::WriterContext;
+use crate::error::WriteError;
 use crate::open_ring::OpenRing;
-use crate::write::queue::WriteQueue;
+use crate::partition::OpenPartition;
+use crate::queue::WriteQueue;
 use corelog_base::metrics::Counter;
-use corelog_base::model::FilePosition;
 use corelog_base::model::limits::SHORTAGE_RETRY_MS;
+use corelog_base::model::{FilePosition, TopicPartition};
 use corelog_io::chunk::Chunk;
 use corelog_io::disk::{DiskError, LogFile};
 use corelog_io::event::Event;
@@ -41,7 +40,7 @@ pub fn is_nearly_full(ring: &Ring) -> bool {
 }
 
 /// The log ranges that one block makes durable.
-pub type BlockRanges = Vec<(Rc<HostedPartition>, JournalRange)>;
+pub type BlockRanges = Vec<(Rc<OpenPartition>, JournalRange)>;
 
 struct InFlight {
     ranges: BlockRanges,
@@ -51,8 +50,7 @@ struct InFlight {
 }
 
 pub struct Journal {
-    context: Rc<ShardContext>,
-    replies: Rc<Replies>,
+    context: Rc<WriterContext>,
     queue: Rc<WriteQueue>,
     file: LogFile,
     ring: RefCell<Ring>,
@@ -68,15 +66,9 @@ pub struct Journal {
 }
 
 impl Journal {
-    pub fn new(
-        context: &Rc<ShardContext>,
-        replies: &Rc<Replies>,
-        queue: &Rc<WriteQueue>,
-        open: OpenRing,
-    ) -> Rc<Self> {
+    pub fn new(context: &Rc<WriterContext>, queue: &Rc<WriteQueue>, open: OpenRing) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
-            replies: replies.clone(),
             queue: queue.clone(),
             file: open.file,
             ring: RefCell::new(open.prepared.ring),
@@ -102,7 +94,7 @@ impl Journal {
     }
 
     /// The limit for the next block, before `submit` adds the summaries.
-    pub(super) fn block_bytes_max(&self) -> usize {
+    pub fn block_bytes_max(&self) -> usize {
         let reserved_bytes = self.summaries.borrow().reserved_bytes();
         self.ring
             .borrow()
@@ -111,7 +103,7 @@ impl Journal {
     }
 
     /// Writes an empty block if the header has no room for the newest block's summary.
-    pub(super) fn repeat_large_summary(self: &Rc<Self>) {
+    pub fn repeat_large_summary(self: &Rc<Self>) {
         if self.summaries.borrow().needs_block() && self.is_ready() {
             self.submit(BlockBuilder::default(), Vec::new(), false);
         }
@@ -128,7 +120,7 @@ impl Journal {
             self.context.metrics().count(Counter::JournalFull, 1);
         }
         for (partition, _) in &ranges {
-            partition.writes().on_journaled(head.sequence);
+            partition.on_journaled(head.sequence);
         }
         self.in_flight.borrow_mut().push_back(InFlight {
             ranges,
@@ -166,7 +158,7 @@ impl Journal {
     }
 
     /// Completes when the blocks below `end`, which must be written, survive a power loss.
-    pub async fn sync(&self, end: BlockSequence) -> Result<(), PartitionError> {
+    pub async fn sync(&self, end: BlockSequence) -> Result<(), WriteError> {
         let is_synced = || self.ring.borrow().progress().synced_below >= end;
         if is_synced() {
             return Ok(());
@@ -175,14 +167,14 @@ impl Journal {
     }
 
     /// Runs an fdatasync that starts after this call.
-    pub async fn sync_now(&self) -> Result<(), PartitionError> {
+    pub async fn sync_now(&self) -> Result<(), WriteError> {
         self.sync_unless(|| false).await
     }
 
     /// One fdatasync runs at a time, and none after a failure.
-    async fn sync_unless(&self, is_synced: impl Fn() -> bool) -> Result<(), PartitionError> {
+    async fn sync_unless(&self, is_synced: impl Fn() -> bool) -> Result<(), WriteError> {
         let _turn = self.syncs.take().await;
-        self.check_online()?;
+        self.context.check_online()?;
         if is_synced() {
             return Ok(());
         }
@@ -198,19 +190,19 @@ impl Journal {
         Ok(())
     }
 
-    /// Completes when no entry of the closed `partition` can be replayed any more. Its log must be in synced segments, unless it is being deleted.
+    /// Completes when no entry of a closed partition can be replayed any more. Its log must be in synced segments, unless it is being deleted.
     pub async fn revoke(
         self: &Rc<Self>,
-        partition: &HostedPartition,
-    ) -> Result<(), PartitionError> {
-        assert!(partition.is_gone(), "a revoked log gets no more entries");
-        let is_live = |ring: &Ring| partition.writes().last_block() >= Some(ring.tail().sequence);
+        id: TopicPartition,
+        last_block: Option<BlockSequence>,
+    ) -> Result<(), WriteError> {
+        let is_live = |ring: &Ring| last_block >= Some(ring.tail().sequence);
         self.until(|ring| ring.has_room() || !is_live(ring)).await?;
         if !is_live(&self.ring()) || Planted::RevokeSkipped.is_here() {
             return Ok(());
         }
         let mut block = BlockBuilder::default();
-        block.revoke(partition.id());
+        block.revoke(id);
         self.submit(block, Vec::new(), false);
         let end = self.ring().head().sequence;
         self.until(|ring| ring.progress().written_below >= end)
@@ -219,7 +211,7 @@ impl Journal {
     }
 
     /// Writes and syncs the header, and so frees the blocks before `tail`. Their bytes must be in synced segments. One call at a time.
-    pub async fn store_header(&self, tail: RingPlace) -> Result<(), PartitionError> {
+    pub async fn store_header(&self, tail: RingPlace) -> Result<(), WriteError> {
         self.until(|ring| ring.progress().written_below >= tail.sequence)
             .await?;
         let (position, mut bytes) = self.ring.borrow_mut().next_header(tail);
@@ -235,19 +227,19 @@ impl Journal {
     }
 
     /// The ring is empty and gets no more entries.
-    pub async fn close(&self) -> Result<(), PartitionError> {
+    pub async fn close(&self) -> Result<(), WriteError> {
         let Some(in_use) = self.in_use.take() else {
             return Ok(());
         };
         let ended = blocking::run(move || in_use.end()).await;
-        ended.map_err(|error| PartitionError::Checkpoint(error.into()))
+        ended.map_err(|error| WriteError::Checkpoint(error.into()))
     }
 
     /// Completes when `is_so`, or fails when the log directory is offline.
-    pub async fn until(&self, is_so: impl Fn(&Ring) -> bool) -> Result<(), PartitionError> {
+    pub async fn until(&self, is_so: impl Fn(&Ring) -> bool) -> Result<(), WriteError> {
         loop {
             let changed = self.changes.wait();
-            self.check_online()?;
+            self.context.check_online()?;
             if is_so(&self.ring.borrow()) {
                 return Ok(());
             }
@@ -256,11 +248,11 @@ impl Journal {
     }
 
     /// Wakes the tasks in `until`, because the log directory is offline.
-    pub fn give_up(&self) {
+    pub fn on_offline(&self) {
         self.changes.notify();
     }
 
-    async fn write(&self, chunk: &Chunk, position: FilePosition) -> Result<(), PartitionError> {
+    async fn write(&self, chunk: &Chunk, position: FilePosition) -> Result<(), WriteError> {
         let started = self.context.clock().monotonic();
         let activity = self.context.disk_activity();
         while let Err(error) = activity.write(self.file.write(chunk, position)).await {
@@ -285,19 +277,12 @@ impl Journal {
     }
 
     /// Takes the log directory offline. The shard's next tick fails the acks that are not in a block yet.
-    fn fail(&self, error: &DiskError) -> PartitionError {
-        self.context.metrics().count(Counter::DiskErrors, 1);
-        self.context.log_dir().fail(error);
-        self.give_up();
-        let why = PartitionError::LogDirOffline(error.to_string().into());
+    fn fail(&self, error: &DiskError) -> WriteError {
+        let why = self.context.fail(error);
+        self.on_offline();
         for (partition, _) in self.in_flight.borrow().iter().flat_map(|it| &it.ranges) {
-            self.replies.give_up(partition, &why);
+            partition.report_failure(why.clone());
         }
         why
-    }
-
-    fn check_online(&self) -> Result<(), PartitionError> {
-        let failure = self.context.log_dir().failure();
-        failure.map_or(Ok(()), |why| Err(PartitionError::LogDirOffline(why)))
     }
 }

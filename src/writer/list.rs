@@ -4,12 +4,12 @@ use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-use crate::hosted::partition::HostedPartition;
-use crate::hosted::places::ListKind;
+use crate::partition::OpenPartition;
+use crate::partition::places::ListKind;
 
 /// Contains each partition at most once.
 pub struct PartitionList {
-    members: RefCell<VecDeque<Rc<HostedPartition>>>,
+    members: RefCell<VecDeque<Rc<OpenPartition>>>,
     kind: ListKind,
 }
 
@@ -22,7 +22,7 @@ impl PartitionList {
     }
 
     /// True if it was not there.
-    pub fn add(&self, partition: &Rc<HostedPartition>) -> bool {
+    pub fn add(&self, partition: &Rc<OpenPartition>) -> bool {
         let is_new = partition.places().enter(self.kind);
         if is_new {
             self.members.borrow_mut().push_back(partition.clone());
@@ -31,7 +31,7 @@ impl PartitionList {
     }
 
     /// Empties the list, in the order in which they came.
-    pub fn take(&self) -> Vec<Rc<HostedPartition>> {
+    pub fn take(&self) -> Vec<Rc<OpenPartition>> {
         let members = Vec::from(self.members.take());
         for member in &members {
             member.places().leave(self.kind);
@@ -40,7 +40,7 @@ impl PartitionList {
     }
 
     /// Removes the member that came first.
-    pub fn pop(&self) -> Option<Rc<HostedPartition>> {
+    pub fn pop(&self) -> Option<Rc<OpenPartition>> {
         let first = self.members.borrow_mut().pop_front()?;
         first.places().leave(self.kind);
         Some(first)
@@ -50,27 +50,26 @@ impl PartitionList {
         self.members.borrow().len()
     }
 
-    pub fn first(&self) -> Option<Rc<HostedPartition>> {
+    pub fn first(&self) -> Option<Rc<OpenPartition>> {
         self.members.borrow().front().cloned()
     }
 
-    pub fn remove_gone(&self) {
-        self.members.borrow_mut().retain(|member| !member.is_gone());
+    pub fn remove_closed(&self) {
+        self.members
+            .borrow_mut()
+            .retain(|member| !member.is_closed());
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::test_shard::TestShard;
+    use crate::tests::fixture::TestWriter;
 
     #[test]
     fn a_partition_stands_in_it_once_until_it_is_taken() {
-        TestShard::run(async |shard| {
-            let (list, partition) = (
-                PartitionList::new(ListKind::Dirty),
-                shard.create("t", &[]).await,
-            );
+        TestWriter::run(async |test| {
+            let (list, partition) = (PartitionList::new(ListKind::Dirty), test.open("t", &[]));
             for _ in 0..2 {
                 assert!(list.add(&partition) && !list.add(&partition));
                 assert_eq!(list.take().len(), 1);

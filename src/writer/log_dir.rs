@@ -60,12 +60,6 @@ impl LogDir {
         self.inner.guard.room()
     }
 
-    #[cfg(test)]
-    pub fn set_room(&self, room: Room) {
-        self.guard()
-            .set_room(room, corelog_io::clock::Monotonic::ZERO);
-    }
-
     pub fn guard(&self) -> &DiskGuard {
         &self.inner.guard
     }
@@ -79,11 +73,11 @@ impl LogDir {
         &self.inner.high_watermarks
     }
 
-    pub(super) fn paid_until(&self) -> &PaidUntil {
+    pub(crate) fn paid_until(&self) -> &PaidUntil {
         &self.inner.paid_until
     }
 
-    pub(super) fn throttle_budgets(&self) -> &ThrottleBudgets {
+    pub(crate) fn throttle_budgets(&self) -> &ThrottleBudgets {
         &self.inner.throttle_budgets
     }
 
@@ -108,7 +102,9 @@ mod tests {
     fn every_shard_sees_the_room_that_one_has_found() {
         let dir = LogDir::new("d".into());
         for room in Room::ALL {
-            dir.clone().set_room(room);
+            dir.clone()
+                .guard()
+                .set_room(room, corelog_io::clock::Monotonic::ZERO);
             assert_eq!(dir.room(), room);
         }
     }

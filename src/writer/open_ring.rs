@@ -5,8 +5,8 @@ use corelog_io::disk::{LogFile, OpenMode};
 use corelog_storage::journal::rings::PreparedRing;
 
 pub struct OpenRing {
-    pub(super) prepared: PreparedRing,
-    pub(super) file: LogFile,
+    pub(crate) prepared: PreparedRing,
+    pub(crate) file: LogFile,
 }
 
 impl OpenRing {

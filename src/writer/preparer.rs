@@ -4,23 +4,27 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::command::PartitionError;
-use crate::context::ShardContext;
+use futures_lite::future;
+
+use crate::append_memory::{AppendMemory, AppendPriority};
+use crate::context::WriterContext;
+use crate::directory::DirectoryLock;
 use crate::disk_guard::Room;
-use crate::hosted::directory::DirectoryLock;
-use crate::hosted::partition::HostedPartition;
-use crate::hosted::preparation::Spare;
-use crate::hosted::replies::Replies;
-use crate::write::flusher::Flusher;
-use crate::write::preallocation::Preallocation;
-use crate::write::sealer::Sealer;
-use crate::write::space_check::check_space;
+use crate::error::WriteError;
+use crate::events::{WaitingAppend, WaitingAppends};
+use crate::flusher::Flusher;
+use crate::partition::OpenPartition;
+use crate::partition::preparation::Spare;
+use crate::preallocation::Preallocation;
+use crate::sealer::Sealer;
+use crate::space_check::check_space;
 use corelog_base::model::FilePosition;
 use corelog_base::model::limits::{PREPARE_STEP_BYTES_MAX, PREPARE_STEP_BYTES_MIN};
 use corelog_io::disk::{DiskError, OpenMode};
 use corelog_io::file_error::FileError;
 use corelog_io::os_error::Shortage;
 use corelog_io::planted::Planted;
+use corelog_io::turns::Turn;
 use corelog_io::{dir, executor, fs};
 use corelog_storage::log::{Admission, SegmentKey};
 use corelog_storage::segment::next_segment::NextSegment;
@@ -41,8 +45,8 @@ enum Need {
 }
 
 pub struct Preparer {
-    context: Rc<ShardContext>,
-    replies: Rc<Replies>,
+    context: Rc<WriterContext>,
+    memory: Rc<AppendMemory>,
     sealer: Rc<Sealer>,
     flusher: Rc<Flusher>,
     preallocation: Rc<Preallocation>,
@@ -50,41 +54,99 @@ pub struct Preparer {
 
 impl Preparer {
     pub fn new(
-        context: &Rc<ShardContext>,
-        replies: &Rc<Replies>,
+        context: &Rc<WriterContext>,
+        memory: &Rc<AppendMemory>,
         sealer: &Rc<Sealer>,
         flusher: &Rc<Flusher>,
         preallocation: &Rc<Preallocation>,
     ) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
-            replies: replies.clone(),
+            memory: memory.clone(),
             sealer: sealer.clone(),
             flusher: flusher.clone(),
             preallocation: preallocation.clone(),
         })
     }
 
-    pub fn has_work(&self, partition: &HostedPartition) -> bool {
-        !partition.is_gone() && self.need(partition).is_some()
+    /// Starts the partition's one task that makes room, if it needs any.
+    pub fn make_room(
+        self: &Rc<Self>,
+        partition: &Rc<OpenPartition>,
+        waiting: impl WaitingAppends + 'static,
+    ) {
+        if partition.preparation().is_running() || !self.lacks_room(partition, &waiting) {
+            return;
+        }
+        partition.preparation().begin();
+        let (preparer, partition) = (self.clone(), partition.clone());
+        executor::spawn_local(async move {
+            if let Err(error) = preparer.prepare_and_append(&partition, &waiting).await {
+                waiting.refuse(error);
+            }
+            partition.preparation().end();
+            partition.changes().notify();
+        })
+        .detach();
     }
 
-    /// Completes when the partition has the next thing that it needs. The error is what the batches that wait for room are to be told.
-    pub async fn prepare(&self, partition: &Rc<HostedPartition>) -> Result<(), PartitionError> {
-        self.let_seals_catch_up(partition).await;
-        let growth_bytes = self.growth_bytes(partition);
+    fn lacks_room(&self, partition: &OpenPartition, waiting: &dyn WaitingAppends) -> bool {
+        waiting.first().is_some() || !partition.is_closed() && self.need(partition, None).is_some()
+    }
+
+    async fn prepare_and_append(
+        &self,
+        partition: &Rc<OpenPartition>,
+        waiting: &dyn WaitingAppends,
+    ) -> Result<(), WriteError> {
+        loop {
+            self.prepare(partition, waiting).await?;
+            let _lock = self.await_memory(partition, waiting).await;
+            partition.check_usable()?;
+            waiting.append();
+            if !self.lacks_room(partition, waiting) {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Completes when the memory allows the first waiting batch, or the partition has become unusable.
+    async fn await_memory(
+        &self,
+        partition: &OpenPartition,
+        waiting: &dyn WaitingAppends,
+    ) -> Option<Turn> {
+        let needs_memory = || waiting.first().is_some_and(|first| first.needs_memory);
+        if self.memory.has_room(AppendPriority::Normal) || !needs_memory() {
+            return None;
+        }
+        let unneeded = async {
+            let _unusable = partition.until(|_| !needs_memory()).await;
+            None
+        };
+        future::or(self.memory.wait(), unneeded).await
+    }
+
+    /// Completes when the partition has the next thing that it needs.
+    async fn prepare(
+        &self,
+        partition: &Rc<OpenPartition>,
+        waiting: &dyn WaitingAppends,
+    ) -> Result<(), WriteError> {
+        self.let_seals_catch_up(partition, waiting.first()).await;
+        let growth_bytes = self.growth_bytes(partition, waiting.first());
         self.preallocation.refresh_guard(growth_bytes).await;
         let turn = partition.directory().lock().await;
-        let turn = turn.ok_or_else(|| partition.why_gone())?;
+        let turn = turn.ok_or(WriteError::Closed)?;
         let state = partition.preparation();
         let guard = self.context.log_dir().guard();
-        let growth_bytes = self.growth_bytes(partition);
+        let growth_bytes = self.growth_bytes(partition, waiting.first());
         if growth_bytes > 0 && guard.room() == Room::Full {
-            return Err(PartitionError::NoRoom(Room::Full));
+            return Err(WriteError::NoRoom(Room::Full));
         }
         guard.charge(growth_bytes);
         // What it needs may have changed while others had their turn.
-        let prepared = match self.need(partition) {
+        let prepared = match self.need(partition, waiting.first()) {
             None => return Ok(()),
             Some(Need::Step(to)) => self.prepare_step(partition, to, &turn).await,
             Some(Need::Segment { first_bytes }) => {
@@ -98,21 +160,21 @@ impl Preparer {
                 return Ok(());
             }
         };
-        if partition.is_gone() {
-            return Err(partition.why_gone());
+        if partition.is_closed() {
+            return Err(WriteError::Closed);
         }
         let Err(error) = prepared else {
             state.on_prepared();
             return Ok(());
         };
         let why = self.space_error(error);
-        if matches!(why, PartitionError::DiskFull(_)) {
+        if matches!(why, WriteError::DiskFull(_)) {
             check_space(&self.context).await;
-            if partition.parked().first_extent().is_some() {
+            if waiting.first().is_some() {
                 guard.on_refused(self.context.clock().monotonic());
             }
         }
-        let is_told = matches!(why, PartitionError::Shortage(_));
+        let is_told = matches!(why, WriteError::Shortage(_));
         if !is_told && state.on_out_of_space() {
             let (topic, index) = (partition.topic(), partition.id().partition);
             tracing::warn!(%topic, partition = %index, reason = %why, "no disk space: rejecting batches");
@@ -123,12 +185,8 @@ impl Preparer {
     /// The log goes on in a new segment, which has no space until something is appended, if `is_due` when nobody else changes its files.
     /// Completes when the one before is sealed. In memory first: a start that finds no file of the new segment lets the log end in the one
     /// before, at the same offset.
-    pub async fn roll_if(
-        &self,
-        partition: &Rc<HostedPartition>,
-        is_due: impl Fn(&HostedPartition) -> bool,
-    ) {
-        if !is_due(partition) {
+    pub async fn roll_if(&self, partition: &Rc<OpenPartition>, is_due: impl Fn() -> bool) {
+        if !is_due() {
             return;
         }
         let Some(turn) = partition.directory().lock().await else {
@@ -137,9 +195,9 @@ impl Preparer {
         match sync_names(partition, &turn).await {
             Ok(()) => {}
             Err(error) if error.shortage().is_some() => return,
-            Err(error) => return self.replies.fail(partition, &error),
+            Err(error) => return partition.fail(&error),
         }
-        if partition.is_gone() || !is_due(partition) {
+        if partition.is_closed() || !is_due() {
             return;
         }
         self.roll(partition, FilePosition::ZERO);
@@ -158,34 +216,34 @@ impl Preparer {
             Err(error) if error.shortage().is_some() => {
                 tracing::debug!(%error, "cannot create the segment that follows an expired segment");
             }
-            Err(error) => self.replies.fail(partition, &error),
+            Err(error) => partition.fail(&error),
         }
 
-        drop(partition.until(HostedPartition::is_sealed_up).await);
+        drop(partition.until(OpenPartition::is_sealed_up).await);
     }
 
     /// Where segments fill faster than they are sealed, a log would never be sealed up, and never have a checkpoint. So a roll waits while
     /// somebody wants one, though not for ever: the system may be short of what a seal needs.
-    async fn let_seals_catch_up(&self, partition: &HostedPartition) {
-        let is_roll = matches!(self.need(partition), Some(Need::Segment { .. }));
-        if is_roll && partition.checkpoints().is_under_way() {
+    async fn let_seals_catch_up(&self, partition: &OpenPartition, first: Option<WaitingAppend>) {
+        let is_roll = matches!(self.need(partition, first), Some(Need::Segment { .. }));
+        if is_roll && partition.checkpoints().is_in_flight() {
             let patience = Duration::from_millis(ROLL_AWAITS_SEAL_MS);
             let waited =
-                executor::timeout(patience, partition.until(HostedPartition::is_sealed_up)).await;
+                executor::timeout(patience, partition.until(OpenPartition::is_sealed_up)).await;
             drop(waited);
         }
     }
 
-    fn need(&self, partition: &HostedPartition) -> Option<Need> {
+    fn need(&self, partition: &OpenPartition, first: Option<WaitingAppend>) -> Option<Need> {
         let replica = partition.replica();
         let log = replica.log();
         let space = &log.active().space;
         let spare = partition.preparation().spare();
         let limit_bytes = self.preallocation.limit_bytes(partition);
         let ahead_bytes_max = limit_bytes.saturating_sub(spare.size_bytes());
-        if let Some(first) = partition.parked().first_extent() {
-            let batch_bytes = first.size_bytes;
-            if log.admission(first, self.context.append_time()) == Admission::AfterRoll {
+        if let Some(first) = first {
+            let batch_bytes = first.extent.size_bytes;
+            if log.admission(first.extent, first.append_time) == Admission::AfterRoll {
                 return Some(Need::Segment {
                     first_bytes: batch_bytes,
                 });
@@ -208,8 +266,8 @@ impl Preparer {
     }
 
     /// How much disk space the partition's next need takes.
-    fn growth_bytes(&self, partition: &HostedPartition) -> u64 {
-        match self.need(partition) {
+    fn growth_bytes(&self, partition: &OpenPartition, first: Option<WaitingAppend>) -> u64 {
+        match self.need(partition, first) {
             None => 0,
             Some(Need::Step(to)) => to.0 - partition.replica().log().active().space.prepared().0,
             Some(Need::Segment { first_bytes }) => {
@@ -223,7 +281,7 @@ impl Preparer {
     /// The space that the next segment starts with.
     fn first_space(
         &self,
-        partition: &HostedPartition,
+        partition: &OpenPartition,
         spare: Spare,
         first_bytes: u64,
     ) -> FilePosition {
@@ -239,7 +297,7 @@ impl Preparer {
 
     async fn prepare_step(
         &self,
-        partition: &HostedPartition,
+        partition: &OpenPartition,
         to: FilePosition,
         _turn: &DirectoryLock,
     ) -> Result<(), DiskError> {
@@ -277,7 +335,7 @@ impl Preparer {
     /// fail: else the name would stay where the log goes on in the segment before, see [`NextSegment`].
     async fn prepare_segment(
         &self,
-        partition: &Rc<HostedPartition>,
+        partition: &Rc<OpenPartition>,
         first_bytes: u64,
         turn: &DirectoryLock,
     ) -> Result<(), DiskError> {
@@ -296,7 +354,7 @@ impl Preparer {
             Ok(prepared) => prepared,
             Err(error) => {
                 // Before the clean-up, during which another sync of the directory could report success.
-                if error.shortage().is_none() && !partition.is_gone() {
+                if error.shortage().is_none() && !partition.is_closed() {
                     self.context.log_dir().fail(&error);
                 }
                 self.context.files().close(key);
@@ -311,7 +369,7 @@ impl Preparer {
                 return Err(error);
             }
         };
-        if partition.is_gone() {
+        if partition.is_closed() {
             // Deleted meanwhile: the file goes with its directory.
             return Ok(());
         }
@@ -325,7 +383,7 @@ impl Preparer {
         Ok(())
     }
 
-    fn roll(&self, partition: &Rc<HostedPartition>, prepared: FilePosition) {
+    fn roll(&self, partition: &Rc<OpenPartition>, prepared: FilePosition) {
         partition.replica_mut().log_mut().roll(prepared);
         if partition.config().tiering.is_enabled {
             partition.replica_mut().keep_roll_snapshot();
@@ -338,7 +396,7 @@ impl Preparer {
     /// The next segment's file: open, with space, under its name. The space it has.
     async fn make_next(
         &self,
-        partition: &HostedPartition,
+        partition: &OpenPartition,
         key: SegmentKey,
         next: &NextSegment,
         first_bytes: u64,
@@ -365,7 +423,7 @@ impl Preparer {
     /// Makes the file that will become the next segment. It is only a help: without it the roll makes one.
     async fn prepare_spare(
         &self,
-        partition: &HostedPartition,
+        partition: &OpenPartition,
         prepared: FilePosition,
         turn: &DirectoryLock,
     ) {
@@ -389,22 +447,22 @@ impl Preparer {
     }
 
     /// What a refusal for want of space says; a full disk is not a broken one, nor is a process without descriptors.
-    fn space_error(&self, error: DiskError) -> PartitionError {
+    fn space_error(&self, error: DiskError) -> WriteError {
         match error.shortage() {
-            Some(Shortage::Space) => PartitionError::DiskFull(Arc::new(error)),
+            Some(Shortage::Space) => WriteError::DiskFull(Arc::new(error)),
             Some(Shortage::Descriptors | Shortage::Memory | Shortage::Busy) => {
-                PartitionError::Shortage(Arc::new(error))
+                WriteError::Shortage(Arc::new(error))
             }
             None => {
                 self.context.log_dir().fail(&error);
-                PartitionError::LogDirOffline(error.to_string().into())
+                WriteError::LogDirOffline(error.to_string().into())
             }
         }
     }
 }
 
 /// Before a segment gets its name: a power cut that kept it and lost that of the segment before would leave a log that begins there.
-async fn sync_names(partition: &HostedPartition, turn: &DirectoryLock) -> Result<(), FileError> {
+async fn sync_names(partition: &OpenPartition, turn: &DirectoryLock) -> Result<(), FileError> {
     if partition.new_names().are_there() {
         let names = partition.new_names().mark();
         turn.change(dir::sync_dir).await?;
@@ -415,7 +473,7 @@ async fn sync_names(partition: &HostedPartition, turn: &DirectoryLock) -> Result
 
 /// The space that a new segment starts with, by the one before: after a full one it is likely to fill as well, after one that was rolled for
 /// its age it may stay as small.
-fn segment_space(partition: &HostedPartition, first_bytes: u64, limit_bytes: u64) -> FilePosition {
+fn segment_space(partition: &OpenPartition, first_bytes: u64, limit_bytes: u64) -> FilePosition {
     let before_bytes = partition.replica().log().active().size().0;
     let most_bytes = partition
         .config()
@@ -424,90 +482,4 @@ fn segment_space(partition: &HostedPartition, first_bytes: u64, limit_bytes: u64
         .min(limit_bytes);
     let prepared = most_bytes.min(2 * before_bytes).max(first_bytes);
     FilePosition(prepared.next_multiple_of(PREPARE_STEP_BYTES_MIN))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::test_shard::{TestShard, file_count};
-    use corelog_base::model::Offset;
-
-    #[test]
-    fn a_full_disk_refuses_a_batch_before_it_has_an_offset() {
-        TestShard::run(async |shard| {
-            let partition = shard.create("t", &[]).await;
-            shard.disk.set_full(true);
-            assert!(matches!(
-                shard.produce(&partition, 100).await,
-                Err(PartitionError::DiskFull(_))
-            ));
-            assert_eq!(shard.parts.context.log_dir().room(), Room::Full);
-            shard.disk.set_full(false);
-            check_space(&shard.parts.context).await;
-            assert_eq!(shard.produce(&partition, 100).await.unwrap(), Offset(0));
-        });
-    }
-
-    #[test]
-    fn a_half_full_segment_has_a_spare_so_that_its_roll_needs_no_space() {
-        TestShard::run(async |shard| {
-            let partition = shard.create("t", &[]).await;
-            // A shorter log may not preallocate a whole batch of this size.
-            shard.fill_segments(&partition, 12).await;
-            assert!(matches!(partition.preparation().spare(), Spare::Ready(_)));
-            shard.disk.set_full(true);
-            shard.fill_segments(&partition, 1).await;
-            assert_eq!(file_count(&partition, ".log"), 13);
-        });
-    }
-
-    #[test]
-    fn nothing_is_appended_during_a_roll_though_the_batch_that_asked_for_it_was_refused() {
-        TestShard::run(async |shard| {
-            let partition = shard.create("t", &[]).await;
-            shard.fill_segments(&partition, 1).await;
-            let large = shard.produce(&partition, TestShard::LARGE_BYTES);
-            assert!(partition.preparation().is_rolling());
-            shard
-                .parts
-                .replies
-                .refuse_parked(&partition, &PartitionError::NotLeader);
-            assert_eq!(shard.produce(&partition, 10).await.unwrap(), Offset(1));
-            assert!(large.await.is_err());
-            assert_eq!(partition.replica().log().active().base_offset(), Offset(1));
-        });
-    }
-
-    #[test]
-    fn a_small_segment_that_is_rolled_for_its_age_is_followed_by_little_space() {
-        TestShard::run(async |shard| {
-            let partition = shard.create("t", &[("segment.ms", "1000")]).await;
-            shard.produce(&partition, 10).await.unwrap();
-            shard.pass(2).await;
-            shard.produce(&partition, 10).await.unwrap();
-            let path = partition.replica().log().segment_path(Offset(1));
-            assert_eq!(
-                fs::metadata(path).unwrap().size_bytes(),
-                PREPARE_STEP_BYTES_MIN
-            );
-        });
-    }
-
-    #[test]
-    fn roll_by_age_names_no_segment_before_the_name_of_the_last_one_is_synced() {
-        TestShard::run(async |shard| {
-            let partition = shard.create("t", &[]).await;
-            shard.produce(&partition, 10).await.unwrap();
-            shard.disk.set_faults(corelog_io::simulation::DiskFaults {
-                sync_fails: 1.0,
-                ..Default::default()
-            });
-            shard.configure(&partition, &[("retention.ms", "1")]).await;
-            shard.pass(1).await;
-            shard.parts.retention.expire_everywhere().await;
-            shard.pass(1).await;
-            assert!(partition.check_usable().is_err(), "the roll was tried");
-            assert_eq!(file_count(&partition, ".log"), 1);
-        });
-    }
 }

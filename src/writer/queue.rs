@@ -2,9 +2,9 @@
 
 use std::rc::Rc;
 
-use crate::hosted::list::PartitionList;
-use crate::hosted::partition::HostedPartition;
-use crate::hosted::places::ListKind;
+use crate::list::PartitionList;
+use crate::partition::OpenPartition;
+use crate::partition::places::ListKind;
 use corelog_io::event::Signal;
 use corelog_storage::appender::Urgency;
 
@@ -22,14 +22,14 @@ impl WriteQueue {
     }
 
     /// The partition may have something to write.
-    pub fn add(&self, partition: &Rc<HostedPartition>) {
+    pub fn add(&self, partition: &Rc<OpenPartition>) {
         if self.dirty.add(partition) {
             self.wake();
         }
     }
 
     /// Has everything that was appended so far written to the segment.
-    pub fn write_back(&self, partition: &Rc<HostedPartition>, urgency: Urgency) {
+    pub fn write_back(&self, partition: &Rc<OpenPartition>, urgency: Urgency) {
         let mut replica = partition.replica_mut();
         if !replica.log().is_all_in_segment() {
             replica.log_mut().write_back(urgency);
@@ -43,7 +43,7 @@ impl WriteQueue {
     }
 
     /// Waits for work. The list may be empty after a `wake`.
-    pub async fn next(&self) -> Vec<Rc<HostedPartition>> {
+    pub async fn next(&self) -> Vec<Rc<OpenPartition>> {
         self.has_work.wait().await;
         self.dirty.take()
     }

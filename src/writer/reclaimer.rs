@@ -11,13 +11,13 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::command::PartitionError;
-use crate::context::ShardContext;
-use crate::hosted::partition::HostedPartition;
-use crate::write::journal::{Journal, is_short_of_space};
-use crate::write::queue::WriteQueue;
-use crate::write::syncer::Syncer;
-use crate::write::write_back::WriteBack;
+use crate::context::WriterContext;
+use crate::error::WriteError;
+use crate::journal::{Journal, is_short_of_space};
+use crate::partition::OpenPartition;
+use crate::queue::WriteQueue;
+use crate::syncer::Syncer;
+use crate::write_back::WriteBack;
 use corelog_base::model::Offset;
 use corelog_io::executor;
 use corelog_io::planted::Planted;
@@ -37,7 +37,7 @@ const ROUND_BYTES_PER_PARTITION: u64 = 256 * 1024;
 const WRITE_BACKS_QUEUED_MAX: usize = 64;
 
 pub struct Reclaimer {
-    context: Rc<ShardContext>,
+    context: Rc<WriterContext>,
     journal: Rc<Journal>,
     queue: Rc<WriteQueue>,
     write_back: Rc<WriteBack>,
@@ -47,7 +47,7 @@ pub struct Reclaimer {
 
 impl Reclaimer {
     pub fn new(
-        context: &Rc<ShardContext>,
+        context: &Rc<WriterContext>,
         journal: &Rc<Journal>,
         queue: &Rc<WriteQueue>,
         write_back: &Rc<WriteBack>,
@@ -69,11 +69,11 @@ impl Reclaimer {
         while let Ok(progress) = self.step(reported).await {
             reported = progress;
         }
-        self.journal.give_up();
+        self.journal.on_offline();
     }
 
     /// Waits until more blocks are written or synced than `reported`, and stores a header. Returns what that header reports at least.
-    async fn step(&self, reported: RingProgress) -> Result<RingProgress, PartitionError> {
+    async fn step(&self, reported: RingProgress) -> Result<RingProgress, WriteError> {
         let is_due = |ring: &Ring| {
             ring.used_bytes() >= round_bytes(ring.size_bytes(), self.write_back.journaled_count())
         };
@@ -99,12 +99,12 @@ impl Reclaimer {
     }
 
     /// Empties the ring for a clean stop. The flusher must not use the journal any more.
-    pub async fn close(&self) -> Result<(), PartitionError> {
+    pub async fn close(&self) -> Result<(), WriteError> {
         self.reclaim().await?;
         self.journal.close().await
     }
 
-    async fn reclaim(&self) -> Result<(), PartitionError> {
+    async fn reclaim(&self) -> Result<(), WriteError> {
         let _turn = self.headers.take().await;
         let (head, partitions) = (self.journal.ring().head(), self.write_back.take_journaled());
         let moved = async {
@@ -128,7 +128,7 @@ impl Reclaimer {
     }
 
     /// Completes `work`, and meanwhile keeps reporting new blocks in the header. The caller holds `headers`.
-    async fn with_headers<T>(&self, work: impl Future<Output = T>) -> Result<T, PartitionError> {
+    async fn with_headers<T>(&self, work: impl Future<Output = T>) -> Result<T, WriteError> {
         let (mut work, mut reported_below) = (pin!(work), None);
         loop {
             if let Ok(result) = executor::timeout(self.header_wait(), work.as_mut()).await {
@@ -147,8 +147,8 @@ impl Reclaimer {
     /// deleted, or synced for a truncation.
     async fn move_to_segments(
         &self,
-        group: &[Rc<HostedPartition>],
-    ) -> Vec<(Rc<HostedPartition>, Offset)> {
+        group: &[Rc<OpenPartition>],
+    ) -> Vec<(Rc<OpenPartition>, Offset)> {
         let mut ends = Vec::with_capacity(group.len());
         for partition in group {
             let end = partition.replica().log().end().offset;

@@ -4,14 +4,14 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use crate::hosted::partition::HostedPartition;
-use crate::hosted::places::Deadline;
+use crate::partition::OpenPartition;
+use crate::partition::places::Deadline;
 use corelog_io::clock::Monotonic;
 use corelog_storage::log::LogId;
 
 /// Contains each partition at most once. The partition's `places` also have its time.
 pub struct Schedule {
-    by_time: RefCell<BTreeMap<(Monotonic, LogId), Rc<HostedPartition>>>,
+    by_time: RefCell<BTreeMap<(Monotonic, LogId), Rc<OpenPartition>>>,
     deadline: Deadline,
 }
 
@@ -24,9 +24,9 @@ impl Schedule {
     }
 
     /// Enters or moves the partition, unless it is gone.
-    pub fn set(&self, partition: &Rc<HostedPartition>, due: Monotonic) {
+    pub fn set(&self, partition: &Rc<OpenPartition>, due: Monotonic) {
         self.remove(partition);
-        if !partition.is_gone() {
+        if !partition.is_closed() {
             partition.places().schedule(self.deadline, due);
             self.by_time
                 .borrow_mut()
@@ -34,13 +34,13 @@ impl Schedule {
         }
     }
 
-    pub fn remove(&self, partition: &HostedPartition) {
+    pub fn remove(&self, partition: &OpenPartition) {
         if let Some(due) = partition.places().unschedule(self.deadline) {
             self.by_time.borrow_mut().remove(&(due, partition.log_id()));
         }
     }
 
-    pub fn first(&self) -> Option<(Monotonic, Rc<HostedPartition>)> {
+    pub fn first(&self) -> Option<(Monotonic, Rc<OpenPartition>)> {
         let by_time = self.by_time.borrow();
         by_time
             .first_key_value()
@@ -50,8 +50,8 @@ impl Schedule {
     /// From the earliest on, as long as `is_wanted`. They stay.
     pub fn earliest(
         &self,
-        is_wanted: impl Fn(Monotonic, &HostedPartition) -> bool,
-    ) -> Vec<Rc<HostedPartition>> {
+        is_wanted: impl Fn(Monotonic, &OpenPartition) -> bool,
+    ) -> Vec<Rc<OpenPartition>> {
         let by_time = self.by_time.borrow();
         let wanted = by_time
             .iter()
@@ -63,7 +63,7 @@ impl Schedule {
         self.by_time.borrow().len()
     }
 
-    pub fn all(&self) -> Vec<Rc<HostedPartition>> {
+    pub fn all(&self) -> Vec<Rc<OpenPartition>> {
         self.earliest(|_, _| true)
     }
 }

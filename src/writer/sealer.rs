@@ -3,12 +3,11 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::context::ShardContext;
+use crate::checkpointer::Checkpointer;
+use crate::context::WriterContext;
+use crate::directory::DirectoryLock;
 use crate::disk_guard::Room;
-use crate::hosted::directory::DirectoryLock;
-use crate::hosted::partition::HostedPartition;
-use crate::hosted::replies::Replies;
-use crate::write::checkpointer::Checkpointer;
+use crate::partition::OpenPartition;
 use corelog_base::metrics::Counter;
 use corelog_base::model::limits::SHORTAGE_RETRY_MS;
 use corelog_io::disk::{DiskError, OpenMode};
@@ -20,26 +19,20 @@ use corelog_storage::segment::sealed_segment::SealedSegment;
 use corelog_storage::segment::sealed_segments::ToSeal;
 
 pub struct Sealer {
-    context: Rc<ShardContext>,
-    replies: Rc<Replies>,
+    context: Rc<WriterContext>,
     checkpointer: Rc<Checkpointer>,
 }
 
 impl Sealer {
-    pub fn new(
-        context: &Rc<ShardContext>,
-        replies: &Rc<Replies>,
-        checkpointer: &Rc<Checkpointer>,
-    ) -> Rc<Self> {
+    pub fn new(context: &Rc<WriterContext>, checkpointer: &Rc<Checkpointer>) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
-            replies: replies.clone(),
             checkpointer: checkpointer.clone(),
         })
     }
 
     /// Begins to seal every segment that is ready for it, in the background.
-    pub fn seal_written(self: &Rc<Self>, partition: &Rc<HostedPartition>) {
+    pub fn seal_written(self: &Rc<Self>, partition: &Rc<OpenPartition>) {
         let to_seal = partition.replica_mut().log_mut().take_to_seal();
         for segment in to_seal {
             let (sealer, partition) = (self.clone(), partition.clone());
@@ -51,7 +44,7 @@ impl Sealer {
     /// Cuts a full segment to its exact length, stores its indexes, and then a checkpoint that says so. A start that comes between two of
     /// these finds zeros at the segment's end, or no whole indexes; both it puts right from the batches, since its recovery point still lies
     /// in this segment or before it.
-    async fn seal(&self, partition: &Rc<HostedPartition>, segment: ToSeal) {
+    async fn seal(&self, partition: &Rc<OpenPartition>, segment: ToSeal) {
         let turn = loop {
             // What takes long is done before the turn.
             let error = match self.sync_full(&segment).await {
@@ -67,7 +60,7 @@ impl Sealer {
                 }
             };
             if error.shortage().is_none() {
-                return self.replies.fail(partition, &error);
+                return partition.fail(&error);
             }
             if partition.check_usable().is_err() {
                 return;
@@ -96,7 +89,7 @@ impl Sealer {
         let stored = match stored.await {
             Ok(stored) => stored,
             // Once the recovery point had passed the segment, a restart would take its largest timestamp from an incomplete index.
-            Err(error) => return self.replies.fail(partition, &error),
+            Err(error) => return partition.fail(&error),
         };
         let shown = segment.path.display();
         match &stored {
@@ -143,7 +136,7 @@ impl Sealer {
     }
 
     /// Writes the indexes that only memory has, in the background, if there is space by now.
-    pub fn store_indexes(&self, partition: &Rc<HostedPartition>, unstored: Vec<Rc<SealedSegment>>) {
+    pub fn store_indexes(&self, partition: &Rc<OpenPartition>, unstored: Vec<Rc<SealedSegment>>) {
         if unstored.is_empty() || self.context.log_dir().room() != Room::Free {
             return;
         }
@@ -177,36 +170,5 @@ impl Sealer {
             }
         })
         .detach();
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use crate::test_shard::{TestShard, file_count, stored_checkpoint};
-    use corelog_base::model::Offset;
-    use corelog_io::fs;
-
-    #[test]
-    fn a_full_segment_is_cut_to_its_batches_and_the_recovery_point_leaves_it() {
-        TestShard::run(async |shard| {
-            let partition = shard.create("t", &[]).await;
-            shard.fill_segments(&partition, 2).await;
-            let sealed = partition
-                .replica()
-                .log()
-                .sealed()
-                .find(Offset(0))
-                .cloned()
-                .unwrap();
-            assert_eq!(
-                fs::metadata(sealed.path()).unwrap().size_bytes(),
-                sealed.size().0
-            );
-            assert_eq!(file_count(&partition, "00.timeindex"), 1);
-            assert_eq!(
-                stored_checkpoint(&partition).recovery_point.segment,
-                Offset(1)
-            );
-        });
     }
 }

@@ -4,12 +4,11 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::context::ShardContext;
-use crate::hosted::partition::HostedPartition;
-use crate::hosted::replies::Replies;
-use crate::write::activity::Activity;
-use crate::write::sealer::Sealer;
-use crate::write::syncer::Syncer;
+use crate::activity::Activity;
+use crate::context::WriterContext;
+use crate::partition::OpenPartition;
+use crate::sealer::Sealer;
+use crate::syncer::Syncer;
 use corelog_base::metrics::Counter;
 use corelog_base::model::limits::{PAGE_BYTES, SHORTAGE_RETRY_MS};
 use corelog_io::disk::{DiskError, OpenMode};
@@ -20,8 +19,7 @@ use corelog_storage::appender::{TailWrite, Urgency};
 use corelog_storage::log::SegmentKey;
 
 pub struct SegmentWriter {
-    context: Rc<ShardContext>,
-    replies: Rc<Replies>,
+    context: Rc<WriterContext>,
     syncer: Rc<Syncer>,
     sealer: Rc<Sealer>,
     activity: Rc<Activity>,
@@ -29,15 +27,13 @@ pub struct SegmentWriter {
 
 impl SegmentWriter {
     pub fn new(
-        context: &Rc<ShardContext>,
-        replies: &Rc<Replies>,
+        context: &Rc<WriterContext>,
         syncer: &Rc<Syncer>,
         sealer: &Rc<Sealer>,
         activity: &Rc<Activity>,
     ) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
-            replies: replies.clone(),
             syncer: syncer.clone(),
             sealer: sealer.clone(),
             activity: activity.clone(),
@@ -45,17 +41,11 @@ impl SegmentWriter {
     }
 
     /// Completes when the chunk is written and the log knows it, or when the write has failed.
-    pub async fn perform(
-        &self,
-        partition: &Rc<HostedPartition>,
-        write: TailWrite,
-        urgency: Urgency,
-    ) {
+    pub async fn perform(&self, partition: &Rc<OpenPartition>, write: TailWrite, urgency: Urgency) {
         let size_bytes = write.chunk.padded_len();
         // Write-back is never paced, because all partitions wait for its memory. The page that two runs share delays no other write.
-        let makes_way = partition.appends().is_paced()
-            && urgency == Urgency::Awaited
-            && size_bytes > PAGE_BYTES;
+        let makes_way =
+            partition.is_paced() && urgency == Urgency::Awaited && size_bytes > PAGE_BYTES;
         let slot = if makes_way {
             Some(self.context.disk().admit_catch_up(size_bytes).await)
         } else {
@@ -66,7 +56,7 @@ impl SegmentWriter {
         drop(slot);
         let now = self.context.clock().monotonic();
         if let Err(error) = written {
-            return self.replies.fail(partition, &error);
+            return partition.fail(&error);
         }
         self.context
             .metrics()
@@ -74,7 +64,7 @@ impl SegmentWriter {
         self.context
             .disk()
             .on_write_completed(now.since(started), now);
-        if partition.is_gone() {
+        if partition.is_closed() {
             return;
         }
         self.activity.on_written(size_bytes);
@@ -89,7 +79,7 @@ impl SegmentWriter {
 
     /// Writes, and as long as the system is short of something for it tries again: the batches have their offsets already, and the same
     /// bytes at the same place are written as often as it takes.
-    async fn write(&self, partition: &HostedPartition, write: &TailWrite) -> Result<(), DiskError> {
+    async fn write(&self, partition: &OpenPartition, write: &TailWrite) -> Result<(), DiskError> {
         let mut was_short = false;
         let result = loop {
             let error = match self.try_write(partition, write).await {
@@ -108,21 +98,21 @@ impl SegmentWriter {
             self.context.metrics().count(Counter::ShortageRetries, 1);
             was_short = true;
             let error = Arc::new(error);
-            if partition.appends().on_shortage(error.clone()) {
+            if partition.on_shortage(error.clone()) {
                 let (topic, index) = (partition.topic(), partition.id().partition);
                 tracing::debug!(%topic, partition = %index, %error, "a write is pending");
             }
             executor::sleep(Duration::from_millis(SHORTAGE_RETRY_MS)).await;
         };
         if was_short {
-            partition.appends().end_shortage();
+            partition.end_shortage();
         }
         result
     }
 
     async fn try_write(
         &self,
-        partition: &HostedPartition,
+        partition: &OpenPartition,
         write: &TailWrite,
     ) -> Result<(), DiskError> {
         let key = SegmentKey::appended(partition.log_id(), write.segment);

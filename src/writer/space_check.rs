@@ -1,13 +1,13 @@
 //! Measures the log directory's file system and updates the disk guard. Any shard may do so.
 
-use crate::context::ShardContext;
+use crate::context::WriterContext;
 use crate::disk_guard::{DiskMarks, Room};
 use corelog_base::metrics::DirectorySpace;
 use corelog_io::blocking;
 use corelog_io::disk::FileSystemSpace;
 
 /// Returns `None` if the measurement failed.
-pub async fn check_space(context: &ShardContext) -> Option<FileSystemSpace> {
+pub async fn check_space(context: &WriterContext) -> Option<FileSystemSpace> {
     let directory = context.log_dir().path().to_owned();
     match blocking::run(move || FileSystemSpace::of(&directory)).await {
         Ok(space) => {
@@ -22,7 +22,7 @@ pub async fn check_space(context: &ShardContext) -> Option<FileSystemSpace> {
     }
 }
 
-fn on_measured(context: &ShardContext, space: FileSystemSpace) {
+fn on_measured(context: &WriterContext, space: FileSystemSpace) {
     let config = context.config();
     let marks = DiskMarks {
         high: config.disk_high_watermark,

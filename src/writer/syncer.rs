@@ -6,15 +6,15 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::command::PartitionError;
-use crate::context::ShardContext;
-use crate::hosted::list::PartitionList;
-use crate::hosted::partition::HostedPartition;
-use crate::hosted::places::{Deadline, ListKind};
-use crate::hosted::replies::Replies;
-use crate::hosted::schedule::Schedule;
-use crate::write::journal::Journal;
-use crate::write::queue::WriteQueue;
+use crate::context::WriterContext;
+use crate::error::WriteError;
+use crate::events::SyncNeed;
+use crate::journal::Journal;
+use crate::list::PartitionList;
+use crate::partition::OpenPartition;
+use crate::partition::places::{Deadline, ListKind};
+use crate::queue::WriteQueue;
+use crate::schedule::Schedule;
 use corelog_base::config::TopicConfig;
 use corelog_base::metrics::Counter;
 use corelog_base::model::Offset;
@@ -69,8 +69,7 @@ enum Synced {
 }
 
 pub struct Syncer {
-    context: Rc<ShardContext>,
-    replies: Rc<Replies>,
+    context: Rc<WriterContext>,
     queue: Rc<WriteQueue>,
     journal: Option<Rc<Journal>>,
     /// Those that the next round covers.
@@ -90,14 +89,12 @@ pub struct Syncer {
 
 impl Syncer {
     pub fn new(
-        context: &Rc<ShardContext>,
-        replies: &Rc<Replies>,
+        context: &Rc<WriterContext>,
         queue: &Rc<WriteQueue>,
         journal: Option<&Rc<Journal>>,
     ) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
-            replies: replies.clone(),
             queue: queue.clone(),
             journal: journal.cloned(),
             waiting: PartitionList::new(ListKind::WantsSync),
@@ -111,7 +108,7 @@ impl Syncer {
     }
 
     /// Puts the partition into the next round.
-    pub fn request(self: &Rc<Self>, partition: &Rc<HostedPartition>) {
+    pub fn request(self: &Rc<Self>, partition: &Rc<OpenPartition>) {
         self.waiting.add(partition);
         if !self.is_running.replace(true) {
             executor::spawn_local(self.clone().run_rounds()).detach();
@@ -119,8 +116,8 @@ impl Syncer {
     }
 
     /// Acknowledges what has become durable, and requests the sync that `flush.messages` requires for the rest.
-    pub fn advance(self: &Rc<Self>, partition: &Rc<HostedPartition>) {
-        if self.replies.advance(partition) {
+    pub fn advance(self: &Rc<Self>, partition: &Rc<OpenPartition>) {
+        if partition.report_durable() == SyncNeed::Now {
             self.write_cached(partition);
             self.request(partition);
         }
@@ -129,7 +126,7 @@ impl Syncer {
     /// A write to the journal or to a segment has completed. The partition's `flush.ms` begins, unless it runs already.
     pub fn on_written(
         self: &Rc<Self>,
-        partition: &Rc<HostedPartition>,
+        partition: &Rc<OpenPartition>,
         written_bytes: usize,
         now: Monotonic,
     ) {
@@ -142,21 +139,21 @@ impl Syncer {
     }
 
     /// A shorter `flush.ms`, or the end of `write.caching`, also applies to what is acknowledged already.
-    pub fn on_reconfigured(&self, partition: &Rc<HostedPartition>) {
+    pub fn on_reconfigured(&self, partition: &Rc<OpenPartition>) {
         self.write_cached(partition);
         if is_unsynced(partition) {
             self.schedule(partition, self.context.clock().monotonic());
         }
     }
 
-    fn write_cached(&self, partition: &Rc<HostedPartition>) {
+    fn write_cached(&self, partition: &Rc<OpenPartition>) {
         let has_cached = partition.replica().log().marks().has_cached_writes();
         if has_cached {
             self.queue.write_back(partition, Urgency::Awaited);
         }
     }
 
-    fn schedule(&self, partition: &Rc<HostedPartition>, now: Monotonic) {
+    fn schedule(&self, partition: &Rc<OpenPartition>, now: Monotonic) {
         let shared = |wait| self.context.disk().shared_wait(wait, now);
         if let Some(wait) = flush_interval(partition).map(shared)
             && partition
@@ -169,7 +166,7 @@ impl Syncer {
     }
 
     /// Ends the partition's wait for `flush.ms`.
-    pub fn unschedule(&self, partition: &HostedPartition) {
+    pub fn unschedule(&self, partition: &OpenPartition) {
         self.unsynced.remove(partition);
     }
 
@@ -241,7 +238,7 @@ impl Syncer {
                 }
             });
             for together in with_segments.chunks(FDATASYNCS_IN_FLIGHT_PER_SHARD_MAX) {
-                let begin = |(partition, plan): (Rc<HostedPartition>, SyncPlan)| {
+                let begin = |(partition, plan): (Rc<OpenPartition>, SyncPlan)| {
                     let syncer = self.clone();
                     executor::spawn_local(async move {
                         if let Ok(Synced::Later) = syncer.sync(&partition, plan, journal_end).await
@@ -264,7 +261,7 @@ impl Syncer {
     }
 
     /// `None` if the partition has nothing to sync.
-    fn plan(&self, partition: Rc<HostedPartition>) -> Option<(Rc<HostedPartition>, SyncPlan)> {
+    fn plan(&self, partition: Rc<OpenPartition>) -> Option<(Rc<OpenPartition>, SyncPlan)> {
         self.unschedule(&partition);
         let plan = partition.replica().log().marks().plan_sync();
         (plan.segments.is_some() || plan.needs_journal).then_some((partition, plan))
@@ -273,9 +270,9 @@ impl Syncer {
     /// Completes when the segments are synced up to `end`, which they must hold.
     pub async fn sync_segments(
         self: &Rc<Self>,
-        partition: &Rc<HostedPartition>,
+        partition: &Rc<OpenPartition>,
         end: Offset,
-    ) -> Result<(), PartitionError> {
+    ) -> Result<(), WriteError> {
         loop {
             partition.check_usable()?;
             let plan = {
@@ -297,13 +294,13 @@ impl Syncer {
     }
 
     /// [`Self::sync_segments`] for each partition. It also completes if a partition is closed or the log directory goes offline.
-    pub async fn sync_many_segments(self: &Rc<Self>, ends: &[(Rc<HostedPartition>, Offset)]) {
+    pub async fn sync_many_segments(self: &Rc<Self>, ends: &[(Rc<OpenPartition>, Offset)]) {
         if ends.len() >= self.context.config().journal_syncfs_partition_count {
             self.sync_file_system(ends.iter().map(|(partition, _)| partition))
                 .await;
         }
         for group in ends.chunks(FDATASYNCS_IN_FLIGHT_PER_SHARD_MAX) {
-            let begin = |(partition, end): (Rc<HostedPartition>, Offset)| {
+            let begin = |(partition, end): (Rc<OpenPartition>, Offset)| {
                 let syncer = self.clone();
                 executor::spawn_local(async move { syncer.sync_segments(&partition, end).await })
             };
@@ -318,7 +315,7 @@ impl Syncer {
     /// unless the device has failed, an error only leaves the segments unsynced. Their own fdatasyncs still report their errors.
     async fn sync_file_system<'a>(
         self: &Rc<Self>,
-        partitions: impl Iterator<Item = &'a Rc<HostedPartition>>,
+        partitions: impl Iterator<Item = &'a Rc<OpenPartition>>,
     ) {
         let (log_dir, Some(journal)) = (self.context.log_dir(), &self.journal) else {
             return;
@@ -326,7 +323,7 @@ impl Syncer {
         if log_dir.failure().is_some() {
             return;
         }
-        let plan = |partition: &'a Rc<HostedPartition>| {
+        let plan = |partition: &'a Rc<OpenPartition>| {
             let plan = partition.replica().log().marks().plan_segment_sync();
             (partition, plan, partition.new_names().mark())
         };
@@ -340,8 +337,7 @@ impl Syncer {
             .record_fdatasync(took.as_nanos() as u64);
         if let Err(error) = synced {
             if error.is_of_the_device() {
-                self.context.metrics().count(Counter::DiskErrors, 1);
-                log_dir.fail(&error);
+                self.context.fail(&error);
             }
             return;
         }
@@ -363,12 +359,12 @@ impl Syncer {
     /// Carries out `plan`, whose journal entries lie below `journal_end`, and acknowledges what waited for it.
     async fn sync(
         self: &Rc<Self>,
-        partition: &Rc<HostedPartition>,
+        partition: &Rc<OpenPartition>,
         plan: SyncPlan,
         journal_end: BlockSequence,
-    ) -> Result<Synced, PartitionError> {
+    ) -> Result<Synced, WriteError> {
         if plan.segments.is_some() {
-            let _turn = partition.writes().syncs().take().await;
+            let _turn = partition.syncs().take().await;
             partition.check_usable()?;
             let files = partition.replica().log().files_to_sync(plan);
             let started = self.context.clock().monotonic();
@@ -378,7 +374,7 @@ impl Syncer {
                     self.context.metrics().count(Counter::ShortageRetries, 1);
                     return Ok(Synced::Later);
                 }
-                Err(error) => self.replies.fail(partition, &error),
+                Err(error) => partition.fail(&error),
             }
             let took = self.context.clock().monotonic().since(started);
             self.context
@@ -388,7 +384,7 @@ impl Syncer {
         if plan.needs_journal
             && let Err(why) = self.sync_journal(journal_end).await
         {
-            self.replies.give_up(partition, &why);
+            partition.report_failure(why);
         }
         partition.check_usable()?;
         partition.replica_mut().log_mut().on_synced(plan);
@@ -396,12 +392,12 @@ impl Syncer {
         Ok(Synced::Now)
     }
 
-    async fn sync_journal(&self, end: BlockSequence) -> Result<(), PartitionError> {
+    async fn sync_journal(&self, end: BlockSequence) -> Result<(), WriteError> {
         let journal = self.journal.as_ref().expect("only a journal has entries");
         journal.sync(end).await
     }
 
-    fn sync_later(self: Rc<Self>, partition: Rc<HostedPartition>) {
+    fn sync_later(self: Rc<Self>, partition: Rc<OpenPartition>) {
         executor::spawn_local(async move {
             executor::sleep(Duration::from_millis(SHORTAGE_RETRY_MS)).await;
             self.request(&partition);
@@ -411,7 +407,7 @@ impl Syncer {
 
     async fn sync_files(
         &self,
-        partition: &HostedPartition,
+        partition: &OpenPartition,
         files: &[(SegmentKey, PathBuf)],
     ) -> Result<(), SyncError> {
         if partition.new_names().are_there() {
@@ -435,95 +431,14 @@ impl Syncer {
     }
 }
 
-fn is_unsynced(partition: &HostedPartition) -> bool {
+fn is_unsynced(partition: &OpenPartition) -> bool {
     let replica = partition.replica();
     let marks = replica.log().marks();
     marks.durable().offset > marks.durable_synced().offset
 }
 
 /// `None` if `flush.ms` is never.
-pub fn flush_interval(partition: &HostedPartition) -> Option<Duration> {
+pub fn flush_interval(partition: &OpenPartition) -> Option<Duration> {
     let flush_ms = partition.config().flush_ms;
     (flush_ms != TopicConfig::NEVER).then(|| Duration::from_millis(flush_ms.min(FLUSH_MS_MAX)))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::test_shard::TestShard;
-    use corelog_io::disk::LogFile;
-    use corelog_io::simulation::DiskFaults;
-
-    fn synced(partition: &HostedPartition) -> i64 {
-        partition.replica().log().marks().durable_synced().offset.0
-    }
-
-    #[test]
-    fn a_round_takes_what_is_due_or_half_due_and_leaves_the_rest() {
-        TestShard::run(async |shard| {
-            let mut partitions = Vec::new();
-            for flush_ms in ["10000", "15000", "60000"] {
-                let partition = shard.create(flush_ms, &[("flush.ms", flush_ms)]).await;
-                shard.produce(&partition, 100).await.unwrap();
-                partitions.push(partition);
-            }
-            for (wait_s, expected) in [(8, [0, 0, 0]), (2, [1, 1, 0])] {
-                shard.pass(wait_s).await;
-                shard.parts.syncer.sync_what_is_due();
-                shard.pass(1).await;
-                assert!(partitions.iter().map(|it| synced(it)).eq(expected));
-            }
-            assert_eq!(shard.parts.syncer.unsynced.all().len(), 1);
-        });
-    }
-
-    #[test]
-    fn a_shorter_flush_ms_holds_for_what_is_written_already() {
-        TestShard::run(async |shard| {
-            let partition = shard
-                .create("t", &[("flush.ms", "9223372036854775807")])
-                .await;
-            shard.produce(&partition, 100).await.unwrap();
-            shard.configure(&partition, &[("flush.ms", "0")]).await;
-            shard.parts.syncer.sync_what_is_due();
-            partition.until(|it| synced(it) == 1).await.unwrap();
-        });
-    }
-
-    #[test]
-    fn a_failed_sync_also_fails_concurrent_and_later_syncs_of_its_segment() {
-        TestShard::run(async |shard| {
-            let partition = shard.create("t", &[]).await;
-            shard.produce(&partition, 100).await.unwrap();
-            let path = partition.replica().log().active().path().to_owned();
-            let file = LogFile::open(&path, OpenMode::Existing).await.unwrap();
-            shard.disk.set_faults(DiskFaults {
-                sync_fails: 1.0,
-                ..DiskFaults::default()
-            });
-            // The device fails only the first call.
-            let sync = async || {
-                file.fdatasync().await.unwrap_err();
-                shard.disk.set_faults(DiskFaults::default());
-            };
-            futures_lite::future::zip(sync(), sync()).await;
-            sync().await;
-        });
-    }
-
-    #[test]
-    fn with_flush_messages_1_an_ack_follows_its_sync_and_a_failed_sync_confirms_nothing() {
-        TestShard::run(async |shard| {
-            let partition = shard.create("t", &[("flush.messages", "1")]).await;
-            shard.produce(&partition, 100).await.unwrap();
-            assert_eq!(synced(&partition), 1);
-            shard.disk.set_faults(DiskFaults {
-                sync_fails: 1.0,
-                ..DiskFaults::default()
-            });
-            let refused = shard.produce(&partition, 100).await;
-            assert!(matches!(refused, Err(PartitionError::LogDirOffline(_))));
-            assert_eq!(shard.offsets(&partition, 0).await.unwrap(), [0]);
-        });
-    }
 }

@@ -3,9 +3,9 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
-use crate::hosted::list::PartitionList;
-use crate::hosted::partition::HostedPartition;
-use crate::hosted::places::ListKind;
+use crate::list::PartitionList;
+use crate::partition::OpenPartition;
+use crate::partition::places::ListKind;
 use corelog_io::reached::Reached;
 
 /// With write caching: the broker's full chunks that wait for the disk. At the limit, acks continue at the disk's speed. A segment roll or a
@@ -26,15 +26,15 @@ pub struct WriteBack {
     /// Since `backlog` was last empty, it has held a partition with bytes that are only in memory.
     has_cached_in_backlog: Cell<bool>,
     /// The lists may contain a closed partition.
-    has_gone: Cell<bool>,
+    has_closed: Cell<bool>,
 }
 
 /// The next partition that may use the disk in the background.
 pub enum Next {
     /// It has a write ready.
-    Ready(Rc<HostedPartition>),
+    Ready(Rc<OpenPartition>),
     /// It has gathered for longest, and memory is short.
-    Oldest(Rc<HostedPartition>),
+    Oldest(Rc<OpenPartition>),
 }
 
 impl WriteBack {
@@ -52,7 +52,7 @@ impl WriteBack {
             journaled: PartitionList::new(ListKind::Journaled),
             was_oldest_last: Cell::new(false),
             has_cached_in_backlog: Cell::new(false),
-            has_gone: Cell::new(false),
+            has_closed: Cell::new(false),
         })
     }
 
@@ -73,7 +73,7 @@ impl WriteBack {
     }
 
     /// Counts the partition's memory after a change of its log.
-    pub fn recount(&self, partition: &Rc<HostedPartition>) {
+    pub fn recount(&self, partition: &Rc<OpenPartition>) {
         let replica = partition.replica();
         let log = replica.log();
         let held_bytes = log.held_bytes();
@@ -83,19 +83,17 @@ impl WriteBack {
         }
     }
 
-    fn set_held(&self, partition: &HostedPartition, held_bytes: usize, backlog_bytes: usize) {
-        let before_bytes = partition
-            .writes()
-            .replace_cached_backlog_bytes(backlog_bytes);
+    fn set_held(&self, partition: &OpenPartition, held_bytes: usize, backlog_bytes: usize) {
+        let before_bytes = partition.replace_cached_backlog_bytes(backlog_bytes);
         self.cached_backlog_bytes
             .update(|all_bytes| all_bytes - before_bytes + backlog_bytes);
-        let before_bytes = partition.writes().replace_held_bytes(held_bytes);
+        let before_bytes = partition.replace_held_bytes(held_bytes);
         self.held_bytes
             .update(|all_bytes| all_bytes - before_bytes + held_bytes);
     }
 
     /// The partition has a background write ready.
-    pub fn enqueue(&self, partition: &Rc<HostedPartition>) {
+    pub fn enqueue(&self, partition: &Rc<OpenPartition>) {
         let is_cached = partition.replica().log().marks().has_cached_writes();
         self.has_cached_in_backlog
             .update(|has_cached| is_cached || has_cached && self.has_backlog());
@@ -134,7 +132,7 @@ impl WriteBack {
     }
 
     /// The partition has an entry in the journal's newest block.
-    pub fn on_journaled(&self, partition: &Rc<HostedPartition>) {
+    pub fn on_journaled(&self, partition: &Rc<OpenPartition>) {
         self.journaled.add(partition);
     }
 
@@ -143,21 +141,21 @@ impl WriteBack {
     }
 
     /// The partitions that were journaled since the last call, oldest first.
-    pub fn take_journaled(&self) -> Vec<Rc<HostedPartition>> {
+    pub fn take_journaled(&self) -> Vec<Rc<OpenPartition>> {
         self.journaled.take()
     }
 
     /// The partition is closed.
-    pub fn forget(&self, partition: &HostedPartition) {
+    pub fn forget(&self, partition: &OpenPartition) {
         self.set_held(partition, 0, 0);
-        self.has_gone.set(true);
+        self.has_closed.set(true);
     }
 
     /// Drops the references to closed partitions. It is called periodically, so a deletion of many partitions needs few passes.
-    pub fn remove_gone(&self) {
-        if self.has_gone.take() {
+    pub fn remove_closed(&self) {
+        if self.has_closed.take() {
             for list in [&self.gathering, &self.backlog, &self.journaled] {
-                list.remove_gone();
+                list.remove_closed();
             }
         }
     }
@@ -166,14 +164,14 @@ impl WriteBack {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::test_shard::TestShard;
+    use crate::tests::fixture::TestWriter;
 
     #[test]
     fn a_partition_that_always_has_a_write_ready_does_not_keep_the_memory_full() {
-        TestShard::run(async |shard| {
-            let (small, busy) = (shard.create("a", &[]).await, shard.create("b", &[]).await);
-            shard.produce(&small, 10).await.unwrap();
-            let write_back = &shard.parts.write_back;
+        TestWriter::run(async |test| {
+            let (small, busy) = (test.open("a", &[]), test.open("b", &[]));
+            test.produce(&small, 10).await.unwrap();
+            let write_back = &test.writer.write_back;
             write_back.set_held(&busy, write_back.held_bytes_max, 0);
             let is_small_next = || {
                 write_back.enqueue(&busy);

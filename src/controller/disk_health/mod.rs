@@ -15,12 +15,10 @@
 //! Runs on: the controller's executor, which never blocks on the disk.
 //! After a crash: nothing survives.
 
-#[path = "../../io/disk/activity.rs"]
-mod activity;
 mod monitor;
 mod stepping_aside;
 mod watch;
 
-pub use activity::DiskActivity;
+pub use corelog_io::disk::DiskActivity;
 pub(super) use monitor::{DiskMonitor, relay_image};
 pub use watch::DiskHealth;

@@ -4,8 +4,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use super::activity::{DiskActivity, Times};
 use corelog_io::clock::{Clock, Monotonic};
+use corelog_io::disk::{ActivityTimes, DiskActivity};
 use corelog_metadata::MetadataImage;
 use corelog_metadata::health::NodeFault;
 
@@ -25,7 +25,7 @@ struct Shared {
 #[derive(Debug, Default)]
 struct Locked {
     /// One for each executor.
-    activities: Vec<Arc<Times>>,
+    activities: Vec<Arc<ActivityTimes>>,
     relayed_image: Option<Arc<MetadataImage>>,
     directory: String,
     stall: Duration,
@@ -35,7 +35,7 @@ struct Locked {
 impl DiskHealth {
     /// Call this once for each executor.
     pub fn new_activity(&self, clock: Clock) -> DiskActivity {
-        let (activity, times) = DiskActivity::new(clock);
+        let (activity, times) = ActivityTimes::with_activity(clock);
         self.lock().activities.push(times);
         activity
     }

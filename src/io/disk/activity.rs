@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-use corelog_io::clock::{Clock, Monotonic};
+use crate::clock::{Clock, Monotonic};
 
 /// No operation is in flight.
 const IDLE: u64 = u64::MAX;
@@ -13,7 +13,7 @@ const IDLE: u64 = u64::MAX;
 /// Each executor has its own.
 pub struct DiskActivity {
     clock: Clock,
-    times: Arc<Times>,
+    times: Arc<ActivityTimes>,
     write_count: Cell<usize>,
     sync_count: Cell<usize>,
 }
@@ -21,7 +21,7 @@ pub struct DiskActivity {
 /// Nanoseconds of the monotonic clock. One thread writes them, so they have their own cache lines.
 #[derive(Debug)]
 #[repr(align(128))]
-pub(super) struct Times {
+pub struct ActivityTimes {
     /// Since when writes are in flight of which none has completed, or `IDLE`.
     writes_wait_since: AtomicU64,
     syncs_wait_since: AtomicU64,
@@ -35,21 +35,6 @@ struct InFlight<'a> {
 }
 
 impl DiskActivity {
-    pub(super) fn new(clock: Clock) -> (Self, Arc<Times>) {
-        let times = Arc::new(Times {
-            writes_wait_since: IDLE.into(),
-            syncs_wait_since: IDLE.into(),
-            written_at: 0.into(),
-        });
-        let activity = Self {
-            clock,
-            times: times.clone(),
-            write_count: Cell::new(0),
-            sync_count: Cell::new(0),
-        };
-        (activity, times)
-    }
-
     /// Awaits a write of log data. Its completion shows that the disk is at most slow.
     pub async fn write<T>(&self, write: impl Future<Output = T>) -> T {
         let _in_flight = self.begin(&self.write_count, &self.times.writes_wait_since);
@@ -88,7 +73,23 @@ impl Drop for InFlight<'_> {
     }
 }
 
-impl Times {
+impl ActivityTimes {
+    /// Returns the executor's side and the watching thread's side.
+    pub fn with_activity(clock: Clock) -> (DiskActivity, Arc<Self>) {
+        let times = Arc::new(Self {
+            writes_wait_since: IDLE.into(),
+            syncs_wait_since: IDLE.into(),
+            written_at: 0.into(),
+        });
+        let activity = DiskActivity {
+            clock,
+            times: times.clone(),
+            write_count: Cell::new(0),
+            sync_count: Cell::new(0),
+        };
+        (activity, times)
+    }
+
     /// `None` if no operation is in flight.
     pub fn waits_since(&self) -> Option<Monotonic> {
         let writes = self.writes_wait_since.load(Relaxed);

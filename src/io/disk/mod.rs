@@ -3,6 +3,7 @@
 //! When [`LogFile::write`] succeeds, the device has acknowledged all the bytes. They are only certain to survive a power loss after
 //! [`LogFile::fdatasync`].
 
+mod activity;
 mod direct_open;
 mod error;
 mod file_system;
@@ -11,6 +12,7 @@ mod read_bytes;
 #[cfg(test)]
 mod tests;
 
+pub use activity::{ActivityTimes, DiskActivity};
 pub use error::{DiskError, DiskOperation};
 pub use file_system::FileSystemSpace;
 pub use log_file::{FileWatch, LogFile, OpenMode};

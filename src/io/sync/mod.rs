@@ -3,4 +3,5 @@
 pub mod answer;
 pub mod event;
 pub mod oneshot;
+pub mod slots;
 pub mod turns;

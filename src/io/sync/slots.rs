@@ -5,7 +5,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-use corelog_io::oneshot::{OneshotSender, oneshot};
+use super::oneshot::{OneshotSender, oneshot};
 
 /// The slots of one shard, given in the order in which they were asked for.
 #[derive(Clone)]

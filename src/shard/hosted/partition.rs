@@ -1,25 +1,19 @@
 //! A partition as its shard hosts it: the replica, and the state that the parts working on the partition share.
 
-use std::cell::{Cell, OnceCell, Ref, RefCell, RefMut};
+use std::cell::{OnceCell, Ref, RefCell, RefMut};
 use std::rc::Rc;
 
 use crate::command::{PartitionError, ReadClient};
 use crate::context::ShardContext;
-use crate::hosted::appends::Appends;
-use crate::hosted::checkpoints::{Checkpointed, Checkpoints};
-use crate::hosted::directory::Directory;
 use crate::hosted::health::{Damage, Health};
 use crate::hosted::parked::ParkedBatches;
-use crate::hosted::places::Places;
-use crate::hosted::preparation::Preparation;
 use crate::hosted::remote_end::ResetState;
 use crate::hosted::replication::Replication;
+use crate::hosted::replies::Replies;
 use crate::hosted::streams::Streams;
 use crate::hosted::token::AppendToken;
-use crate::hosted::unsynced_names::UnsyncedNames;
 use crate::hosted::uploads::Uploads;
-use crate::hosted::write_state::WriteState;
-use crate::log_dir::LogDir;
+use crate::hosted::write_events::PartitionEvents;
 use crate::long_poll::DataWaiter;
 use crate::topic_traffic::TopicTraffic;
 use corelog_base::config::TopicConfig;
@@ -30,6 +24,7 @@ use corelog_partition::follower::Follower;
 use corelog_partition::leader::Progress;
 use corelog_partition::replica::{NotLeader, Replica};
 use corelog_storage::log::{LogId, SegmentKey};
+use corelog_writer::{Directory, PartitionSetup, PartitionWriter, WriteError, Writer};
 
 /// The replica, with the broker's tokens for pending acks and waiting fetches.
 pub type HostedReplica = Replica<AppendToken, DataWaiter>;
@@ -39,63 +34,54 @@ pub type HostedProgress = Progress<AppendToken, DataWaiter>;
 pub struct HostedPartition {
     partition: TopicPartition,
     topic: TopicName,
-    config: Cell<TopicConfig>,
-    replica: RefCell<HostedReplica>,
+    replica: Rc<RefCell<HostedReplica>>,
+    writer: PartitionWriter,
     replication: Replication,
     streams: Streams,
     health: Health,
     reset: ResetState,
     uploads: Uploads,
-    directory: Directory,
     parked: ParkedBatches,
-    appends: Appends,
-    preparation: Preparation,
-    places: Places,
-    writes: WriteState,
-    new_names: UnsyncedNames,
-    checkpoints: Checkpoints,
     traffic: Rc<TopicTraffic>,
     /// Fires when the log or the role changes, when a segment is replaced, and when a task that works on the partition ends.
     changes: Event,
     /// The error for requests that arrive after the partition was closed.
     why_gone: OnceCell<PartitionError>,
     log_id: LogId,
-    log_dir: LogDir,
 }
 
 impl HostedPartition {
-    pub fn new(
-        partition: TopicPartition,
-        topic: TopicName,
-        config: TopicConfig,
+    pub fn open(
+        setup: PartitionSetup,
         replica: HostedReplica,
-        checkpointed: Checkpointed,
-        context: &ShardContext,
-    ) -> Self {
-        Self {
-            partition,
-            topic,
-            config: Cell::new(config),
-            directory: Directory::new(replica.log().directory()),
-            replication: Replication::default(),
-            streams: Streams::new(partition),
-            health: Health::default(),
-            reset: ResetState::default(),
-            uploads: Uploads::default(),
-            parked: ParkedBatches::default(),
-            preparation: Preparation::default(),
-            places: Places::default(),
-            writes: WriteState::default(),
-            new_names: UnsyncedNames::default(),
-            checkpoints: Checkpoints::new(checkpointed),
-            appends: Appends::new(checkpointed.at),
-            changes: Event::new(),
-            why_gone: OnceCell::new(),
-            log_id: replica.log().id(),
-            log_dir: context.log_dir().clone(),
-            traffic: context.traffic().of(partition.topic),
-            replica: RefCell::new(replica),
-        }
+        traffic: Rc<TopicTraffic>,
+        writer: &Rc<Writer>,
+        replies: &Rc<Replies>,
+    ) -> Rc<Self> {
+        let log_id = replica.log().id();
+        let replica = Rc::new(RefCell::new(replica));
+        Rc::new_cyclic(|partition| {
+            let events = PartitionEvents {
+                partition: partition.clone(),
+                replies: replies.clone(),
+            };
+            Self {
+                partition: setup.id,
+                topic: setup.topic.clone(),
+                replication: Replication::default(),
+                streams: Streams::new(setup.id),
+                health: Health::default(),
+                reset: ResetState::default(),
+                uploads: Uploads::default(),
+                parked: ParkedBatches::default(),
+                changes: setup.changes.clone(),
+                why_gone: OnceCell::new(),
+                log_id,
+                traffic,
+                writer: writer.open(setup, replica.clone(), events),
+                replica,
+            }
+        })
     }
 
     pub fn id(&self) -> TopicPartition {
@@ -103,11 +89,7 @@ impl HostedPartition {
     }
 
     pub fn config(&self) -> TopicConfig {
-        self.config.get()
-    }
-
-    pub fn set_config(&self, config: TopicConfig) {
-        self.config.set(config);
+        self.writer.config()
     }
 
     /// Never hold the result across an await.
@@ -121,6 +103,28 @@ impl HostedPartition {
 
     pub fn topic(&self) -> &TopicName {
         &self.topic
+    }
+
+    pub fn writer(&self) -> &PartitionWriter {
+        &self.writer
+    }
+
+    /// Completes when a checkpoint of everything appended so far is on disk.
+    pub async fn checkpoint(&self) -> Result<(), PartitionError> {
+        let stored = self.writer.checkpoint().await;
+        stored.map_err(|error| self.error_for(error))
+    }
+
+    /// What the partition's clients get for an error of its writer.
+    pub fn error_for(&self, error: WriteError) -> PartitionError {
+        match error {
+            WriteError::Closed => self.why_gone(),
+            WriteError::NoRoom(room) => PartitionError::NoRoom(room),
+            WriteError::DiskFull(error) => PartitionError::DiskFull(error),
+            WriteError::Shortage(error) => PartitionError::Shortage(error),
+            WriteError::LogDirOffline(why) => PartitionError::LogDirOffline(why),
+            WriteError::Checkpoint(error) => PartitionError::Checkpoint(error),
+        }
     }
 
     pub fn replication(&self) -> &Replication {
@@ -144,35 +148,11 @@ impl HostedPartition {
     }
 
     pub fn directory(&self) -> &Directory {
-        &self.directory
+        self.writer.directory()
     }
 
     pub fn parked(&self) -> &ParkedBatches {
         &self.parked
-    }
-
-    pub fn appends(&self) -> &Appends {
-        &self.appends
-    }
-
-    pub fn preparation(&self) -> &Preparation {
-        &self.preparation
-    }
-
-    pub fn places(&self) -> &Places {
-        &self.places
-    }
-
-    pub fn writes(&self) -> &WriteState {
-        &self.writes
-    }
-
-    pub fn new_names(&self) -> &UnsyncedNames {
-        &self.new_names
-    }
-
-    pub fn checkpoints(&self) -> &Checkpoints {
-        &self.checkpoints
     }
 
     pub fn traffic(&self) -> &TopicTraffic {
@@ -189,7 +169,7 @@ impl HostedPartition {
             self.why_gone.set(why).is_ok(),
             "a partition is removed only once"
         );
-        self.changes.notify();
+        self.writer.begin_close();
     }
 
     pub fn is_gone(&self) -> bool {
@@ -201,7 +181,7 @@ impl HostedPartition {
         if let Some(why) = self.why_gone.get() {
             return Err(why.clone());
         }
-        match self.log_dir.failure() {
+        match self.writer.log_dir().failure() {
             Some(why) => Err(PartitionError::LogDirOffline(why)),
             None => Ok(()),
         }
@@ -264,19 +244,9 @@ impl HostedPartition {
         }
     }
 
-    /// Completes when the log is in its segments up to `end`. A write-back must have been requested.
-    pub async fn until_in_segment(&self, end: Offset) -> Result<(), PartitionError> {
-        self.until(|it| it.replica().log().marks().in_segment().offset >= end)
-            .await
-    }
-
     /// Completes when the segment has been deleted or replaced by a compacted one. A reader waits here if the segment's file is retired.
     pub async fn segment_replaced(&self, key: SegmentKey) -> Result<(), PartitionError> {
         self.until(|it| !it.replica().log().has_segment(key)).await
-    }
-
-    pub fn is_sealed_up(&self) -> bool {
-        self.replica().log().is_sealed_up()
     }
 
     pub fn why_gone(&self) -> PartitionError {
@@ -285,6 +255,7 @@ impl HostedPartition {
     }
 
     /// Drops everything that the cache holds of this log.
+    #[cfg(test)]
     pub fn leave_cache(&self, context: &ShardContext) {
         let log = self.log_id();
         context.cache().forget_log(self.replica().log().tail(), log);
@@ -301,42 +272,10 @@ impl HostedPartition {
         self.log_id
     }
 
-    /// Stops all reads and rebuilds of the segments' index files, whose names another partition may reuse. Completes when none is in
-    /// progress.
-    pub async fn retire_indexes(&self) {
-        let sealed: Vec<_> = self.replica().log().sealed().iter().cloned().collect();
-        for segment in sealed {
-            segment.retire().await;
-        }
-    }
-
-    /// Whether a recovery now would have something to read.
-    pub fn has_grown(&self) -> bool {
-        self.replica().log().end().offset > self.checkpoints.last().offset
-    }
-
-    /// Whether the log end or the high watermark has advanced since the last checkpoint.
-    pub fn is_behind(&self) -> bool {
-        self.has_grown() || self.replica().high_watermark() > self.checkpoints.last().high_watermark
-    }
-
     /// Whether this follower has dropped batches for lack of space, and the disk guard would refuse them again.
     pub fn awaits_room(&self) -> bool {
         self.health.has_met_full_disk()
-            && !self.log_dir.room().takes(true)
+            && !self.writer.log_dir().room().takes(true)
             && self.follower().is_some()
-    }
-
-    /// The unused end of the active segment, and the spare file.
-    pub fn preallocated_bytes(&self) -> u64 {
-        let replica = self.replica();
-        let active = replica.log().active();
-        active.space.prepared().0 - active.size().0 + self.preparation.spare().size_bytes()
-    }
-
-    /// How much a recovery would read.
-    pub fn behind_bytes(&self) -> u64 {
-        let size_bytes = self.replica().log().size_bytes();
-        size_bytes.saturating_sub(self.checkpoints.last().size_bytes)
     }
 }

@@ -7,7 +7,6 @@ use crate::context::ShardContext;
 use crate::hosted::partition::{HostedPartition, HostedProgress};
 use crate::hosted::token::AppendToken;
 use crate::long_poll::DataWaiter;
-use corelog_base::metrics::Counter;
 use corelog_base::model::TopicPartition;
 use corelog_io::planted::Planted;
 use corelog_partition::leader::Acks;
@@ -124,18 +123,5 @@ impl Replies {
         let waiting = partition.replica_mut().give_up();
         self.dismiss(partition, waiting, why);
         self.refuse_parked(partition, why);
-    }
-
-    /// Handles an I/O error: takes the log directory offline, and fails the partition's waiting requests.
-    pub fn fail(&self, partition: &HostedPartition, error: &dyn std::fmt::Display) {
-        if partition.is_gone() {
-            return;
-        }
-        self.context.metrics().count(Counter::DiskErrors, 1);
-        self.context.log_dir().fail(error);
-        self.give_up(
-            partition,
-            &PartitionError::LogDirOffline(error.to_string().into()),
-        );
     }
 }

@@ -26,6 +26,7 @@ use corelog_metadata::{
     MetadataDelta, MetadataImage, MetadataUpdate, MetadataVersion, PartitionChange, Topic,
     TopicChange,
 };
+use corelog_writer::Writer;
 
 /// The longest pause after a slow attempt to open the pending partitions.
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(10);
@@ -36,6 +37,7 @@ const PENDING_PARTITIONS_RETRY_MS: u64 = 1_000;
 pub struct MetadataApplier {
     context: Rc<ShardContext>,
     table: Rc<PartitionTable>,
+    writer: Rc<Writer>,
     groups: Rc<GroupHost>,
     roles: Rc<Roles>,
     hosting: Rc<Hosting>,
@@ -50,6 +52,7 @@ impl MetadataApplier {
     pub fn new(
         context: &Rc<ShardContext>,
         table: &Rc<PartitionTable>,
+        writer: &Rc<Writer>,
         groups: &Rc<GroupHost>,
         roles: &Rc<Roles>,
         hosting: &Rc<Hosting>,
@@ -58,6 +61,7 @@ impl MetadataApplier {
         Rc::new(Self {
             context: context.clone(),
             table: table.clone(),
+            writer: writer.clone(),
             groups: groups.clone(),
             roles: roles.clone(),
             hosting: hosting.clone(),
@@ -198,7 +202,10 @@ impl MetadataApplier {
     fn take_broker_settings(&self, image: &MetadataImage) {
         // The controller has made the same of them, so that this cannot fail.
         match image.config_of(&self.context.config()) {
-            Ok(config) => self.context.set_config(Arc::new(config)),
+            Ok(config) => {
+                self.context.set_config(Arc::new(config));
+                self.writer.set_config(self.context.config());
+            }
             Err(error) => {
                 tracing::error!(%error, "the dynamic broker configs are inconsistent; keeping the previous values")
             }

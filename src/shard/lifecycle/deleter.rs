@@ -18,13 +18,10 @@ use std::time::Duration;
 
 use crate::command::PartitionError;
 use crate::context::ShardContext;
-use crate::hosted::partition::HostedPartition;
 use crate::hosted::table::PartitionTable;
 use crate::lifecycle::hosting::Hosting;
-use crate::log_dir::LogDir;
 use crate::upkeep::remover::Remover;
 use crate::upkeep::slow_removal;
-use crate::write::journal::Journal;
 use corelog_base::metrics::Deletion;
 use corelog_base::model::TopicPartition;
 use corelog_base::model::limits::SHORTAGE_RETRY_MS;
@@ -35,16 +32,14 @@ use corelog_io::{blocking, dir, executor};
 use corelog_metadata::{MetadataDelta, Topic};
 use corelog_storage::directory::partition_directory::PartitionDirectory;
 use corelog_storage::log::Log;
-
-/// Revocations that run together share their syncs of the journal.
-const REVOCATIONS_AT_ONCE_MAX: usize = 64;
+use corelog_writer::ClosedPartition;
+use corelog_writer::log_dir::LogDir;
 
 pub struct ReplicaDeleter {
     context: Rc<ShardContext>,
     table: Rc<PartitionTable>,
     hosting: Rc<Hosting>,
     remover: Rc<Remover>,
-    journal: Option<Rc<Journal>>,
 }
 
 impl ReplicaDeleter {
@@ -53,14 +48,12 @@ impl ReplicaDeleter {
         table: &Rc<PartitionTable>,
         hosting: &Rc<Hosting>,
         remover: &Rc<Remover>,
-        journal: Option<&Rc<Journal>>,
     ) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
             table: table.clone(),
             hosting: hosting.clone(),
             remover: remover.clone(),
-            journal: journal.cloned(),
         })
     }
 
@@ -109,16 +102,19 @@ impl ReplicaDeleter {
             }
         }
         drop(no_truncation);
-        let mut turns = Vec::with_capacity(closed.len());
+        let mut locked = Vec::with_capacity(closed.len());
         for partition in &closed {
-            turns.push(self.hosting.release(partition).await);
+            locked.push(partition.writer().close().await);
             executor::yield_if_needed().await;
         }
         if directories.is_empty() {
             return;
         }
         if is_reassigned {
-            self.revoke(&closed).await;
+            // If this fails, the log directory is offline and gets no new replica.
+            if !Planted::RemovedReplicaNotRevoked.is_here() {
+                ClosedPartition::revoke_all(&locked).await;
+            }
             tracing::info!(
                 replicas = directories.len(),
                 "deleting replicas that a reassignment has removed from this broker"
@@ -154,7 +150,7 @@ impl ReplicaDeleter {
             set_aside
         });
         let set_aside = set_aside.await;
-        drop(turns);
+        drop(locked);
         for path in &paths {
             self.remover.forget(path);
         }
@@ -165,25 +161,6 @@ impl ReplicaDeleter {
             }
         })
         .detach();
-    }
-
-    /// Completes when no journal entry of these closed replicas can be replayed any more, or the log directory is offline. An offline
-    /// directory gets no new replica.
-    async fn revoke(&self, closed: &[Rc<HostedPartition>]) {
-        let journal = self.journal.as_ref();
-        let Some(journal) = journal.filter(|_| !Planted::RemovedReplicaNotRevoked.is_here()) else {
-            return;
-        };
-        for group in closed.chunks(REVOCATIONS_AT_ONCE_MAX) {
-            let spawn = |partition: &Rc<HostedPartition>| {
-                let (journal, partition) = (journal.clone(), partition.clone());
-                executor::spawn_local(async move { journal.revoke(&partition).await })
-            };
-            let revocations: Vec<_> = group.iter().map(spawn).collect();
-            for revocation in revocations {
-                let _offline = revocation.await;
-            }
-        }
     }
 
     fn count_deleted(&self, log: &Log, reason: Deletion) {

@@ -5,8 +5,8 @@ use std::rc::Rc;
 
 use crate::command::{PartitionError, UnopenedPartition};
 use crate::context::ShardContext;
-use crate::hosted::directory::DirectoryLock;
 use crate::hosted::partition::HostedPartition;
+use crate::hosted::replies::Replies;
 use crate::hosted::table::{Occasion, PartitionTable};
 use crate::lifecycle::created_replicas::TopicList;
 use crate::lifecycle::opening::{
@@ -14,17 +14,17 @@ use crate::lifecycle::opening::{
 };
 use crate::lifecycle::roles::Roles;
 use crate::upkeep::strays::{Strays, tell_of_strays};
-use crate::write::flusher::Flusher;
 use corelog_io::turns::{Turn, Turns};
 use corelog_io::{blocking, executor};
 use corelog_metadata::Loss;
 use corelog_storage::log::LogId;
-use corelog_storage::reading::retired_files::Retired;
+use corelog_writer::Writer;
 
 pub struct Hosting {
     context: Rc<ShardContext>,
     table: Rc<PartitionTable>,
-    flusher: Rc<Flusher>,
+    writer: Rc<Writer>,
+    replies: Rc<Replies>,
     roles: Rc<Roles>,
     strays: Rc<Strays>,
     next_log_id: Cell<u64>,
@@ -35,14 +35,16 @@ impl Hosting {
     pub fn new(
         context: &Rc<ShardContext>,
         table: &Rc<PartitionTable>,
-        flusher: &Rc<Flusher>,
+        writer: &Rc<Writer>,
+        replies: &Rc<Replies>,
         roles: &Rc<Roles>,
         strays: &Rc<Strays>,
     ) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
             table: table.clone(),
-            flusher: flusher.clone(),
+            writer: writer.clone(),
+            replies: replies.clone(),
             roles: roles.clone(),
             strays: strays.clone(),
             next_log_id: Cell::new(0),
@@ -60,7 +62,9 @@ impl Hosting {
     pub fn host(&self, found: RecoveredPartition, occasion: Occasion) {
         let id = LogId(self.next_log_id.replace(self.next_log_id.get() + 1));
         let damaged_from = found.damaged_from();
-        let partition = Rc::new(found.into_hosted(id, &self.context));
+        let (setup, replica) = found.into_replica(id, &self.context);
+        let traffic = self.context.traffic().of(setup.id.topic);
+        let partition = HostedPartition::open(setup, replica, traffic, &self.writer, &self.replies);
         if let Some(from) = damaged_from {
             partition.report_damage(from, &self.context);
         }
@@ -186,24 +190,11 @@ impl Hosting {
         }
     }
 
-    /// Ends the service of a partition that has left the table: waiting requests are answered with `why`. [`Self::release`] must follow.
+    /// Ends the service of a partition that has left the table: waiting requests are answered with `why`. The caller must then close
+    /// its writer.
     pub fn close(&self, partition: &HostedPartition, why: &PartitionError) {
         partition.set_gone(why.clone());
         self.roles.resign(partition, why);
-    }
-
-    /// Gives back the memory and files of a closed partition. Completes with the last turn at its directory.
-    pub async fn release(&self, partition: &HostedPartition) -> DirectoryLock {
-        let last_turn = partition.directory().close();
-        self.flusher.forget(partition);
-        partition.leave_cache(&self.context);
-        self.context
-            .files()
-            .retire(Retired::Log(partition.log_id()))
-            .await;
-        partition.retire_indexes().await;
-        // What is under way in its directory goes by names, and the next log there has the same.
-        last_turn.await
     }
 }
 

@@ -12,12 +12,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::context::ShardContext;
-use crate::hosted::checkpoints::Checkpointed;
-use crate::hosted::partition::HostedPartition;
+use crate::hosted::partition::HostedReplica;
 use crate::hosted::remote_end::remote_log;
 use crate::hosted::table::Occasion;
 use crate::lifecycle::created_replicas::{CreatedReplicas, TopicList};
-use crate::log_dir::LogDir;
 use crate::placement;
 use corelog_base::config::{ConfigError, TopicConfig};
 use corelog_base::model::internal_topic::TRANSACTION_STATE_TOPIC;
@@ -25,6 +23,7 @@ use corelog_base::model::limits::PAGE_BYTES;
 use corelog_base::model::{
     AssignmentEpoch, LogMark, NodeId, Offset, ShardId, TopicName, TopicPartition,
 };
+use corelog_io::event::Event;
 use corelog_io::file_error::{FileError, SALVAGE};
 use corelog_io::planted::Planted;
 use corelog_io::reached::Reached;
@@ -48,6 +47,8 @@ use corelog_storage::recovery::recover::{
 use corelog_storage::segment::active_segment::RollRules;
 use corelog_storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
 use corelog_storage::segment::segment_times::SegmentTimes;
+use corelog_writer::PartitionSetup;
+use corelog_writer::log_dir::LogDir;
 
 /// Recovered partitions that are synced each by itself. For more the file system is synced as a whole, which also waits for what other
 /// programs have written to it.
@@ -420,8 +421,12 @@ impl RecoveredPartition {
         Ok(())
     }
 
-    /// The partition, without a role yet.
-    pub(super) fn into_hosted(self, id: LogId, context: &ShardContext) -> HostedPartition {
+    /// The replica, without a role yet, and what its writer needs.
+    pub(super) fn into_replica(
+        self,
+        id: LogId,
+        context: &ShardContext,
+    ) -> (PartitionSetup, HostedReplica) {
         let Self {
             recovered, config, ..
         } = self;
@@ -441,12 +446,6 @@ impl RecoveredPartition {
             context.pool().clone(),
             found,
         );
-        let checkpointed = Checkpointed {
-            offset: recovered.recovery_point.offset,
-            high_watermark: recovered.high_watermark.offset,
-            at: context.clock().monotonic(),
-            size_bytes: log.size_bytes(),
-        };
         let mut replica = Replica::new(
             log,
             recovered.producers,
@@ -454,14 +453,15 @@ impl RecoveredPartition {
             flush_message_count(context, &self.topic, &config),
         );
         replica.set_syncs_transactions(context.config().syncs_transactions());
-        HostedPartition::new(
-            self.partition,
-            self.topic,
+        let setup = PartitionSetup {
+            id: self.partition,
+            topic: self.topic,
             config,
-            replica,
-            checkpointed,
-            context,
-        )
+            recovery_point: recovered.recovery_point.offset,
+            stored_high_watermark: recovered.high_watermark.offset,
+            changes: Event::new(),
+        };
+        (setup, replica)
     }
 }
 

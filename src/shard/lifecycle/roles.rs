@@ -13,8 +13,6 @@ use crate::lifecycle::opening::{flush_message_count, log_settings};
 use crate::transactions::host::TransactionHost;
 use crate::upkeep::eviction;
 use crate::upkeep::retention::Retention;
-use crate::write::activity::Activity;
-use crate::write::syncer::Syncer;
 use corelog_base::config::TopicConfig;
 use corelog_base::metrics::Counter;
 use corelog_base::model::internal_topic::is_internal;
@@ -30,8 +28,6 @@ const NEW_LEADER_AWAITED: Duration = Duration::from_millis(50);
 pub struct Roles {
     context: Rc<ShardContext>,
     replies: Rc<Replies>,
-    syncer: Rc<Syncer>,
-    activity: Rc<Activity>,
     retention: Rc<Retention>,
     groups: Rc<GroupHost>,
     transactions: Rc<TransactionHost>,
@@ -41,8 +37,6 @@ impl Roles {
     pub fn new(
         context: &Rc<ShardContext>,
         replies: &Rc<Replies>,
-        syncer: &Rc<Syncer>,
-        activity: &Rc<Activity>,
         retention: &Rc<Retention>,
         groups: &Rc<GroupHost>,
         transactions: &Rc<TransactionHost>,
@@ -50,8 +44,6 @@ impl Roles {
         Rc::new(Self {
             context: context.clone(),
             replies: replies.clone(),
-            syncer: syncer.clone(),
-            activity: activity.clone(),
             retention: retention.clone(),
             groups: groups.clone(),
             transactions: transactions.clone(),
@@ -93,7 +85,7 @@ impl Roles {
             }
             _ => self.resign(partition, &PartitionError::NotLeader),
         }
-        self.syncer.advance(partition);
+        partition.writer().on_role_changed();
         if state.is_replicated() {
             self.retention.follow_start(partition, state.log_start);
             self.context.new_roles().call(partition.id());
@@ -103,9 +95,6 @@ impl Roles {
         }
         self.retention.restore_start(partition, state);
         eviction::drop_unstored_prefix(partition, &self.context, &self.retention);
-        if partition.is_behind() {
-            self.activity.mark_active(partition);
-        }
     }
 
     /// A log that lacks records of the remote store would give their offsets to other records.
@@ -180,7 +169,7 @@ impl Roles {
             }
             if state.adding.contains(&self.context.me()) {
                 // The reassignment completes only when this log is synced, and `flush.ms` may never ask for that.
-                self.syncer.request(partition);
+                partition.writer().sync();
             }
         }
     }
@@ -202,7 +191,6 @@ impl Roles {
     }
 
     pub fn reconfigure(&self, partition: &Rc<HostedPartition>, config: TopicConfig) {
-        partition.set_config(config);
         partition
             .replica_mut()
             .log_mut()
@@ -214,7 +202,7 @@ impl Roles {
                 partition.topic(),
                 &config,
             ));
-        self.syncer.on_reconfigured(partition);
+        partition.writer().set_config(config);
         self.follow_image(partition);
     }
 }

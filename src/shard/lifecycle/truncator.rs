@@ -20,8 +20,6 @@ use crate::hosted::partition::HostedPartition;
 use crate::hosted::table::{Occasion, PartitionTable};
 use crate::lifecycle::hosting::Hosting;
 use crate::lifecycle::opening::PartitionToOpen;
-use crate::write::checkpointer::Checkpointer;
-use crate::write::journal::Journal;
 use corelog_base::metrics::Counter;
 use corelog_base::model::{LeaderEpoch, Offset};
 use corelog_io::turns::Turn;
@@ -44,8 +42,6 @@ pub enum NotTruncated {
 pub struct Truncator {
     context: Rc<ShardContext>,
     table: Rc<PartitionTable>,
-    checkpointer: Rc<Checkpointer>,
-    journal: Option<Rc<Journal>>,
     hosting: Rc<Hosting>,
 }
 
@@ -53,15 +49,11 @@ impl Truncator {
     pub fn new(
         context: &Rc<ShardContext>,
         table: &Rc<PartitionTable>,
-        checkpointer: &Rc<Checkpointer>,
-        journal: Option<&Rc<Journal>>,
         hosting: &Rc<Hosting>,
     ) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
             table: table.clone(),
-            checkpointer: checkpointer.clone(),
-            journal: journal.cloned(),
             hosting: hosting.clone(),
         })
     }
@@ -238,7 +230,7 @@ impl Truncator {
                 .map(|it| it.leader_epoch)
         };
         let (epoch, end) = (epoch_now(), partition.replica().log().end().offset);
-        match self.checkpointer.checkpoint(partition).await {
+        match partition.checkpoint().await {
             // The log is synced and sealed all the same, and the cut may make the room that is missing.
             Err(PartitionError::Checkpoint(error)) if error.shortage().is_some() => {}
             settled => settled?,
@@ -260,15 +252,15 @@ impl Truncator {
         self.table
             .set_pending(id, occasion(damage), PartitionError::NotLeader);
         self.hosting.close(partition, &PartitionError::NotLeader);
-        let turn = self.hosting.release(partition).await;
-        if let Some(journal) = &self.journal
-            && let Err(offline) = journal.revoke(partition).await
-        {
-            self.table
-                .set_pending(id, occasion(damage), offline.clone());
-            return Err(offline.into());
-        }
-        let cut = turn.change(cut_files).await;
+        let closed = partition.writer().close().await;
+        let cut = match closed.truncate(cut_files).await {
+            Ok(cut) => cut,
+            Err(offline) => {
+                let why = partition.error_for(offline);
+                self.table.set_pending(id, occasion(damage), why.clone());
+                return Err(why.into());
+            }
+        };
         let (topic, index) = (partition.topic(), id.partition);
         match &cut {
             Ok(to) => {
@@ -475,12 +467,7 @@ mod tests {
                     .unwrap();
                 shard.elect(&partition, Some(TestShard::NODE)).await;
             }
-            shard
-                .parts
-                .checkpointer
-                .checkpoint(&partition)
-                .await
-                .unwrap();
+            partition.checkpoint().await.unwrap();
             shard.disk.set_full(true);
             assert_eq!(truncate(&shard, &partition, 1).await.unwrap(), Offset(1));
             shard.disk.set_full(false);

@@ -15,11 +15,11 @@ use crate::hosted::partition::HostedPartition;
 use crate::hosted::table::{PartitionTable, check_epoch};
 use crate::read::remote_lookups::RemoteLookups;
 use crate::remote::objects::RemoteObjects;
-use crate::slots::Slots;
 use corelog_base::model::limits::SLOW_CHECKS_PER_SHARD_MAX;
 use corelog_base::model::{IsolationLevel, LeaderEpoch, Offset, TimestampMs, TopicPartition};
 use corelog_io::clock::Monotonic;
 use corelog_io::executor::{self, Task};
+use corelog_io::slots::Slots;
 use corelog_storage::log::SegmentKey;
 use corelog_storage::reading::reader::TimestampedOffset;
 

@@ -7,12 +7,12 @@ use std::rc::Rc;
 use super::download_budget::{DownloadBudget, Permit};
 use super::objects::RemoteObjects;
 use crate::context::ShardContext;
-use crate::paid_until::Background;
 use corelog_base::metrics::{Counter, Gauge};
 use corelog_base::model::{FilePosition, TopicPartition};
 use corelog_io::executor;
 use corelog_storage::cache::{Block, RemoteSegmentKey};
 use corelog_tiering::{Key, SegmentEntry, Store, StoreError};
+use corelog_writer::Background;
 
 pub(super) struct Extent {
     pub block: Rc<Block>,

@@ -101,11 +101,11 @@ fn batches_of_closed_connections_do_not_pile_up_while_the_disk_hangs() {
         let mut open = open.unwrap();
         let answer = futures_lite::future::poll_once(&mut open).await;
         assert!(answer.is_none(), "an open connection's batch keeps waiting");
-        shard.parts.replies.fail(&partition, &"broken");
+        partition.writer().fail(&"broken");
         let answer = open.await.remove(0);
         assert!(matches!(answer, Err(PartitionError::LogDirOffline(_))));
         shard.pass(1).await;
-        assert!(!partition.preparation().is_running());
+        assert!(!partition.writer().status().is_making_room);
     });
 }
 

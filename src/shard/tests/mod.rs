@@ -1,4 +1,4 @@
-//! Tests of transactions in a partition's log, of tiered logs and of memory limits, on a test shard whose coordinator is a stub.
+//! Tests of transactions in a partition's log, of writes, of tiered logs and of memory limits, on a test shard whose coordinator is a stub.
 //!
 //! Owns: the stub, and a consumer that filters aborted records as Kafka's clients do.
 //! Must never know: the real coordinator.
@@ -11,6 +11,7 @@ mod tiered_log;
 mod transaction_appends;
 mod transaction_model;
 mod transaction_reads;
+mod writes;
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::slots::Slots;
 use crate::tiering::store_access::StoreAccess;
 use corelog_base::metrics::Gauge;
 use corelog_base::model::{NodeId, TopicId};
 use corelog_controller::ControllerCommand;
 use corelog_io::executor::{self, Task};
+use corelog_io::slots::Slots;
 use corelog_metadata::RemoteRequest;
 use corelog_tiering::{Key, StoreError};
 

@@ -8,15 +8,14 @@ use rustc_hash::FxHashSet;
 
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
-use crate::slots::Slots;
 use crate::tiering::evidence::find_copies;
 use crate::tiering::manifests::is_lost;
 use crate::tiering::store_access::StoreAccess;
 use crate::upkeep::eviction::{Evictor, evictable_end};
-use crate::write::preparer::Preparer;
 use corelog_base::model::Offset;
 use corelog_io::executor;
 use corelog_io::planted::Planted;
+use corelog_io::slots::Slots;
 use corelog_metadata::health::detailed::StoreFault;
 use corelog_storage::log::LogId;
 use corelog_storage::retention::{DueSegments, RetentionRules};
@@ -36,23 +35,17 @@ pub struct LocalRetention {
     access: Rc<StoreAccess>,
     searches: Slots,
     context: Rc<ShardContext>,
-    preparer: Rc<Preparer>,
     evictor: Rc<Evictor>,
     /// The logs for which a task is running.
     running: RefCell<FxHashSet<LogId>>,
 }
 
 impl LocalRetention {
-    pub fn new(
-        access: &Rc<StoreAccess>,
-        preparer: &Rc<Preparer>,
-        evictor: &Rc<Evictor>,
-    ) -> Rc<Self> {
+    pub fn new(access: &Rc<StoreAccess>, evictor: &Rc<Evictor>) -> Rc<Self> {
         Rc::new(Self {
             access: access.clone(),
             searches: Slots::new(SEARCHES_MAX),
             context: access.context.clone(),
-            preparer: preparer.clone(),
             evictor: evictor.clone(),
             running: RefCell::default(),
         })
@@ -80,8 +73,9 @@ impl LocalRetention {
             let (topic, index) = (partition.topic(), partition.id().partition);
             tracing::warn!(%topic, partition = %index, %error, "cannot evict uploaded segments; retrying");
         }
-        self.preparer
-            .roll_if(partition, |partition| self.is_roll_due(partition))
+        partition
+            .writer()
+            .roll_if(|| self.is_roll_due(partition))
             .await;
         if let Err(error) = searched {
             self.report(partition, &error);

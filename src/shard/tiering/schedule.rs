@@ -18,7 +18,6 @@ use crate::tiering::sweep::sweep;
 use crate::tiering::uploader::Uploader;
 use crate::upkeep::eviction::Evictor;
 use crate::upkeep::retention::Retention;
-use crate::write::preparer::Preparer;
 use corelog_base::metrics::{Gauge, TieredSample};
 use corelog_base::model::TopicPartition;
 use corelog_io::executor;
@@ -37,7 +36,6 @@ impl Tiering {
     pub fn new(
         context: &Rc<ShardContext>,
         table: &Rc<PartitionTable>,
-        preparer: &Rc<Preparer>,
         retention: &Rc<Retention>,
         evictor: &Rc<Evictor>,
     ) -> Option<Rc<Self>> {
@@ -45,7 +43,7 @@ impl Tiering {
         Some(Rc::new(Self {
             table: table.clone(),
             retention: retention.clone(),
-            local_retention: LocalRetention::new(&access, preparer, evictor),
+            local_retention: LocalRetention::new(&access, evictor),
             access,
             uploaders: RefCell::default(),
         }))

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use futures_lite::FutureExt;
 
-use crate::paid_until::Background;
 use crate::replication::backlog::{self, Unreadable};
 use crate::tiering::attempt::{Attempt, OUTAGE_MAX, UploadError, WATCH_INTERVAL};
 use crate::upkeep::sealed_state::SealedState;
@@ -18,6 +17,7 @@ use corelog_partition::replication::gapless::Gapless;
 use corelog_storage::leader_epochs::LeaderEpochs;
 use corelog_storage::reading::byte_run::ByteRun;
 use corelog_tiering::{Object, SegmentEntry, SegmentIndexBuilder, Store};
+use corelog_writer::Background;
 
 /// The wait before a read is repeated that lacked a file descriptor or memory.
 const READ_RETRY: Duration = Duration::from_millis(100);

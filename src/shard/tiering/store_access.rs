@@ -5,11 +5,11 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use crate::context::ShardContext;
-use crate::slots::Slots;
 use crate::tiering::upload_pace::UploadPace;
 use corelog_base::config::RemoteLogConfig;
 use corelog_base::metrics::Counter;
 use corelog_base::model::limits::READ_BLOCK_BYTES;
+use corelog_io::slots::Slots;
 use corelog_io::{executor, random};
 use corelog_tiering::identity::is_own_store;
 use corelog_tiering::{Failure, Key, Store, StoreError};

@@ -13,10 +13,7 @@ use rustc_hash::FxHashMap;
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::table::PartitionTable;
-use crate::paid_until::Background;
 use crate::upkeep::swapper::Swapper;
-use crate::write::checkpointer::Checkpointer;
-use crate::write::preparer::Preparer;
 use corelog_base::config::TopicConfig;
 use corelog_base::metrics::{Counter, Gauge};
 use corelog_base::model::limits::CLEANED_BATCH_WINDOWS;
@@ -34,6 +31,7 @@ use corelog_storage::cleaner::segment_source::SegmentSource;
 use corelog_storage::cleaner::transaction_filter::TransactionFilter;
 use corelog_storage::log::LogId;
 use corelog_storage::segment::sealed_segment::SealedSegment;
+use corelog_writer::Background;
 
 /// How long a log is left alone whose compaction failed.
 const CLEANING_RETRY_MS: u64 = 10_000;
@@ -56,8 +54,6 @@ struct CleanerState {
 pub struct Cleaner {
     context: Rc<ShardContext>,
     table: Rc<PartitionTable>,
-    checkpointer: Rc<Checkpointer>,
-    preparer: Rc<Preparer>,
     swapper: Rc<Swapper>,
     /// Of the logs that were compacted ones at the last look.
     states: RefCell<FxHashMap<LogId, Rc<CleanerState>>>,
@@ -68,15 +64,11 @@ impl Cleaner {
     pub fn new(
         context: &Rc<ShardContext>,
         table: &Rc<PartitionTable>,
-        checkpointer: &Rc<Checkpointer>,
-        preparer: &Rc<Preparer>,
         swapper: &Rc<Swapper>,
     ) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
             table: table.clone(),
-            checkpointer: checkpointer.clone(),
-            preparer: preparer.clone(),
             swapper: swapper.clone(),
             states: RefCell::default(),
             round_started: Cell::default(),
@@ -132,12 +124,11 @@ impl Cleaner {
         let mut ratio_max: f64 = 0.0;
         for partition in compacted {
             executor::yield_if_needed().await;
-            let is_aged = |it: &HostedPartition| {
-                it.replica()
-                    .log()
-                    .is_active_aged(self.context.judging_time())
+            let is_aged = || {
+                let now = self.context.judging_time();
+                partition.replica().log().is_active_aged(now)
             };
-            self.preparer.roll_if(&partition, is_aged).await;
+            partition.writer().roll_if(is_aged).await;
             let Some(dirtiness) = self.dirtiness(&partition).await else {
                 continue;
             };
@@ -311,8 +302,8 @@ impl Cleaner {
         dirtiness: Dirtiness,
     ) -> Result<(), CleaningError> {
         // A start must not look for its recovery point in a segment that is replaced, so the point moves on to the active one.
-        self.checkpointer
-            .checkpoint(partition)
+        partition
+            .checkpoint()
             .await
             .map_err(|_| CleaningError::Ended)?;
         let (budgets, large_bounds) = (self.context.budgets(), self.context.large_inflate_bounds());
@@ -422,7 +413,7 @@ impl Cleaner {
             has_index
         };
         if has_index {
-            let saved = self.checkpointer.checkpoint(partition).await;
+            let saved = partition.checkpoint().await;
             saved.map_err(|_| CleaningError::Ended)?;
         }
         Ok(())

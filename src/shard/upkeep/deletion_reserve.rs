@@ -9,14 +9,13 @@ use std::rc::Rc;
 
 use crate::command::PartitionError;
 use crate::context::ShardContext;
-use crate::disk_guard::Room;
 use crate::hosted::partition::HostedPartition;
-use crate::write::checkpointer::Checkpointer;
 use corelog_base::model::Offset;
 use corelog_io::blocking;
 use corelog_io::disk::FileSystemSpace;
 use corelog_io::fs::File;
 use corelog_storage::directory::partition_files;
+use corelog_writer::disk_guard::Room;
 
 const RESERVE_FILE: &str = ".deletion-reserve";
 
@@ -45,17 +44,16 @@ pub async fn refill(context: &ShardContext, space: FileSystemSpace) {
     }
 }
 
-/// Like [`Checkpointer::checkpoint`], but fails for lack of space only once the reserve is used up. `bases` are the sealed segments below
+/// Like [`HostedPartition::checkpoint`], but fails for lack of space only once the reserve is used up. `bases` are the sealed segments below
 /// the planned log start offset.
 pub async fn checkpoint(
     context: &ShardContext,
-    checkpointer: &Checkpointer,
     partition: &Rc<HostedPartition>,
     bases: Vec<Offset>,
 ) -> Result<(), PartitionError> {
     let mut bases = Some(bases).filter(|bases| !bases.is_empty());
     loop {
-        let stored = checkpointer.checkpoint(partition).await;
+        let stored = partition.checkpoint().await;
         if !matches!(&stored, Err(PartitionError::Checkpoint(error)) if error.is_disk_full()) {
             return stored;
         }
@@ -112,7 +110,6 @@ mod tests {
     use super::*;
     use crate::command::DeleteBefore;
     use crate::test_shard::{TestShard, sequenced, stored_checkpoint};
-    use crate::write::space_check::check_space;
     use corelog_io::fs;
 
     #[test]
@@ -124,7 +121,7 @@ mod tests {
             shard.append(&partition, records).await.unwrap();
             let delete = async || {
                 shard.disk.set_full(true);
-                check_space(context).await;
+                shard.parts.writer.check_space().await;
                 let retention = &shard.parts.retention;
                 retention
                     .delete_before(partition.id(), DeleteBefore::HighWatermark)
@@ -132,7 +129,7 @@ mod tests {
             };
             let refilled_bytes = async || {
                 shard.disk.set_full(false);
-                refill(context, check_space(context).await.unwrap()).await;
+                refill(context, shard.parts.writer.check_space().await.unwrap()).await;
                 let path = context.log_dir().path().join(RESERVE_FILE);
                 fs::metadata(path).unwrap().size_bytes()
             };

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use crate::context::ShardContext;
 use crate::upkeep::deletion_reserve;
-use crate::write::space_check::check_space;
 use corelog_base::metrics::Gauge;
 use corelog_base::model::TopicPartition;
 use corelog_io::{blocking, executor};
 use corelog_peer::DiskReport;
 use corelog_storage::set_aside;
+use corelog_writer::Writer;
 
 /// How often the log directory's file system is looked at.
 const DISK_GUARD_MS: u64 = 500;
@@ -24,12 +24,14 @@ const SIZES_WAIT_MAX: Duration = Duration::from_millis(500);
 
 pub struct DiskWatch {
     context: Rc<ShardContext>,
+    writer: Rc<Writer>,
 }
 
 impl DiskWatch {
-    pub fn new(context: &Rc<ShardContext>) -> Self {
+    pub fn new(context: &Rc<ShardContext>, writer: &Rc<Writer>) -> Self {
         Self {
             context: context.clone(),
+            writer: writer.clone(),
         }
     }
 
@@ -37,7 +39,7 @@ impl DiskWatch {
     pub async fn run(self, replica_sizes: impl AsyncFn() -> Vec<(TopicPartition, u64)>) {
         let healing = self.context.cluster().healing();
         for round in 0_u64.. {
-            let space = check_space(&self.context).await;
+            let space = self.writer.check_space().await;
             if let Some(space) = space
                 && healing.wants_report()
                 && let Ok(sizes) = executor::timeout(SIZES_WAIT_MAX, replica_sizes()).await
@@ -80,15 +82,15 @@ impl DiskWatch {
 mod tests {
     use super::*;
     use crate::command::PartitionError;
-    use crate::disk_guard::Room;
     use crate::test_shard::TestShard;
+    use corelog_writer::disk_guard::Room;
 
     #[test]
     fn produce_is_refused_while_the_disk_is_full_and_taken_again_after() {
         TestShard::run(async |shard| {
             let partition = shard.create("t", &[]).await;
             let _watch = executor::spawn_local(
-                DiskWatch::new(&shard.parts.context).run(async || Vec::new()),
+                DiskWatch::new(&shard.parts.context, &shard.parts.writer).run(async || Vec::new()),
             );
             shard.disk.set_full(true);
             shard.pass(1).await;

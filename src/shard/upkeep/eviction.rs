@@ -10,22 +10,20 @@
 use std::rc::Rc;
 
 use crate::context::ShardContext;
-use crate::disk_guard::Room;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::remote_end::remote_log;
 use crate::upkeep::deletion_reserve;
 use crate::upkeep::retention::Retention;
 use crate::upkeep::sealed_state::{self, StateError};
-use crate::write::checkpointer::Checkpointer;
 use corelog_base::metrics::Deletion;
 use corelog_base::model::Offset;
 use corelog_io::planted::Planted;
 use corelog_storage::local_start::LocalStart;
 use corelog_storage::segment::sealed_segment::SealedSegment;
+use corelog_writer::disk_guard::Room;
 
 pub struct Evictor {
     context: Rc<ShardContext>,
-    checkpointer: Rc<Checkpointer>,
     retention: Rc<Retention>,
 }
 
@@ -68,14 +66,9 @@ pub fn drop_unstored_prefix(
 }
 
 impl Evictor {
-    pub fn new(
-        context: &Rc<ShardContext>,
-        checkpointer: &Rc<Checkpointer>,
-        retention: &Rc<Retention>,
-    ) -> Rc<Self> {
+    pub fn new(context: &Rc<ShardContext>, retention: &Rc<Retention>) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
-            checkpointer: checkpointer.clone(),
             retention: retention.clone(),
         })
     }
@@ -91,9 +84,8 @@ impl Evictor {
             return Ok(0);
         };
         let producers = sealed_state::producers_at(context, partition, end).await?;
-        if partition.checkpoints().last().offset <= end {
-            deletion_reserve::checkpoint(context, &self.checkpointer, partition, Vec::new())
-                .await?;
+        if partition.writer().status().recovery_point <= end {
+            deletion_reserve::checkpoint(context, partition, Vec::new()).await?;
         }
         let evicted = loop {
             match self.move_local_start(partition, end, &producers).await {
@@ -112,14 +104,14 @@ impl Evictor {
         let size_bytes = evicted.iter().map(|segment| segment.size().0).sum();
         let metrics = context.metrics();
         metrics.count_deleted(Deletion::LocalRetention, evicted.len() as u64, size_bytes);
-        partition.checkpoints().on_removed(size_bytes);
+        partition.writer().on_removed(size_bytes);
         let has_forgotten = partition.replica_mut().forget_deleted_transactions();
         partition.changes().notify();
         drop_unstored_prefix(partition, context, &self.retention);
         self.retention.delete_files(partition, &evicted).await;
         if has_forgotten {
             // This removes their `.txnindex` files. If it fails, the next checkpoint does.
-            drop(self.checkpointer.checkpoint(partition).await);
+            drop(partition.checkpoint().await);
         }
         Ok(evicted.len())
     }

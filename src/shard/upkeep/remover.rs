@@ -6,12 +6,12 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use crate::context::ShardContext;
-use crate::disk_guard::Room;
 use crate::upkeep::deleted_files::{DeletedFiles, DeletedSegment};
 use crate::upkeep::slow_removal;
 use corelog_base::model::Offset;
 use corelog_io::{blocking, executor};
 use corelog_storage::directory::partition_files;
+use corelog_writer::disk_guard::Room;
 
 pub struct Remover {
     context: Rc<ShardContext>,
@@ -90,7 +90,7 @@ mod tests {
             shard.parts.retention.expire_everywhere().await;
             shard.pass(1).await;
             for (room, left_count) in [(Room::Free, 1), (Room::Reserve, 0)] {
-                shard.parts.context.log_dir().set_room(room);
+                shard.set_room(room);
                 shard.parts.remover.remove_due();
                 shard.pass(1).await;
                 assert_eq!(file_count(&partition, ".log.deleted"), left_count);

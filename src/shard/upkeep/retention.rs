@@ -17,14 +17,11 @@ use rustc_hash::FxHashSet;
 
 use crate::command::{DeleteBefore, DeleteRecordsReply, PartitionError};
 use crate::context::ShardContext;
-use crate::disk_guard::Room;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::remote_end::remote_log;
 use crate::hosted::table::PartitionTable;
 use crate::upkeep::remover::Remover;
 use crate::upkeep::{deletion_reserve, single_start};
-use crate::write::checkpointer::Checkpointer;
-use crate::write::preparer::Preparer;
 use corelog_base::metrics::Deletion;
 use corelog_base::model::{Offset, TopicPartition};
 use corelog_io::executor;
@@ -34,6 +31,7 @@ use corelog_storage::log::LogId;
 use corelog_storage::reading::retired_files::Retired;
 use corelog_storage::retention::{Due, DueSegments, RetentionRules, oldest_newest};
 use corelog_storage::segment::sealed_segment::SealedSegment;
+use corelog_writer::disk_guard::Room;
 
 /// How often what is due is looked for while the disk guard refuses produce, if `log.retention.check.interval.ms` is longer.
 const GUARDED_RETENTION_MS: u64 = 5_000;
@@ -47,8 +45,6 @@ const START_AWAITS_CONTROLLER: Duration = Duration::from_secs(10);
 pub struct Retention {
     context: Rc<ShardContext>,
     table: Rc<PartitionTable>,
-    checkpointer: Rc<Checkpointer>,
-    preparer: Rc<Preparer>,
     remover: Rc<Remover>,
     /// The logs of which a task deletes what is due.
     deleting: RefCell<FxHashSet<LogId>>,
@@ -61,15 +57,11 @@ impl Retention {
     pub fn new(
         context: &Rc<ShardContext>,
         table: &Rc<PartitionTable>,
-        checkpointer: &Rc<Checkpointer>,
-        preparer: &Rc<Preparer>,
         remover: &Rc<Remover>,
     ) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
             table: table.clone(),
-            checkpointer: checkpointer.clone(),
-            preparer: preparer.clone(),
             remover: remover.clone(),
             deleting: RefCell::default(),
             held_by_future: RefCell::default(),
@@ -186,7 +178,7 @@ impl Retention {
             let deleted = sealed.take_while(|segment| segment.next_offset() <= start);
             deleted.map(|segment| segment.base_offset()).collect()
         };
-        deletion_reserve::checkpoint(&self.context, &self.checkpointer, &partition, bases).await?;
+        deletion_reserve::checkpoint(&self.context, &partition, bases).await?;
         let start = {
             let mut replica = partition.replica_mut();
             replica.log_mut().raise_start(start);
@@ -284,10 +276,10 @@ impl Retention {
     /// The partition has just lost its other replicas. From now on only its checkpoint remembers the log start offset.
     pub fn take_over_start(self: &Rc<Self>, partition: &Rc<HostedPartition>, start: Offset) {
         self.follow_start(partition, start);
-        let (checkpointer, partition) = (self.checkpointer.clone(), partition.clone());
+        let partition = partition.clone();
         executor::spawn_local(async move {
             // If this fails, the next checkpoint stores the offset.
-            let _failed = checkpointer.checkpoint(&partition).await;
+            let _failed = partition.checkpoint().await;
         })
         .detach();
     }
@@ -346,7 +338,8 @@ impl Retention {
         };
         let log = replica.log();
         let due = self.due_below(partition, below);
-        if self.context.log_dir().room() != Room::Free || partition.preparation().is_out_of_space()
+        if self.context.log_dir().room() != Room::Free
+            || partition.writer().status().is_out_of_space
         {
             due.with_emptied_active(log)
         } else {
@@ -366,11 +359,8 @@ impl Retention {
 
     /// One round; false where it came to nothing, so that the next look tries again.
     async fn delete_due(&self, partition: &Rc<HostedPartition>) -> bool {
-        self.preparer
-            .roll_if(partition, |it| {
-                self.due(it).is_active_due() || self.is_roll_overdue(it)
-            })
-            .await;
+        let is_roll_due = || self.due(partition).is_active_due() || self.is_roll_overdue(partition);
+        partition.writer().roll_if(is_roll_due).await;
         let due = self.due(partition);
         partition.replica_mut().log_mut().plan_start(due.start());
         if due.reasons().is_empty() || !self.store_start(partition, due.bases()).await {
@@ -383,21 +373,18 @@ impl Retention {
         self.delete_files(partition, &dropped).await;
         if has_forgotten {
             // This removes their `.txnindex` files. If it fails, the next checkpoint does.
-            drop(self.checkpointer.checkpoint(partition).await);
+            drop(partition.checkpoint().await);
         }
         true
     }
 
     /// Completes when the planned start would survive a crash; false where it never will. `bases` are the segments that lie below it.
     async fn store_start(&self, partition: &Rc<HostedPartition>, bases: &[Offset]) -> bool {
-        let (context, checkpointer) = (&self.context, &self.checkpointer);
         loop {
-            match deletion_reserve::checkpoint(context, checkpointer, partition, bases.to_vec())
-                .await
-            {
+            match deletion_reserve::checkpoint(&self.context, partition, bases.to_vec()).await {
                 Ok(()) => return true,
                 Err(PartitionError::Checkpoint(error))
-                    if error.shortage().is_some() && !context.is_stopping() =>
+                    if error.shortage().is_some() && !self.context.is_stopping() =>
                 {
                     executor::sleep(Duration::from_millis(DELETION_RETRY_MS)).await;
                 }
@@ -448,7 +435,7 @@ impl Retention {
             tracing::warn!(%error, "cannot delete old segments; retrying at the next start");
         }
         // The disk may have too little for a segment while the guard sees room.
-        let delay = match partition.preparation().is_out_of_space() {
+        let delay = match partition.writer().status().is_out_of_space {
             true => Duration::ZERO,
             false => Duration::from_millis(partition.config().file_delete_delay_ms),
         };

@@ -9,7 +9,6 @@ use std::sync::Arc;
 use crate::command::PartitionError;
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
-use crate::paid_until::Background;
 use corelog_base::model::limits::READ_BLOCK_BYTES;
 use corelog_base::model::{FilePosition, LogMark, Offset, TimestampMs};
 use corelog_base::record::{RecordBatchHeader, marker};
@@ -25,6 +24,7 @@ use corelog_storage::reading::byte_run::ByteRun;
 use corelog_storage::reading::read_steps::ReadSteps;
 use corelog_storage::reading::reader::{ReadError, read_batches};
 use corelog_storage::transactions::aborted_index::AbortedTransaction;
+use corelog_writer::Background;
 
 pub struct SealedState {
     /// The producer snapshot at the end of the range.

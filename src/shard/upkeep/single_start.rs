@@ -6,11 +6,11 @@
 use std::time::Duration;
 
 use crate::context::ShardContext;
-use crate::disk_guard::Room;
 use crate::hosted::partition::HostedPartition;
 use corelog_controller::ControllerCommand;
 use corelog_io::executor;
 use corelog_metadata::{ClusterLevel, Petition, Wish};
+use corelog_writer::disk_guard::Room;
 
 /// After this time the caller continues without the controller, and the next retention check repeats the request.
 const CONTROLLER_WAIT_MAX: Duration = Duration::from_secs(2);

@@ -6,10 +6,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use crate::context::ShardContext;
-use crate::disk_guard::Room;
-use crate::paid_until::Background;
 use corelog_io::fs::File;
 use corelog_io::{blocking, fs};
+use corelog_writer::Background;
+use corelog_writer::disk_guard::Room;
 
 /// How much of a file one truncation frees.
 const REMOVAL_STEP_BYTES: u64 = 1024 * 1024;
@@ -115,10 +115,10 @@ mod tests {
             let large = file(&shard, "large", 3 * REMOVAL_STEP_BYTES + 5);
             let small = file(&shard, "small", REMOVAL_STEP_BYTES);
             let dir = large.parent().unwrap();
-            context.log_dir().set_room(Room::Reserve);
+            shard.set_room(Room::Reserve);
             shrink(large.clone(), context).await.unwrap();
             assert_eq!(size(&large), 3 * REMOVAL_STEP_BYTES + 5);
-            context.log_dir().set_room(Room::Free);
+            shard.set_room(Room::Free);
             shrink_all(dir.to_owned(), context).await.unwrap();
             assert_eq!((size(&large), size(&small)), (5, REMOVAL_STEP_BYTES));
             shrink(dir.join("missing"), context).await.unwrap();

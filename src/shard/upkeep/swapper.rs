@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use crate::command::PartitionError;
 use crate::context::ShardContext;
-use crate::hosted::directory::DirectoryLock;
 use crate::hosted::partition::{HostedPartition, HostedReplica};
 use crate::hosted::replies::Replies;
 use crate::upkeep::remover::Remover;
@@ -25,6 +24,7 @@ use corelog_storage::cleaner::swap::Swap;
 use corelog_storage::directory::partition_files;
 use corelog_storage::reading::retired_files::Retired;
 use corelog_storage::segment::segment_name::CLEANED_SUFFIX;
+use corelog_writer::DirectoryLock;
 
 pub struct Swapper {
     context: Rc<ShardContext>,
@@ -99,7 +99,7 @@ impl Swapper {
             if error.shortage().is_some() && Swap::is_undecided(taken) {
                 self.give_up_swap(partition, group, turn).await;
             } else {
-                self.replies.fail(partition, &error);
+                partition.writer().fail(&error);
             }
             return Err(error.into());
         }
@@ -134,20 +134,20 @@ impl Swapper {
                 return Err(CleaningError::Ended);
             }
             // How far it came is only known to the next start.
-            self.replies.fail(partition, &error);
+            partition.writer().fail(&error);
             return Err(error.into());
         }
         self.remover
             .remove_after(Duration::ZERO, turn.path(), linked);
         let removed_bytes = group.size_bytes().saturating_sub(cleaned.size.0);
-        partition.checkpoints().on_removed(removed_bytes);
+        partition.writer().on_removed(removed_bytes);
         partition
             .replica_mut()
             .log_mut()
             .end_swap(group, Some(cleaned));
         partition.changes().notify();
         drop(turn);
-        if !partition.places().is_active() {
+        if !partition.writer().status().is_active {
             // Nobody puts it to rest again.
             partition.replica_mut().log_mut().release_memory();
         }

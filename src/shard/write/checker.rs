@@ -10,7 +10,6 @@ use crate::context::ShardContext;
 use crate::growth_budget::{Growth, GrowthBudget};
 use crate::hosted::parked::{BatchSource, UncheckedBatch};
 use crate::hosted::partition::HostedPartition;
-use crate::slots::{Slot, Slots};
 use corelog_base::config::{self, CompressionType, TopicConfig};
 use corelog_base::metrics::Counter;
 use corelog_base::model::limits::CHECK_STEP_BYTES;
@@ -22,6 +21,7 @@ use corelog_base::record::{
     ValidBatch, ValidationRules,
 };
 use corelog_io::executor;
+use corelog_io::slots::{Slot, Slots};
 use corelog_partition::checked_batch::CheckedBatch;
 use corelog_partition::leader::Acks;
 
@@ -304,9 +304,9 @@ fn rules_for(config: &TopicConfig, source: BatchSource) -> ValidationRules {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::disk_guard::Room;
     use crate::test_shard::{TestShard, batch, builder};
     use corelog_base::record::Codec;
+    use corelog_writer::disk_guard::Room;
 
     #[test]
     fn a_topics_limits_and_the_first_mark_of_the_disk_hold_for_producers_only() {
@@ -318,7 +318,7 @@ mod tests {
                 check(BatchSource::Producer).await,
                 Err(PartitionError::InvalidBatch(_))
             ));
-            shard.parts.context.log_dir().set_room(Room::Reserve);
+            shard.set_room(Room::Reserve);
             assert!(
                 checker
                     .check_takes(&partition, BatchSource::Producer)

@@ -136,8 +136,7 @@ mod tests {
                 shard.add_silent_follower(&partition).await;
                 append(&shard, &partition, unacknowledged_count, bytes).await;
                 if is_checkpointed {
-                    let checkpointer = &shard.parts.checkpointer;
-                    let checkpoint = checkpointer.checkpoint(&partition);
+                    let checkpoint = partition.checkpoint();
                     checkpoint.await.unwrap();
                 }
                 let saver = HighWatermarkSaver::new(&shard.parts.context, &shard.parts.table);
@@ -222,8 +221,7 @@ mod tests {
         TestShard::run(async |shard| {
             let partition = replicated(&shard, "t").await;
             append(&shard, &partition, 1, 10).await;
-            let checkpointer = &shard.parts.checkpointer;
-            let checkpoint = checkpointer.checkpoint(&partition);
+            let checkpoint = partition.checkpoint();
             checkpoint.await.unwrap();
             append(&shard, &partition, 2, 10).await;
             shard.add_silent_follower(&partition).await;

@@ -23,7 +23,7 @@ pub async fn enforce(partitions: &[Rc<HostedPartition>], limit_bytes: usize) {
     for spacing_bytes in spacings_bytes() {
         for partition in partitions {
             // A checkpoint in flight has counted the entries that it will save.
-            if !partition.checkpoints().is_under_way() {
+            if !partition.writer().status().is_checkpointing {
                 let mut replica = partition.replica_mut();
                 replica.log_mut().thin_active_indexes(spacing_bytes);
             }
@@ -31,7 +31,7 @@ pub async fn enforce(partitions: &[Rc<HostedPartition>], limit_bytes: usize) {
         }
         let settled = partitions
             .iter()
-            .filter(|partition| !partition.checkpoints().is_under_way());
+            .filter(|partition| !partition.writer().status().is_checkpointing);
         if memory_bytes(settled) <= limit_bytes / THINNED_DIVISOR {
             return;
         }
@@ -65,8 +65,7 @@ mod tests {
                     shard.produce(partition, 5_000).await.unwrap();
                 }
                 if round % 2 == 0 {
-                    let checkpointer = &shard.parts.checkpointer;
-                    checkpointer.checkpoint(partition).await.unwrap();
+                    partition.checkpoint().await.unwrap();
                 }
                 assert!(memory_bytes(&partitions) > LIMIT_BYTES);
                 enforce(&partitions, LIMIT_BYTES).await;

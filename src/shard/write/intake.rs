@@ -7,7 +7,6 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_lite::future;
 
 use crate::call::{Call, ReplyTo};
 use crate::command::{AppendDone, AppendReply, AppendRequest, PartitionError};
@@ -21,8 +20,6 @@ use crate::hosted::table::PartitionTable;
 use crate::hosted::token::{AppendReceipt, AppendToken};
 use crate::reply_group::{Complete, ReplyGroup, ReplySlot};
 use crate::write::checker::Checker;
-use crate::write::flusher::Flusher;
-use crate::write::preparer::Preparer;
 use crate::write::producer_memory::{self, ProducerMemory};
 use corelog_base::metrics::{Counter, Stage};
 use corelog_base::model::api_key::PRODUCE;
@@ -30,13 +27,13 @@ use corelog_base::model::{Offset, TopicPartition};
 use corelog_io::clock::Monotonic;
 use corelog_io::executor;
 use corelog_io::planted::Planted;
-use corelog_io::turns::Turn;
 use corelog_partition::checked_batch::CheckedBatch;
 use corelog_partition::leader::Acks;
 use corelog_partition::replica::{Outcome, ProducerRefusal};
 use corelog_storage::copied_run::CopiedRun;
 use corelog_storage::log::Admission;
 use corelog_storage::producers::producer_state::ProducerBatch;
+use corelog_writer::{AppendPriority, Appended, WaitingAppend, WaitingAppends, WriteError};
 
 #[cfg(test)]
 mod tests;
@@ -53,8 +50,6 @@ pub struct Intake {
     context: Rc<ShardContext>,
     table: Rc<PartitionTable>,
     replies: Rc<Replies>,
-    preparer: Rc<Preparer>,
-    flusher: Rc<Flusher>,
     checker: Checker,
     producer_memory: ProducerMemory,
     verifications: transactions::Verifications,
@@ -65,15 +60,11 @@ impl Intake {
         context: &Rc<ShardContext>,
         table: &Rc<PartitionTable>,
         replies: &Rc<Replies>,
-        preparer: &Rc<Preparer>,
-        flusher: &Rc<Flusher>,
     ) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
             table: table.clone(),
             replies: replies.clone(),
-            preparer: preparer.clone(),
-            flusher: flusher.clone(),
             checker: Checker::new(context),
             producer_memory: ProducerMemory::new(context, table),
             verifications: transactions::Verifications::default(),
@@ -177,7 +168,8 @@ impl Intake {
         token: AppendToken,
     ) {
         let unanswered = self.context.unanswered();
-        let has_memory = unanswered.takes_broker_batch() && self.flusher.memory().has_reserve();
+        let has_memory = unanswered.takes_broker_batch()
+            && partition.writer().has_memory(AppendPriority::Reserve);
         let token = token.with_cost(unanswered.add(true, records.len()));
         match self
             .checker
@@ -201,7 +193,7 @@ impl Intake {
     /// Appends what continues a follower's log, now or when there is room. Where there will be none, the copy has a setback.
     pub fn append_copied(self: &Rc<Self>, partition: &Rc<HostedPartition>, run: CopiedRun) {
         self.producer_memory.enforce();
-        partition.appends().set_paced(run.makes_way);
+        partition.writer().set_paced(run.makes_way);
         partition.parked().push_copied(run);
         // It may use the reserve, so that of equally full disks the leader's refuses first.
         if let Err(why) = self.checker.check_takes(partition, BatchSource::Broker) {
@@ -213,16 +205,18 @@ impl Intake {
 
     fn append_waiting_copies(&self, partition: &Rc<HostedPartition>) {
         partition.parked().append_copied(|run| {
-            if partition.preparation().is_rolling() || !self.flusher.memory().has_room() {
+            if partition.writer().status().is_rolling
+                || !partition.writer().has_memory(AppendPriority::Normal)
+            {
                 return Err(run);
             }
             let (now, wall) = (self.context.clock().monotonic(), self.context.append_time());
             let size_bytes = run.headers.iter().map(|header| header.size_bytes()).sum();
-            let mut replica = partition.replica_mut();
-            self.counting_memory(&mut replica, |replica| {
+            let held_bytes = partition.replica().log().held_bytes();
+            self.counting_memory(&mut partition.replica_mut(), |replica| {
                 replica.append_copied(run, wall, now.as_ns())
             })?;
-            self.on_appended(partition, size_bytes, now);
+            self.on_appended(partition, size_bytes, held_bytes, now);
             Ok(())
         });
     }
@@ -232,12 +226,8 @@ impl Intake {
         replica: &mut HostedReplica,
         append: impl FnOnce(&mut HostedReplica) -> T,
     ) -> T {
-        let chunk_bytes = replica.log().held_bytes();
         let state_bytes = producer_memory::memory_bytes(replica.producers());
         let outcome = append(replica);
-        self.flusher
-            .memory()
-            .on_allocated(replica.log().held_bytes().saturating_sub(chunk_bytes));
         self.producer_memory.on_grown(
             producer_memory::memory_bytes(replica.producers()).saturating_sub(state_bytes),
         );
@@ -252,7 +242,7 @@ impl Intake {
         let partition = self.table.led(id)?;
         self.checker
             .check_takes(&partition, BatchSource::Producer)?;
-        if let Some(why) = partition.appends().shortage() {
+        if let Some(why) = partition.writer().status().shortage {
             return Err(PartitionError::Shortage(why));
         }
         self.checker.check_copies(&partition, acks)?;
@@ -318,7 +308,7 @@ impl Intake {
         batch: CheckedBatch,
         mut token: AppendToken,
     ) -> bool {
-        if !token.is_of_broker() && !self.flusher.memory().has_room() {
+        if !token.is_of_broker() && !partition.writer().has_memory(AppendPriority::Normal) {
             partition.parked().put_back(batch, token);
             return false;
         }
@@ -330,7 +320,8 @@ impl Intake {
             self.replies.refuse(token, why);
             return true;
         }
-        let outcome = if partition.preparation().is_rolling() {
+        let held_bytes = partition.replica().log().held_bytes();
+        let outcome = if partition.writer().status().is_rolling {
             Outcome::NotNow(Admission::AfterRoll)
         } else {
             let mut replica = partition.replica_mut();
@@ -410,7 +401,7 @@ impl Intake {
                 (Ok(done), confirm_at)
             }
         };
-        partition.appends().set_paced(false);
+        partition.writer().set_paced(false);
         // A single replica acknowledges what consumers can read. A leader that may have a successor acknowledges what the whole ISR has.
         let acks = if !partition.replication().allows_leader_acks()
             || may_be_replaced && !Planted::LoneAckWithoutLease.is_here()
@@ -426,19 +417,27 @@ impl Intake {
         if let Some(growth) = growth {
             release_when_written(growth, partition.clone(), confirm_at);
         }
-        self.on_appended(partition, batch.header().size_bytes(), now);
+        self.on_appended(partition, batch.header().size_bytes(), held_bytes, now);
         if let Some(token) = ready {
             self.replies.acknowledge(partition, token);
         }
         true
     }
 
-    fn on_appended(&self, partition: &Rc<HostedPartition>, size_bytes: usize, now: Monotonic) {
-        partition.appends().on_appended(now);
-        let is_compacted = partition.config().cleanup_policy.compact;
-        self.context.disk().on_appended(size_bytes, is_compacted);
+    fn on_appended(
+        &self,
+        partition: &HostedPartition,
+        size_bytes: usize,
+        held_before_bytes: usize,
+        at: Monotonic,
+    ) {
         self.context.send_turns().on_produce();
-        self.flusher.mark_dirty(partition);
+        let held_bytes = partition.replica().log().held_bytes();
+        partition.writer().append(Appended {
+            size_bytes,
+            allocated_bytes: held_bytes.saturating_sub(held_before_bytes),
+            at,
+        });
     }
 
     /// A successor may have the batches that seem to be missing here, and producers treat a gap in their sequence as fatal.
@@ -494,61 +493,45 @@ impl Intake {
         .detach();
     }
 
-    /// Has space prepared if the partition needs some and nobody prepares it yet, and appends what waits for it.
+    /// Has the writer make room if the partition needs some. The parked batches are appended then.
     fn make_room(self: &Rc<Self>, partition: &Rc<HostedPartition>) {
-        if partition.preparation().is_running() || !self.lacks_room(partition) {
-            return;
-        }
-        partition.preparation().begin();
-        let (intake, partition) = (self.clone(), partition.clone());
-        executor::spawn_local(async move {
-            if let Err(why) = intake.prepare_and_append(&partition).await {
-                intake.replies.refuse_parked(&partition, &why);
-            }
-            partition.preparation().end();
-            partition.changes().notify();
+        partition.writer().make_room(ParkedAppends {
+            intake: self.clone(),
+            partition: partition.clone(),
+        });
+    }
+}
+
+/// A partition's parked batches, as its writer sees them.
+struct ParkedAppends {
+    intake: Rc<Intake>,
+    partition: Rc<HostedPartition>,
+}
+
+impl WaitingAppends for ParkedAppends {
+    fn first(&self) -> Option<WaitingAppend> {
+        let parked = self.partition.parked();
+        Some(WaitingAppend {
+            extent: parked.first_extent()?,
+            append_time: self.intake.context.append_time(),
+            needs_memory: parked.first_needs_memory(),
         })
-        .detach();
     }
 
-    async fn prepare_and_append(
-        self: &Rc<Self>,
-        partition: &Rc<HostedPartition>,
-    ) -> Result<(), PartitionError> {
-        loop {
-            self.preparer.prepare(partition).await?;
-            let _turn = self.await_memory(partition).await;
-            partition.check_usable()?;
-            while let Some((batch, token)) = partition.parked().take_checked() {
-                if !self.append_checked(partition, batch, token) {
-                    break;
-                }
-            }
-            self.append_waiting_copies(partition);
-            self.check_parked(partition);
-            if !self.lacks_room(partition) {
-                return Ok(());
+    fn append(&self) {
+        let Self { intake, partition } = self;
+        while let Some((batch, token)) = partition.parked().take_checked() {
+            if !intake.append_checked(partition, batch, token) {
+                break;
             }
         }
+        intake.append_waiting_copies(partition);
+        intake.check_parked(partition);
     }
 
-    /// Completes when the first parked batch may be appended, or the partition has become unusable.
-    async fn await_memory(&self, partition: &HostedPartition) -> Option<Turn> {
-        let memory = self.flusher.memory();
-        if memory.has_room() || !partition.parked().first_needs_memory() {
-            return None;
-        }
-        let unneeded = async {
-            let _unusable = partition
-                .until(|partition| !partition.parked().first_needs_memory())
-                .await;
-            None
-        };
-        future::or(memory.wait(), unneeded).await
-    }
-
-    fn lacks_room(&self, partition: &HostedPartition) -> bool {
-        partition.parked().first_extent().is_some() || self.preparer.has_work(partition)
+    fn refuse(&self, error: WriteError) {
+        let why = self.partition.error_for(error);
+        self.intake.replies.refuse_parked(&self.partition, &why);
     }
 }
 

@@ -57,14 +57,14 @@ impl Checkpoints {
 
     /// Whether one that nobody waits for may begin.
     pub fn may_begin(&self, now: Monotonic) -> bool {
-        self.not_before.get() <= now && !self.is_under_way()
+        self.not_before.get() <= now && !self.is_in_flight()
     }
 
     pub fn put_off(&self, until: Monotonic) {
         self.not_before.set(until);
     }
 
-    pub fn is_under_way(&self) -> bool {
+    pub fn is_in_flight(&self) -> bool {
         self.under_way_count.get() > 0
     }
 
@@ -156,12 +156,12 @@ mod tests {
     }
 
     #[test]
-    fn one_is_under_way_until_its_task_is_done_or_dropped() {
+    fn one_is_in_flight_until_its_task_is_done_or_dropped() {
         let checkpoints = Checkpoints::new(checkpointed(0));
         let (one, other) = (checkpoints.begin(), checkpoints.begin());
         drop(one);
-        assert!(checkpoints.is_under_way());
+        assert!(checkpoints.is_in_flight());
         drop(other);
-        assert!(!checkpoints.is_under_way());
+        assert!(!checkpoints.is_in_flight());
     }
 }

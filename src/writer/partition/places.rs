@@ -51,16 +51,16 @@ impl Places {
     }
 
     /// Returns false if the partition is already in the list.
-    pub(super) fn enter(&self, list: ListKind) -> bool {
+    pub fn enter(&self, list: ListKind) -> bool {
         !self.is_listed[list as usize].replace(true)
     }
 
-    pub(super) fn leave(&self, list: ListKind) {
+    pub fn leave(&self, list: ListKind) {
         let was_listed = self.is_listed[list as usize].replace(false);
         assert!(was_listed, "a partition is in a list at most once");
     }
 
-    pub(super) fn schedule(&self, deadline: Deadline, due: Monotonic) {
+    pub fn schedule(&self, deadline: Deadline, due: Monotonic) {
         let before = self.deadlines[deadline as usize].replace(Some(due));
         assert!(
             before.is_none(),
@@ -68,7 +68,7 @@ impl Places {
         );
     }
 
-    pub(super) fn unschedule(&self, deadline: Deadline) -> Option<Monotonic> {
+    pub fn unschedule(&self, deadline: Deadline) -> Option<Monotonic> {
         self.deadlines[deadline as usize].take()
     }
 }

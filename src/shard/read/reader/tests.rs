@@ -39,7 +39,7 @@ fn a_read_takes_no_turn_and_sleeps_on_a_retired_segment_until_it_is_told() {
         let swap_fails = async {
             shard.pass(5).await;
             assert_eq!(partition.changes().waiter_count(), 1);
-            shard.parts.replies.fail(&partition, &"broken");
+            partition.writer().fail(&"broken");
         };
         let (read, ()) = future::zip(shard.offsets(&partition, 0), swap_fails).await;
         assert!(matches!(read, Err(PartitionError::LogDirOffline(_))));

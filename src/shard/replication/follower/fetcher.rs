@@ -424,9 +424,9 @@ impl ReplicaFetcher {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::disk_guard::Room;
     use crate::test_shard::TestShard;
     use corelog_metadata::{NodeRecord, Registration};
+    use corelog_writer::disk_guard::Room;
 
     #[test]
     fn a_replica_that_finds_earlier_damage_repeats_its_repair_request() {
@@ -509,7 +509,7 @@ mod tests {
                     .on_setback(true, parts.context.clock().monotonic())
             };
 
-            parts.context.log_dir().set_room(Room::Full);
+            shard.set_room(Room::Full);
             assert!(subscribes(), "an idle partition stays in sync");
             meet_full_disk();
             shard.pass(60).await;
@@ -522,7 +522,7 @@ mod tests {
             assert!(!subscribes());
             shard.elect(&partition, Some(NodeId(2))).await;
             assert!(!subscribes(), "the same leader continues");
-            parts.context.log_dir().set_room(Room::Reserve);
+            shard.set_room(Room::Reserve);
             assert!(subscribes());
 
             // If writes fail although the disk guard reports free space, the follower retries with increasing backoff.
@@ -536,7 +536,7 @@ mod tests {
             }
             assert!((5..10).contains(&attempt_count), "{attempt_count}");
 
-            parts.context.log_dir().set_room(Room::Full);
+            shard.set_room(Room::Full);
             shard.pass(60).await;
             let image = parts.context.newest_image();
             let mut state = image.partition(partition.id()).unwrap().clone();

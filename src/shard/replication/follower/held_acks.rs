@@ -3,11 +3,11 @@
 use std::cell::RefCell;
 use std::collections::VecDeque;
 
-use crate::disk_scheduler::{DiskScheduler, ThrottleDebt};
 use corelog_base::config::ThrottleSide;
 use corelog_base::model::Offset;
 use corelog_io::event::Signal;
 use corelog_peer::replication_message::Ticket;
+use corelog_writer::{DiskScheduler, ThrottleDebt};
 
 #[derive(Default)]
 pub struct HeldAcks {

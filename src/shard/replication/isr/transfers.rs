@@ -17,7 +17,6 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use crate::context::ShardContext;
-use crate::disk_guard::Room;
 use crate::hosted::local_starts::Prefix;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::table::PartitionTable;
@@ -28,6 +27,7 @@ use corelog_base::model::internal_topic::is_internal;
 use corelog_io::clock::Monotonic;
 use corelog_io::executor;
 use corelog_metadata::{Partition, Wish};
+use corelog_writer::disk_guard::Room;
 
 /// How long a leader waits for all in-sync followers to have the whole log. After this time, only the successor needs the whole log.
 const DRAIN_MAX: Duration = Duration::from_millis(50);
@@ -386,7 +386,7 @@ mod tests {
         let followers = replica.leader_mut().unwrap().followers_mut();
         followers.on_report(NodeId(node), id, durable, Offset(1), now);
         drop(replica);
-        shard.parts.syncer.advance(partition);
+        partition.writer().on_role_changed();
     }
 
     #[test]

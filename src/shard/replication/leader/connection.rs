@@ -6,7 +6,6 @@ use std::rc::Rc;
 use rustc_hash::FxHashSet;
 
 use crate::context::ShardContext;
-use crate::disk_guard::Room;
 use crate::hosted::replies::Replies;
 use crate::hosted::table::PartitionTable;
 use crate::replication::leader::catch_up::CatchUp;
@@ -22,6 +21,7 @@ use corelog_partition::replication::send_state::NeverSent;
 use corelog_partition::replication::window::Lane;
 use corelog_peer::replication_message::{Cut, FromFollower, Report, Ticket};
 use corelog_peer::{Flow, Identity, Inflow, Outflow, Refusal, StreamEnd, TaggedFields, UntilEnd};
+use corelog_writer::disk_guard::Room;
 
 pub struct FollowerConnection {
     context: Rc<ShardContext>,

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use crate::context::ShardContext;
-use crate::disk_guard::Room;
 use crate::hosted::replies::Replies;
 use crate::hosted::table::PartitionTable;
 use crate::replication::leader::connection::FollowerConnection;
 use corelog_base::model::{NodeId, TopicPartition};
 use corelog_io::clock::Monotonic;
 use corelog_peer::ShardStream;
+use corelog_writer::disk_guard::Room;
 
 pub struct FollowerConnections {
     context: Rc<ShardContext>,

@@ -15,7 +15,6 @@ use rustc_hash::FxHashMap;
 
 use crate::attention::Attention;
 use crate::context::ShardContext;
-use crate::disk_guard::Room;
 use crate::hosted::local_starts::FollowerStart;
 use crate::hosted::partition::{HostedPartition, HostedReplica};
 use crate::hosted::replies::Replies;
@@ -32,6 +31,7 @@ use corelog_partition::replication::send_state::{NeverSent, SendState};
 use corelog_partition::replication::window::Lane;
 use corelog_peer::Identity;
 use corelog_peer::replication_message::{Cut, Position, Ticket};
+use corelog_writer::disk_guard::Room;
 
 pub struct Subscriptions {
     context: Rc<ShardContext>,

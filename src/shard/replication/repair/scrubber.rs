@@ -10,12 +10,12 @@ use std::time::Duration;
 
 use crate::context::ShardContext;
 use crate::hosted::table::PartitionTable;
-use crate::paid_until::Background;
 use crate::replication::backlog;
 use corelog_base::model::limits::READ_BLOCK_BYTES;
 use corelog_base::model::{Offset, TopicPartition};
 use corelog_io::executor;
 use corelog_storage::log::LogId;
+use corelog_writer::Background;
 
 /// The pause when no log can be read, because each log is either not open or damaged at the next offset to scan.
 const ALL_PUT_OFF_FOR: Duration = Duration::from_millis(250);
@@ -43,7 +43,7 @@ impl Scrubber {
         let open = replicated.map(|it| Unread {
             id: it.id(),
             log: Some(it.log_id()),
-            rest: Offset::ZERO..it.checkpoints().last().offset,
+            rest: Offset::ZERO..it.writer().status().recovery_point,
         });
         let image = context.image();
         let pending = table.pending().into_iter().filter_map(|(id, _)| {

@@ -1,12 +1,12 @@
 //! The order and the refusals of batches on their way into a log.
 
 use super::*;
-use crate::disk_guard::Room;
 use crate::test_shard::{TestShard, batch, builder};
 use corelog_base::metrics::Gauge;
 use corelog_base::model::{ProducerEpoch, ProducerId, Sequence, TimestampMs};
 use corelog_base::record::Codec;
 use corelog_base::record::encode::BatchBuilder;
+use corelog_writer::disk_guard::Room;
 
 #[test]
 fn batches_keep_their_order_through_long_checks_and_waits_for_room() {
@@ -31,11 +31,11 @@ fn batches_after_one_that_found_the_disk_full_are_refused_with_it() {
     TestShard::run(async |shard| {
         let partition = shard.create("t", &[]).await;
         let acks = [10; 3].map(|bytes| shard.produce(&partition, bytes));
-        shard.parts.context.log_dir().set_room(Room::Reserve);
+        shard.set_room(Room::Reserve);
         let [checked_before, second, third] = acks;
         assert!(checked_before.await.is_ok());
         assert!(matches!(second.await, Err(PartitionError::NoRoom(_))));
-        shard.parts.context.log_dir().set_room(Room::Free);
+        shard.set_room(Room::Free);
         assert!(matches!(third.await, Err(PartitionError::NoRoom(_))));
     });
 }

@@ -1,0 +1,331 @@
+//! A partition's write state.
+//!
+//! Owns: everything that the writer remembers about one open partition.
+//! Must never know: the order in which the writer's parts work on it.
+//! Runs on: the shard's core.
+//! After a crash: nothing remains, because all of this state is in memory.
+
+pub mod checkpoints;
+pub mod places;
+pub mod preparation;
+mod unsynced_names;
+
+use std::cell::{Cell, Ref, RefCell, RefMut};
+use std::rc::Rc;
+use std::sync::Arc;
+
+use crate::context::WriterContext;
+use crate::directory::Directory;
+use crate::error::WriteError;
+use crate::events::{SyncNeed, WriteEvents};
+use crate::replica::WrittenReplica;
+use crate::writer::Writer;
+use checkpoints::{Checkpointed, Checkpoints};
+use corelog_base::config::TopicConfig;
+use corelog_base::model::{Offset, TopicName, TopicPartition};
+use corelog_io::clock::Monotonic;
+use corelog_io::disk::DiskError;
+use corelog_io::event::Event;
+use corelog_io::turns::Turns;
+use corelog_storage::journal::ring::BlockSequence;
+use corelog_storage::log::LogId;
+use places::Places;
+use preparation::Preparation;
+use unsynced_names::UnsyncedNames;
+
+pub struct PartitionSetup {
+    pub id: TopicPartition,
+    pub topic: TopicName,
+    pub config: TopicConfig,
+    /// The two offsets of the checkpoint that recovery has left on disk.
+    pub recovery_point: Offset,
+    pub stored_high_watermark: Offset,
+    /// The writer fires this when the log's marks or segments change, and when it has finished making room. The owner fires it when
+    /// the waiting appends change.
+    pub changes: Event,
+}
+
+pub struct OpenPartition {
+    context: Rc<WriterContext>,
+    id: TopicPartition,
+    topic: TopicName,
+    log_id: LogId,
+    config: Cell<TopicConfig>,
+    replica: Rc<RefCell<dyn WrittenReplica>>,
+    events: Box<dyn WriteEvents>,
+    changes: Event,
+    directory: Directory,
+    is_closed: Cell<bool>,
+    appended_at: Cell<Monotonic>,
+    is_paced: Cell<bool>,
+    shortage: RefCell<Option<Arc<DiskError>>>,
+    last_block: Cell<Option<BlockSequence>>,
+    held_bytes: Cell<usize>,
+    cached_backlog_bytes: Cell<usize>,
+    caching_mark: Cell<CachingMark>,
+    syncs: Turns,
+    preparation: Preparation,
+    places: Places,
+    new_names: UnsyncedNames,
+    checkpoints: Checkpoints,
+}
+
+/// The state of the file that tells the next start that acknowledged records were only in memory (`storage::caching_mark`).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum CachingMark {
+    #[default]
+    Absent,
+    BeingCreated,
+    Present,
+}
+
+impl OpenPartition {
+    pub fn new(
+        writer: &Rc<Writer>,
+        setup: PartitionSetup,
+        replica: Rc<RefCell<dyn WrittenReplica>>,
+        events: Box<dyn WriteEvents>,
+    ) -> Self {
+        let (now, borrowed) = (writer.context.clock().monotonic(), replica.borrow());
+        let log = borrowed.log();
+        Self {
+            context: writer.context.clone(),
+            id: setup.id,
+            topic: setup.topic,
+            log_id: log.id(),
+            config: Cell::new(setup.config),
+            replica: replica.clone(),
+            events,
+            changes: setup.changes,
+            directory: Directory::new(log.directory()),
+            is_closed: Cell::new(false),
+            appended_at: Cell::new(now),
+            is_paced: Cell::new(false),
+            shortage: RefCell::default(),
+            last_block: Cell::default(),
+            held_bytes: Cell::new(0),
+            cached_backlog_bytes: Cell::new(0),
+            caching_mark: Cell::default(),
+            syncs: Turns::default(),
+            preparation: Preparation::default(),
+            places: Places::default(),
+            new_names: UnsyncedNames::default(),
+            checkpoints: Checkpoints::new(Checkpointed {
+                offset: setup.recovery_point,
+                high_watermark: setup.stored_high_watermark,
+                at: now,
+                size_bytes: log.size_bytes(),
+            }),
+        }
+    }
+
+    pub fn id(&self) -> TopicPartition {
+        self.id
+    }
+
+    pub fn topic(&self) -> &TopicName {
+        &self.topic
+    }
+
+    pub fn log_id(&self) -> LogId {
+        self.log_id
+    }
+
+    #[inline]
+    pub fn config(&self) -> TopicConfig {
+        self.config.get()
+    }
+
+    pub fn set_config(&self, config: TopicConfig) {
+        self.config.set(config);
+    }
+
+    /// Never hold the result across an await or an event.
+    pub fn replica(&self) -> Ref<'_, dyn WrittenReplica> {
+        self.replica.borrow()
+    }
+
+    pub fn replica_mut(&self) -> RefMut<'_, dyn WrittenReplica> {
+        self.replica.borrow_mut()
+    }
+
+    pub fn directory(&self) -> &Directory {
+        &self.directory
+    }
+
+    pub fn preparation(&self) -> &Preparation {
+        &self.preparation
+    }
+
+    pub fn places(&self) -> &Places {
+        &self.places
+    }
+
+    pub fn new_names(&self) -> &UnsyncedNames {
+        &self.new_names
+    }
+
+    pub fn checkpoints(&self) -> &Checkpoints {
+        &self.checkpoints
+    }
+
+    pub fn changes(&self) -> &Event {
+        &self.changes
+    }
+
+    pub fn report_writing(&self) {
+        self.events.on_writing();
+    }
+
+    pub fn report_durable(&self) -> SyncNeed {
+        self.changes.notify();
+        self.events.on_durable()
+    }
+
+    pub fn report_failure(&self, error: WriteError) {
+        self.events.on_failed(error);
+        self.changes.notify();
+    }
+
+    /// Handles an I/O error. The files of a closed partition may be gone, so their errors say nothing about the disk.
+    pub fn fail(&self, error: &dyn std::fmt::Display) {
+        if !self.is_closed() {
+            self.report_failure(self.context.fail(error));
+        }
+    }
+
+    pub fn set_closed(&self) {
+        assert!(!self.is_closed.replace(true), "a partition is closed once");
+        self.changes.notify();
+    }
+
+    pub fn is_closed(&self) -> bool {
+        self.is_closed.get()
+    }
+
+    /// Fails if the partition's files must not be written any more.
+    pub fn check_usable(&self) -> Result<(), WriteError> {
+        if self.is_closed() {
+            return Err(WriteError::Closed);
+        }
+        self.context.check_online()
+    }
+
+    /// Completes when `condition` holds, which is checked after each of the `changes`. Fails if the partition becomes unusable.
+    pub async fn until(&self, condition: impl Fn(&Self) -> bool) -> Result<(), WriteError> {
+        loop {
+            let changed = self.changes.wait();
+            self.check_usable()?;
+            if condition(self) {
+                return Ok(());
+            }
+            changed.await;
+        }
+    }
+
+    /// Completes when the log is in its segments up to `end`. A write-back must have been requested.
+    pub async fn until_in_segment(&self, end: Offset) -> Result<(), WriteError> {
+        self.until(|partition| partition.replica().log().marks().in_segment().offset >= end)
+            .await
+    }
+
+    /// Whether all rolled segments are sealed.
+    pub fn is_sealed_up(&self) -> bool {
+        self.replica().log().is_sealed_up()
+    }
+
+    /// Whether the log has records after its recovery point.
+    pub fn has_grown(&self) -> bool {
+        self.replica().log().end().offset > self.checkpoints.last().offset
+    }
+
+    /// Whether the log end or the high watermark has advanced since the last checkpoint.
+    pub fn needs_checkpoint(&self) -> bool {
+        self.has_grown()
+            || self.replica().high_watermark().offset > self.checkpoints.last().high_watermark
+    }
+
+    /// How much a recovery would read.
+    pub fn uncheckpointed_bytes(&self) -> u64 {
+        let size_bytes = self.replica().log().size_bytes();
+        size_bytes.saturating_sub(self.checkpoints.last().size_bytes)
+    }
+
+    /// The unused end of the active segment, and the spare file.
+    pub fn preallocated_bytes(&self) -> u64 {
+        let replica = self.replica();
+        let active = replica.log().active();
+        active.space.prepared().0 - active.size().0 + self.preparation.spare().size_bytes()
+    }
+
+    pub fn on_appended(&self, now: Monotonic) {
+        self.appended_at.set(now);
+    }
+
+    pub fn appended_at(&self) -> Monotonic {
+        self.appended_at.get()
+    }
+
+    pub fn set_paced(&self, is_paced: bool) {
+        self.is_paced.set(is_paced);
+    }
+
+    /// Whether the last batches were catch-up data, whose writes yield to clients.
+    pub fn is_paced(&self) -> bool {
+        self.is_paced.get()
+    }
+
+    /// Records that a write has failed for lack of descriptors or kernel memory. Returns whether this starts a shortage.
+    pub fn on_shortage(&self, error: Arc<DiskError>) -> bool {
+        self.shortage.replace(Some(error)).is_none()
+    }
+
+    pub fn end_shortage(&self) {
+        self.shortage.take();
+    }
+
+    #[inline]
+    pub fn shortage(&self) -> Option<Arc<DiskError>> {
+        self.shortage.borrow().clone()
+    }
+
+    /// The newest journal block with an entry of this log.
+    pub fn last_block(&self) -> Option<BlockSequence> {
+        self.last_block.get()
+    }
+
+    pub fn on_journaled(&self, block: BlockSequence) {
+        let before = self.last_block.replace(Some(block));
+        assert!(before <= Some(block), "journal blocks are filled in order");
+    }
+
+    /// Records the log's share of the shard's write-back memory, and returns the share that was counted before.
+    pub fn replace_held_bytes(&self, held_bytes: usize) -> usize {
+        self.held_bytes.replace(held_bytes)
+    }
+
+    pub fn replace_cached_backlog_bytes(&self, bytes: usize) -> usize {
+        self.cached_backlog_bytes.replace(bytes)
+    }
+
+    pub fn caching_mark(&self) -> CachingMark {
+        self.caching_mark.get()
+    }
+
+    pub fn set_caching_mark(&self, next: CachingMark) {
+        use CachingMark::{Absent, BeingCreated, Present};
+        let before = self.caching_mark.replace(next);
+        assert!(
+            matches!(
+                (before, next),
+                (Absent, BeingCreated) | (BeingCreated, Present | Absent) | (Present, Absent)
+            ),
+            "the caching mark cannot change from {before:?} to {next:?}"
+        );
+    }
+
+    /// Segment syncs run one at a time, because the kernel reports a failure to only one of two concurrent calls.
+    pub fn syncs(&self) -> &Turns {
+        &self.syncs
+    }
+}

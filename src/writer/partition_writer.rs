@@ -1,0 +1,195 @@
+//! The operations on one open partition.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use crate::append_memory::AppendPriority;
+use crate::closed_partition::ClosedPartition;
+use crate::directory::Directory;
+use crate::error::WriteError;
+use crate::events::WaitingAppends;
+use crate::log_dir::LogDir;
+use crate::partition::OpenPartition;
+use crate::writer::Writer;
+use corelog_base::config::TopicConfig;
+use corelog_base::model::Offset;
+use corelog_io::clock::Monotonic;
+use corelog_io::disk::DiskError;
+use corelog_storage::reading::retired_files::Retired;
+
+pub struct PartitionWriter {
+    writer: Rc<Writer>,
+    pub(crate) partition: Rc<OpenPartition>,
+}
+
+/// Batches that the owner has added to the log in memory.
+#[derive(Clone, Copy, Debug)]
+pub struct Appended {
+    pub size_bytes: usize,
+    /// How much `Log::held_bytes` has grown.
+    pub allocated_bytes: usize,
+    pub at: Monotonic,
+}
+
+/// What the writer is doing with a partition.
+#[derive(Clone, Debug)]
+pub struct WriteStatus {
+    pub recovery_point: Offset,
+    /// The partition had recent appends.
+    pub is_active: bool,
+    pub is_making_room: bool,
+    /// The next segment is being named after the log end offset. The owner must not append meanwhile.
+    pub is_rolling: bool,
+    pub is_checkpointing: bool,
+    /// The last preallocation failed.
+    pub is_out_of_space: bool,
+    /// A write is being retried after this error.
+    pub shortage: Option<Arc<DiskError>>,
+}
+
+impl PartitionWriter {
+    pub(crate) fn new(writer: &Rc<Writer>, partition: OpenPartition) -> Self {
+        Self {
+            writer: writer.clone(),
+            partition: Rc::new(partition),
+        }
+    }
+
+    /// Whether the memory allows one more batch, of any size.
+    #[inline]
+    pub fn has_memory(&self, priority: AppendPriority) -> bool {
+        self.writer.memory.has_room(priority)
+    }
+
+    /// Writes the log's new bytes at the end of this event-loop iteration. Call this before the task that has added them awaits.
+    pub fn append(&self, appended: Appended) {
+        let Self { writer, partition } = self;
+        writer.memory.on_allocated(appended.allocated_bytes);
+        partition.on_appended(appended.at);
+        let is_compacted = partition.config().cleanup_policy.compact;
+        writer
+            .scheduler()
+            .on_appended(appended.size_bytes, is_compacted);
+        writer.flusher.mark_dirty(partition);
+    }
+
+    /// Makes room for the `waiting` batches, and for those that will follow, in the background. Call this after each attempt to append.
+    pub fn make_room(&self, waiting: impl WaitingAppends + 'static) {
+        self.writer.preparer.make_room(&self.partition, waiting);
+    }
+
+    /// Sets whether the appends are catch-up data, whose writes yield to clients.
+    #[inline]
+    pub fn set_paced(&self, is_paced: bool) {
+        self.partition.set_paced(is_paced);
+    }
+
+    /// Starts a sync of everything that is written.
+    pub fn sync(&self) {
+        self.writer.syncer.request(&self.partition);
+    }
+
+    /// Completes when a checkpoint of everything appended so far is on disk.
+    pub async fn checkpoint(&self) -> Result<(), WriteError> {
+        self.writer.checkpointer.checkpoint(&self.partition).await
+    }
+
+    /// Starts a new segment if `is_due` still holds under the directory lock. Completes when the previous segment is sealed.
+    pub async fn roll_if(&self, is_due: impl Fn() -> bool) {
+        self.writer.preparer.roll_if(&self.partition, is_due).await;
+    }
+
+    /// Repeats `on_durable`, and schedules the checkpoint of a high watermark that has advanced without an append.
+    pub fn on_role_changed(&self) {
+        self.writer.syncer.advance(&self.partition);
+        if self.partition.needs_checkpoint() {
+            self.writer.activity.mark_active(&self.partition);
+        }
+    }
+
+    /// Segments of this size have left the log below the recovery point.
+    pub fn on_removed(&self, size_bytes: u64) {
+        self.partition.checkpoints().on_removed(size_bytes);
+    }
+
+    #[inline]
+    pub fn config(&self) -> TopicConfig {
+        self.partition.config()
+    }
+
+    /// A shorter `flush.ms`, or the end of `write.caching`, also applies to the bytes that are already acknowledged.
+    pub fn set_config(&self, config: TopicConfig) {
+        self.partition.set_config(config);
+        self.writer.syncer.on_reconfigured(&self.partition);
+    }
+
+    #[inline]
+    pub fn status(&self) -> WriteStatus {
+        let partition = &self.partition;
+        WriteStatus {
+            recovery_point: partition.checkpoints().last().offset,
+            is_active: partition.places().is_active(),
+            is_making_room: partition.preparation().is_running(),
+            is_rolling: partition.preparation().is_rolling(),
+            is_checkpointing: partition.checkpoints().is_in_flight(),
+            is_out_of_space: partition.preparation().is_out_of_space(),
+            shortage: partition.shortage(),
+        }
+    }
+
+    pub fn directory(&self) -> &Directory {
+        self.partition.directory()
+    }
+
+    #[inline]
+    pub fn log_dir(&self) -> &LogDir {
+        self.writer.context.log_dir()
+    }
+
+    /// Takes the log directory offline because of an I/O error in the partition's files, unless the partition is closed.
+    pub fn fail(&self, error: &dyn std::fmt::Display) {
+        self.partition.fail(error);
+    }
+
+    /// For a clean stop: checkpoints the log and releases its preallocated space. Fails if the next start has to recover records.
+    pub async fn stop(&self) -> Result<(), WriteError> {
+        let partition = &self.partition;
+        if partition.needs_checkpoint()
+            && let Err(error) = self.checkpoint().await
+        {
+            // An older high watermark needs no recovery.
+            let is_harmless = partition.is_closed() || !partition.has_grown();
+            return if is_harmless { Ok(()) } else { Err(error) };
+        }
+        if partition.places().is_active()
+            && let Some(lock) = partition.directory().lock().await
+        {
+            self.writer.activity.release_idle(partition, lock).await;
+        }
+        Ok(())
+    }
+
+    /// From now on no write or sync starts, and bytes that are only in memory are dropped. [`Self::close`] must follow.
+    pub fn begin_close(&self) {
+        self.partition.set_closed();
+    }
+
+    /// Frees the partition's memory and files. Completes when no operation uses its directory any more.
+    pub async fn close(&self) -> ClosedPartition {
+        let (Self { writer, partition }, log_id) = (self, self.partition.log_id());
+        assert!(partition.is_closed(), "begin_close comes first");
+        let last_lock = partition.directory().close();
+        writer.flusher.forget(partition);
+        let context = &writer.context;
+        context
+            .cache()
+            .forget_log(partition.replica().log().tail(), log_id);
+        context.files().retire(Retired::Log(log_id)).await;
+        // Reads and rebuilds of index files use paths, which the next log in this directory reuses.
+        let sealed: Vec<_> = partition.replica().log().sealed().iter().cloned().collect();
+        for segment in sealed {
+            segment.retire().await;
+        }
+        ClosedPartition::new(partition, writer.journal.clone(), last_lock.await)
+    }
+}

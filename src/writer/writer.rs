@@ -1,0 +1,199 @@
+//! Creates the parts of a writer, and drives their background work. In reading order:
+//!
+//! ```text
+//! append_memory   limits the memory of bytes that are appended but not in their segments
+//! preparer        preallocates space in the segment, or creates the next segment
+//!   preallocation   limits that space
+//!   space_check     measures the file system for the disk guard
+//! flusher         at the end of the event-loop iteration, sends the new bytes to the journal or to their segments
+//!   queue           the partitions that the flusher has to visit
+//!   journal         writes, syncs and frees the ring
+//!   segment_writer  writes a chunk to its segment
+//!   write_back      limits the memory of bytes that are acknowledged but not in their segments
+//!   caching         decides whether a partition may acknowledge from memory
+//!   syncer          calls fdatasync, as flush.messages and flush.ms require
+//!   sealer          truncates a full segment to its exact length and writes its indexes
+//!   activity        tracks a partition until it is idle
+//! reclaimer       moves the journal's bytes into synced segments, so that its blocks can be reused
+//! checkpointer    advances the recovery point, and stores the high watermark
+//! ```
+
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use crate::activity::Activity;
+use crate::append_memory::AppendMemory;
+use crate::caching::Caching;
+use crate::checkpointer::Checkpointer;
+use crate::context::{WriterContext, WriterSetup};
+use crate::disk_scheduler::DiskScheduler;
+use crate::error::WriteError;
+use crate::events::WriteEvents;
+use crate::flusher::{Flusher, FlusherParts};
+use crate::journal::Journal;
+use crate::partition::{OpenPartition, PartitionSetup};
+use crate::partition_writer::PartitionWriter;
+use crate::preallocation::Preallocation;
+use crate::preparer::Preparer;
+use crate::queue::WriteQueue;
+use crate::reclaimer::Reclaimer;
+use crate::sealer::Sealer;
+use crate::segment_writer::SegmentWriter;
+use crate::space_check::check_space;
+use crate::syncer::Syncer;
+use crate::write_back::WriteBack;
+use corelog_base::config::BrokerConfig;
+use corelog_base::metrics::Gauge;
+use corelog_io::disk::FileSystemSpace;
+use corelog_io::executor::{self, Task};
+use corelog_partition::fetch_waiters::WaitsForBytes;
+use corelog_partition::replica::Replica;
+
+/// The writer of one shard and one log directory. Each part depends only on parts that are listed before it.
+pub struct Writer {
+    pub(crate) context: Rc<WriterContext>,
+    pub(crate) journal: Option<Rc<Journal>>,
+    pub(crate) write_back: Rc<WriteBack>,
+    pub(crate) memory: Rc<AppendMemory>,
+    pub(crate) caching: Rc<Caching>,
+    pub(crate) syncer: Rc<Syncer>,
+    pub(crate) reclaimer: Option<Rc<Reclaimer>>,
+    pub(crate) checkpointer: Rc<Checkpointer>,
+    pub(crate) activity: Rc<Activity>,
+    pub(crate) flusher: Rc<Flusher>,
+    pub(crate) preallocation: Rc<Preallocation>,
+    pub(crate) preparer: Rc<Preparer>,
+}
+
+impl Writer {
+    pub fn new(mut setup: WriterSetup) -> Rc<Self> {
+        let ring = setup.ring.take();
+        let write_back = WriteBack::new(setup.write_back_bytes, setup.shard_count);
+        let memory = Rc::new(AppendMemory::new(
+            &write_back,
+            setup.write_back_bytes,
+            setup.unacknowledged_bytes,
+        ));
+        let context = WriterContext::new(setup);
+        let queue = WriteQueue::new();
+        let journal = ring.map(|ring| Journal::new(&context, &queue, ring));
+        let caching = Caching::new(&context, &queue);
+        let syncer = Syncer::new(&context, &queue, journal.as_ref());
+        let reclaimer = journal
+            .as_ref()
+            .map(|journal| Reclaimer::new(&context, journal, &queue, &write_back, &syncer));
+        let checkpointer = Checkpointer::new(&context, &queue, &syncer);
+        let sealer = Sealer::new(&context, &checkpointer);
+        let activity = Activity::new(&context, &checkpointer, &sealer);
+        let flusher = Flusher::new(
+            &context,
+            FlusherParts {
+                queue,
+                journal: journal.clone(),
+                write_back: write_back.clone(),
+                memory: memory.clone(),
+                caching: caching.clone(),
+                segments: SegmentWriter::new(&context, &syncer, &sealer, &activity),
+                syncer: syncer.clone(),
+                activity: activity.clone(),
+            },
+        );
+        let preallocation = Preallocation::new(&context, &activity);
+        let preparer = Preparer::new(&context, &memory, &sealer, &flusher, &preallocation);
+        Rc::new(Self {
+            context,
+            journal,
+            write_back,
+            memory,
+            caching,
+            syncer,
+            reclaimer,
+            checkpointer,
+            activity,
+            flusher,
+            preallocation,
+            preparer,
+        })
+    }
+
+    /// Starts the writer's tasks. They run until they are dropped.
+    #[must_use]
+    pub fn start(&self) -> Vec<Task<()>> {
+        let mut tasks = vec![executor::spawn_local(self.flusher.clone().run())];
+        if let Some(reclaimer) = &self.reclaimer {
+            tasks.push(executor::spawn_local(reclaimer.clone().run()));
+        }
+        tasks.push(executor::spawn_local(self.preallocation.clone().run()));
+        tasks
+    }
+
+    /// Takes over the writes of a replica whose log is recovered and synced.
+    pub fn open<A: 'static, W: WaitsForBytes + 'static>(
+        self: &Rc<Self>,
+        setup: PartitionSetup,
+        replica: Rc<RefCell<Replica<A, W>>>,
+        events: impl WriteEvents + 'static,
+    ) -> PartitionWriter {
+        let partition = OpenPartition::new(self, setup, replica, Box::new(events));
+        PartitionWriter::new(self, partition)
+    }
+
+    pub fn scheduler(&self) -> &Rc<DiskScheduler> {
+        self.context.disk()
+    }
+
+    pub fn set_config(&self, config: Arc<BrokerConfig>) {
+        self.context.set_config(config);
+    }
+
+    /// Starts the writes and syncs for which `flush.ms` has expired, and publishes the gauges. Call this every 100 ms.
+    pub fn tick(&self) {
+        self.caching.write_what_is_due();
+        self.syncer.sync_what_is_due();
+        self.write_back.remove_closed();
+        let metrics = self.context.metrics();
+        metrics.set_gauge(Gauge::FlushAheadBytes, self.syncer.ahead_bytes());
+        metrics.set_gauge(Gauge::WriteBackBytes, self.write_back.held_bytes() as u64);
+        if let Some(journal) = &self.journal {
+            metrics.set_gauge(Gauge::JournalSizeBytes, journal.ring().size_bytes());
+            metrics.set_gauge(Gauge::JournalUsedBytes, journal.ring().used_bytes());
+            // Another shard may have taken the directory offline.
+            if self.context.check_online().is_err() {
+                journal.on_offline();
+            }
+        }
+    }
+
+    /// Starts the checkpoints that are due, and releases the resources of idle partitions. Unlike `tick`, this may wait for the disk.
+    pub async fn maintain(&self) {
+        self.activity.maintain().await;
+    }
+
+    /// Whether any partition had recent appends.
+    pub fn is_active(&self) -> bool {
+        self.activity.active_count() > 0
+    }
+
+    /// Measures the file system and updates the disk guard. Returns `None` if the measurement failed.
+    pub async fn check_space(&self) -> Option<FileSystemSpace> {
+        check_space(&self.context).await
+    }
+
+    /// From now on, appends go straight to their segments.
+    pub fn begin_stop(&self) {
+        self.context.set_stopping();
+    }
+
+    /// Completes when the journal is empty, so that the next start replays nothing.
+    pub async fn close_journal(&self) -> Result<(), WriteError> {
+        assert!(
+            self.context.is_stopping(),
+            "a closed journal gets no more entries"
+        );
+        match &self.reclaimer {
+            Some(reclaimer) => reclaimer.close().await,
+            None => Ok(()),
+        }
+    }
+}

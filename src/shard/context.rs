@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::attention::Attention;
-use crate::continuing_producers::ContinuingProducers;
 use crate::follower_reads::FollowerReads;
 use crate::lease::ShardLease;
 use crate::lost_objects::LostObjects;
@@ -17,7 +16,6 @@ use crate::retention_clock::{ClockStep, RetentionClock};
 use crate::router::Router;
 use crate::send_turns::SendTurns;
 use crate::shared_budgets::{Reservation, SharedBudgets};
-use crate::topic_traffic::TrafficTable;
 use crate::unanswered_batches::UnansweredBatches;
 use corelog_base::config::BrokerConfig;
 use corelog_base::metrics::{Counter, Gauge, ShardMetrics};
@@ -91,21 +89,16 @@ pub struct ShardContext {
     clock: Clock,
     retention_clock: RefCell<RetentionClock>,
     metrics: ShardMetrics,
-    log_dir: LogDir,
     config: RefCell<Arc<BrokerConfig>>,
     image: RefCell<Arc<MetadataImage>>,
     newest_image: RefCell<Arc<MetadataImage>>,
     me: NodeId,
     controller: ControllerClient,
-    cluster: ClusterWatch,
     lease: ShardLease,
-    new_roles: Attention,
     reviews: Attention,
-    resets: Attention,
     lost_objects: LostObjects,
     memory: MemoryShare,
     budgets: SharedBudgets,
-    continuing: ContinuingProducers,
     cache_loans: CacheLoans,
     pinned: PinnedBuffers,
     unanswered: UnansweredBatches,
@@ -113,7 +106,6 @@ pub struct ShardContext {
     disk: Rc<DiskScheduler>,
     send_turns: SendTurns,
     follower_reads: FollowerReads,
-    traffic: TrafficTable,
     is_stopping: Cell<bool>,
 }
 
@@ -133,7 +125,6 @@ impl ShardContext {
         } = setup;
         Rc::new(Self {
             budgets,
-            continuing: ContinuingProducers::new(setup.image.next_producer_id()),
             cache_loans,
             pinned: PinnedBuffers::new(cache_loans.pinned_bytes),
             unanswered: UnansweredBatches::new(memory.request_bytes),
@@ -141,18 +132,13 @@ impl ShardContext {
             newest_image: RefCell::new(setup.image.clone()),
             me: setup.config.node_id,
             controller: setup.controller,
-            cluster: setup.cluster,
-            lease: ShardLease::default(),
-            new_roles: Attention::default(),
+            lease: ShardLease::new(setup.cluster),
             reviews: Attention::default(),
-            resets: Attention::default(),
             lost_objects: LostObjects::default(),
             retention_clock: RefCell::default(),
             send_turns: SendTurns::new(clock.clone()),
             follower_reads: FollowerReads::default(),
-            traffic: TrafficTable::default(),
             disk: disk.clone(),
-            log_dir: setup.log_dir,
             config: RefCell::new(setup.config),
             image: RefCell::new(setup.image),
             is_stopping: Cell::new(false),
@@ -206,10 +192,6 @@ impl ShardContext {
         self.of_all_shards(self.memory.group_bytes)
     }
 
-    pub(super) fn continuing_producers(&self) -> &ContinuingProducers {
-        &self.continuing
-    }
-
     pub(super) fn cache_loans(&self) -> CacheLoans {
         self.cache_loans
     }
@@ -242,7 +224,7 @@ impl ShardContext {
     }
 
     pub fn log_dir(&self) -> &LogDir {
-        &self.log_dir
+        self.disk.log_dir()
     }
 
     pub fn config(&self) -> Arc<BrokerConfig> {
@@ -269,7 +251,7 @@ impl ShardContext {
     /// The node's committed metadata, which says whether a topic exists. The shard's own images may be behind it, and they lack a
     /// recreated topic until the old directories are gone.
     pub fn committed_image(&self) -> Arc<MetadataImage> {
-        let view = self.cluster.view();
+        let view = self.lease.cluster().view();
         view.map_or_else(|| self.newest_image(), |view| view.image.clone())
     }
 
@@ -296,16 +278,16 @@ impl ShardContext {
     }
 
     pub(super) fn cluster(&self) -> &ClusterWatch {
-        &self.cluster
+        self.lease.cluster()
     }
 
     /// The lease, renewed if it has run out.
     pub(super) fn holds_lease(&self) -> bool {
         let now = self.clock.monotonic();
-        if !self.lease.holds(&self.cluster, now) {
+        if !self.lease.holds(now) {
             self.renew_lease();
         }
-        self.lease.holds(&self.cluster, now)
+        self.lease.holds(now)
     }
 
     /// Grants a lease for an hour, because a test shard has no controller.
@@ -321,11 +303,8 @@ impl ShardContext {
     }
 
     pub(super) fn renew_lease(&self) {
-        self.lease.renew(
-            &self.cluster,
-            self.newest_image.borrow().version(),
-            self.clock.monotonic(),
-        );
+        self.lease
+            .renew(self.newest_image.borrow().version(), self.clock.monotonic());
     }
 
     pub(super) fn is_unrivalled(&self) -> bool {
@@ -341,19 +320,9 @@ impl ShardContext {
         }
     }
 
-    /// Replicated partitions whose state in the image has changed, for the streams.
-    pub(super) fn new_roles(&self) -> &Attention {
-        &self.new_roles
-    }
-
-    /// Those about which there may be something to ask of the controller.
+    /// The partitions that may need a request to the controller.
     pub(super) fn reviews(&self) -> &Attention {
         &self.reviews
-    }
-
-    /// Those that may need the state at the end of their remote log.
-    pub(super) fn resets(&self) -> &Attention {
-        &self.resets
     }
 
     pub(super) fn lost_objects(&self) -> &LostObjects {
@@ -404,10 +373,6 @@ impl ShardContext {
 
     pub fn send_turns(&self) -> &SendTurns {
         &self.send_turns
-    }
-
-    pub(super) fn traffic(&self) -> &TrafficTable {
-        &self.traffic
     }
 
     pub(super) fn follower_reads(&self) -> &FollowerReads {

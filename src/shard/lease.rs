@@ -9,6 +9,7 @@ use corelog_metadata::ImageVersion;
 
 #[derive(Default)]
 pub struct ShardLease {
+    cluster: ClusterWatch,
     until: Cell<Monotonic>,
     /// The oldest grant whose image the shard did not have yet.
     awaited: Cell<Option<Grant>>,
@@ -18,8 +19,19 @@ pub struct ShardLease {
 }
 
 impl ShardLease {
-    pub fn holds(&self, cluster: &ClusterWatch, now: Monotonic) -> bool {
-        now.max(cluster.disk_health().lease_revoked_until()) < self.until.get()
+    pub fn new(cluster: ClusterWatch) -> Self {
+        Self {
+            cluster,
+            ..Self::default()
+        }
+    }
+
+    pub fn cluster(&self) -> &ClusterWatch {
+        &self.cluster
+    }
+
+    pub fn holds(&self, now: Monotonic) -> bool {
+        now.max(self.cluster.disk_health().lease_revoked_until()) < self.until.get()
     }
 
     #[cfg(test)]
@@ -38,8 +50,8 @@ impl ShardLease {
     }
 
     /// Takes what the controller has got, for a shard whose roles are those of `version`.
-    pub fn renew(&self, cluster: &ClusterWatch, version: ImageVersion, now: Monotonic) {
-        let Some(view) = cluster.view() else {
+    pub fn renew(&self, version: ImageVersion, now: Monotonic) {
+        let Some(view) = self.cluster.view() else {
             return;
         };
         self.is_deserted.set(view.is_deserted);
@@ -51,6 +63,6 @@ impl ShardLease {
             }
         }
         self.is_unrivalled
-            .update(|it| view.is_deserted && (it || self.holds(cluster, now)));
+            .update(|it| view.is_deserted && (it || self.holds(now)));
     }
 }

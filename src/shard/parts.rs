@@ -4,6 +4,7 @@ use std::rc::Rc;
 
 use crate::command::PartitionError;
 use crate::context::{ShardContext, ShardSetup};
+use crate::continuing_producers::ContinuingProducers;
 use crate::groups::host::GroupHost;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::replies::Replies;
@@ -85,10 +86,11 @@ impl Parts {
         });
         let context = ShardContext::new(setup, budgets, buffers, writer.scheduler());
         let table = Rc::new(PartitionTable::default());
-        let replies = Replies::new(&context);
+        let continuing = Rc::new(ContinuingProducers::new(context.image().next_producer_id()));
+        let replies = Replies::new(&context, &continuing);
         let transaction_calls = TransactionCalls::new(&context);
 
-        let intake = Intake::new(&context, &table, &replies);
+        let intake = Intake::new(&context, &continuing, &table, &replies);
 
         let remote = RemoteObjects::new(&context);
         let cursors = RemoteCursors::new(&context, &replies, &remote);
@@ -110,12 +112,19 @@ impl Parts {
         let deleter = ReplicaDeleter::new(&context, &table, &hosting, &remover);
         let truncator = Truncator::new(&context, &table, &hosting);
         let applier = MetadataApplier::new(
-            &context, &table, &writer, &groups, &roles, &hosting, &deleter,
+            &context,
+            &continuing,
+            &table,
+            &groups,
+            &roles,
+            &hosting,
+            &deleter,
         );
-        let truncations = Truncations::new(&context, &table, &hosting, &truncator);
+        let truncations = Truncations::new(&context, roles.resets(), &table, &hosting, &truncator);
         let follower_connections = FollowerConnections::new(&context, &table, &replies);
         let fetchers = ReplicaFetchers::new(
             &context,
+            roles.new_roles(),
             &table,
             &replies,
             &intake,

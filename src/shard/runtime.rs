@@ -89,6 +89,7 @@ impl Shard {
         executor::spawn_local(parts.truncations.clone().run()).detach();
         if let Some(resets) = Resets::new(
             &parts.context,
+            parts.roles.resets(),
             &parts.table,
             &parts.intake,
             &parts.truncations,

@@ -42,7 +42,7 @@ async fn sample(parts: &Parts) -> ShardSample {
         None => Vec::new(),
     };
     ShardSample {
-        traffic: parts.context.traffic().sample(),
+        traffic: parts.table.traffic().sample(),
         replicas,
         tiered,
         groups,

@@ -102,6 +102,10 @@ impl DiskScheduler {
         }
     }
 
+    pub fn log_dir(&self) -> &LogDir {
+        &self.log_dir
+    }
+
     pub(crate) fn set_rates(&self, rates: DiskRates) {
         self.rates.set(rates);
     }

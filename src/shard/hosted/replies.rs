@@ -4,6 +4,7 @@ use std::rc::Rc;
 
 use crate::command::PartitionError;
 use crate::context::ShardContext;
+use crate::continuing_producers::ContinuingProducers;
 use crate::hosted::partition::{HostedPartition, HostedProgress};
 use crate::hosted::token::AppendToken;
 use crate::long_poll::DataWaiter;
@@ -13,12 +14,14 @@ use corelog_partition::leader::Acks;
 
 pub struct Replies {
     context: Rc<ShardContext>,
+    continuing: Rc<ContinuingProducers>,
 }
 
 impl Replies {
-    pub fn new(context: &Rc<ShardContext>) -> Rc<Self> {
+    pub fn new(context: &Rc<ShardContext>, continuing: &Rc<ContinuingProducers>) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
+            continuing: continuing.clone(),
         })
     }
 
@@ -86,8 +89,7 @@ impl Replies {
         token: AppendToken,
         why: PartitionError,
     ) {
-        let continuing = self.context.continuing_producers();
-        continuing.on_refused_unread(partition);
+        self.continuing.on_refused_unread(partition);
         self.refuse(token, why);
     }
 

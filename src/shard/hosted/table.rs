@@ -11,6 +11,7 @@ use rustc_hash::FxHashMap;
 use crate::command::{PartitionError, ReadClient};
 use crate::hosted::health::Damage;
 use crate::hosted::partition::HostedPartition;
+use crate::topic_traffic::TrafficTable;
 use corelog_base::model::{LeaderEpoch, Offset, TopicPartition};
 use corelog_metadata::Loss;
 
@@ -18,6 +19,7 @@ use corelog_metadata::Loss;
 pub struct PartitionTable {
     open: RefCell<FxHashMap<TopicPartition, Rc<HostedPartition>>>,
     pending: RefCell<FxHashMap<TopicPartition, Pending>>,
+    traffic: TrafficTable,
 }
 
 /// Why a partition is opened. That stays the same, however many attempts it takes.
@@ -91,6 +93,10 @@ impl PartitionTable {
     /// All open partitions.
     pub fn all(&self) -> Vec<Rc<HostedPartition>> {
         self.open.borrow().values().cloned().collect()
+    }
+
+    pub fn traffic(&self) -> &TrafficTable {
+        &self.traffic
     }
 
     pub fn open_count(&self) -> usize {

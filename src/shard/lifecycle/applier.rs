@@ -13,6 +13,7 @@ use std::time::Duration;
 use crate::call::ReplyTo;
 use crate::command::MetadataApplied;
 use crate::context::ShardContext;
+use crate::continuing_producers::ContinuingProducers;
 use crate::groups::host::GroupHost;
 use crate::hosted::table::{Occasion, PartitionTable};
 use crate::lifecycle::deleter::ReplicaDeleter;
@@ -26,7 +27,6 @@ use corelog_metadata::{
     MetadataDelta, MetadataImage, MetadataUpdate, MetadataVersion, PartitionChange, Topic,
     TopicChange,
 };
-use corelog_writer::Writer;
 
 /// The longest pause after a slow attempt to open the pending partitions.
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(10);
@@ -36,8 +36,8 @@ const PENDING_PARTITIONS_RETRY_MS: u64 = 1_000;
 
 pub struct MetadataApplier {
     context: Rc<ShardContext>,
+    continuing: Rc<ContinuingProducers>,
     table: Rc<PartitionTable>,
-    writer: Rc<Writer>,
     groups: Rc<GroupHost>,
     roles: Rc<Roles>,
     hosting: Rc<Hosting>,
@@ -51,8 +51,8 @@ pub struct MetadataApplier {
 impl MetadataApplier {
     pub fn new(
         context: &Rc<ShardContext>,
+        continuing: &Rc<ContinuingProducers>,
         table: &Rc<PartitionTable>,
-        writer: &Rc<Writer>,
         groups: &Rc<GroupHost>,
         roles: &Rc<Roles>,
         hosting: &Rc<Hosting>,
@@ -60,8 +60,8 @@ impl MetadataApplier {
     ) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
+            continuing: continuing.clone(),
             table: table.clone(),
-            writer: writer.clone(),
             groups: groups.clone(),
             roles: roles.clone(),
             hosting: hosting.clone(),
@@ -155,9 +155,9 @@ impl MetadataApplier {
         );
         self.deleter.delete_replicas(&delta).await;
         for topic in delta.deleted_topics() {
-            self.context.traffic().remove(topic.id);
-            let continuing = self.context.continuing_producers();
-            continuing.on_topic_deleted(&topic.name, image.next_producer_id());
+            self.table.traffic().remove(topic.id);
+            self.continuing
+                .on_topic_deleted(&topic.name, image.next_producer_id());
         }
         self.take_configs(&image, &delta).await;
         let unopened = self.hosting.open(self.created_by(&delta)).await;
@@ -204,7 +204,7 @@ impl MetadataApplier {
         match image.config_of(&self.context.config()) {
             Ok(config) => {
                 self.context.set_config(Arc::new(config));
-                self.writer.set_config(self.context.config());
+                self.hosting.writer().set_config(self.context.config());
             }
             Err(error) => {
                 tracing::error!(%error, "the dynamic broker configs are inconsistent; keeping the previous values")

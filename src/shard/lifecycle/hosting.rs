@@ -52,6 +52,10 @@ impl Hosting {
         })
     }
 
+    pub fn writer(&self) -> &Writer {
+        &self.writer
+    }
+
     /// Truncations hold this lock, so that their partitions are not deleted, reconfigured or opened by another task meanwhile. Other
     /// holders must not wait for the disk: a failover may need the next truncation.
     pub async fn turn(&self) -> Turn {
@@ -63,7 +67,7 @@ impl Hosting {
         let id = LogId(self.next_log_id.replace(self.next_log_id.get() + 1));
         let damaged_from = found.damaged_from();
         let (setup, replica) = found.into_replica(id, &self.context);
-        let traffic = self.context.traffic().of(setup.id.topic);
+        let traffic = self.table.traffic().of(setup.id.topic);
         let partition = HostedPartition::open(setup, replica, traffic, &self.writer, &self.replies);
         if let Some(from) = damaged_from {
             partition.report_damage(from, &self.context);

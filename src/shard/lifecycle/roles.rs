@@ -4,6 +4,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use crate::attention::Attention;
 use crate::command::PartitionError;
 use crate::context::ShardContext;
 use crate::groups::host::GroupHost;
@@ -31,6 +32,8 @@ pub struct Roles {
     retention: Rc<Retention>,
     groups: Rc<GroupHost>,
     transactions: Rc<TransactionHost>,
+    new_roles: Rc<Attention>,
+    resets: Rc<Attention>,
 }
 
 impl Roles {
@@ -47,7 +50,19 @@ impl Roles {
             retention: retention.clone(),
             groups: groups.clone(),
             transactions: transactions.clone(),
+            new_roles: Rc::default(),
+            resets: Rc::default(),
         })
+    }
+
+    /// The replicated partitions whose metadata has changed, for the replication streams.
+    pub fn new_roles(&self) -> &Rc<Attention> {
+        &self.new_roles
+    }
+
+    /// The partitions that may need the state at the end of their remote log.
+    pub fn resets(&self) -> &Rc<Attention> {
+        &self.resets
     }
 
     /// Gives the copy the role that the newest image has for it; none if its topic is deleted there.
@@ -88,7 +103,7 @@ impl Roles {
         partition.writer().on_role_changed();
         if state.is_replicated() {
             self.retention.follow_start(partition, state.log_start);
-            self.context.new_roles().call(partition.id());
+            self.new_roles.call(partition.id());
             self.context.reviews().call(partition.id());
         } else if was_replicated {
             self.retention.take_over_start(partition, state.log_start);
@@ -106,7 +121,7 @@ impl Roles {
             return false;
         };
         // A log that has those records may still lack the markers of their transactions.
-        self.context.resets().call(partition.id());
+        self.resets.call(partition.id());
         partition.lacks_remote_end(pointer, state)
     }
 

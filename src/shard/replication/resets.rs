@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use rustc_hash::FxHashSet;
 
+use crate::attention::Attention;
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::remote_end::{WantedReset, remote_log};
@@ -55,6 +56,7 @@ enum ResetError {
 
 pub struct Resets {
     context: Rc<ShardContext>,
+    queue: Rc<Attention>,
     table: Rc<PartitionTable>,
     intake: Rc<Intake>,
     truncations: Rc<Truncations>,
@@ -67,6 +69,7 @@ impl Resets {
     /// `None` if the broker has no remote store.
     pub fn new(
         context: &Rc<ShardContext>,
+        queue: &Rc<Attention>,
         table: &Rc<PartitionTable>,
         intake: &Rc<Intake>,
         truncations: &Rc<Truncations>,
@@ -74,6 +77,7 @@ impl Resets {
         Some(Rc::new(Self {
             store: context.store()?.clone(),
             context: context.clone(),
+            queue: queue.clone(),
             table: table.clone(),
             intake: intake.clone(),
             truncations: truncations.clone(),
@@ -89,7 +93,7 @@ impl Resets {
             while self.running.borrow().len() >= DOWNLOADS_AT_ONCE_MAX {
                 self.finished.wait().await;
             }
-            let id = self.context.resets().next().await;
+            let id = self.queue.next().await;
             if let Some(partition) = self.table.get(id)
                 && self.has_work(&partition)
                 && self.running.borrow_mut().insert(id)
@@ -105,7 +109,7 @@ impl Resets {
             executor::sleep(ROUND).await;
             for partition in self.table.all() {
                 if partition.config().tiering.is_enabled && self.has_work(&partition) {
-                    self.context.resets().call(partition.id());
+                    self.queue.call(partition.id());
                 }
                 executor::yield_if_needed().await;
             }
@@ -133,7 +137,7 @@ impl Resets {
         {
             if pointer() != Some(tried) {
                 // A later commit may have deleted the objects.
-                self.context.resets().call(id);
+                self.queue.call(id);
             } else if partition.reset().is_first_failure() {
                 let is_leader = partition.follower().is_none();
                 tracing::warn!(topic = %partition.topic(), partition = %id.partition, is_leader, %error, "cannot load the state at the end of the remote log; retrying");

@@ -123,6 +123,7 @@ impl Fixture {
         let parts = &self.shard.parts;
         let resets = Resets::new(
             &parts.context,
+            parts.roles.resets(),
             &parts.table,
             &parts.intake,
             &parts.truncations,

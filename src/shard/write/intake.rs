@@ -11,7 +11,7 @@ use bytes::Bytes;
 use crate::call::{Call, ReplyTo};
 use crate::command::{AppendDone, AppendReply, AppendRequest, PartitionError};
 use crate::context::ShardContext;
-use crate::continuing_producers::{Start, Target};
+use crate::continuing_producers::{ContinuingProducers, Start, Target};
 use crate::growth_budget::Growth;
 use crate::hosted::parked::{BatchSource, Parked, UncheckedBatch};
 use crate::hosted::partition::{HostedPartition, HostedReplica};
@@ -48,6 +48,7 @@ const OWN_BATCH_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub struct Intake {
     context: Rc<ShardContext>,
+    continuing: Rc<ContinuingProducers>,
     table: Rc<PartitionTable>,
     replies: Rc<Replies>,
     checker: Checker,
@@ -58,11 +59,13 @@ pub struct Intake {
 impl Intake {
     pub fn new(
         context: &Rc<ShardContext>,
+        continuing: &Rc<ContinuingProducers>,
         table: &Rc<PartitionTable>,
         replies: &Rc<Replies>,
     ) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
+            continuing: continuing.clone(),
             table: table.clone(),
             replies: replies.clone(),
             checker: Checker::new(context),
@@ -298,7 +301,7 @@ impl Intake {
             leader_epoch: leader.epoch(),
             log_end: replica.log().end().offset,
         };
-        self.context.continuing_producers().check(&target, &batch)
+        self.continuing.check(&target, &batch)
     }
 
     /// Hands the partition's next batch to its replica. False if it must wait for room or memory: it is then the first parked batch.
@@ -386,8 +389,8 @@ impl Intake {
                 // A duplicate has the offset of its original.
                 if base_offset >= end_before {
                     let header = batch.header();
-                    let continuing = self.context.continuing_producers();
-                    continuing.on_appended(partition.id(), header.producer_id);
+                    self.continuing
+                        .on_appended(partition.id(), header.producer_id);
                     let record_count = header.record_count as u64;
                     partition
                         .traffic()

@@ -4,6 +4,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use crate::attention::Attention;
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::replies::Replies;
@@ -16,6 +17,7 @@ use corelog_io::executor;
 
 pub struct ReplicaFetchers {
     context: Rc<ShardContext>,
+    new_roles: Rc<Attention>,
     table: Rc<PartitionTable>,
     parts: Rc<FetcherParts>,
     follower_connections: Rc<FollowerConnections>,
@@ -25,6 +27,7 @@ pub struct ReplicaFetchers {
 impl ReplicaFetchers {
     pub fn new(
         context: &Rc<ShardContext>,
+        new_roles: &Rc<Attention>,
         table: &Rc<PartitionTable>,
         replies: &Rc<Replies>,
         intake: &Rc<Intake>,
@@ -33,6 +36,7 @@ impl ReplicaFetchers {
     ) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
+            new_roles: new_roles.clone(),
             table: table.clone(),
             parts: FetcherParts::new(table, replies, intake, truncations),
             follower_connections: follower_connections.clone(),
@@ -43,7 +47,7 @@ impl ReplicaFetchers {
     /// Passes each partition whose role has changed to the connections that replicate it. Runs as long as the shard does.
     pub async fn run(self: Rc<Self>) {
         loop {
-            let id = self.context.new_roles().next().await;
+            let id = self.new_roles.next().await;
             self.follower_connections.on_new_role(id);
             if let Some(partition) = self.table.get(id)
                 && let Some(leader) = LeaderShard::of(&partition, &self.context)

@@ -5,6 +5,7 @@ use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::rc::Rc;
 
+use crate::attention::Attention;
 use crate::context::ShardContext;
 use crate::hosted::health::Damage;
 use crate::hosted::partition::HostedPartition;
@@ -26,6 +27,7 @@ const CUTS_AT_ONCE_MAX: usize = 64;
 
 pub struct Truncations {
     context: Rc<ShardContext>,
+    resets: Rc<Attention>,
     table: Rc<PartitionTable>,
     hosting: Rc<Hosting>,
     truncator: Rc<Truncator>,
@@ -63,12 +65,14 @@ enum Left {
 impl Truncations {
     pub fn new(
         context: &Rc<ShardContext>,
+        resets: &Rc<Attention>,
         table: &Rc<PartitionTable>,
         hosting: &Rc<Hosting>,
         truncator: &Rc<Truncator>,
     ) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
+            resets: resets.clone(),
             table: table.clone(),
             hosting: hosting.clone(),
             truncator: truncator.clone(),
@@ -126,7 +130,7 @@ impl Truncations {
             partition
                 .reset()
                 .on_leader_evicted(role.epoch(), local_start);
-            self.context.resets().call(partition.id());
+            self.resets.call(partition.id());
         }
     }
 

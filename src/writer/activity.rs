@@ -21,17 +21,17 @@ use corelog_io::disk::OpenMode;
 use corelog_io::{executor, fs};
 use corelog_storage::segment::segment_name;
 
-/// A partition that was not appended to for this long gives back its prepared space, chunks and open files.
+/// After this time without an append, a partition releases its preallocated space, chunks and open files.
 const IDLE_AFTER_MS: u64 = 10_000;
 
-/// The shortest time between two looks at one partition.
-const LOOK_AGAIN_MS: u64 = 250;
+/// The shortest time between two checks of one partition.
+const RECHECK_MS: u64 = 250;
 
 /// Checkpoints that one shard starts in one tick; the others wait for the next.
 const CHECKPOINTS_PER_TICK_MAX: usize = 8;
 
-/// Bytes of one shard's logs that no checkpoint covers, which is what a recovery reads. Above it the partition that has most of them
-/// is checkpointed, whatever its last checkpoint's age.
+/// Limits the bytes that no checkpoint covers, which a recovery reads. Above the limit, the partition with the most such bytes is
+/// checkpointed at once.
 const UNCHECKPOINTED_BYTES_PER_SHARD_MAX: u64 = 2 * 1024 * 1024 * 1024;
 
 pub struct Activity {
@@ -39,7 +39,7 @@ pub struct Activity {
     checkpointer: Rc<Checkpointer>,
     sealer: Rc<Sealer>,
     active: Schedule,
-    /// How far the shard was below its bound when the partitions were last added up, and what was written since.
+    /// The distance to that limit when the partitions were last added up, and the bytes written since.
     headroom_bytes: Cell<u64>,
     written_bytes: Cell<u64>,
 }
@@ -60,7 +60,7 @@ impl Activity {
         })
     }
 
-    /// Has the partition looked after until it is idle.
+    /// Schedules periodic checks of the partition until it is idle.
     pub fn mark_active(&self, partition: &Rc<OpenPartition>) {
         if !partition.places().is_active() {
             self.active.set(partition, self.context.clock().monotonic());
@@ -83,7 +83,7 @@ impl Activity {
         self.active.remove(partition);
     }
 
-    /// Of the partitions whose time has come, checkpoints those whose last checkpoint is old and puts to rest those that went idle.
+    /// Visits the partitions that are due. Renews old checkpoints, and releases the resources of idle partitions.
     pub async fn maintain(&self) {
         self.bound_recovery();
         let now = self.context.clock().monotonic();
@@ -99,13 +99,13 @@ impl Activity {
             let wait = until_idle.min(until_old);
             self.active.set(
                 &partition,
-                now + wait.max(Duration::from_millis(LOOK_AGAIN_MS)),
+                now + wait.max(Duration::from_millis(RECHECK_MS)),
             );
             if caching::has_outdated_mark(&partition)
-                && let Some(turn) = partition.directory().try_lock()
+                && let Some(lock) = partition.directory().try_lock()
             {
                 let partition = partition.clone();
-                executor::spawn_local(async move { caching::remove_mark(&partition, &turn).await })
+                executor::spawn_local(async move { caching::remove_mark(&partition, &lock).await })
                     .detach();
             }
             if partition.needs_checkpoint() {
@@ -114,30 +114,34 @@ impl Activity {
                     self.checkpoint_in_background(&partition);
                 }
             } else if until_idle.is_zero()
-                && let Some(turn) = partition.directory().try_lock()
+                && let Some(lock) = partition.directory().try_lock()
             {
-                self.release_idle(&partition, turn).await;
+                self.release_idle(&partition, lock).await;
             }
             executor::yield_if_needed().await;
         }
     }
 
-    /// Keeps to `UNCHECKPOINTED_BYTES_PER_SHARD_MAX`. The partitions are added up only when enough was written to have passed it.
+    /// Enforces `UNCHECKPOINTED_BYTES_PER_SHARD_MAX`. The partitions are added up only when enough was written to exceed it.
     fn bound_recovery(&self) {
         if self.written_bytes.get() <= self.headroom_bytes.get() {
             return;
         }
         let active = self.active.all();
-        let uncovered_bytes: u64 = active.iter().map(|it| it.uncheckpointed_bytes()).sum();
+        let uncovered_bytes: u64 = active
+            .iter()
+            .map(|partition| partition.uncheckpointed_bytes())
+            .sum();
         self.written_bytes.set(0);
         self.headroom_bytes
             .set(UNCHECKPOINTED_BYTES_PER_SHARD_MAX.saturating_sub(uncovered_bytes));
         let now = self.context.clock().monotonic();
-        let free = active
-            .iter()
-            .filter(|it| it.needs_checkpoint() && it.checkpoints().may_begin(now));
+        let free = active.iter().filter(|partition| {
+            partition.needs_checkpoint() && partition.checkpoints().may_begin(now)
+        });
         if self.headroom_bytes.get() == 0
-            && let Some(farthest_behind) = free.max_by_key(|it| it.uncheckpointed_bytes())
+            && let Some(farthest_behind) =
+                free.max_by_key(|partition| partition.uncheckpointed_bytes())
         {
             self.checkpoint_in_background(farthest_behind);
         }
@@ -151,8 +155,8 @@ impl Activity {
         .detach();
     }
 
-    /// Frees what an idle partition holds: prepared space, open files, what of its memory is not cache.
-    pub async fn release_idle(&self, partition: &Rc<OpenPartition>, turn: DirectoryLock) {
+    /// Frees an idle partition's preallocated space, open files and memory. Its cached chunks stay.
+    pub async fn release_idle(&self, partition: &Rc<OpenPartition>, lock: DirectoryLock) {
         let end = {
             let mut replica = partition.replica_mut();
             let log = replica.log_mut();
@@ -166,9 +170,9 @@ impl Activity {
         };
         self.set_inactive(partition);
         // Nothing awaits before these two have stopped further appends from relying on the mark and on the space.
-        let released = self.release_space(partition, end, &turn);
-        future::zip(caching::remove_mark(partition, &turn), released).await;
-        drop(turn);
+        let released = self.release_space(partition, end, &lock);
+        future::zip(caching::remove_mark(partition, &lock), released).await;
+        drop(lock);
         if !partition.preparation().is_running() {
             self.context.files().close_log(partition.log_id());
         }
@@ -179,23 +183,23 @@ impl Activity {
         &self,
         partition: &OpenPartition,
         kept: FilePosition,
-        turn: &DirectoryLock,
+        lock: &DirectoryLock,
     ) {
-        let to_cut = {
+        let to_truncate = {
             let mut replica = partition.replica_mut();
             let log = replica.log_mut();
             assert!(kept >= log.active().size(), "only unused space is released");
-            // From here on a batch that needs more space waits for the end of this turn.
-            let gives_back = log.space().give_back(kept);
-            gives_back.then(|| (log.active_key(), log.active().path().to_owned()))
+            // From here on, a batch that needs more space waits for the directory lock.
+            let has_excess = log.space().give_back(kept);
+            has_excess.then(|| (log.active_key(), log.active().path().to_owned()))
         };
         if let Spare::Ready(_) = partition.preparation().forget_spare() {
-            let _ = turn
+            let _ = lock
                 .change(|dir| fs::remove_file(dir.join(segment_name::spare_file())))
                 .await;
         }
-        if let Some((key, path)) = to_cut {
-            let cut = async {
+        if let Some((key, path)) = to_truncate {
+            let truncate = async {
                 self.context
                     .files()
                     .get(key, &path, OpenMode::Existing)
@@ -203,7 +207,7 @@ impl Activity {
                     .truncate(kept.0)
                     .await
             };
-            if let Err(error) = cut.await {
+            if let Err(error) = truncate.await {
                 tracing::warn!(%error, "cannot release preallocated space");
             }
         }

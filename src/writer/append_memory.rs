@@ -75,10 +75,10 @@ impl AppendMemory {
     /// Completes when there is room, in the order of the calls. The next waiter continues when the result is dropped.
     pub async fn wait(&self) -> Option<Turn> {
         Reached::AppendAwaitedMemory.count();
-        let turn = self.waiters.take().await;
+        let lock = self.waiters.take().await;
         while !self.has_room(AppendPriority::Normal) {
             self.freed.wait().await;
         }
-        turn
+        lock
     }
 }

@@ -92,11 +92,11 @@ pub fn has_outdated_mark(partition: &OpenPartition) -> bool {
 }
 
 async fn create_mark(context: Rc<WriterContext>, partition: Rc<OpenPartition>) {
-    let turn = partition.directory().lock().await;
+    let lock = partition.directory().lock().await;
     // A partition that has gone idle meanwhile would keep the mark until the next start.
     let is_wanted = !context.is_stopping() && partition.places().is_active();
-    let is_created = match &turn {
-        Some(turn) if is_wanted => turn.change(caching_mark::create).await.is_ok(),
+    let is_created = match &lock {
+        Some(lock) if is_wanted => lock.change(caching_mark::create).await.is_ok(),
         _ => false,
     };
     partition.set_caching_mark(if is_created {
@@ -107,10 +107,10 @@ async fn create_mark(context: Rc<WriterContext>, partition: Rc<OpenPartition>) {
 }
 
 /// For a partition that has no acknowledged bytes only in memory.
-pub async fn remove_mark(partition: &OpenPartition, turn: &DirectoryLock) {
+pub async fn remove_mark(partition: &OpenPartition, lock: &DirectoryLock) {
     if partition.caching_mark() == CachingMark::Present {
         partition.set_caching_mark(CachingMark::Absent);
-        if let Err(error) = turn.change(caching_mark::remove).await {
+        if let Err(error) = lock.change(caching_mark::remove).await {
             tracing::warn!(%error, "the next start will treat this replica as if it had lost records");
         }
     }

@@ -22,7 +22,7 @@ use corelog_io::planted::Planted;
 use corelog_storage::appender::Urgency;
 use corelog_storage::snapshot::Snapshot;
 
-/// How long a checkpoint that nobody waits for, and that finds no room, waits before it is tried again.
+/// The back-off of background checkpoints after a failure.
 const CHECKPOINT_RETRY_MS: u64 = 1_000;
 
 pub struct Checkpointer {
@@ -47,22 +47,22 @@ impl Checkpointer {
     /// Completes when a checkpoint of everything appended so far, or of more, is on disk.
     pub async fn checkpoint(&self, partition: &Rc<OpenPartition>) -> Result<(), WriteError> {
         let checkpoints = partition.checkpoints();
-        let _under_way = checkpoints.begin();
+        let _in_flight = checkpoints.begin();
         partition.until(OpenPartition::is_sealed_up).await?;
         let (number, mut snapshot) = (checkpoints.on_taken(), snapshot_of(partition));
-        // Of the moment of the snapshot: what is appended while it waits for its fdatasync, it does not cover.
+        // Both belong to the snapshot, which does not cover appends during its fdatasync.
         let at = self.context.clock().monotonic();
         let size_bytes = partition.replica().log().size_bytes();
         if !Planted::CheckpointAhead.is_here() {
             self.await_sync(partition, snapshot.offset()).await?;
         }
         if Planted::ProducerSnapshotAhead.is_here() {
-            // Much is appended meanwhile, as where others use the directory for long.
+            // Appends continue meanwhile, as they do when another task holds the directory lock.
             executor::sleep(Duration::from_millis(500)).await;
             snapshot.take_producers_again(partition.replica().producers());
         }
-        let turn = partition.directory().lock().await;
-        let turn = turn.ok_or(WriteError::Closed)?;
+        let lock = partition.directory().lock().await;
+        let lock = lock.ok_or(WriteError::Closed)?;
         partition.check_usable()?;
         let (segment, saved) = snapshot.saves();
         let point = SavedPoint {
@@ -72,15 +72,15 @@ impl Checkpointer {
             high_watermark: snapshot.raise_high_watermark(partition.replica().high_watermark()),
         };
         let transaction_indexes = snapshot.transaction_indexes();
-        if !checkpoints.is_news(number, point, transaction_indexes.is_some()) {
+        if !checkpoints.is_needed(number, point, transaction_indexes.is_some()) {
             return Ok(());
         }
         if !partition.replica().log().may_save_indexes(segment) {
-            // Sealed meanwhile, and its index files are whole.
+            // The segment was sealed meanwhile, and its index files are complete.
             snapshot.leave_indexes();
         }
         let before = checkpoints.last().offset;
-        let written = turn.change(move |dir| snapshot.write(dir, before)).await;
+        let written = lock.change(move |dir| snapshot.write(dir, before)).await;
         match written {
             Ok(()) => {
                 let mut replica = partition.replica_mut();
@@ -99,7 +99,7 @@ impl Checkpointer {
                     size_bytes,
                 };
                 checkpoints.on_written(number, point, checkpointed);
-                drop(turn);
+                drop(lock);
                 Ok(())
             }
             Err(_) if partition.is_closed() => Err(WriteError::Closed),
@@ -109,7 +109,7 @@ impl Checkpointer {
                 }
                 let retry_at =
                     self.context.clock().monotonic() + Duration::from_millis(CHECKPOINT_RETRY_MS);
-                checkpoints.put_off(retry_at);
+                checkpoints.back_off(retry_at);
                 Err(WriteError::Checkpoint(Arc::new(error)))
             }
         }
@@ -122,17 +122,21 @@ impl Checkpointer {
         offset: Offset,
     ) -> Result<(), WriteError> {
         if Planted::RecoveryPointByJournalSync.is_here() {
-            let marks = |it: &OpenPartition| {
-                let replica = it.replica();
+            let marks = |partition: &OpenPartition| {
+                let replica = partition.replica();
                 (
                     replica.log().durable(),
                     replica.log().marks().durable_synced(),
                 )
             };
-            partition.until(|it| marks(it).0.offset >= offset).await?;
+            partition
+                .until(|partition| marks(partition).0.offset >= offset)
+                .await?;
             self.syncer.request(partition);
             self.queue.write_back(partition, Urgency::Awaited);
-            return partition.until(|it| marks(it).1.offset >= offset).await;
+            return partition
+                .until(|partition| marks(partition).1.offset >= offset)
+                .await;
         }
         self.queue.write_back(partition, Urgency::Awaited);
         partition.until_in_segment(offset).await?;

@@ -9,21 +9,21 @@ use corelog_io::turns::{Turn, Turns};
 
 pub struct Directory {
     path: Arc<Path>,
-    turns: Turns,
+    mutex: Turns,
 }
 
-/// The proof that nobody else changes the directory's files, and that its path is still this partition's.
+/// While this guard exists, no other task changes the directory's files, and its path belongs to this partition.
 #[must_use = "the lock is released when this guard is dropped"]
 pub struct DirectoryLock {
     path: Arc<Path>,
-    _turn: Turn,
+    _lock: Turn,
 }
 
 impl Directory {
     pub(crate) fn new(path: &Path) -> Self {
         Self {
             path: path.into(),
-            turns: Turns::default(),
+            mutex: Turns::default(),
         }
     }
 
@@ -31,26 +31,26 @@ impl Directory {
         &self.path
     }
 
-    /// Completes when everybody who asked before is done. `None`: the partition is gone, and the path may be another's.
+    /// Tasks get the lock in FIFO order. `None` if the partition is closed, because another partition may have its path.
     pub async fn lock(&self) -> Option<DirectoryLock> {
-        self.turns.take().await.map(|turn| self.proof(turn))
+        self.mutex.take().await.map(|lock| self.guard(lock))
     }
 
-    /// The turn now, if nobody has it.
+    /// The lock, if it is free.
     pub fn try_lock(&self) -> Option<DirectoryLock> {
-        self.turns.try_take().map(|turn| self.proof(turn))
+        self.mutex.try_take().map(|lock| self.guard(lock))
     }
 
-    /// From this call on nobody else gets a turn. The future is the last one.
+    /// Refuses the lock to all other tasks from now on. The future completes when the current holder has released it.
     pub(crate) fn close(&self) -> impl Future<Output = DirectoryLock> {
-        let last = self.turns.close();
-        async { self.proof(last.await) }
+        let last = self.mutex.close();
+        async { self.guard(last.await) }
     }
 
-    fn proof(&self, turn: Turn) -> DirectoryLock {
+    fn guard(&self, lock: Turn) -> DirectoryLock {
         DirectoryLock {
             path: self.path.clone(),
-            _turn: turn,
+            _lock: lock,
         }
     }
 }
@@ -60,7 +60,7 @@ impl DirectoryLock {
         &self.path
     }
 
-    /// Runs `work` with the directory's path, where it may block.
+    /// Runs `work` with the directory's path, on a thread that may block.
     pub async fn change<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Path) -> T + Send + 'static,

@@ -29,10 +29,10 @@ const ROOM_SETTLES_IN: Duration = Duration::from_secs(1);
 /// How long the disk counts as full for leadership after it refused space that the file system reports as free, as under a quota.
 const REFUSAL_COUNTS_FOR: Duration = Duration::from_secs(30);
 
-/// How far below a mark of the disk guard the used share must fall before what was refused is taken again.
+/// How far the usage must fall below a watermark before appends are accepted again.
 const DISK_GUARD_HYSTERESIS_RATIO: f64 = 0.01;
 
-/// Ordered from much to none.
+/// Ordered from the most room to none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Room {
     Free,
@@ -62,7 +62,7 @@ impl Room {
     /// The room at `used_ratio`, where it was `self` before.
     #[must_use]
     pub fn at(self, used_ratio: f64, marks: DiskMarks) -> Self {
-        // A mark that was passed is left again only some way below it.
+        // The usage must fall some way below a watermark that it has exceeded.
         let has_passed = |room: Self, mark: f64| {
             let leave = if self >= room {
                 mark - DISK_GUARD_HYSTERESIS_RATIO
@@ -80,7 +80,7 @@ impl Room {
         }
     }
 
-    /// The setting whose mark was passed.
+    /// The config whose watermark was exceeded.
     pub fn setting(self) -> &'static str {
         match self {
             Self::Free | Self::Reserve => "log.dirs.high.watermark",
@@ -88,7 +88,7 @@ impl Room {
         }
     }
 
-    /// Whether a batch may be appended; `is_own` are those that the broker itself writes.
+    /// Whether a batch may be appended. `is_own`: the broker itself wrote the batch.
     pub fn takes(self, is_own: bool) -> bool {
         match self {
             Self::Free => true,

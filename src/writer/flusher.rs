@@ -69,7 +69,10 @@ pub struct FlusherParts {
 
 impl Flusher {
     pub fn new(context: &Rc<WriterContext>, parts: FlusherParts) -> Rc<Self> {
-        let block_bytes_max = parts.journal.as_ref().map(|it| it.ring().block_bytes_max());
+        let block_bytes_max = parts
+            .journal
+            .as_ref()
+            .map(|journal| journal.ring().block_bytes_max());
         let entry_bytes_max = block_bytes_max.map_or(u64::MAX, |bytes| bytes as u64 / 2);
         Rc::new(Self {
             memory: parts.memory,
@@ -103,12 +106,15 @@ impl Flusher {
         self.queue.wake();
     }
 
-    /// Runs as long as the shard does.
+    /// Runs as long as the writer does.
     pub async fn run(self: Rc<Self>) {
         loop {
             let dirty = self.queue.next().await;
             self.acknowledge_journaled();
-            for partition in dirty.iter().filter(|it| it.check_usable().is_ok()) {
+            for partition in dirty
+                .iter()
+                .filter(|partition| partition.check_usable().is_ok())
+            {
                 self.visit(partition);
             }
             self.journal_waiting();
@@ -124,7 +130,10 @@ impl Flusher {
             return;
         };
         let now = self.context.clock().monotonic();
-        for (partition, range) in written.iter().filter(|it| !it.0.is_closed()) {
+        for (partition, range) in written
+            .iter()
+            .filter(|(partition, _)| !partition.is_closed())
+        {
             partition.replica_mut().log_mut().on_journaled(*range);
             let size_bytes = range.end.bytes - range.start_bytes;
             self.syncer.on_written(partition, size_bytes as usize, now);
@@ -210,7 +219,7 @@ impl Flusher {
             if is_usable && new_bytes > 0 && !self.avoids_journal(&partition) {
                 let journal = self.journal.as_ref();
                 let Some(journal) =
-                    journal.filter(|it| it.is_ready() && self.write_back.has_memory())
+                    journal.filter(|journal| journal.is_ready() && self.write_back.has_memory())
                 else {
                     break;
                 };

@@ -56,9 +56,9 @@ pub struct Journal {
     ring: RefCell<Ring>,
     summaries: RefCell<RecentSummaries>,
     in_use: Cell<Option<JournalInUse>>,
-    /// From the oldest block that is not written.
+    /// Starts with the oldest block that is not written.
     in_flight: RefCell<VecDeque<InFlight>>,
-    /// Of the written blocks, until the flusher takes them.
+    /// The ranges of the written blocks, until the flusher takes them.
     written: RefCell<BlockRanges>,
     syncs: Turns,
     /// A block was written, space was freed, or the log directory went offline.
@@ -173,7 +173,7 @@ impl Journal {
 
     /// One fdatasync runs at a time, and none after a failure.
     async fn sync_unless(&self, is_synced: impl Fn() -> bool) -> Result<(), WriteError> {
-        let _turn = self.syncs.take().await;
+        let _lock = self.syncs.take().await;
         self.context.check_online()?;
         if is_synced() {
             return Ok(());
@@ -181,7 +181,7 @@ impl Journal {
         let end = self.ring.borrow().progress().written_below;
         let started = self.context.clock().monotonic();
         let sync = self.context.disk_activity().sync(self.file.fdatasync());
-        sync.await.map_err(|it| self.fail(&it))?;
+        sync.await.map_err(|error| self.fail(&error))?;
         let took = self.context.clock().monotonic().since(started);
         self.context
             .metrics()
@@ -235,12 +235,12 @@ impl Journal {
         ended.map_err(|error| WriteError::Checkpoint(error.into()))
     }
 
-    /// Completes when `is_so`, or fails when the log directory is offline.
-    pub async fn until(&self, is_so: impl Fn(&Ring) -> bool) -> Result<(), WriteError> {
+    /// Completes when `condition` holds, or fails when the log directory is offline.
+    pub async fn until(&self, condition: impl Fn(&Ring) -> bool) -> Result<(), WriteError> {
         loop {
             let changed = self.changes.wait();
             self.context.check_online()?;
-            if is_so(&self.ring.borrow()) {
+            if condition(&self.ring.borrow()) {
                 return Ok(());
             }
             changed.await;
@@ -280,7 +280,12 @@ impl Journal {
     fn fail(&self, error: &DiskError) -> WriteError {
         let why = self.context.fail(error);
         self.on_offline();
-        for (partition, _) in self.in_flight.borrow().iter().flat_map(|it| &it.ranges) {
+        for (partition, _) in self
+            .in_flight
+            .borrow()
+            .iter()
+            .flat_map(|block| &block.ranges)
+        {
             partition.report_failure(why.clone());
         }
         why

@@ -21,7 +21,7 @@ impl PartitionList {
         }
     }
 
-    /// True if it was not there.
+    /// Returns false if the partition is already in the list.
     pub fn add(&self, partition: &Rc<OpenPartition>) -> bool {
         let is_new = partition.places().enter(self.kind);
         if is_new {
@@ -30,7 +30,7 @@ impl PartitionList {
         is_new
     }
 
-    /// Empties the list, in the order in which they came.
+    /// Empties the list, and returns its members in FIFO order.
     pub fn take(&self) -> Vec<Rc<OpenPartition>> {
         let members = Vec::from(self.members.take());
         for member in &members {
@@ -67,7 +67,7 @@ mod tests {
     use crate::tests::fixture::TestWriter;
 
     #[test]
-    fn a_partition_stands_in_it_once_until_it_is_taken() {
+    fn a_list_contains_a_partition_at_most_once() {
         TestWriter::run(async |test| {
             let (list, partition) = (PartitionList::new(ListKind::Dirty), test.open("t", &[]));
             for _ in 0..2 {

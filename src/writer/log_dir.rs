@@ -9,8 +9,8 @@ use crate::paid_until::{PaidUntil, ThrottleBudgets};
 use crate::shared_high_watermarks::SharedHighWatermarks;
 use corelog_storage::journal::stored::StoredJournal;
 
-/// Once offline nothing is appended or confirmed in it until the broker is started anew: after a failed fsync nobody knows what
-/// the disk holds, and a second fsync would lie.
+/// An offline directory accepts and acknowledges nothing until the broker restarts. After a failed fsync the disk's contents are unknown,
+/// and a second fsync may falsely report success.
 #[derive(Clone, Debug)]
 pub struct LogDir {
     inner: Arc<Inner>,
@@ -81,7 +81,7 @@ impl LogDir {
         &self.inner.throttle_budgets
     }
 
-    /// The first failure counts; it alone is logged.
+    /// Takes the directory offline. Only the first failure is kept and logged.
     pub fn fail(&self, why: &dyn std::fmt::Display) {
         let mut is_first = false;
         self.inner.failure.get_or_init(|| {

@@ -55,13 +55,13 @@ impl Preallocation {
         if guard.budget_covers(bytes) {
             return;
         }
-        let _turn = self.checks.take().await;
+        let _lock = self.checks.take().await;
         if !guard.budget_covers(bytes) {
             check_space(&self.context).await;
         }
     }
 
-    /// Runs as long as the shard does.
+    /// Runs as long as the writer does.
     pub async fn run(self: Rc<Self>) {
         loop {
             executor::sleep(RELEASE_INTERVAL).await;
@@ -80,18 +80,18 @@ impl Preallocation {
                 && !partition.preparation().is_running()
                 && partition.check_usable().is_ok()
                 && !self.context.is_stopping()
-                && let Some(turn) = partition.directory().try_lock()
+                && let Some(lock) = partition.directory().try_lock()
             {
-                self.release(&partition, limit_bytes, &turn).await;
+                self.release(&partition, limit_bytes, &lock).await;
             }
             executor::yield_if_needed().await;
         }
     }
 
-    async fn release(&self, partition: &OpenPartition, kept_bytes: u64, turn: &DirectoryLock) {
+    async fn release(&self, partition: &OpenPartition, kept_bytes: u64, lock: &DirectoryLock) {
         let end = partition.replica().log().active().size();
         // Rounded up, because writes in flight cover whole pages.
         let kept = FilePosition((end.0 + kept_bytes).next_multiple_of(PREPARE_STEP_BYTES_MIN));
-        self.activity.release_space(partition, kept, turn).await;
+        self.activity.release_space(partition, kept, lock).await;
     }
 }

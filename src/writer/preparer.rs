@@ -30,17 +30,17 @@ use corelog_storage::log::{Admission, SegmentKey};
 use corelog_storage::segment::next_segment::NextSegment;
 use corelog_storage::segment::segment_name;
 
-/// See `let_seals_catch_up`.
+/// The longest wait in `let_seals_catch_up`.
 const ROLL_AWAITS_SEAL_MS: u64 = 500;
 
-/// What a partition needs before it can take what waits, or soon.
+/// The space that a partition needs for a waiting batch, or will need soon.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Need {
     Step(FilePosition),
     Segment {
         first_bytes: u64,
     },
-    /// The active segment is half full: the next one is made ready.
+    /// The file for the next segment, once the active segment is half full.
     Spare(FilePosition),
 }
 
@@ -136,8 +136,8 @@ impl Preparer {
         self.let_seals_catch_up(partition, waiting.first()).await;
         let growth_bytes = self.growth_bytes(partition, waiting.first());
         self.preallocation.refresh_guard(growth_bytes).await;
-        let turn = partition.directory().lock().await;
-        let turn = turn.ok_or(WriteError::Closed)?;
+        let lock = partition.directory().lock().await;
+        let lock = lock.ok_or(WriteError::Closed)?;
         let state = partition.preparation();
         let guard = self.context.log_dir().guard();
         let growth_bytes = self.growth_bytes(partition, waiting.first());
@@ -145,18 +145,18 @@ impl Preparer {
             return Err(WriteError::NoRoom(Room::Full));
         }
         guard.charge(growth_bytes);
-        // What it needs may have changed while others had their turn.
+        // The need may have changed while another task held the lock.
         let prepared = match self.need(partition, waiting.first()) {
             None => return Ok(()),
-            Some(Need::Step(to)) => self.prepare_step(partition, to, &turn).await,
+            Some(Need::Step(to)) => self.prepare_step(partition, to, &lock).await,
             Some(Need::Segment { first_bytes }) => {
                 state.begin_roll();
-                let prepared = self.prepare_segment(partition, first_bytes, &turn).await;
+                let prepared = self.prepare_segment(partition, first_bytes, &lock).await;
                 state.end_roll();
                 prepared
             }
             Some(Need::Spare(prepared)) => {
-                self.prepare_spare(partition, prepared, &turn).await;
+                self.prepare_spare(partition, prepared, &lock).await;
                 return Ok(());
             }
         };
@@ -174,25 +174,24 @@ impl Preparer {
                 guard.on_refused(self.context.clock().monotonic());
             }
         }
-        let is_told = matches!(why, WriteError::Shortage(_));
-        if !is_told && state.on_out_of_space() {
+        let is_logged_elsewhere = matches!(why, WriteError::Shortage(_));
+        if !is_logged_elsewhere && state.on_out_of_space() {
             let (topic, index) = (partition.topic(), partition.id().partition);
             tracing::warn!(%topic, partition = %index, reason = %why, "no disk space: rejecting batches");
         }
         Err(why)
     }
 
-    /// The log goes on in a new segment, which has no space until something is appended, if `is_due` when nobody else changes its files.
-    /// Completes when the one before is sealed. In memory first: a start that finds no file of the new segment lets the log end in the one
-    /// before, at the same offset.
+    /// Rolls to a segment without preallocated space, if `is_due` holds under the directory lock. Completes when the previous segment is
+    /// sealed. The log rolls in memory first: if recovery finds no new file, the log ends in the previous segment, at the same offset.
     pub async fn roll_if(&self, partition: &Rc<OpenPartition>, is_due: impl Fn() -> bool) {
         if !is_due() {
             return;
         }
-        let Some(turn) = partition.directory().lock().await else {
+        let Some(lock) = partition.directory().lock().await else {
             return;
         };
-        match sync_names(partition, &turn).await {
+        match sync_names(partition, &lock).await {
             Ok(()) => {}
             Err(error) if error.shortage().is_some() => return,
             Err(error) => return partition.fail(&error),
@@ -202,17 +201,17 @@ impl Preparer {
         }
         self.roll(partition, FilePosition::ZERO);
         let path = partition.replica().log().active().path().to_owned();
-        let made = turn.change(move |directory| {
-            // An empty file says where the log goes on, should the checkpoint be lost.
+        let created = lock.change(move |directory| {
+            // The empty file preserves the log end offset if the checkpoint is lost.
             fs::File::create(&path).map_err(FileError::of("create", &path))?;
             dir::sync_dir(directory)
         });
-        let made = made.await;
-        // What is appended from here on waits for space.
-        drop(turn);
-        match made {
+        let created = created.await;
+        // The next append waits for preallocation.
+        drop(lock);
+        match created {
             Ok(()) => {}
-            // What is appended next makes the file, and has its directory synced.
+            // The next append creates the file, and its sync covers the directory.
             Err(error) if error.shortage().is_some() => {
                 tracing::debug!(%error, "cannot create the segment that follows an expired segment");
             }
@@ -222,14 +221,14 @@ impl Preparer {
         drop(partition.until(OpenPartition::is_sealed_up).await);
     }
 
-    /// Where segments fill faster than they are sealed, a log would never be sealed up, and never have a checkpoint. So a roll waits while
-    /// somebody wants one, though not for ever: the system may be short of what a seal needs.
+    /// A checkpoint needs all rolled segments sealed, which never happens if segments fill faster than they are sealed. So a roll waits
+    /// for the seals while a checkpoint is pending. The wait is limited, because a seal may lack a file descriptor.
     async fn let_seals_catch_up(&self, partition: &OpenPartition, first: Option<WaitingAppend>) {
         let is_roll = matches!(self.need(partition, first), Some(Need::Segment { .. }));
         if is_roll && partition.checkpoints().is_in_flight() {
-            let patience = Duration::from_millis(ROLL_AWAITS_SEAL_MS);
+            let timeout = Duration::from_millis(ROLL_AWAITS_SEAL_MS);
             let waited =
-                executor::timeout(patience, partition.until(OpenPartition::is_sealed_up)).await;
+                executor::timeout(timeout, partition.until(OpenPartition::is_sealed_up)).await;
             drop(waited);
         }
     }
@@ -299,7 +298,7 @@ impl Preparer {
         &self,
         partition: &OpenPartition,
         to: FilePosition,
-        _turn: &DirectoryLock,
+        _lock: &DirectoryLock,
     ) -> Result<(), DiskError> {
         let (key, path) = {
             let replica = partition.replica();
@@ -317,27 +316,27 @@ impl Preparer {
                 .await?;
             let allocated = file.allocate(to.0).await;
             if allocated.is_err() {
-                // The file may have got longer all the same, up to the last block of the disk. Nothing was appended there.
+                // A failed allocation may still have extended the file, up to the disk's last block.
                 let _ = file.truncate(before.0).await;
             }
             allocated
         }
         .await;
         if is_new {
-            partition.new_names().on_made();
+            partition.new_names().on_created();
         }
         result?;
         partition.replica_mut().log_mut().space().on_step(to);
         Ok(())
     }
 
-    /// Makes the next segment, of the spare file if there is one, and rolls to it. Its file has a segment's name only once nothing more can
-    /// fail: else the name would stay where the log goes on in the segment before, see [`NextSegment`].
+    /// Creates the next segment, from the spare file if there is one, and rolls to it. The file gets a segment's name only when nothing
+    /// else can fail. Otherwise that name could remain while the previous segment grows; see [`NextSegment`].
     async fn prepare_segment(
         &self,
         partition: &Rc<OpenPartition>,
         first_bytes: u64,
-        turn: &DirectoryLock,
+        lock: &DirectoryLock,
     ) -> Result<(), DiskError> {
         let (key, next) = {
             let replica = partition.replica();
@@ -348,7 +347,7 @@ impl Preparer {
             )
         };
         let prepared = match self
-            .make_next(partition, key, &next, first_bytes, turn)
+            .make_next(partition, key, &next, first_bytes, lock)
             .await
         {
             Ok(prepared) => prepared,
@@ -358,7 +357,7 @@ impl Preparer {
                     self.context.log_dir().fail(&error);
                 }
                 self.context.files().close(key);
-                turn.change(move |_| {
+                lock.change(move |_| {
                     if Planted::FailedRollStays.is_here() {
                         drop(next.put_in_place());
                     } else {
@@ -370,10 +369,10 @@ impl Preparer {
             }
         };
         if partition.is_closed() {
-            // Deleted meanwhile: the file goes with its directory.
+            // The partition was closed meanwhile. A deletion removes the file with its directory.
             return Ok(());
         }
-        partition.new_names().on_made();
+        partition.new_names().on_created();
         let end = partition.replica().log().end().offset;
         assert_eq!(
             end, key.segment,
@@ -388,19 +387,19 @@ impl Preparer {
         if partition.config().tiering.is_enabled {
             partition.replica_mut().keep_roll_snapshot();
         }
-        // What the roll closed is written, and the full segment sealed, though nothing may follow in the new one.
+        // The full segment must be written and sealed even if no append follows.
         self.flusher.mark_dirty(partition);
         self.sealer.seal_written(partition);
     }
 
-    /// The next segment's file: open, with space, under its name. The space it has.
+    /// Opens, preallocates and names the next segment's file. Returns its size.
     async fn make_next(
         &self,
         partition: &OpenPartition,
         key: SegmentKey,
         next: &NextSegment,
         first_bytes: u64,
-        turn: &DirectoryLock,
+        lock: &DirectoryLock,
     ) -> Result<FilePosition, DiskError> {
         let spare = partition.preparation().use_spare();
         let file = self
@@ -413,22 +412,22 @@ impl Preparer {
             file.allocate(prepared.0).await?;
         }
         let names = next.clone();
-        sync_names(partition, turn).await?;
-        turn.change(move |_| names.put_in_place()).await?;
+        sync_names(partition, lock).await?;
+        lock.change(move |_| names.put_in_place()).await?;
         file.note_renamed(next.segment_path());
         partition.preparation().forget_spare();
         Ok(prepared)
     }
 
-    /// Makes the file that will become the next segment. It is only a help: without it the roll makes one.
+    /// Creates the file that will become the next segment. If this fails, the roll creates the file.
     async fn prepare_spare(
         &self,
         partition: &OpenPartition,
         prepared: FilePosition,
-        turn: &DirectoryLock,
+        lock: &DirectoryLock,
     ) {
-        let path = turn.path().join(segment_name::spare_file());
-        let made = async {
+        let path = lock.path().join(segment_name::spare_file());
+        let created = async {
             let file = self
                 .context
                 .files()
@@ -436,17 +435,17 @@ impl Preparer {
                 .await?;
             file.allocate(prepared.0).await
         };
-        match made.await {
+        match created.await {
             Ok(()) => partition.preparation().set_spare(Spare::Ready(prepared)),
             Err(error) => {
                 tracing::debug!(%error, "cannot preallocate the next segment");
                 partition.preparation().set_spare(Spare::Failed);
-                let _ = turn.change(move |_| fs::remove_file(&path)).await;
+                let _ = lock.change(move |_| fs::remove_file(&path)).await;
             }
         }
     }
 
-    /// What a refusal for want of space says; a full disk is not a broken one, nor is a process without descriptors.
+    /// Takes the log directory offline, unless the error is only a lack of space, descriptors or memory.
     fn space_error(&self, error: DiskError) -> WriteError {
         match error.shortage() {
             Some(Shortage::Space) => WriteError::DiskFull(Arc::new(error)),
@@ -461,25 +460,24 @@ impl Preparer {
     }
 }
 
-/// Before a segment gets its name: a power cut that kept it and lost that of the segment before would leave a log that begins there.
-async fn sync_names(partition: &OpenPartition, turn: &DirectoryLock) -> Result<(), FileError> {
-    if partition.new_names().are_there() {
+/// Call this before naming a segment. If a power cut kept that name and lost the previous segment's, the log would lose its start.
+async fn sync_names(partition: &OpenPartition, lock: &DirectoryLock) -> Result<(), FileError> {
+    if partition.new_names().needs_sync() {
         let names = partition.new_names().mark();
-        turn.change(dir::sync_dir).await?;
+        lock.change(dir::sync_dir).await?;
         partition.new_names().on_synced(names);
     }
     Ok(())
 }
 
-/// The space that a new segment starts with, by the one before: after a full one it is likely to fill as well, after one that was rolled for
-/// its age it may stay as small.
+/// The initial size of a new segment. It follows the size of the previous segment, because a log that rolls by age may stay small.
 fn segment_space(partition: &OpenPartition, first_bytes: u64, limit_bytes: u64) -> FilePosition {
     let before_bytes = partition.replica().log().active().size().0;
-    let most_bytes = partition
+    let bytes_max = partition
         .config()
         .segment_bytes
         .min(PREPARE_STEP_BYTES_MAX)
         .min(limit_bytes);
-    let prepared = most_bytes.min(2 * before_bytes).max(first_bytes);
+    let prepared = bytes_max.min(2 * before_bytes).max(first_bytes);
     FilePosition(prepared.next_multiple_of(PREPARE_STEP_BYTES_MIN))
 }

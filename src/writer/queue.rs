@@ -28,7 +28,7 @@ impl WriteQueue {
         }
     }
 
-    /// Has everything that was appended so far written to the segment.
+    /// Requests the segment writes of everything that was appended so far.
     pub fn write_back(&self, partition: &Rc<OpenPartition>, urgency: Urgency) {
         let mut replica = partition.replica_mut();
         if !replica.log().is_all_in_segment() {

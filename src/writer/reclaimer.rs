@@ -85,7 +85,7 @@ impl Reclaimer {
             self.reclaim().await?;
         } else {
             self.journal.repeat_large_summary();
-            let _turn = self.headers.take().await;
+            let _lock = self.headers.take().await;
             self.journal
                 .store_header(self.journal.ring().tail())
                 .await?;
@@ -105,7 +105,7 @@ impl Reclaimer {
     }
 
     async fn reclaim(&self) -> Result<(), WriteError> {
-        let _turn = self.headers.take().await;
+        let _lock = self.headers.take().await;
         let (head, partitions) = (self.journal.ring().head(), self.write_back.take_journaled());
         let moved = async {
             let mut written = Vec::with_capacity(partitions.len());

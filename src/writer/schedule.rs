@@ -23,7 +23,7 @@ impl Schedule {
         }
     }
 
-    /// Enters or moves the partition, unless it is gone.
+    /// Adds or moves the partition, unless it is closed.
     pub fn set(&self, partition: &Rc<OpenPartition>, due: Monotonic) {
         self.remove(partition);
         if !partition.is_closed() {
@@ -44,10 +44,10 @@ impl Schedule {
         let by_time = self.by_time.borrow();
         by_time
             .first_key_value()
-            .map(|((due, _), it)| (*due, it.clone()))
+            .map(|((due, _), partition)| (*due, partition.clone()))
     }
 
-    /// From the earliest on, as long as `is_wanted`. They stay.
+    /// The partitions in order of their deadlines, while `is_wanted` holds. They stay in the schedule.
     pub fn earliest(
         &self,
         is_wanted: impl Fn(Monotonic, &OpenPartition) -> bool,
@@ -55,8 +55,8 @@ impl Schedule {
         let by_time = self.by_time.borrow();
         let wanted = by_time
             .iter()
-            .take_while(|((due, _), it)| is_wanted(*due, it));
-        wanted.map(|(_, it)| it.clone()).collect()
+            .take_while(|((due, _), partition)| is_wanted(*due, partition));
+        wanted.map(|(_, partition)| partition.clone()).collect()
     }
 
     pub fn count(&self) -> usize {

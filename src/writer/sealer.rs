@@ -41,20 +41,19 @@ impl Sealer {
         }
     }
 
-    /// Cuts a full segment to its exact length, stores its indexes, and then a checkpoint that says so. A start that comes between two of
-    /// these finds zeros at the segment's end, or no whole indexes; both it puts right from the batches, since its recovery point still lies
-    /// in this segment or before it.
+    /// Truncates a full segment to its exact length, stores its indexes, and then writes a checkpoint. A crash between these steps leaves
+    /// zeros at the segment's end, or incomplete indexes. Recovery fixes both, because the recovery point has not passed the segment yet.
     async fn seal(&self, partition: &Rc<OpenPartition>, segment: ToSeal) {
-        let turn = loop {
-            // What takes long is done before the turn.
+        let lock = loop {
+            // The slow sync runs without the directory lock.
             let error = match self.sync_full(&segment).await {
                 Err(error) => error,
                 Ok(()) => {
-                    let Some(turn) = partition.directory().lock().await else {
+                    let Some(lock) = partition.directory().lock().await else {
                         return;
                     };
-                    match self.cut(&segment, &turn).await {
-                        Ok(()) => break turn,
+                    match self.truncate(&segment, &lock).await {
+                        Ok(()) => break lock,
                         Err(error) => error,
                     }
                 }
@@ -65,14 +64,14 @@ impl Sealer {
             if partition.check_usable().is_err() {
                 return;
             }
-            // Until then the file is longer than its batches, which a start would cut as well.
+            // Meanwhile the file is longer than its batches, which recovery would also fix.
             self.context.metrics().count(Counter::ShortageRetries, 1);
             executor::sleep(Duration::from_millis(SHORTAGE_RETRY_MS)).await;
         };
         let index_tail = segment.index_tail;
         let base_offset = segment.key.segment;
         let (producers, log_base) = (segment.producers, partition.replica().log().base());
-        let stored = turn.change(move |directory| {
+        let stored = lock.change(move |directory| {
             if let Some(producers) = producers
                 && let Err(error) = roll_snapshot::remove_below(directory, log_base)
                     .and_then(|()| producers.write(directory))
@@ -81,7 +80,7 @@ impl Sealer {
             }
             let stored = index_tail.write_if_there_is_space(directory);
             if stored.is_err() {
-                // Nobody knows what they hold; missing ones are made anew.
+                // The files' contents are unknown. Missing indexes are rebuilt.
                 partition_files::remove_indexes(directory, base_offset)?;
             }
             Ok::<_, FileError>(stored)
@@ -108,10 +107,10 @@ impl Sealer {
         if let Some(sealed) = partition.replica().log().sealed().find(base_offset) {
             self.context.read_ahead().count_indexes(sealed);
         }
-        drop(turn);
+        drop(lock);
         partition.changes().notify();
         self.context.metrics().count(Counter::SegmentsSealed, 1);
-        // Where others are still to be sealed, the last one of them sees to it.
+        // If several segments are being sealed, the last seal writes the checkpoint.
         if partition.is_sealed_up() {
             drop(self.checkpointer.checkpoint(partition).await);
         }
@@ -125,7 +124,7 @@ impl Sealer {
         file.await?.fdatasync().await
     }
 
-    async fn cut(&self, segment: &ToSeal, _turn: &DirectoryLock) -> Result<(), DiskError> {
+    async fn truncate(&self, segment: &ToSeal, _lock: &DirectoryLock) -> Result<(), DiskError> {
         let file = self
             .context
             .files()
@@ -143,18 +142,18 @@ impl Sealer {
         let partition = partition.clone();
         executor::spawn_background(async move {
             for segment in unstored {
-                let Some(turn) = partition.directory().lock().await else {
+                let Some(lock) = partition.directory().lock().await else {
                     return;
                 };
-                let is_here = |it: &Rc<SealedSegment>| Rc::ptr_eq(it, &segment);
-                let is_left = partition.replica().log().sealed().iter().any(is_here);
-                let Some(indexes) = segment.unstored_indexes().filter(|_| is_left) else {
+                let is_here = |sealed: &Rc<SealedSegment>| Rc::ptr_eq(sealed, &segment);
+                let is_in_log = partition.replica().log().sealed().iter().any(is_here);
+                let Some(indexes) = segment.unstored_indexes().filter(|_| is_in_log) else {
                     continue;
                 };
                 let files = indexes.to_files();
                 let stored =
-                    turn.change(move |directory| files.write_if_there_is_space(directory)).await;
-                drop(turn);
+                    lock.change(move |directory| files.write_if_there_is_space(directory)).await;
+                drop(lock);
                 match stored {
                     Ok(true) => {
                         segment.note_indexes_stored();

@@ -44,9 +44,9 @@ impl SegmentWriter {
     pub async fn perform(&self, partition: &Rc<OpenPartition>, write: TailWrite, urgency: Urgency) {
         let size_bytes = write.chunk.padded_len();
         // Write-back is never paced, because all partitions wait for its memory. The page that two runs share delays no other write.
-        let makes_way =
+        let is_paced =
             partition.is_paced() && urgency == Urgency::Awaited && size_bytes > PAGE_BYTES;
-        let slot = if makes_way {
+        let slot = if is_paced {
             Some(self.context.disk().admit_catch_up(size_bytes).await)
         } else {
             None
@@ -74,11 +74,10 @@ impl SegmentWriter {
             .admit_chunks(partition.replica().log().tail());
         self.syncer.on_written(partition, size_bytes, now);
         self.sealer.seal_written(partition);
-        self.syncer.sync_ahead(now, makes_way);
+        self.syncer.sync_ahead(now, is_paced);
     }
 
-    /// Writes, and as long as the system is short of something for it tries again: the batches have their offsets already, and the same
-    /// bytes at the same place are written as often as it takes.
+    /// Retries while descriptors or kernel memory are short, because the batches already have their offsets.
     async fn write(&self, partition: &OpenPartition, write: &TailWrite) -> Result<(), DiskError> {
         let mut was_short = false;
         let result = loop {
@@ -87,12 +86,12 @@ impl SegmentWriter {
                 Err(_) if Planted::FailedWriteConfirmed.is_here() => break Ok(()),
                 Err(error) => error,
             };
-            let may_pass = match error.shortage() {
+            let is_retriable = match error.shortage() {
                 Some(Shortage::Descriptors | Shortage::Memory | Shortage::Busy) => true,
-                // The space was prepared: where it is not there the file system lied, and who knows about what else.
+                // The space is preallocated, so a lack of space is a fault of the file system.
                 Some(Shortage::Space) | None => false,
             };
-            if !may_pass || partition.check_usable().is_err() {
+            if !is_retriable || partition.check_usable().is_err() {
                 break Err(error);
             }
             self.context.metrics().count(Counter::ShortageRetries, 1);

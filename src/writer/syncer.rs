@@ -30,19 +30,19 @@ use corelog_storage::journal::ring::BlockSequence;
 use corelog_storage::log::SegmentKey;
 use corelog_storage::marks::SyncPlan;
 
-/// Partitions that one shard syncs at a time; a larger round goes on in groups of this size.
+/// The partitions that a writer syncs at a time. A larger round continues in groups of this size.
 const FDATASYNCS_IN_FLIGHT_PER_SHARD_MAX: usize = 64;
 
 /// Takes the place of `log.flush.ahead.bytes` during a paced catch-up, whose writes would otherwise fill the device's cache.
 const CATCH_UP_SYNC_AHEAD_BYTES: u64 = 256 * 1024;
 
-/// Between two syncs of a shard that are begun before `flush.ms` is over.
+/// The shortest time between two early syncs.
 const SYNC_AHEAD_INTERVAL_MS: u128 = 4;
 
 /// A longer `flush.ms` counts as this: a year.
 const FLUSH_MS_MAX: u64 = 365 * 24 * 3_600_000;
 
-/// What ended a sync. Unless it was a shortage nobody knows what is on disk.
+/// Why a sync failed. Unless the cause was a shortage, the disk's contents are unknown.
 #[derive(Debug, thiserror::Error)]
 enum SyncError {
     #[error(transparent)]
@@ -52,7 +52,7 @@ enum SyncError {
 }
 
 impl SyncError {
-    /// What was short before anything was asked of the disk.
+    /// The resource that ran out before the sync reached the disk.
     fn shortage(&self) -> Option<Shortage> {
         match self {
             Self::File(error) => error.shortage(),
@@ -64,7 +64,7 @@ impl SyncError {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Synced {
     Now,
-    /// The system was short of something before the disk was asked.
+    /// A resource ran out before the sync reached the disk, so a retry is safe.
     Later,
 }
 
@@ -72,13 +72,13 @@ pub struct Syncer {
     context: Rc<WriterContext>,
     queue: Rc<WriteQueue>,
     journal: Option<Rc<Journal>>,
-    /// Those that the next round covers.
+    /// The partitions of the next round.
     waiting: PartitionList,
     /// Partitions with written bytes that no fdatasync covers yet, by the end of their `flush.ms`.
     unsynced: Schedule,
-    /// What was written since an fdatasync last began, which takes whatever lies in the device's cache with it.
+    /// The bytes written since the last round began. Any fdatasync flushes the device's whole cache.
     unsynced_bytes: Cell<u64>,
-    /// When the last sync ahead of its time was asked for.
+    /// When the last early sync was requested.
     last_ahead: Cell<Option<Monotonic>>,
     /// `log.flush.ahead.bytes`, if it is set.
     configured_ahead_bytes: Option<u64>,
@@ -170,17 +170,17 @@ impl Syncer {
         self.unsynced.remove(partition);
     }
 
-    /// Asks for a sync of every partition whose `flush.ms` is over; then also of the next ones whose `flush.ms` is half over, since one round
-    /// of many costs less than many rounds.
+    /// Requests a sync of every partition whose `flush.ms` has expired. Partitions whose `flush.ms` is half over join that round, because
+    /// one large round costs less than many small ones.
     pub fn sync_what_is_due(self: &Rc<Self>) {
         let now = self.context.clock().monotonic();
         if self.unsynced.first().is_none_or(|(due, _)| due > now) {
             return;
         }
-        let round = self
-            .unsynced
-            .earliest(|due, it| due <= now + flush_interval(it).unwrap_or_default() / 2);
-        round.iter().for_each(|it| self.request(it));
+        let round = self.unsynced.earliest(|due, partition| {
+            due <= now + flush_interval(partition).unwrap_or_default() / 2
+        });
+        round.iter().for_each(|partition| self.request(partition));
     }
 
     pub(crate) fn ahead_bytes(&self) -> u64 {
@@ -190,9 +190,9 @@ impl Syncer {
 
     /// Requests a sync of the partition that is due next, once `ahead_bytes` are written. Some devices stall all writes while
     /// they flush their cache, for longer the more it holds. But each sync also commits the file system's journal, which costs many writes.
-    pub fn sync_ahead(self: &Rc<Self>, now: Monotonic, makes_way: bool) {
-        let has_passed = |last| makes_way || now.since(last).as_millis() >= SYNC_AHEAD_INTERVAL_MS;
-        let ahead_bytes = if makes_way {
+    pub fn sync_ahead(self: &Rc<Self>, now: Monotonic, is_paced: bool) {
+        let has_passed = |last| is_paced || now.since(last).as_millis() >= SYNC_AHEAD_INTERVAL_MS;
+        let ahead_bytes = if is_paced {
             self.ahead_bytes().min(CATCH_UP_SYNC_AHEAD_BYTES)
         } else {
             self.ahead_bytes()
@@ -205,7 +205,7 @@ impl Syncer {
         }
         if let Some((_, next)) = self.unsynced.first() {
             self.last_ahead.set(Some(now));
-            self.is_early_round.set(!makes_way);
+            self.is_early_round.set(!is_paced);
             self.request(&next);
         }
     }
@@ -220,7 +220,7 @@ impl Syncer {
             let clock = self.context.clock();
             let early_since = self.is_early_round.take().then(|| clock.monotonic());
             let journal = self.journal.as_ref();
-            let journal_end = journal.map(|it| it.ring().progress().written_below);
+            let journal_end = journal.map(|journal| journal.ring().progress().written_below);
             let journal_end = journal_end.unwrap_or_default();
             let (with_segments, journaled): (Vec<_>, Vec<_>) = round
                 .into_iter()
@@ -237,7 +237,7 @@ impl Syncer {
                     let _unusable = syncer.sync(&partition, plan, journal_end).await;
                 }
             });
-            for together in with_segments.chunks(FDATASYNCS_IN_FLIGHT_PER_SHARD_MAX) {
+            for group in with_segments.chunks(FDATASYNCS_IN_FLIGHT_PER_SHARD_MAX) {
                 let begin = |(partition, plan): (Rc<OpenPartition>, SyncPlan)| {
                     let syncer = self.clone();
                     executor::spawn_local(async move {
@@ -247,7 +247,7 @@ impl Syncer {
                         }
                     })
                 };
-                let tasks: Vec<_> = together.iter().cloned().map(begin).collect();
+                let tasks: Vec<_> = group.iter().cloned().map(begin).collect();
                 for task in tasks {
                     task.await;
                 }
@@ -364,7 +364,7 @@ impl Syncer {
         journal_end: BlockSequence,
     ) -> Result<Synced, WriteError> {
         if plan.segments.is_some() {
-            let _turn = partition.syncs().take().await;
+            let _lock = partition.syncs().take().await;
             partition.check_usable()?;
             let files = partition.replica().log().files_to_sync(plan);
             let started = self.context.clock().monotonic();
@@ -410,7 +410,7 @@ impl Syncer {
         partition: &OpenPartition,
         files: &[(SegmentKey, PathBuf)],
     ) -> Result<(), SyncError> {
-        if partition.new_names().are_there() {
+        if partition.new_names().needs_sync() {
             let (path, names) = (
                 partition.directory().path().to_owned(),
                 partition.new_names().mark(),
@@ -419,7 +419,7 @@ impl Syncer {
             partition.new_names().on_synced(names);
         }
         for (key, path) in files {
-            // What retention deletes meanwhile was synced before it left the log.
+            // A segment that retention has deleted meanwhile was synced before it left the log.
             if self.context.files().is_retired(*key) {
                 continue;
             }

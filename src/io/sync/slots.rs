@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use super::oneshot::{OneshotSender, oneshot};
 
-/// The slots of one shard, given in the order in which they were asked for.
+/// The permits of one executor. Tasks get them in FIFO order.
 #[derive(Clone)]
 pub struct Slots(Rc<Shared>);
 
@@ -34,7 +34,7 @@ impl Slots {
         Some(Slot(self.clone()))
     }
 
-    /// Waits until it is this one's turn.
+    /// Waits for a free slot.
     pub async fn take(&self) -> Slot {
         if let Some(slot) = self.try_take() {
             return slot;

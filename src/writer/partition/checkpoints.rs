@@ -5,19 +5,18 @@ use std::cell::Cell;
 use corelog_base::model::Offset;
 use corelog_io::clock::Monotonic;
 
-/// What is on disk, and what is under way, of one partition.
 #[derive(Debug)]
 pub struct Checkpoints {
     last: Cell<Checkpointed>,
-    /// After a failure: before this none is begun that nobody waits for.
+    /// After a failure, no background checkpoint starts before this time.
     not_before: Cell<Monotonic>,
     /// How many snapshots were taken.
     taken: Cell<u64>,
-    /// The number of the newest one that was written.
+    /// The number of the newest snapshot that was written.
     written: Cell<u64>,
-    /// What that one says, if this process wrote one.
+    /// The contents of that snapshot. `None` until this process has written a checkpoint.
     on_disk: Cell<Option<SavedPoint>>,
-    under_way_count: Cell<usize>,
+    in_flight_count: Cell<usize>,
 }
 
 /// The last checkpoint.
@@ -26,11 +25,11 @@ pub struct Checkpointed {
     pub offset: Offset,
     pub high_watermark: Offset,
     pub at: Monotonic,
-    /// The log's size then, as far as it counts for how much a recovery would read.
+    /// The size of the part of the log that the checkpoint covers.
     pub size_bytes: u64,
 }
 
-/// From where a start reads, and where its log begins.
+/// The recovery point, the log start offset and the high watermark in a checkpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SavedPoint {
     pub offset: Offset,
@@ -47,7 +46,7 @@ impl Checkpoints {
             taken: Cell::new(0),
             written: Cell::new(0),
             on_disk: Cell::new(None),
-            under_way_count: Cell::new(0),
+            in_flight_count: Cell::new(0),
         }
     }
 
@@ -55,29 +54,29 @@ impl Checkpoints {
         self.last.get()
     }
 
-    /// Whether one that nobody waits for may begin.
+    /// Whether a background checkpoint may start.
     pub fn may_begin(&self, now: Monotonic) -> bool {
         self.not_before.get() <= now && !self.is_in_flight()
     }
 
-    pub fn put_off(&self, until: Monotonic) {
+    pub fn back_off(&self, until: Monotonic) {
         self.not_before.set(until);
     }
 
     pub fn is_in_flight(&self) -> bool {
-        self.under_way_count.get() > 0
+        self.in_flight_count.get() > 0
     }
 
-    /// So much of what the last checkpoint covers is gone, which a recovery would not read either.
+    /// Segments below the recovery point were deleted or have shrunk by `bytes`.
     pub fn on_removed(&self, bytes: u64) {
         let mut last = self.last.get();
         last.size_bytes = last.size_bytes.saturating_sub(bytes);
         self.last.set(last);
     }
 
-    pub fn begin(&self) -> UnderWay<'_> {
-        self.under_way_count.set(self.under_way_count.get() + 1);
-        UnderWay(self)
+    pub fn begin(&self) -> InFlight<'_> {
+        self.in_flight_count.set(self.in_flight_count.get() + 1);
+        InFlight(self)
     }
 
     /// The number of a snapshot that is taken now.
@@ -86,9 +85,9 @@ impl Checkpoints {
         self.taken.get()
     }
 
-    /// Whether a snapshot is still to be written. After a later one it would take the log's start and its recovery point back, and to
-    /// segments that may have been replaced; and one that says the same is of no use.
-    pub fn is_news(&self, number: u64, point: SavedPoint, changes_files: bool) -> bool {
+    /// Whether a snapshot must be written. An unchanged snapshot is skipped. So is an outdated one, which would move the log start offset
+    /// and the recovery point back, to segments that may have been replaced.
+    pub fn is_needed(&self, number: u64, point: SavedPoint, changes_files: bool) -> bool {
         number > self.written.get() && (changes_files || self.on_disk.get() != Some(point))
     }
 
@@ -99,11 +98,11 @@ impl Checkpoints {
     }
 }
 
-pub struct UnderWay<'a>(&'a Checkpoints);
+pub struct InFlight<'a>(&'a Checkpoints);
 
-impl Drop for UnderWay<'_> {
+impl Drop for InFlight<'_> {
     fn drop(&mut self) {
-        let count = &self.0.under_way_count;
+        let count = &self.0.in_flight_count;
         count.set(count.get() - 1);
     }
 }
@@ -131,16 +130,16 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_is_not_written_after_a_later_one_nor_one_that_says_the_same() {
+    fn an_outdated_or_unchanged_snapshot_is_not_written() {
         let checkpoints = Checkpoints::new(checkpointed(0));
         let (first, second) = (checkpoints.on_taken(), checkpoints.on_taken());
-        assert!(checkpoints.is_news(first, point(5, 0), false));
+        assert!(checkpoints.is_needed(first, point(5, 0), false));
         checkpoints.on_written(second, point(9, 0), checkpointed(9));
-        assert!(!checkpoints.is_news(first, point(5, 0), false));
+        assert!(!checkpoints.is_needed(first, point(5, 0), false));
         let third = checkpoints.on_taken();
-        assert!(!checkpoints.is_news(third, point(9, 0), false));
+        assert!(!checkpoints.is_needed(third, point(9, 0), false));
         assert!(
-            checkpoints.is_news(third, point(9, 9), false),
+            checkpoints.is_needed(third, point(9, 9), false),
             "the log has rolled"
         );
         assert_eq!(checkpoints.last().offset, Offset(9));
@@ -156,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn one_is_in_flight_until_its_task_is_done_or_dropped() {
+    fn a_checkpoint_is_in_flight_until_its_task_is_done_or_dropped() {
         let checkpoints = Checkpoints::new(checkpointed(0));
         let (one, other) = (checkpoints.begin(), checkpoints.begin());
         drop(one);

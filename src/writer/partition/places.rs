@@ -1,10 +1,10 @@
-//! Records which of the shard's lists and schedules contain a partition. Only `PartitionList` and `Schedule` change these records.
+//! Records which of the writer's lists and schedules contain a partition. Only `PartitionList` and `Schedule` change these records.
 
 use std::cell::Cell;
 
 use corelog_io::clock::Monotonic;
 
-/// Names a `PartitionList`. A shard has one list of each kind.
+/// Names a `PartitionList`. A writer has one list of each kind.
 #[derive(Clone, Copy, Debug)]
 pub enum ListKind {
     /// The partition has bytes to write.
@@ -23,7 +23,7 @@ pub enum ListKind {
     WantsSync,
 }
 
-/// Names a `Schedule`. A shard has one schedule of each kind.
+/// Names a `Schedule`. A writer has one schedule of each kind.
 #[derive(Clone, Copy, Debug)]
 pub enum Deadline {
     /// When the partition's acknowledged bytes that are only in memory will be written.

@@ -22,9 +22,9 @@ pub struct Preparation {
 pub enum Spare {
     #[default]
     Absent,
-    /// With this much space.
+    /// The file has this size.
     Ready(FilePosition),
-    /// The next attempt comes after the roll, so that not every append takes all that is left of the disk for a moment.
+    /// The next attempt comes after the roll. Otherwise every append would briefly take all the free space.
     Failed,
 }
 

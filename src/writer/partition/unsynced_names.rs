@@ -4,27 +4,27 @@ use std::cell::Cell;
 
 #[derive(Debug, Default)]
 pub struct UnsyncedNames {
-    made: Cell<u64>,
+    created: Cell<u64>,
     synced: Cell<u64>,
 }
 
-/// All names made up to a moment.
+/// Stands for all directory entries that were created before some moment.
 #[derive(Clone, Copy, Debug)]
 pub struct NamesMark(u64);
 
 impl UnsyncedNames {
-    pub fn on_made(&self) {
-        self.made.set(self.made.get() + 1);
+    pub fn on_created(&self) {
+        self.created.set(self.created.get() + 1);
     }
 
-    /// Also while a sync of the directory is under way.
-    pub fn are_there(&self) -> bool {
-        self.made.get() > self.synced.get()
+    /// Also true while a sync of the directory is in flight.
+    pub fn needs_sync(&self) -> bool {
+        self.created.get() > self.synced.get()
     }
 
     /// What a sync covers that begins now.
     pub fn mark(&self) -> NamesMark {
-        NamesMark(self.made.get())
+        NamesMark(self.created.get())
     }
 
     pub fn on_synced(&self, NamesMark(mark): NamesMark) {
@@ -39,14 +39,14 @@ mod tests {
     #[test]
     fn a_sync_covers_what_was_made_before_it_began_once_it_has_ended() {
         let names = UnsyncedNames::default();
-        assert!(!names.are_there());
-        names.on_made();
+        assert!(!names.needs_sync());
+        names.on_created();
         let begun = names.mark();
-        assert!(names.are_there(), "the sync has not ended");
-        names.on_made();
+        assert!(names.needs_sync(), "the sync has not ended");
+        names.on_created();
         names.on_synced(begun);
-        assert!(names.are_there(), "one came later");
+        assert!(names.needs_sync(), "one came later");
         names.on_synced(names.mark());
-        assert!(!names.are_there());
+        assert!(!names.needs_sync());
     }
 }

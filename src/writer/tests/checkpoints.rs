@@ -6,7 +6,7 @@ use corelog_base::model::Offset;
 use corelog_io::fs;
 
 #[test]
-fn a_checkpoint_that_finds_no_room_is_put_off_and_breaks_nothing() {
+fn a_checkpoint_on_a_full_disk_backs_off_and_succeeds_later() {
     TestWriter::run(async |test| {
         let partition = test.open("t", &[]);
         test.produce(&partition, 100).await.unwrap();
@@ -25,7 +25,7 @@ fn a_checkpoint_that_finds_no_room_is_put_off_and_breaks_nothing() {
 }
 
 #[test]
-fn an_idle_partition_is_checkpointed_gives_back_space_and_files_and_is_not_looked_at_again() {
+fn an_idle_partition_is_checkpointed_and_releases_its_space_and_files() {
     TestWriter::run(async |test| {
         let (partition, _untouched) = (test.open("t", &[]), test.open("u", &[]));
         let activity = &test.writer.activity;

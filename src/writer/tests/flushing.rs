@@ -16,7 +16,7 @@ use corelog_io::simulation::DiskFaults;
 use corelog_storage::appender::Urgency;
 
 #[test]
-fn the_batches_of_one_turn_share_a_write() {
+fn the_batches_of_one_iteration_share_a_write() {
     TestWriter::run(async |test| {
         let partition = test.open("t", &[]);
         test.produce(&partition, 10).await.unwrap();
@@ -32,7 +32,7 @@ fn the_batches_of_one_turn_share_a_write() {
 }
 
 #[test]
-fn a_failed_write_is_not_confirmed_and_takes_the_log_directory_offline() {
+fn a_failed_write_is_not_acknowledged_and_takes_the_log_directory_offline() {
     TestWriter::run(async |test| {
         let partition = test.open("t", &[]);
         test.produce(&partition, 10).await.unwrap();
@@ -61,13 +61,20 @@ fn small_batches_of_many_partitions_share_one_write_and_survive_a_kill() {
             partitions.push(partition);
         }
         let before = test.metrics.counter(Counter::DiskWriteBytes);
-        let acks: Vec<_> = partitions.iter().map(|it| test.produce(it, 10)).collect();
+        let acks: Vec<_> = partitions
+            .iter()
+            .map(|partition| test.produce(partition, 10))
+            .collect();
         for ack in acks {
             ack.await.unwrap();
         }
         let written_bytes = test.metrics.counter(Counter::DiskWriteBytes) - before;
         assert_eq!(written_bytes, PAGE_BYTES as u64);
-        assert!(partitions.iter().all(|it| in_segment(it) == 0));
+        assert!(
+            partitions
+                .iter()
+                .all(|partition| in_segment(partition) == 0)
+        );
         let _restarted = test.restart_after_kill().await;
         for partition in &partitions {
             assert_eq!(stored_offsets(partition), [0, 1]);
@@ -268,7 +275,11 @@ fn only_a_limited_disk_spreads_write_back_and_never_that_of_cached_bytes() {
                 drop(replica);
                 test.writer.flusher.mark_dirty(partition);
             }
-            let is_all_written = || partitions.iter().all(|it| in_segment(it) == 2);
+            let is_all_written = || {
+                partitions
+                    .iter()
+                    .all(|partition| in_segment(partition) == 2)
+            };
             executor::sleep(Duration::from_millis(70)).await;
             assert_eq!(is_all_written(), !is_spread);
             test.pass(1).await;

@@ -81,7 +81,10 @@ fn the_guard_trips_at_its_mark_without_a_periodic_check_and_on_records_alone() {
         }
         let used_ratio = space(&test).used_ratio().max(used_ratio);
         assert!((0.95..0.98).contains(&used_ratio), "{used_ratio}");
-        let unused_bytes: u64 = partitions.iter().map(|it| unused_bytes(it)).sum();
+        let unused_bytes: u64 = partitions
+            .iter()
+            .map(|partition| unused_bytes(partition))
+            .sum();
         assert!(unused_bytes < MIB / 2, "{unused_bytes}");
     });
 }

@@ -53,7 +53,7 @@ fn a_small_segment_that_is_rolled_for_its_age_is_followed_by_little_space() {
 }
 
 #[test]
-fn a_full_segment_is_cut_to_its_batches_and_the_recovery_point_leaves_it() {
+fn a_full_segment_is_truncated_to_its_batches_and_the_recovery_point_leaves_it() {
     TestWriter::run(async |test| {
         let partition = test.open("t", &[]);
         test.fill_segments(&partition, 2).await;

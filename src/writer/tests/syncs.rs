@@ -23,7 +23,12 @@ fn a_round_takes_what_is_due_or_half_due_and_leaves_the_rest() {
             test.pass(wait_s).await;
             test.writer.syncer.sync_what_is_due();
             test.pass(1).await;
-            assert!(partitions.iter().map(|it| synced(it)).eq(expected));
+            assert!(
+                partitions
+                    .iter()
+                    .map(|partition| synced(partition))
+                    .eq(expected)
+            );
         }
         let are_due = partitions
             .iter()
@@ -41,7 +46,10 @@ fn a_shorter_flush_ms_holds_for_what_is_written_already() {
             .writer
             .set_config(test.topic_config(&[("flush.ms", "0")]));
         test.writer.syncer.sync_what_is_due();
-        partition.until(|it| synced(it) == 1).await.unwrap();
+        partition
+            .until(|partition| synced(partition) == 1)
+            .await
+            .unwrap();
     });
 }
 

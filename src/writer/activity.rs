@@ -169,6 +169,7 @@ impl Activity {
             log.active().size()
         };
         self.set_inactive(partition);
+        partition.assert_invariants();
         // Nothing awaits before these two have stopped further appends from relying on the mark and on the space.
         let released = self.release_space(partition, end, &lock);
         future::zip(caching::remove_mark(partition, &lock), released).await;
@@ -193,6 +194,7 @@ impl Activity {
             let has_excess = log.space().give_back(kept);
             has_excess.then(|| (log.active_key(), log.active().path().to_owned()))
         };
+        partition.assert_invariants();
         if let Spare::Ready(_) = partition.preparation().forget_spare() {
             let _ = lock
                 .change(|dir| fs::remove_file(dir.join(segment_name::spare_file())))

@@ -79,6 +79,7 @@ impl Checkpointer {
             // The segment was sealed meanwhile, and its index files are complete.
             snapshot.leave_indexes();
         }
+        partition.assert_synced(point.offset, "the recovery point");
         let before = checkpoints.last().offset;
         let written = lock.change(move |dir| snapshot.write(dir, before)).await;
         match written {
@@ -99,7 +100,8 @@ impl Checkpointer {
                     size_bytes,
                 };
                 checkpoints.on_written(number, point, checkpointed);
-                drop(lock);
+                drop((replica, lock));
+                partition.assert_invariants();
                 Ok(())
             }
             Err(_) if partition.is_closed() => Err(WriteError::Closed),

@@ -95,6 +95,7 @@ impl Flusher {
     pub fn mark_dirty(&self, partition: &Rc<OpenPartition>) {
         self.activity.mark_active(partition);
         self.queue.add(partition);
+        partition.assert_invariants();
     }
 
     /// The partition is closed: nothing more is written or synced for it.
@@ -262,6 +263,7 @@ impl Flusher {
             }
         }
         self.write_back.recount(partition);
+        partition.assert_invariants();
     }
 
     fn start_background_writes(self: &Rc<Self>) {

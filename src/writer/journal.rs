@@ -85,6 +85,10 @@ impl Journal {
         self.ring.borrow().clone()
     }
 
+    pub fn in_flight_count(&self) -> usize {
+        self.in_flight.borrow().len()
+    }
+
     /// Whether a block may be submitted. While a partial block is in flight, appends gather for the next one.
     pub fn is_ready(&self) -> bool {
         let in_flight = self.in_flight.borrow();
@@ -119,8 +123,8 @@ impl Journal {
         if !self.ring.borrow().has_room() {
             self.context.metrics().count(Counter::JournalFull, 1);
         }
-        for (partition, _) in &ranges {
-            partition.on_journaled(head.sequence);
+        for (partition, range) in &ranges {
+            partition.on_journaled(head.sequence, range.end.mark.offset);
         }
         self.in_flight.borrow_mut().push_back(InFlight {
             ranges,

@@ -85,6 +85,7 @@ impl Preparer {
                 waiting.refuse(error);
             }
             partition.preparation().end();
+            partition.assert_invariants();
             partition.changes().notify();
         })
         .detach();
@@ -101,6 +102,7 @@ impl Preparer {
     ) -> Result<(), WriteError> {
         loop {
             self.prepare(partition, waiting).await?;
+            partition.assert_invariants();
             let _lock = self.await_memory(partition, waiting).await;
             partition.check_usable()?;
             waiting.append();

@@ -123,6 +123,9 @@ impl Reclaimer {
         if !Planted::JournalFreedEarly.is_here() {
             self.syncer.sync_many_segments(&written).await;
         }
+        for (partition, end) in &written {
+            partition.assert_synced(*end, "a freed journal entry");
+        }
         // This fails if an error above has taken the log directory offline.
         self.journal.store_header(head).await
     }

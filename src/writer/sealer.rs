@@ -108,6 +108,7 @@ impl Sealer {
             self.context.read_ahead().count_indexes(sealed);
         }
         drop(lock);
+        partition.assert_invariants();
         partition.changes().notify();
         self.context.metrics().count(Counter::SegmentsSealed, 1);
         // If several segments are being sealed, the last seal writes the checkpoint.

@@ -54,6 +54,10 @@ impl Checkpoints {
         self.last.get()
     }
 
+    pub fn on_disk(&self) -> Option<SavedPoint> {
+        self.on_disk.get()
+    }
+
     /// Whether a background checkpoint may start.
     pub fn may_begin(&self, now: Monotonic) -> bool {
         self.not_before.get() <= now && !self.is_in_flight()

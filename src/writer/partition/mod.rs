@@ -6,12 +6,13 @@
 //! After a crash: nothing remains, because all of this state is in memory.
 
 pub mod checkpoints;
+mod invariants;
 pub mod places;
 pub mod preparation;
 mod unsynced_names;
 
 use std::cell::{Cell, Ref, RefCell, RefMut};
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
 use crate::context::WriterContext;
@@ -45,7 +46,10 @@ pub struct PartitionSetup {
     pub changes: Event,
 }
 
+/// `invariants` lists its rules.
 pub struct OpenPartition {
+    /// Only for the invariants.
+    writer: Weak<Writer>,
     context: Rc<WriterContext>,
     id: TopicPartition,
     topic: TopicName,
@@ -59,7 +63,8 @@ pub struct OpenPartition {
     appended_at: Cell<Monotonic>,
     is_paced: Cell<bool>,
     shortage: RefCell<Option<Arc<DiskError>>>,
-    last_block: Cell<Option<BlockSequence>>,
+    /// The block and the end offset of the newest journal entry.
+    last_entry: Cell<Option<(BlockSequence, Offset)>>,
     held_bytes: Cell<usize>,
     cached_backlog_bytes: Cell<usize>,
     caching_mark: Cell<CachingMark>,
@@ -89,6 +94,7 @@ impl OpenPartition {
         let (now, borrowed) = (writer.context.clock().monotonic(), replica.borrow());
         let log = borrowed.log();
         Self {
+            writer: Rc::downgrade(writer),
             context: writer.context.clone(),
             id: setup.id,
             topic: setup.topic,
@@ -102,7 +108,7 @@ impl OpenPartition {
             appended_at: Cell::new(now),
             is_paced: Cell::new(false),
             shortage: RefCell::default(),
-            last_block: Cell::default(),
+            last_entry: Cell::default(),
             held_bytes: Cell::new(0),
             cached_backlog_bytes: Cell::new(0),
             caching_mark: Cell::default(),
@@ -178,6 +184,7 @@ impl OpenPartition {
     }
 
     pub fn report_durable(&self) -> SyncNeed {
+        self.assert_invariants();
         self.changes.notify();
         self.events.on_durable()
     }
@@ -291,11 +298,12 @@ impl OpenPartition {
 
     /// The newest journal block with an entry of this log.
     pub fn last_block(&self) -> Option<BlockSequence> {
-        self.last_block.get()
+        self.last_entry.get().map(|(block, _)| block)
     }
 
-    pub fn on_journaled(&self, block: BlockSequence) {
-        let before = self.last_block.replace(Some(block));
+    pub fn on_journaled(&self, block: BlockSequence, end: Offset) {
+        let before = self.last_block();
+        self.last_entry.set(Some((block, end)));
         assert!(before <= Some(block), "journal blocks are filled in order");
     }
 
@@ -322,6 +330,7 @@ impl OpenPartition {
             ),
             "the caching mark cannot change from {before:?} to {next:?}"
         );
+        self.assert_invariants();
     }
 
     /// Segment syncs run one at a time, because the kernel reports a failure to only one of two concurrent calls.

@@ -1,0 +1,139 @@
+//! The writer's invariants. Debug builds and the simulation check them for a partition after each of its transitions, while it is usable.
+//!
+//! - A checkpoint's recovery point lies within the synced segments.
+//! - The journal frees an entry only when its bytes are in synced segments.
+//! - Each journal block that is not written yet is in flight.
+//! - Bytes are acknowledged from memory only while the caching mark exists.
+//! - A log with bytes outside its segments is active, so a checkpoint will write them.
+//! - The write-back memory includes the partition's share.
+//! - Only the task that makes room rolls for a waiting batch.
+//!
+//! Release builds check the first two just before a checkpoint or a ring header is written, with `assert_synced`.
+
+use super::{CachingMark, OpenPartition};
+use corelog_base::model::Offset;
+use corelog_io::planted::Planted;
+
+/// These faults must reach the disk, to show that the simulation's clients notice them.
+const UNCHECKED_FAULTS: [Planted; 3] = [
+    Planted::CheckpointAhead,
+    Planted::RecoveryPointByJournalSync,
+    Planted::JournalFreedEarly,
+];
+
+impl OpenPartition {
+    #[inline]
+    pub fn assert_invariants(&self) {
+        if !cfg!(debug_assertions) || self.check_usable().is_err() {
+            return;
+        }
+        let Some(writer) = self.writer.upgrade() else {
+            return;
+        };
+        let (id, replica) = (self.id, self.replica());
+        if let Some(point) = self.checkpoints.on_disk() {
+            self.assert_synced(point.offset, "the recovery point");
+        }
+        if let Some(journal) = &writer.journal {
+            let ring = journal.ring();
+            if let Some((block, end)) = self.last_entry.get()
+                && block < ring.tail().sequence
+            {
+                self.assert_synced(end, "a freed journal entry");
+            }
+            assert_eq!(
+                ring.head().sequence.0 - ring.progress().written_below.0,
+                journal.in_flight_count() as u64,
+                "each unwritten journal block is in flight"
+            );
+        }
+        assert!(
+            !replica.log().marks().has_cached_writes()
+                || self.caching_mark() == CachingMark::Present,
+            "{id} has acknowledged from memory without a caching mark"
+        );
+        assert!(
+            replica.log().is_all_in_segment() || self.places.is_active(),
+            "{id} is idle with unwritten bytes"
+        );
+        assert!(
+            self.held_bytes.get() <= writer.write_back.held_bytes(),
+            "the write-back memory omits {id}"
+        );
+        assert!(
+            !self.preparation.is_rolling() || self.preparation.is_running(),
+            "{id} rolls outside the task that makes room"
+        );
+    }
+
+    /// Panics unless the segments of a usable partition are synced up to `end`.
+    pub fn assert_synced(&self, end: Offset, what: &str) {
+        let synced = self.replica().log().marks().segment_synced().offset;
+        assert!(
+            end <= synced
+                || self.check_usable().is_err()
+                || UNCHECKED_FAULTS.iter().any(|fault| fault.is_here()),
+            "{what} of {} reaches {end}, but the segments are synced only to {synced}",
+            self.id
+        );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::panic::{AssertUnwindSafe, catch_unwind};
+
+    use super::*;
+    use crate::partition::checkpoints::SavedPoint;
+    use crate::partition::places::Deadline;
+    use crate::tests::fixture::TestWriter;
+    use corelog_storage::journal::ring::BlockSequence;
+
+    fn assert_found(expected: &'static str, break_state: fn(&OpenPartition)) {
+        TestWriter::run(async move |test| {
+            let partition = test.open("t", &[]);
+            // The ring frees its first blocks.
+            for _ in 0..40 {
+                test.produce(&partition, 20_000).await.unwrap();
+            }
+            test.pass(1).await;
+            let _ack = test.produce(&partition, 10);
+            partition.assert_invariants();
+            break_state(&partition);
+            let panic = catch_unwind(AssertUnwindSafe(|| partition.assert_invariants()));
+            let message = panic.unwrap_err().downcast::<String>().unwrap();
+            assert!(message.contains(expected), "{message}");
+            partition.set_closed();
+        });
+    }
+
+    #[test]
+    fn a_broken_state_is_found() {
+        assert_found("the recovery point", |partition| {
+            let point = SavedPoint {
+                offset: Offset(41),
+                segment: Offset::ZERO,
+                log_start: Offset::ZERO,
+                high_watermark: Offset::ZERO,
+            };
+            partition
+                .checkpoints
+                .on_written(1, point, partition.checkpoints.last());
+        });
+        assert_found("a freed journal entry", |partition| {
+            partition
+                .last_entry
+                .set(Some((BlockSequence(0), Offset(41))))
+        });
+        assert_found("caching mark", |partition| {
+            partition.replica_mut().log_mut().cache_writes()
+        });
+        assert_found("is idle", |partition| {
+            partition.places.unschedule(Deadline::IdleCheck);
+        });
+        assert_found("write-back memory", |partition| {
+            partition.held_bytes.set(usize::MAX)
+        });
+        assert_found("rolls", |partition| partition.preparation.begin_roll());
+    }
+}

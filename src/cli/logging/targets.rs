@@ -1,27 +1,66 @@
 //! Log targets are public paths, such as `corelog::storage::log`, in `RUST_LOG` and in JSON logs. `tracing` names the crate instead:
 //! `corelog_storage::log`. This module translates between the two.
 
-/// Adds a directive with the crate's name after each `RUST_LOG` directive that has a public path.
+/// The public paths of the writer's modules, after `corelog::`, and their own paths, after `corelog_`. The first match counts.
+const WRITER_PATHS: [(&str, &str); 3] = [
+    ("shard::log_dir", "writer::log_dir"),
+    ("shard::open_ring", "writer::open_ring"),
+    ("shard::write", "writer"),
+];
+
+/// Adds directives with the crates' names after each `RUST_LOG` directive that has a public path.
 pub(super) fn with_crate_names(directives: &str) -> String {
-    let both = |directive: &str| match directive.trim_start().strip_prefix("corelog::") {
-        Some(rest) => format!("{directive},corelog_{rest}"),
-        None => directive.to_owned(),
-    };
-    let directives: Vec<_> = directives.split(',').map(both).collect();
-    directives.join(",")
+    let mut all = Vec::new();
+    for directive in directives.split(',') {
+        all.push(directive.to_owned());
+        if let Some(path) = directive.trim_start().strip_prefix("corelog::") {
+            all.push(format!("corelog_{path}"));
+            all.extend(in_writer(path).map(|path| format!("corelog_{path}")));
+        }
+    }
+    all.join(",")
+}
+
+fn in_writer(directive: &str) -> Option<String> {
+    match directive.strip_prefix("shard") {
+        // A directive matches by prefix, and the longer one wins. So this one yields to that for `shard::write`.
+        Some(level) if !level.starts_with("::") => Some(format!("write{level}")),
+        _ => replace_prefix(directive, WRITER_PATHS),
+    }
+}
+
+fn replace_prefix(text: &str, pairs: [(&str, &str); 3]) -> Option<String> {
+    let replace = |(from, to)| Some(format!("{to}{}", text.strip_prefix(from)?));
+    pairs.into_iter().find_map(replace)
 }
 
 /// Rewrites the target of a JSON log line. The target is the last field, and quotes inside values are escaped, so no value can match.
 pub(super) fn with_public_target(line: &str) -> String {
-    match line.rsplit_once(r#""target":"corelog_"#) {
-        Some((before, after)) => format!(r#"{before}"target":"corelog::{after}"#),
-        None => line.to_owned(),
-    }
+    let Some((before, path)) = line.rsplit_once(r#""target":"corelog_"#) else {
+        return line.to_owned();
+    };
+    let moved = replace_prefix(path, WRITER_PATHS.map(|(public, own)| (own, public)));
+    let path = moved.as_deref().unwrap_or(path);
+    format!(r#"{before}"target":"corelog::{path}"#)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_writer_keeps_the_targets_of_the_shard() {
+        for (public, own) in [
+            ("corelog::shard::write::sealer", "corelog_writer::sealer"),
+            ("corelog::shard::log_dir", "corelog_writer::log_dir"),
+        ] {
+            assert!(with_crate_names(&format!("{public}=off")).ends_with(&format!(",{own}=off")));
+            let line = |target| format!(r#"{{"target":"{target}"}}"#);
+            assert_eq!(with_public_target(&line(own)), line(public));
+        }
+        assert!(with_crate_names("corelog::shard=off").ends_with(",corelog_write=off"));
+        assert!(!with_crate_names("corelog::shard::read").contains("corelog_write"));
+    }
 
     #[test]
     fn a_public_path_also_selects_its_crate() {

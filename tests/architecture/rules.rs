@@ -94,7 +94,7 @@ impl<'a> Source<'a> {
 }
 
 /// Folders whose files and directories are those of `io::fs`.
-const FILES_THROUGH_IO: [&str; 7] = [
+const FILES_THROUGH_IO: [&str; 8] = [
     "src/api/",
     "src/broker/",
     "src/controller/",
@@ -102,6 +102,7 @@ const FILES_THROUGH_IO: [&str; 7] = [
     "src/partition/",
     "src/shard/",
     "src/storage/",
+    "src/writer/",
 ];
 
 /// Files that hold nothing but tests.

@@ -1,4 +1,4 @@
-//! How many disk operations a load causes. `src/shard/README.md` describes the writes that are counted here.
+//! How many disk operations a load causes. `src/writer/README.md` describes the writes that are counted here.
 //!
 //! The result errs on the high side: a busy broker merges the journal writes of several requests.
 

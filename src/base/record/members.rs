@@ -3,6 +3,7 @@
 use std::io::{self, Read};
 
 use super::metered::{Allowance, Metered};
+use super::zstd_context::FrameDecoder;
 
 /// How many gzip members, zstd frames or snappy blocks of a batch may hold nothing. More: CORRUPT_MESSAGE.
 pub const EMPTY_PARTS_MAX: usize = 16;
@@ -12,10 +13,6 @@ const GZIP_INPUT_WITHOUT_OUTPUT_BYTES_MAX: usize = 68 * 1024;
 
 /// The same for zstd, whose largest block is 128 KiB.
 const ZSTD_INPUT_WITHOUT_OUTPUT_BYTES_MAX: usize = 160 * 1024;
-
-/// The window of a zstd frame, which is how far back its copies may reach: 128 MiB, as every client's decoder has it unless told otherwise, so
-/// that what is refused here no consumer could read. Larger: CORRUPT_MESSAGE. Of a window only what was inflated is held.
-const ZSTD_WINDOW_LOG_MAX: u32 = 27;
 
 /// The decoder of one member.
 pub(super) trait Member<'a>: Read + Sized {
@@ -114,7 +111,7 @@ impl<'a> Member<'a> for GzipMember<'a> {
     }
 }
 
-pub(super) type ZstdFrame<'a> = zstd::Decoder<'static, Metered<'a>>;
+pub(super) type ZstdFrame<'a> = zstd::stream::zio::Reader<Metered<'a>, FrameDecoder>;
 
 impl<'a> Member<'a> for ZstdFrame<'a> {
     fn open(compressed: &'a [u8]) -> io::Result<Self> {
@@ -123,8 +120,11 @@ impl<'a> Member<'a> for ZstdFrame<'a> {
             reads: usize::MAX,
         };
         let metered = Metered::new(compressed, allowed);
-        let mut decoder = zstd::Decoder::with_buffer(metered)?.single_frame();
-        decoder.window_log_max(ZSTD_WINDOW_LOG_MAX)?;
+        let descriptor = compressed.get(ZSTD_MAGIC.len());
+        let is_single_segment = descriptor.is_some_and(|bits| bits & ZSTD_SINGLE_SEGMENT != 0);
+        let frame = FrameDecoder::new(Self::window_bytes(compressed), is_single_segment)?;
+        let mut decoder = Self::new(metered, frame);
+        decoder.set_single_frame();
         Ok(decoder)
     }
 
@@ -133,7 +133,7 @@ impl<'a> Member<'a> for ZstdFrame<'a> {
     }
 
     fn source(&self) -> &Metered<'a> {
-        self.get_ref()
+        self.reader()
     }
 }
 
@@ -141,6 +141,7 @@ impl<'a> Member<'a> for ZstdFrame<'a> {
 const DEFLATE_WINDOW_BYTES: usize = 32 * 1024;
 
 const ZSTD_MAGIC: [u8; 4] = 0xfd2f_b528_u32.to_le_bytes();
+const ZSTD_SINGLE_SEGMENT: u8 = 0x20;
 
 /// The window that the frame at the front of `compressed` asks for (RFC 8878, 3.1.1.1); `None` where no frame of data stands there. The
 /// front of such a frame:
@@ -154,7 +155,7 @@ const ZSTD_MAGIC: [u8; 4] = 0xfd2f_b528_u32.to_le_bytes();
 /// The window of a single segment is its content.
 fn zstd_window_bytes(compressed: &[u8]) -> Option<usize> {
     let (descriptor, rest) = compressed.strip_prefix(&ZSTD_MAGIC)?.split_first()?;
-    let is_single_segment = descriptor & 0x20 != 0;
+    let is_single_segment = descriptor & ZSTD_SINGLE_SEGMENT != 0;
     if !is_single_segment {
         let window = rest.first()?;
         let base_bytes = 1_usize << (10 + (window >> 3));

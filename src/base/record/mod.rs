@@ -24,6 +24,7 @@ pub mod records;
 mod snappy;
 pub mod validate;
 pub mod varint;
+mod zstd_context;
 
 pub use compression::{Codec, Compression};
 pub use header::{Attributes, HeaderError, RecordBatchHeader, TimestampType};

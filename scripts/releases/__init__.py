@@ -25,6 +25,11 @@ def has_level_5(commit: str) -> bool:
     return CLUSTER_LEVELS.get(commit, 0) >= 5
 
 
+def extract(commit: str, source: pathlib.Path) -> None:
+    archive = subprocess.run(["git", "archive", commit], cwd=CHECKOUT, stdout=subprocess.PIPE, check=True).stdout
+    subprocess.run(["tar", "--extract", "--touch"], input=archive, cwd=source, check=True)
+
+
 def build(commit: str) -> pathlib.Path:
     """Returns the `corelog` binary of a commit. The first call compiles it (a debug build) into .cache/releases/."""
     folder = CHECKOUT / ".cache/releases"
@@ -33,10 +38,9 @@ def build(commit: str) -> pathlib.Path:
         return binary
     print(f"building {commit}", flush=True)
     folder.mkdir(parents=True, exist_ok=True)
-    archive = subprocess.run(["git", "archive", commit], cwd=CHECKOUT, stdout=subprocess.PIPE, check=True).stdout
     # Outside the checkout, so that cargo sees neither today's workspace nor its config.
     with tempfile.TemporaryDirectory() as source:
-        subprocess.run(["tar", "--extract", "--touch"], input=archive, cwd=source, check=True)
+        extract(commit, pathlib.Path(source))
         command = ["cargo", "build", "--quiet", "--locked", "--bin", "corelog", "--target-dir", str(folder / "target")]
         subprocess.run(command, cwd=source, check=True)
     shutil.move(folder / "target/debug/corelog", binary)

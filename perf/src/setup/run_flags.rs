@@ -113,7 +113,7 @@ pub struct RunArgs {
     /// Size of a record's value [default: from the workload]
     #[arg(help_heading = RECORDS, long)]
     pub message_size: Option<Bytes>,
-    /// Maximum size of a record batch, before compression [default: from the driver, or from the workload]
+    /// Maximum size of a record batch, estimated after compression [default: from the driver, or from the workload]
     #[arg(help_heading = PRODUCERS, long)]
     pub batch_bytes: Option<Bytes>,
     /// Maximum size of a Produce request that carries batches for several partitions [default: from the driver, or 1MB]
@@ -258,6 +258,9 @@ pub struct RunArgs {
     /// Measure the disk's sustained write rate for this long, once before the load. With --baseline-seconds 0s it is the only baseline
     #[arg(help_heading = MEASURED, long, value_name = "TIME", default_value = "0s", value_parser = quantity::duration)]
     pub baseline_write: Duration,
+    /// Report the write factor of the block device that holds this directory. Syncs its file system before and after each rate
+    #[arg(help_heading = MEASURED, long, value_name = "DIR")]
+    pub write_factor_dir: Option<PathBuf>,
     /// Repeat the run this many times and report the spread; each run has its own report
     #[arg(help_heading = REPORT, long, default_value_t = 1)]
     pub runs: u32,

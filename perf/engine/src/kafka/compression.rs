@@ -1,10 +1,20 @@
 //! The codecs of record batches, in the framings that Kafka's Java clients write and read.
 
-use std::io::{self, Read};
+use std::cell::RefCell;
+use std::io::{self, Cursor, Read};
 
 use clap::ValueEnum;
-use flate2::read::GzDecoder;
+use flate2::bufread::GzDecoder;
 use serde::{Deserialize, Serialize};
+use zstd::zstd_safe::{DCtx, ResetDirective, get_error_name};
+
+use super::lz4_frame;
+
+// Creating a context costs more than decoding a small batch. Snappy and LZ4 blocks need none.
+thread_local! {
+    static GZIP: RefCell<GzDecoder<Cursor<Vec<u8>>>> = RefCell::new(GzDecoder::new(Cursor::default()));
+    static ZSTD: RefCell<DCtx<'static>> = RefCell::new(DCtx::create());
+}
 
 /// No batch of this tool is larger; a damaged one may claim to be.
 const PLAIN_BYTES_MAX: u64 = 256 * 1024 * 1024;
@@ -55,19 +65,32 @@ impl Compression {
     pub fn decompress(self, compressed: &[u8]) -> io::Result<Vec<u8>> {
         match self {
             Self::None => Ok(compressed.to_vec()),
-            Self::Gzip => read_whole(GzDecoder::new(compressed)),
+            Self::Gzip => GZIP.with_borrow_mut(|decoder| {
+                decoder.reset(Cursor::new(compressed.to_vec()));
+                read_whole(decoder)
+            }),
             Self::Snappy => match compressed.strip_prefix(&XERIAL_HEADER) {
                 Some(blocks) => unsnap_blocks(blocks),
                 None => unsnap(compressed),
             },
             Self::Lz4 => {
+                if let Some(blocks) = compressed.strip_prefix(&lz4_frame::HEADER) {
+                    return lz4_frame::decompress(blocks, PLAIN_BYTES_MAX);
+                }
                 let mut decoder = lz4::Decoder::new(compressed)?;
                 let plain = read_whole(&mut decoder)?;
                 // It takes the end of the bytes for the end of the frame, and tells only here.
                 decoder.finish().1?;
                 Ok(plain)
             }
-            Self::Zstd => read_whole(zstd::stream::read::Decoder::new(compressed)?),
+            Self::Zstd => ZSTD.with_borrow_mut(|context| {
+                context
+                    .reset(ResetDirective::SessionOnly)
+                    .map_err(|code| io::Error::other(get_error_name(code)))?;
+                read_whole(zstd::stream::read::Decoder::with_context(
+                    compressed, context,
+                ))
+            }),
         }
     }
 }

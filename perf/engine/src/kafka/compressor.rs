@@ -1,11 +1,11 @@
 //! One producer's codec, set up once and used for all its batches.
 
-use std::io::{self, Write};
+use std::io;
 
 use flate2::{Compress, Crc, FlushCompress, Status};
-use lz4::{BlockMode, BlockSize, ContentChecksum, EncoderBuilder};
 
 use crate::kafka::compression::{Compression, XERIAL_BLOCK_BYTES, XERIAL_HEADER};
+use crate::kafka::lz4_frame;
 
 /// Kafka's default.
 const ZSTD_LEVEL: i32 = 3;
@@ -21,7 +21,6 @@ pub enum Compressor {
     /// Bare deflate; the frame around it is written here, because a whole encoder cannot begin anew.
     Gzip(Compress),
     Snappy(Box<snap::raw::Encoder>),
-    /// The crate's encoder cannot begin anew: it is set up for each batch.
     Lz4,
     Zstd(zstd::bulk::Compressor<'static>),
 }
@@ -65,16 +64,7 @@ impl Compressor {
                     out.truncate(start + block_bytes);
                 }
             }
-            Self::Lz4 => {
-                // The Java client's reader refuses blocks that depend on each other.
-                let mut encoder = EncoderBuilder::new()
-                    .block_size(BlockSize::Max64KB)
-                    .block_mode(BlockMode::Independent)
-                    .checksum(ContentChecksum::NoChecksum)
-                    .build(out)?;
-                encoder.write_all(plain)?;
-                encoder.finish().1?;
-            }
+            Self::Lz4 => lz4_frame::compress(plain, out)?,
             Self::Zstd(compressor) => {
                 let start = out.len();
                 out.resize(start + zstd::zstd_safe::compress_bound(plain.len()), 0);
@@ -160,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn cut_off_bytes_are_an_error() {
+    fn cut_off_bytes_are_an_error_that_does_not_affect_the_next_batch() {
         for codec in &Compression::ALL[1..] {
             let mut out = Vec::new();
             let mut compressor = Compressor::new(*codec);
@@ -169,6 +159,7 @@ mod tests {
                 codec.decompress(&out[..out.len() / 2]).is_err(),
                 "{codec:?}"
             );
+            assert!(codec.decompress(&out).unwrap() == half_random());
         }
     }
 }

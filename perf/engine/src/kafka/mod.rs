@@ -4,4 +4,5 @@ pub mod checksum;
 pub mod client;
 pub mod compression;
 pub mod compressor;
+mod lz4_frame;
 pub mod null_broker;

@@ -9,6 +9,7 @@ mod brokers;
 mod conduct;
 mod course;
 mod crews;
+mod device_writes;
 mod error;
 mod generator;
 mod groups;

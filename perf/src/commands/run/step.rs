@@ -16,9 +16,9 @@ use crate::input::quantity::Rate;
 use crate::kafka::client::error::ClientError;
 use crate::load::consumer::{ReadPlan, plans};
 use crate::load::crew::{LoadOrder, LoadYield, ProducerOrder, TopicLedger};
-use crate::load::producer::Window;
 use crate::load::producer::batch::ProducerIdentity;
 use crate::load::producer::ledger::Ledger;
+use crate::load::producer::{Window, plain_batch_bytes_max};
 use crate::load::record::ProducerNumber;
 use crate::load::schedule::Schedule;
 use crate::load::timeline::Timeline;
@@ -89,6 +89,7 @@ impl StepHistograms {
 
 impl Run<'_> {
     pub(super) fn step(&mut self, plan: StepPlan) -> Result<StepOutcome, RunError> {
+        let device_bytes = self.device_written_bytes();
         self.follow_leaders();
         let starts = self.end_offsets()?;
         let order = self.load_order(plan, &starts)?;
@@ -108,7 +109,17 @@ impl Run<'_> {
         if conducted.lost.is_none() {
             conducted.lost = self.crews.compare_clocks().err();
         }
-        self.outcome(plan, conducted, course, &starts)
+        let mut outcome = self.outcome(plan, conducted, course, &starts)?;
+        if let (Some(before_bytes), None) = (device_bytes, &outcome.lost) {
+            let streams = outcome
+                .ledgers
+                .iter()
+                .flatten()
+                .flat_map(|ledger| &ledger.streams);
+            let acked_records = streams.map(|stream| stream.acked_count()).sum();
+            outcome.report.write_factor = self.write_factor(before_bytes, acked_records);
+        }
+        Ok(outcome)
     }
 
     fn put_load_on(
@@ -186,10 +197,10 @@ impl Run<'_> {
             batch_bytes_max: self.plan.batch_bytes_max,
             request_bytes_max: self.plan.request_bytes_max,
             keys: self.plan.keys,
-            payloads: self
-                .payloads
-                .clone()
-                .cut_to(self.plan.batch_bytes_max, self.plan.message_bytes),
+            payloads: self.payloads.clone().cut_to(
+                plain_batch_bytes_max(self.plan.batch_bytes_max, self.plan.compression),
+                self.plan.message_bytes,
+            ),
             compression: self.plan.compression,
         })
     }
@@ -356,6 +367,7 @@ impl Run<'_> {
             replay_errors,
             backlog: course.backlog_report(),
             write_amplification: write_amplification(&cpu, acked_bytes),
+            write_factor: None,
             busiest_partition_share: busiest_partition_share(&ledgers),
             cpu,
             network: NetworkReport {

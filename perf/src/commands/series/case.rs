@@ -23,7 +23,7 @@ const OWN_FLAGS: [&str; 6] = [
 ];
 
 /// Flags that a warm-up round drops or sets itself.
-const NOT_OF_A_WARM_UP: [&str; 15] = [
+const NOT_OF_A_WARM_UP: [&str; 16] = [
     "--bootstrap",
     "--topic",
     "--rate",
@@ -36,6 +36,7 @@ const NOT_OF_A_WARM_UP: [&str; 15] = [
     "--rebalance-every",
     "--baseline-seconds",
     "--baseline-write",
+    "--write-factor-dir",
     "--read-duration",
     "--audit",
     "--broker-metrics",

@@ -19,6 +19,7 @@ pub enum Metric {
     EndToEndP99,
     BrokerCpu,
     ClientCpu,
+    WriteFactor,
     /// Reading what is in memory, or from the start of the log.
     Fetch,
     Commits,
@@ -28,7 +29,7 @@ pub enum Metric {
 }
 
 impl Metric {
-    const ALL: [Self; 15] = [
+    const ALL: [Self; 16] = [
         Self::Throughput,
         Self::Consumed,
         Self::P50,
@@ -40,6 +41,7 @@ impl Metric {
         Self::EndToEndP99,
         Self::BrokerCpu,
         Self::ClientCpu,
+        Self::WriteFactor,
         Self::Fetch,
         Self::Commits,
         Self::CommitP99,
@@ -59,6 +61,7 @@ impl Metric {
             Self::EndToEndP99 => "end-to-end-p99",
             Self::BrokerCpu => "broker-cpu",
             Self::ClientCpu => "client-cpu",
+            Self::WriteFactor => "write-factor",
             Self::Fetch => "fetch",
             Self::Commits => "commits",
             Self::CommitP99 => "commit-p99",
@@ -71,6 +74,7 @@ impl Metric {
             Self::Throughput | Self::Consumed | Self::Fetch | Self::DiskWrite => "MB/s",
             Self::BrokerCpu | Self::ClientCpu => "CPU-s/GB",
             Self::Commits => "1/s",
+            Self::WriteFactor => "B/B",
             _ => "ms",
         }
     }

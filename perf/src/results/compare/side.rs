@@ -214,6 +214,7 @@ impl Side {
         self.add(&stretch, Metric::Throughput, Some(step.acked_mb_per_s));
         self.add(&stretch, Metric::BrokerCpu, step.cpu.broker_cpu_s_per_gb);
         self.add(&stretch, Metric::ClientCpu, step.cpu.client_cpu_s_per_gb);
+        self.add(&stretch, Metric::WriteFactor, step.write_factor);
         if let Some(transactions) = &step.transactions {
             self.add(&stretch, Metric::Commits, Some(transactions.commits_per_s));
             let latency = transactions.commit_latency.as_ref();
@@ -358,6 +359,7 @@ struct StoredWorkload {
 
 #[derive(Deserialize)]
 struct StoredStep {
+    write_factor: Option<f64>,
     rate: String,
     acked_mb_per_s: f64,
     #[serde(default)]

@@ -219,6 +219,9 @@ pub struct StepReport {
     pub cpu: CpuReport,
     /// Bytes that all brokers together wrote to disks for each byte of payload that was acked, copies included; None if they do not tell.
     pub write_amplification: Option<f64>,
+    /// With `--write-factor-dir`: bytes that the device wrote per replica and acked payload byte, warm-up and final sync included.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub write_factor: Option<f64>,
     /// The share of the acknowledged records, warm-up included, that the busiest partition got.
     pub busiest_partition_share: f64,
     pub network: NetworkReport,

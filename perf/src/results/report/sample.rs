@@ -179,6 +179,7 @@ fn step(rate: Rate, latency: &LatencyHistogram) -> StepReport {
             machine: MachineShare::default(),
         },
         write_amplification: None,
+        write_factor: None,
         busiest_partition_share: 1.0,
         network: NetworkReport::default(),
         outages: Vec::new(),

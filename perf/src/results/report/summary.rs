@@ -283,6 +283,13 @@ fn write_remarks(out: &mut String, step: &StepReport, columns: Columns) -> std::
             machine.steal * 100.0
         )?;
     }
+    if let Some(factor) = step.write_factor {
+        writeln!(
+            out,
+            "At {rate} the device's write factor was {}.",
+            number(factor)
+        )?;
+    }
     if let Some(factor) = step.write_amplification {
         writeln!(
             out,

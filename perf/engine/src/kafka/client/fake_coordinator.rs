@@ -197,6 +197,11 @@ impl State {
 
     /// Every batch from the one with the asked offset on.
     fn fetch(&self, fetch: FetchRequest) -> FetchResponse {
+        // Every session is evicted at once, so that all tests of consumers also cover the recovery from that.
+        if fetch.session_epoch != 0 {
+            let evicted = kafka_protocol::ResponseError::FetchSessionIdNotFound;
+            return FetchResponse::default().with_error_code(evicted.code());
+        }
         let topic = &fetch.topics[0];
         let part = |asked: &kafka_protocol::messages::fetch_request::FetchPartition| {
             let mut before = 0;
@@ -217,11 +222,13 @@ impl State {
         {
             thread::sleep(FETCH_WAIT);
         }
-        FetchResponse::default().with_responses(vec![
-            FetchableTopicResponse::default()
-                .with_topic(topic.topic.clone())
-                .with_partitions(parts),
-        ])
+        FetchResponse::default()
+            .with_session_id(1)
+            .with_responses(vec![
+                FetchableTopicResponse::default()
+                    .with_topic(topic.topic.clone())
+                    .with_partitions(parts),
+            ])
     }
 
     /// Answers when all members have joined.

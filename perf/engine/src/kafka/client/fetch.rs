@@ -98,6 +98,13 @@ pub fn partitions<'a>(
     Ok(error)
 }
 
+/// The session id of a Fetch response of version `FETCH_VERSION`.
+pub(crate) fn session_id(frame: &[u8]) -> Result<i32, Truncated> {
+    let mut cursor = Cursor::new(frame);
+    cursor.take(10)?; // correlation id, throttle time, error
+    cursor.i32()
+}
+
 #[cfg(test)]
 mod tests {
     use bytes::{Bytes, BytesMut};
@@ -133,6 +140,7 @@ mod tests {
             .encode(&mut frame, 0)
             .unwrap();
         FetchResponse::default()
+            .with_session_id(77)
             .with_responses(vec![topic])
             .encode(&mut frame, FETCH_VERSION)
             .unwrap();
@@ -158,6 +166,7 @@ mod tests {
             (2, 6, 102, b"two".to_vec()),
         ];
         assert_eq!(found, expected);
+        assert_eq!(session_id(&frame), Ok(77));
     }
 
     #[test]

@@ -17,6 +17,7 @@ pub mod fake_broker;
 #[cfg(test)]
 pub mod fake_coordinator;
 pub mod fetch;
+pub(crate) mod fetch_session;
 pub mod offsets;
 pub mod placement;
 pub mod transaction_coordinator;

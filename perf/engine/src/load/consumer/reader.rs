@@ -11,7 +11,8 @@ use crate::kafka::client::batches::whole_batches;
 use crate::kafka::client::cluster::{BrokerAddress, Topic};
 use crate::kafka::client::connection::{Connection, Traffic};
 use crate::kafka::client::error::ClientError;
-use crate::kafka::client::fetch::{FETCH_VERSION, FetchLimits, partitions, request};
+use crate::kafka::client::fetch::{FETCH_VERSION, FetchLimits, partitions, session_id};
+use crate::kafka::client::fetch_session::FetchSession;
 use crate::kafka::client::offsets::{OffsetAt, list_offsets};
 use kafka_protocol::messages::ApiKey;
 
@@ -78,6 +79,17 @@ pub struct Reader {
     buffer: Vec<u8>,
     /// The request that has been sent.
     asked: Option<i32>,
+    /// A change of leader replaces the reader, and so the session.
+    session: FetchSession,
+}
+
+impl Drop for Reader {
+    /// Kafka keeps a session after its connection closes, and has few slots. Waiting for the response would delay a rebalance.
+    fn drop(&mut self) {
+        if let Some(request) = self.session.closing_request() {
+            let _ = self.connection.send(&request, FETCH_VERSION);
+        }
+    }
 }
 
 impl Reader {
@@ -97,6 +109,7 @@ impl Reader {
             plan,
             buffer: Vec::new(),
             asked: None,
+            session: FetchSession::default(),
         })
     }
 
@@ -162,10 +175,10 @@ impl Reader {
             .map(|position| (position.partition as i32, position.next_offset))
             .collect();
         if !wanted.is_empty() {
-            self.asked = Some(self.connection.send(
-                &request(&self.plan.topic, &wanted, &self.plan.limits),
-                FETCH_VERSION,
-            )?);
+            let request = self
+                .session
+                .request(&self.plan.topic, &wanted, &self.plan.limits);
+            self.asked = Some(self.connection.send(&request, FETCH_VERSION)?);
         }
         Ok(())
     }
@@ -181,16 +194,16 @@ impl Reader {
         let mut unreadable = None;
         let is_read_committed = self.plan.limits.is_read_committed;
         let positions = &mut self.plan.positions;
-        let (mut next_place, mut is_served) = (0, vec![false; positions.len()]);
+        let mut is_served = vec![false; positions.len()];
+        let ends = positions.iter().map(|position| position.partition + 1);
+        let mut places = vec![None; ends.max().unwrap_or(0)];
+        for (place, position) in positions.iter().enumerate() {
+            places[position.partition] = Some(place);
+        }
         let error = partitions(answer, correlation_id, |part| {
-            // Brokers usually respond in the order of the request, so the search resumes after the last match.
-            let Some(place) = (next_place..positions.len())
-                .chain(0..next_place)
-                .find(|place| positions[*place].partition as i32 == part.partition)
-            else {
+            let Some(&Some(place)) = places.get(part.partition as usize) else {
                 return;
             };
-            next_place = place + 1;
             if !part.error.is_ok() {
                 refused = Some(part.error);
                 return;
@@ -230,6 +243,7 @@ impl Reader {
                 ));
             }
         })
+        .and_then(|error| Ok(self.session.answered(error, session_id(answer)?)))
         .map_err(|error| self.connection.protocol(format!("Fetch: {error}")))?;
         // A broker fills its response in the order of the request, so partitions that got records move to the back.
         let mut is_served = is_served.into_iter();

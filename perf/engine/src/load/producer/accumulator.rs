@@ -1,5 +1,5 @@
 //! Keyed records between their due time and their batch: each goes to its key's partition, where it waits until the
-//! batch is full or its first record has lingered.
+//! batch is full, its first record has lingered, or a request to its leader has room.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -75,6 +75,10 @@ impl Accumulator {
         }
     }
 
+    pub fn set_record_count_max(&mut self, count: u32) {
+        self.record_count_max = count as usize;
+    }
+
     /// Holds back the records from `end_record` on. The records before it do not linger once all are due, because a commit flushes them.
     pub fn end_at(&mut self, end_record: u64) {
         self.end_record = end_record;
@@ -124,7 +128,7 @@ impl Accumulator {
         }
         batch.push(KeyedRecord { record, key });
         self.longest = self.longest.max(batch.len());
-        if batch.len() == self.record_count_max {
+        if batch.len() >= self.record_count_max {
             self.complete(partition, intended_ns);
             self.longest = self.filling.iter().map(Vec::len).max().unwrap_or(0);
         }
@@ -172,6 +176,52 @@ impl Accumulator {
             false
         });
         batches
+    }
+
+    /// Adds the oldest batch of each other partition that may be sent, complete or not, as Kafka's Java producer does.
+    /// `fits` gets the batch count and the record count that the request would have.
+    pub fn fill_request(
+        &mut self,
+        batches: &mut Vec<Complete>,
+        fits: impl Fn(usize, usize) -> bool,
+        may_send: impl Fn(usize) -> bool,
+        now_ns: u64,
+    ) {
+        let mut is_seen = vec![false; self.filling.len()];
+        let mut record_count = 0;
+        for batch in batches.iter() {
+            is_seen[batch.partition] = true;
+            record_count += batch.records.len();
+        }
+        let mut take = |partition: usize, records: &mut Vec<KeyedRecord>| {
+            let is_oldest = !std::mem::replace(&mut is_seen[partition], true);
+            let is_taken = is_oldest
+                && may_send(partition)
+                && fits(batches.len() + 1, record_count + records.len());
+            if is_taken {
+                record_count += records.len();
+                batches.push(Complete {
+                    partition,
+                    records: std::mem::take(records),
+                    since_ns: now_ns,
+                });
+            }
+            is_taken
+        };
+        self.complete
+            .retain_mut(|batch| !take(batch.partition, &mut batch.records));
+        self.longest = 0;
+        self.lingering.retain(|entry| {
+            let records = &mut self.filling[entry.partition];
+            let is_current = records
+                .first()
+                .is_some_and(|first| first.record == entry.first_record);
+            let stays = is_current && !take(entry.partition, records);
+            if stays {
+                self.longest = self.longest.max(records.len());
+            }
+            stays
+        });
     }
 
     pub fn has_complete(&self) -> bool {
@@ -251,6 +301,36 @@ mod tests {
         accumulator.advance(&mut next_record, &SCHEDULE, 4 * MS);
         assert_eq!(accumulator.take(|_| true), None);
         assert_eq!(accumulator.next_ns(next_record, &SCHEDULE, 4 * MS), 5 * MS);
+    }
+
+    #[test]
+    fn a_request_takes_batches_that_still_linger() {
+        let mut accumulator = accumulator(50, 10);
+        accumulator.advance(&mut 0, &SCHEDULE, 5 * MS);
+        let mut batches = vec![accumulator.take(|_| true).unwrap()];
+        accumulator.fill_request(&mut batches, |_, _| true, |_| false, 5 * MS);
+        assert!(batches.len() == 1 && !accumulator.is_empty());
+        accumulator.fill_request(&mut batches, |_, _| true, |_| true, 5 * MS);
+        assert!(accumulator.is_empty());
+    }
+
+    #[test]
+    fn filled_requests_keep_their_limit_and_each_partitions_order() {
+        let mut accumulator = accumulator(7, 3);
+        let (mut next_record, mut sent) = (0, vec![Vec::new(); 7]);
+        for now_ms in (0..=1000).step_by(10) {
+            accumulator.advance(&mut next_record, &SCHEDULE, now_ms * MS);
+            while let Some(first) = accumulator.take(|_| true) {
+                let mut batches = vec![first];
+                accumulator.fill_request(&mut batches, |_, records| records <= 4, |_| true, 0);
+                assert!(batches.iter().flat_map(|batch| &batch.records).count() <= 4);
+                for batch in batches {
+                    sent[batch.partition].extend(batch.records.iter().map(|keyed| keyed.record));
+                }
+            }
+        }
+        assert!(sent.iter().all(|records| records.is_sorted()));
+        assert_eq!(sent.concat().len(), 1000);
     }
 
     #[test]

@@ -186,6 +186,12 @@ impl BatchTemplate {
         self.bytes.clone()
     }
 
+    /// Extends a slot that began empty, so that it has the payload of at least `record_count` records.
+    pub(super) fn grow_slot(&self, slot: &mut Vec<u8>, record_count: u32) {
+        let end = self.places[record_count as usize - 1].end as usize;
+        slot.extend_from_slice(&self.bytes[slot.len().min(end)..end]);
+    }
+
     /// Turns a slot into the batch of `span` and returns the batch's size.
     pub fn encode(
         &self,

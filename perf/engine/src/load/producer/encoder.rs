@@ -5,6 +5,7 @@ use super::batch::{
     LENGTH_COUNTS_FROM, ProducerIdentity,
 };
 use super::ledger::Ledger;
+use super::size_estimate::{SizeEstimate, plain_batch_bytes_max};
 use super::span::BatchSpan;
 use crate::kafka::compression::Compression;
 use crate::kafka::compressor::Compressor;
@@ -16,18 +17,42 @@ pub struct BatchEncoder {
     compressor: Compressor,
     /// The batch as it is before compression; empty without.
     plain: Vec<u8>,
+    batch_bytes_max: usize,
+    estimate: SizeEstimate,
 }
 
 impl BatchEncoder {
-    pub fn new(template: BatchTemplate, compression: Compression) -> Self {
-        let plain = match compression {
-            Compression::None => Vec::new(),
-            _ => template.slot(),
+    /// `template_of` makes a template of at most the given size before compression.
+    pub fn new(
+        template_of: impl Fn(usize) -> BatchTemplate,
+        batch_bytes: usize,
+        compression: Compression,
+    ) -> Self {
+        let mut template = template_of(batch_bytes);
+        let mut compressor = Compressor::new(compression);
+        let mut batch_bytes_max = template.batch_bytes_max();
+        if compression != Compression::None {
+            batch_bytes_max = batch_bytes_max.max(batch_bytes);
+        }
+        let mut fills_a_batch = |template: &BatchTemplate| {
+            let mut compressed = Vec::new();
+            compressor
+                .compress(&template.slot(), &mut compressed)
+                .expect("compressing into memory does not fail");
+            compressed.len() >= batch_bytes
         };
+        let plain_bytes_max = plain_batch_bytes_max(batch_bytes, compression);
+        let mut plain_bytes = batch_bytes;
+        while plain_bytes < plain_bytes_max && !fills_a_batch(&template) {
+            plain_bytes = (2 * plain_bytes).min(plain_bytes_max);
+            template = template_of(plain_bytes);
+        }
         Self {
             template,
-            compressor: Compressor::new(compression),
-            plain,
+            compressor,
+            plain: Vec::new(),
+            batch_bytes_max,
+            estimate: SizeEstimate::INITIAL,
         }
     }
 
@@ -37,24 +62,26 @@ impl BatchEncoder {
         self.template.begin_epoch(identity, sent_counts);
     }
 
+    /// With compression, each encoded batch may change it.
     pub fn record_count_max(&self) -> u32 {
-        self.template.record_count_max()
-    }
-
-    /// Before compression.
-    pub fn batch_bytes_max(&self) -> usize {
-        self.template.batch_bytes_max()
-    }
-
-    /// A buffer for `encode`. Without compression the payload is in place.
-    pub fn slot(&self) -> Vec<u8> {
-        match self.compressor.codec() {
-            Compression::None => self.template.slot(),
-            _ => Vec::new(),
+        let capacity = self.template.record_count_max();
+        if self.compressor.codec() == Compression::None {
+            return capacity;
         }
+        let records_bytes = self.template.batch_bytes_max() - BATCH_HEADER_BYTES;
+        let record_bytes = records_bytes as f64 / f64::from(capacity);
+        capacity.min(
+            self.estimate
+                .record_count(self.batch_bytes_max, record_bytes),
+        )
     }
 
-    /// Makes the slot's first bytes the batch of `span` and returns how many they are.
+    /// A full batch on the wire; an estimate with compression.
+    pub fn batch_bytes_max(&self) -> usize {
+        self.batch_bytes_max
+    }
+
+    /// Makes the slot's first bytes the batch of `span` and returns how many they are. A new slot is empty.
     pub fn encode(
         &mut self,
         slot: &mut Vec<u8>,
@@ -63,8 +90,10 @@ impl BatchEncoder {
         clock: &Clock,
     ) -> usize {
         if self.compressor.codec() == Compression::None {
+            self.template.grow_slot(slot, span.record_count);
             return self.template.encode(slot, span, schedule, clock);
         }
+        self.template.grow_slot(&mut self.plain, span.record_count);
         let plain_bytes = self.template.encode(&mut self.plain, span, schedule, clock);
         let (header, records) = self.plain[..plain_bytes].split_at(BATCH_HEADER_BYTES);
         slot.clear();
@@ -72,6 +101,8 @@ impl BatchEncoder {
         self.compressor
             .compress(records, slot)
             .expect("compressing into memory does not fail");
+        self.estimate
+            .observe(records.len(), slot.len() - BATCH_HEADER_BYTES);
         let length = (slot.len() - LENGTH_COUNTS_FROM) as i32;
         slot[LENGTH_AT..LENGTH_AT + 4].copy_from_slice(&length.to_be_bytes());
         slot[ATTRIBUTES_AT + 1] |= self.compressor.codec().in_attributes() as u8;
@@ -93,6 +124,35 @@ mod tests {
     use crate::load::record::{ProducerNumber, RunId, Stamp};
 
     #[test]
+    fn compressed_batches_approach_batch_size_and_stay_within_it() {
+        let pool = PayloadPool::Random {
+            random_bytes_ratio: 0.3,
+            pool_size: 1000,
+        };
+        let (run, producer, none) = (RunId(1), ProducerNumber(2), ProducerIdentity::NONE);
+        let (schedule, clock) = (Schedule::Closed { end_ns: 0 }, Clock::start());
+        for codec in Compression::ALL {
+            let template = |bytes| BatchTemplate::new(run, producer, none, 256, bytes, None, &pool);
+            let mut encoder = BatchEncoder::new(template, 4096, codec);
+            for number in 0..200 {
+                let span = BatchSpan {
+                    partition: 0,
+                    first_sequence: number * 100,
+                    record_count: encoder.record_count_max(),
+                    first_record: 0,
+                    built_ns: 0,
+                    keyed: None,
+                };
+                let size = encoder.encode(&mut Vec::new(), &span, &schedule, &clock);
+                assert!(
+                    size <= 4096 && (number < 150 || size > 3000),
+                    "{codec:?}: {size}"
+                );
+            }
+        }
+    }
+
+    #[test]
     fn another_decoder_and_the_audits_own_read_every_compressed_batch_and_it_is_smaller() {
         for name in ["gzip", "snappy", "lz4", "zstd"] {
             let pool = PayloadPool::Random {
@@ -101,9 +161,11 @@ mod tests {
             };
             let (run, producer) = (RunId(1), ProducerNumber(2));
             let none = ProducerIdentity::NONE;
-            let template = BatchTemplate::new(run, producer, none, 1024, 100_000, None, &pool);
-            let mut encoder = BatchEncoder::new(template, Compression::named(name).unwrap());
-            let mut slot = encoder.slot();
+            let template =
+                |bytes| BatchTemplate::new(run, producer, none, 1024, bytes, None, &pool);
+            let mut encoder =
+                BatchEncoder::new(template, 100_000, Compression::named(name).unwrap());
+            let mut slot = Vec::new();
             for record_count in [encoder.record_count_max(), 3] {
                 let span = BatchSpan {
                     partition: 0,

@@ -132,11 +132,6 @@ impl ProduceFrame {
         self.sent_bytes > 0
     }
 
-    /// Batches per request at most.
-    pub fn capacity(&self) -> usize {
-        self.slots.len()
-    }
-
     /// Adds a batch for `partition`: `encode` writes it into the slot and returns its size. At most `capacity` fit.
     pub fn push(&mut self, partition: i32, encode: impl FnOnce(&mut Vec<u8>) -> usize) {
         let batch_bytes = encode(&mut self.slots[self.parts.len()]);

@@ -1,9 +1,11 @@
 //! How a producer sends records that have keys: batch by batch as the accumulator completes them.
 
 use super::accumulator::Complete;
+use super::batch::BATCH_HEADER_BYTES;
 use super::span::BatchSpan;
 use super::transactions::Transactions;
-use super::{Next, Path, Producer};
+use super::{Next, Producer};
+use crate::load::schedule::Schedule;
 
 impl Producer {
     /// Starts one request, if a keyed batch is complete and finds room.
@@ -22,6 +24,7 @@ impl Producer {
             accumulator.end_at(end_record);
         }
         let schedule = &self.plan.schedule;
+        accumulator.set_record_count_max(self.encoder.record_count_max());
         accumulator.advance(&mut self.next_record, schedule, now_ns);
         let (paths, routes, in_flight_max) = (&self.paths, &self.routes, self.plan.in_flight_max);
         let first = accumulator
@@ -39,16 +42,24 @@ impl Producer {
         }
     }
 
-    /// `first` and the complete batches of other partitions that the same broker leads, as many as fit one request.
+    /// `first` and batches of other partitions that the same broker leads, as many as fit one request.
     fn take_complete(&mut self, first: Complete, now_ns: u64) -> Vec<BatchSpan> {
         let broker = self.routes.leader_of(first.partition);
-        let batches_max = match &self.paths[broker] {
-            Path::Up { link, .. } => link.batches_per_request_max(),
-            Path::Down { .. } => 0,
-        };
+        let full_batches_max = self.full_batches_per_request();
+        let batches_max = self.partitions_per_request_max();
         let accumulator = self.accumulator.as_mut().expect("the batch came from it");
         let is_led = |partition| self.routes.leader_of(partition) == broker;
-        let batches = accumulator.take_request(first, batches_max, is_led);
+        let mut batches = accumulator.take_request(first, full_batches_max, is_led);
+        // A closed loop stands for a producer with a backlog, whose unfinished batches wait behind its full ones.
+        if let Schedule::Paced { .. } = self.plan.schedule {
+            let record_bytes = (self.encoder.batch_bytes_max() - BATCH_HEADER_BYTES)
+                .div_ceil(self.encoder.record_count_max() as usize);
+            let fits = |batch_count, record_count| {
+                let size_bytes = batch_count * BATCH_HEADER_BYTES + record_count * record_bytes;
+                batch_count <= batches_max && size_bytes <= self.plan.request_bytes_max
+            };
+            accumulator.fill_request(&mut batches, fits, is_led, now_ns);
+        }
         let mut spans = Vec::with_capacity(batches.len());
         for batch in batches {
             let record_count = batch.records.len() as u32;

@@ -84,10 +84,6 @@ impl Link {
         self.stream.as_fd()
     }
 
-    pub fn batches_per_request_max(&self) -> usize {
-        self.frame.capacity()
-    }
-
     pub fn is_writing(&self) -> bool {
         self.writing.is_some()
     }
@@ -107,7 +103,7 @@ impl Link {
         oldest.map(|request| request.started_ns)
     }
 
-    /// Makes the next request of these batches, at most `batches_per_request_max`; `encode` writes one into its slot
+    /// Makes the next request of these batches, at most one per slot; `encode` writes one into its slot
     /// and returns its size. Only when the last request has been written whole. Returns the request's size.
     pub fn start(
         &mut self,

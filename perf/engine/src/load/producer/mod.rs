@@ -18,6 +18,7 @@ mod plan;
 mod record_sums;
 pub mod retry;
 mod routes;
+mod size_estimate;
 pub mod span;
 #[cfg(test)]
 mod tests;
@@ -25,6 +26,7 @@ pub mod transactions;
 mod unkeyed;
 
 pub use plan::{ProducerPlan, ProducerResult, Window};
+pub use size_estimate::plain_batch_bytes_max;
 
 use std::num::NonZeroU64;
 use std::sync::Arc;
@@ -94,16 +96,18 @@ enum Next {
 impl Producer {
     /// Connects to every leader; a broker that is not there is an error now, later it is part of the measurement.
     pub fn connect(plan: ProducerPlan, clock: Clock, live: Arc<Live>) -> Result<Self, ClientError> {
-        let template = BatchTemplate::new(
-            plan.run,
-            plan.number,
-            plan.identity,
-            plan.message_bytes,
-            plan.batch_bytes_max,
-            plan.keys.clone(),
-            &plan.payloads,
-        );
-        let encoder = BatchEncoder::new(template, plan.compression);
+        let template_of = |plain_bytes| {
+            BatchTemplate::new(
+                plan.run,
+                plan.number,
+                plan.identity,
+                plan.message_bytes,
+                plain_bytes,
+                plan.keys.clone(),
+                &plan.payloads,
+            )
+        };
+        let encoder = BatchEncoder::new(template_of, plan.batch_bytes_max, plan.compression);
         let accumulator = plan.keys.as_ref().map(|keys| {
             let seed = u64::from(plan.run.0) << 32 | u64::from(plan.number.0);
             Accumulator::new(
@@ -151,6 +155,20 @@ impl Producer {
         Ok(producer)
     }
 
+    fn partitions_per_request_max(&self) -> usize {
+        self.plan
+            .topic
+            .leaders
+            .len()
+            .min(PARTITIONS_PER_REQUEST_MAX)
+    }
+
+    fn full_batches_per_request(&self) -> usize {
+        (self.plan.request_bytes_max / self.encoder.batch_bytes_max())
+            .max(1)
+            .min(self.partitions_per_request_max())
+    }
+
     fn open_link(&self, broker: usize) -> Result<Box<Link>, ClientError> {
         let transactions = self.transactions.as_ref();
         let (version_min, version_max) = match transactions.map(|transactions| transactions.flow) {
@@ -162,10 +180,7 @@ impl Producer {
             version_min,
             version_max,
             |version| {
-                let slot_count = (self.plan.request_bytes_max / self.encoder.batch_bytes_max())
-                    .clamp(1, PARTITIONS_PER_REQUEST_MAX)
-                    .min(self.plan.topic.leaders.len());
-                let slots = (0..slot_count).map(|_| self.encoder.slot()).collect();
+                let slots = vec![Vec::new(); self.partitions_per_request_max()];
                 let timeout = self
                     .plan
                     .retry
@@ -298,11 +313,10 @@ impl Producer {
             return Next::At(self.outcomes.resend_from_ns());
         }
         for broker in 0..self.paths.len() {
-            let Path::Up { link, .. } = &self.paths[broker] else {
+            if matches!(self.paths[broker], Path::Down { .. }) {
                 continue;
-            };
-            let batches_max = link.batches_per_request_max();
-
+            }
+            let batches_max = self.full_batches_per_request();
             let spans = self.outcomes.take_resends(batches_max, |partition| {
                 self.routes.leader_of(partition) == broker
             });

@@ -1,7 +1,7 @@
 //! How a producer sends records without keys: full batches to the partitions in turn.
 
 use super::span::BatchSpan;
-use super::{Next, Path, Producer};
+use super::{Next, Producer};
 use crate::load::schedule::Due;
 
 /// What the schedule and the brokers allow at an instant.
@@ -60,10 +60,7 @@ impl Producer {
 
     /// A batch for each of the broker's partitions in turn, as long as they are due and fit one request.
     fn take_due(&mut self, broker: usize, now_ns: u64) -> Vec<BatchSpan> {
-        let batches_max = match &self.paths[broker] {
-            Path::Up { link, .. } => link.batches_per_request_max(),
-            Path::Down { .. } => 0,
-        };
+        let batches_max = self.full_batches_per_request();
         let (mut spans, first_record) = (Vec::new(), self.next_record);
         while spans.len() < batches_max.min(self.routes.led_count(broker))
             && let Due::Now { record_count, .. } = self.due(self.next_record - first_record, now_ns)

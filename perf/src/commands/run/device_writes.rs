@@ -1,0 +1,60 @@
+//! Counts what a block device writes during a step, for the write factor.
+
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::time::Duration;
+
+use rustix::fs::{major, minor, syncfs};
+
+use super::Run;
+
+/// The unit of `/sys/dev/block/*/stat`, whatever the device's own sector size.
+const SECTOR_BYTES: u64 = 512;
+const SECTORS_WRITTEN_FIELD: usize = 6;
+
+/// A sync does not reach records in a broker's own memory. Corelog's default `flush.ms` is 1 s.
+const FLUSH_WAIT: Duration = Duration::from_millis(1500);
+
+impl Run<'_> {
+    /// The counter of the device under `--write-factor-dir`, after a sync.
+    pub(super) fn device_written_bytes(&mut self) -> Option<u64> {
+        let directory = self.arguments.write_factor_dir.as_ref()?;
+        let warn = |error: &io::Error| {
+            let directory = directory.display();
+            self.progress.note(&format!(
+                "warning: no write factor: cannot read the block device statistics of {directory}: {error}"
+            ));
+        };
+        synced_written_bytes(directory).inspect_err(warn).ok()
+    }
+
+    /// Bytes that the device wrote since `before_bytes`, per replica and payload byte.
+    pub(super) fn write_factor(&mut self, before_bytes: u64, acked_records: u64) -> Option<f64> {
+        if acked_records == 0 || self.interrupt.is_asked() {
+            return None;
+        }
+        std::thread::sleep(FLUSH_WAIT);
+        let written_bytes = self.device_written_bytes()?.checked_sub(before_bytes)?;
+        let payload_bytes = acked_records as f64 * self.plan.message_bytes as f64;
+        Some(written_bytes as f64 / payload_bytes / f64::from(self.plan.replication))
+    }
+}
+
+fn synced_written_bytes(directory: &Path) -> io::Result<u64> {
+    let directory = File::open(directory)?;
+    syncfs(&directory)?;
+    let device = directory.metadata()?.dev();
+    let statistics = fs::read_to_string(format!(
+        "/sys/dev/block/{}:{}/stat",
+        major(device),
+        minor(device)
+    ))?;
+    let field = statistics.split_whitespace().nth(SECTORS_WRITTEN_FIELD);
+    let sectors: u64 = field
+        .unwrap_or_default()
+        .parse()
+        .map_err(io::Error::other)?;
+    Ok(sectors * SECTOR_BYTES)
+}

@@ -555,3 +555,24 @@ fn a_cleaned_segment_that_is_cut_goes_as_a_whole_and_what_follows_is_dirty() {
     assert_eq!(recovered.log_end_offset, Offset(30));
     assert_eq!(cleaned::read(dir.path()).unwrap(), Some(Ok(Offset(30))));
 }
+
+#[test]
+fn a_recovery_point_that_contradicts_itself_causes_a_full_scan() {
+    let changes: [fn(&mut RecoveryPoint); 4] = [
+        |point| point.latest.as_mut().unwrap().offset = Offset(1 << 40),
+        |point| point.offset = Offset(1 << 40),
+        |point| (point.offset, point.latest) = (point.segment, None),
+        |point| (point.offset, point.latest) = (Offset(5), None),
+    ];
+    for change in changes {
+        let dir = partition_directory();
+        let mut checkpoint = PartitionCheckpoint::read(dir.path()).unwrap().unwrap();
+        let point = &mut checkpoint.recovery_point;
+        (point.producer_count, point.index_lengths) = Default::default();
+        change(point);
+        checkpoint.write(dir.path()).unwrap();
+        let recovered = recover(dir.path(), partition(), &RULES).unwrap();
+        assert!(recovered.distrust.is_some(), "{checkpoint:?}");
+        assert_eq!(recovered.log_end_offset, Offset(END));
+    }
+}

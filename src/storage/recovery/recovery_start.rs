@@ -12,6 +12,7 @@ use crate::index::offset_index::{IndexDamage, SegmentEnd};
 use crate::leader_epochs::{LeaderEpochs, LeaderEpochsDamage};
 use crate::producers::producer_snapshot::{self, SnapshotDamage};
 use crate::producers::producer_state::ProducerState;
+use corelog_io::checksum_frame::FrameDamage;
 use corelog_io::file_error::FileError;
 
 /// From where recovery reads forward, and the state up to there.
@@ -82,6 +83,9 @@ impl RecoveryStart {
         epochs: Option<Result<LeaderEpochs, LeaderEpochsDamage>>,
         rules: &RecoveryRules,
     ) -> Result<Result<Self, Distrust>, FileError> {
+        if !fits_a_segment(point) {
+            return Ok(Err(CheckpointDamage::Frame(FrameDamage::Body).into()));
+        }
         if let Err(distrust) = check_segments(point, files) {
             return Ok(Err(distrust));
         }
@@ -157,6 +161,17 @@ impl RecoveryStart {
             index_damage: None,
         }
     }
+}
+
+/// The log and its indexes continue from these offsets, and assert that they lie in the active segment.
+fn fits_a_segment(point: &RecoveryPoint) -> bool {
+    let offsets = point.segment..point.offset;
+    (Offset::ZERO..=offsets.end).contains(&offsets.start)
+        && offsets.end.since(offsets.start) <= 1 << 31
+        && (point.position == FilePosition::ZERO || !offsets.is_empty())
+        && point
+            .latest
+            .is_none_or(|latest| offsets.contains(&latest.offset))
 }
 
 fn check_segments(point: &RecoveryPoint, files: &PartitionFiles) -> Result<(), Distrust> {

@@ -54,6 +54,10 @@ impl<W: WaitsForBytes> FetchWaiters<W> {
         self.waiting.push(Waiter { poll, room_bytes });
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.waiting.is_empty()
+    }
+
     /// Counts `bytes` newly committed bytes. Removes and returns the polls that now have enough bytes or have already finished.
     pub fn on_grown(&mut self, bytes: u64) -> impl Iterator<Item = W> {
         let is_done = move |waiter: &mut Waiter<W>| {

@@ -13,6 +13,10 @@ use corelog_metadata::{IsrChange, Nodes};
 /// the follower forever.
 const NEAR: Duration = Duration::from_millis(50);
 
+/// The invariants:
+/// - Each follower is listed once, and has answered only leader checks that have begun.
+/// - Only a subscribed follower is near, so a follower that is out and gone never holds the high watermark back.
+/// - A proposed ISR change belongs to the current partition epoch.
 #[derive(Debug, Default)]
 pub struct Followers {
     all: Vec<FollowerProgress>,
@@ -224,6 +228,7 @@ impl Followers {
             (it.is_subscribed, it.is_silent, it.durable) = (true, false, Some(durable));
             it.compare(own, now);
         }
+        self.assert_invariants();
     }
 
     pub fn on_unsubscribed(&mut self, node: NodeId, id: SubscriptionId) {
@@ -231,6 +236,7 @@ impl Followers {
             (it.is_subscribed, it.is_near) = (false, false);
             it.compacted_end = Offset::ZERO;
         }
+        self.assert_invariants();
     }
 
     pub fn set_silent(&mut self, node: NodeId, id: SubscriptionId, is_silent: bool) {
@@ -262,6 +268,7 @@ impl Followers {
         if let Some(follower) = self.hear_of(node, id) {
             follower.answered_round = follower.answered_round.max(round);
         }
+        self.assert_invariants();
     }
 
     /// Whether every possible successor has answered `round`. If so, none of them had become leader when `round` began.
@@ -315,6 +322,7 @@ impl Followers {
             min_in_sync_count: self.min_in_sync_count,
         };
         self.isr = Isr::Proposed(change.clone());
+        self.assert_invariants();
         Some(change)
     }
 
@@ -324,6 +332,35 @@ impl Followers {
             offset_count: it.durable.map_or(0, |it| own.since(it).max(0) as u64),
             time: now.since(it.caught_up_at),
         })
+    }
+
+    #[inline]
+    pub(crate) fn assert_invariants(&self) {
+        if !cfg!(debug_assertions) {
+            return;
+        }
+        for (index, follower) in self.all.iter().enumerate() {
+            assert!(
+                self.all[..index]
+                    .iter()
+                    .all(|other| other.node != follower.node),
+                "a follower is listed once: {self:?}"
+            );
+            assert!(
+                follower.answered_round <= self.probe_round,
+                "an answered leader check has begun: {self:?}"
+            );
+            assert!(
+                follower.is_subscribed || !follower.is_near,
+                "only a subscribed follower is near: {self:?}"
+            );
+        }
+        if let Isr::Proposed(change) = &self.isr {
+            assert_eq!(
+                change.partition_epoch, self.partition_epoch,
+                "a proposal ends with its partition epoch"
+            );
+        }
     }
 
     fn awaits(&self, it: &FollowerProgress) -> bool {
@@ -517,5 +554,30 @@ mod tests {
             [(NodeId(3), BrokerEpoch(1))]
         );
         assert_eq!(followers.confirmed_of(OWN), Some(Offset(5)));
+    }
+
+    #[test]
+    #[should_panic(expected = "listed once")]
+    fn a_follower_does_not_count_twice() {
+        let mut followers = followers(&[1, 2], [10, 10]);
+        followers.all[1].node = NodeId(2);
+        followers.assert_invariants();
+    }
+
+    #[test]
+    #[should_panic(expected = "is near")]
+    fn a_follower_that_is_gone_is_not_near() {
+        let mut followers = followers(&[1, 2], [10, 10]);
+        (followers.all[1].is_subscribed, followers.all[1].is_near) = (false, true);
+        followers.assert_invariants();
+    }
+
+    #[test]
+    #[should_panic(expected = "a proposal ends")]
+    fn a_proposal_does_not_outlive_its_epoch() {
+        let mut followers = followers(&[1, 2], [10, 10]);
+        review(&mut followers, 10, 0).unwrap();
+        followers.partition_epoch += 1;
+        followers.assert_invariants();
     }
 }

@@ -31,6 +31,11 @@ impl HighWatermark {
         self.end
     }
 
+    /// The highest offset to which the high watermark can advance.
+    pub(crate) fn appended_end(&self) -> Offset {
+        self.unconfirmed.back().unwrap_or(&self.end).offset
+    }
+
     /// Records that a batch ending at `end` was appended.
     pub fn on_appended(&mut self, end: LogMark) {
         self.unconfirmed.truncate(UNCONFIRMED_ENDS_MAX - 1);

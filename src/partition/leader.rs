@@ -31,6 +31,10 @@ pub struct HandOver {
 }
 
 /// `A` is the token of a pending ack, returned when its batch can be acknowledged.
+///
+/// The invariants:
+/// - A verified leader's log has all records that the leader has inherited.
+/// - No ack waits for an offset that has been reached. A commit of inherited records may complete its acks later.
 pub struct Leader<A> {
     epoch: LeaderEpoch,
     elected_at: Monotonic,
@@ -159,5 +163,21 @@ impl<A> Leader<A> {
     pub(super) fn give_up(&mut self) -> Vec<A> {
         let of_leader = self.acks_of_leader.fail_all();
         of_leader.chain(self.acks_of_all.fail_all()).collect()
+    }
+
+    pub(super) fn assert_invariants(&self, high_watermark: Offset, durable: Offset, end: Offset) {
+        assert!(
+            self.is_unverified() || self.inherited_end <= end,
+            "a leader has the records that it has inherited"
+        );
+        assert!(
+            !self.acks_of_leader.has_due(durable),
+            "no ack waits below the durable end {durable}"
+        );
+        assert!(
+            high_watermark <= self.inherited_end || !self.acks_of_all.has_due(high_watermark),
+            "no ack waits below the high watermark {high_watermark}"
+        );
+        self.followers.assert_invariants();
     }
 }

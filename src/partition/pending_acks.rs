@@ -32,6 +32,11 @@ impl<T> PendingAcks<T> {
         self.waiting.drain(..done).map(|(_, token)| token)
     }
 
+    /// Whether an ack waits for an offset at or below `end`.
+    pub(crate) fn has_due(&self, end: Offset) -> bool {
+        self.waiting.front().is_some_and(|(first, _)| *first <= end)
+    }
+
     /// Removes and returns the tokens for which `is_over` is true.
     pub fn take_where(&mut self, is_over: impl Fn(&T) -> bool) -> Vec<T> {
         if !self.waiting.iter().any(|(_, it)| is_over(it)) {

@@ -19,6 +19,7 @@ use corelog_storage::log::{Admission, Ahead, Extent, Log};
 use corelog_storage::producers::producer_state::{ProducerBatch, ProducerState, Verdict};
 use corelog_storage::transactions::transaction_state::OPEN_TRANSACTIONS_PER_PARTITION_MAX;
 
+mod invariants;
 mod known_commits;
 mod transactions;
 
@@ -26,6 +27,12 @@ mod transactions;
 const SETTLING_TIME_MAX: Duration = Duration::from_secs(3);
 
 /// `A` is the token of a pending ack. `W` is the token of a waiting fetch, returned when there is enough data to read or the role ends.
+///
+/// The invariants, besides those of the log and the leader:
+/// - `high watermark <= durable end <= the log's durable offset <= log end`. All builds check this.
+/// - The high watermark can reach the log end: it knows of every append.
+/// - `read_committed` fetches have counted only committed bytes.
+/// - No fetch waits on a replica without a role.
 pub struct Replica<A, W> {
     log: Log,
     producers: ProducerState,
@@ -185,12 +192,14 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
             "a new epoch has a new leader"
         );
         leader.followers_mut().renew(leadership, own);
+        self.assert_invariants();
     }
 
     /// Makes the replica a follower. Panics unless the replica has resigned.
     pub fn follow(&mut self, follower: Follower) {
         assert!(matches!(self.role, Role::Resigned), "one role at a time");
         (self.role, self.was_settled) = (Role::Follower(follower), false);
+        self.assert_invariants();
     }
 
     /// Ends the current role, and returns its pending acks and waiting fetches. Writes in flight continue.
@@ -198,6 +207,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         self.was_settled |= self.settled_high_watermark().is_some();
         let waiting = self.give_up();
         self.role = Role::Resigned;
+        self.assert_invariants();
         waiting
     }
 
@@ -228,6 +238,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
             IsolationLevel::ReadUncommitted => self.waiters.push(token, room_bytes),
             IsolationLevel::ReadCommitted => self.stable_waiters.push(token, room_bytes),
         }
+        self.assert_invariants();
     }
 
     /// Tells the fetch sessions that watch the partition to look at it again. Wakes no fetch.
@@ -401,6 +412,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         for (header, end) in transactional {
             self.on_transactional(&header, end, now);
         }
+        self.assert_invariants();
         Ok(())
     }
 
@@ -417,6 +429,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         self.leader_mut()
             .expect("only a leader checks a produced batch")
             .wait_for_ack(acks, confirm_at, token);
+        self.assert_invariants();
         None
     }
 
@@ -534,6 +547,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
                 now_ns,
             );
         }
+        self.assert_invariants();
         Outcome::InLog {
             base_offset: appended.base_offset,
             log_append_time: batch.valid().log_append_time(),

@@ -101,7 +101,9 @@ struct Unwritten {
     is_done: bool,
 }
 
-/// The fields that end in `_bytes` are places in the log, counted like [`Reach::bytes`], unless they say otherwise.
+/// The fields that end in `_bytes` are places in the log, counted like [`Reach::bytes`], unless they say otherwise. The invariants:
+/// - `in_segment <= frozen <= end`, and memory has every byte after `in_segment`: in `unwritten` up to `frozen`, and then in `open`.
+/// - `in_segment`, `journaled` and `awaited` are at most `covered`, which is at most `end`.
 pub struct Appender {
     pool: ChunkPool,
     /// If present, it holds bytes that no frozen chunk has.
@@ -174,6 +176,25 @@ impl Appender {
 
     pub fn is_all_in_segment(&self) -> bool {
         self.in_segment_bytes == self.end.bytes
+    }
+
+    pub(crate) fn assert_invariants(&self) {
+        let last = self.unwritten.back();
+        let queued_bytes = last.map_or(self.in_segment_bytes, |write| write.end.bytes);
+        assert!(
+            self.in_segment_bytes <= self.frozen_bytes
+                && self.frozen_bytes <= self.end.bytes
+                && queued_bytes == self.frozen_bytes
+                && self.open.is_some() == (self.frozen_bytes < self.end.bytes),
+            "bytes stay in memory until they are in their segment"
+        );
+        assert!(
+            self.in_segment_bytes <= self.covered_bytes
+                && self.journaled_bytes <= self.covered_bytes
+                && self.awaited_bytes <= self.covered_bytes
+                && self.covered_bytes <= self.end.bytes,
+            "the covered bytes include all that were passed to a write"
+        );
     }
 
     /// Copies one batch to the end: `header` then `body`. `next_offset` is the offset after its last record.

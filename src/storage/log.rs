@@ -1,11 +1,12 @@
 //! Combines the parts of one partition's log and enforces the invariants between them. Nothing here awaits.
 //!
-//! The invariants:
+//! The invariants, which `invariants.rs` checks as far as the state shows them:
 //! - Only this module assigns offsets. Consecutive batches get consecutive offsets, without gaps.
-//! - `log start <= durable <= end`, and none of the three ever decreases. [`LogMarks`] orders the other marks. A truncation closes this
-//!   `Log` and opens a new one.
+//! - `log start <= planned start <= durable <= end`, and none of them ever decreases. [`LogMarks`] orders the other marks. A truncation
+//!   closes this `Log` and opens a new one.
 //! - The first segment begins at or below the log start offset, unless the records in between were evicted to the remote store.
 //! - A batch is appended only into preallocated space, so on a full disk the batch is rejected before it gets an offset.
+//! - The active segment ends at the log end.
 //! - Only followers may read bytes above `durable`.
 //! - A segment is sealed once every write to it has completed.
 
@@ -35,6 +36,7 @@ use corelog_base::record::header::RecordBatchHeader;
 use corelog_base::record::validate::ValidBatch;
 use corelog_io::chunk::ChunkPool;
 
+mod invariants;
 mod newest_batches;
 mod read_plan;
 mod writes;
@@ -162,7 +164,7 @@ impl Log {
         };
         let space = PreparedSpace::new(settings.roll.segment_bytes, size);
         let appender = Appender::new(pool, end, found.tail_page);
-        Self {
+        let log = Self {
             id,
             settings,
             start: found.start,
@@ -184,7 +186,9 @@ impl Log {
             tail: TailCache::default(),
             epochs: found.epochs,
             directory,
-        }
+        };
+        log.assert_invariants();
+        log
     }
 
     pub fn id(&self) -> LogId {
@@ -342,7 +346,7 @@ impl Log {
             &batch[RECORD_BATCH_HEADER_BYTES..],
             header.next_offset(),
         );
-        debug_assert_eq!(self.end().position, self.active.size());
+        self.assert_invariants();
         Appended {
             base_offset,
             last_offset: header.last_offset(),
@@ -375,6 +379,7 @@ impl Log {
             end,
             "a run has the total length in its batch headers"
         );
+        self.assert_invariants();
     }
 
     /// Goes on in a new segment that starts at the log's end and has `prepared` bytes of space.
@@ -425,6 +430,7 @@ impl Log {
         if self.appender.is_all_in_segment() {
             self.marks.on_in_segment(self.appender.end());
         }
+        self.assert_invariants();
     }
 
     /// Has the seal of the segment that was just rolled store `snapshot`.
@@ -448,6 +454,7 @@ impl Log {
     /// See [`SealedSegments::on_sealed`].
     pub fn on_sealed(&mut self, base_offset: Offset, are_indexes_stored: bool) {
         self.sealed.on_sealed(base_offset, are_indexes_stored);
+        self.assert_invariants();
     }
 
     /// See [`SealedSegments::is_sealed_up`].
@@ -507,6 +514,7 @@ impl Log {
             cleaned.note_indexes_stored();
         }
         self.sealed.end_swap(group, cleaned);
+        self.assert_invariants();
     }
 
     // ---- memory
@@ -545,6 +553,7 @@ impl Log {
             "the log start offset must not exceed the written end offset"
         );
         self.planned_start = self.planned_start.max(to);
+        self.assert_invariants();
     }
 
     /// What a checkpoint says.
@@ -559,6 +568,7 @@ impl Log {
             "the log start offset is checkpointed first"
         );
         self.start = self.start.max(to);
+        self.assert_invariants();
     }
 
     /// Raises the log start offset as [`raise_start`](Self::raise_start) does, and takes the sealed segments that lie wholly below it out
@@ -569,6 +579,7 @@ impl Log {
         if !dropped.is_empty() {
             self.epochs.truncate_from_start(self.start);
         }
+        self.assert_invariants();
         dropped
     }
 
@@ -577,6 +588,8 @@ impl Log {
     #[doc(hidden)]
     pub fn evict_below(&mut self, to: Offset) -> Vec<Rc<SealedSegment>> {
         self.epochs.truncate_from_start(self.start);
-        self.sealed.drop_below(to)
+        let evicted = self.sealed.drop_below(to);
+        self.assert_invariants();
+        evicted
     }
 }

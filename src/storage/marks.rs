@@ -113,7 +113,7 @@ impl LogMarks {
     pub fn on_journaled(&mut self, range: JournalRange) {
         if self.follows_written(range) || Planted::DurableAcrossHole.is_here() {
             self.durable.raise(range.end);
-            self.assert_order();
+            self.assert_invariants();
         } else {
             self.after_gap.push_back(range);
         }
@@ -131,7 +131,7 @@ impl LogMarks {
             self.durable.raise(next.end);
             self.after_gap.pop_front();
         }
-        self.assert_order();
+        self.assert_invariants();
     }
 
     /// What makes all written bytes survive a power loss. Segments are synced only for bytes that the journal lacks.
@@ -165,10 +165,10 @@ impl LogMarks {
             self.segment_synced.raise(end);
         }
         self.durable_synced.raise(plan.durable);
-        self.assert_order();
+        self.assert_invariants();
     }
 
-    fn assert_order(&self) {
+    fn assert_invariants(&self) {
         let in_order = |low: Reach, high: Reach| {
             low.bytes <= high.bytes && low.mark.offset <= high.mark.offset
         };
@@ -256,5 +256,14 @@ mod tests {
         assert_eq!(marks.durable().offset, Offset(4));
         marks.on_in_segment(after(4));
         assert_eq!(marks.durable().offset, Offset(5));
+    }
+
+    #[test]
+    #[should_panic(expected = "out of order")]
+    fn only_written_bytes_are_synced() {
+        let mark = LogMark::segment_start(corelog_base::model::Offset::ZERO);
+        let mut marks = LogMarks::new(Reach { bytes: 0, mark });
+        marks.segment_synced.bytes = 1;
+        marks.assert_invariants();
     }
 }

@@ -85,6 +85,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         if grown_bytes > 0 && stable_bytes == 0 {
             self.stable_waiters.note_change();
         }
+        self.assert_invariants();
         let woken = self.waiters.on_grown(grown_bytes);
         woken
             .chain(self.stable_waiters.on_grown(stable_bytes))

@@ -191,3 +191,21 @@ fn a_received_chunk_is_written_where_it_lies_if_it_begins_a_page_and_else_copied
         assert!(segment.starts_with(&[vec![1; head_bytes], vec![2; 70_000]].concat()));
     }
 }
+
+#[test]
+#[should_panic(expected = "stay in memory")]
+fn unwritten_bytes_are_not_dropped() {
+    let mut appender = appender();
+    append(&mut appender, 100);
+    appender.open = None;
+    appender.assert_invariants();
+}
+
+#[test]
+#[should_panic(expected = "the covered bytes")]
+fn journaled_bytes_are_covered() {
+    let mut appender = appender();
+    append(&mut appender, 100);
+    appender.journaled_bytes = 100;
+    appender.assert_invariants();
+}

@@ -126,7 +126,10 @@ impl RingHeader {
     }
 }
 
-/// A ring that is being written. `tail <= head` and `synced <= written <= head`, and at most the capacity lies between tail and head.
+/// A ring that is being written. It starts empty, so none of its state comes from disk. Its invariants, which all builds check:
+/// - `tail <= written <= head` and `synced <= written`.
+/// - The head is at most one lap ahead of the tail.
+/// - The head and the tail lie on page boundaries.
 #[derive(Clone, Debug)]
 pub struct Ring {
     /// Its tail is the one that is synced.
@@ -202,20 +205,20 @@ impl Ring {
         self.head.sequence.0 += 1;
         self.head.passed_bytes += padded_bytes;
         Reached::RingFull.count_if(!self.has_room());
-        self.assert_order();
+        self.assert_invariants();
         (head, position)
     }
 
     /// The oldest block in flight is written.
     pub fn on_written(&mut self) {
         self.header.progress.written_below.0 += 1;
-        self.assert_order();
+        self.assert_invariants();
     }
 
     pub fn on_synced(&mut self, below: BlockSequence) {
         let synced = &mut self.header.progress.synced_below;
         *synced = below.max(*synced);
-        self.assert_order();
+        self.assert_invariants();
     }
 
     /// The next version of the header, with `tail`: its position and its bytes. One header write may be in flight at a time.
@@ -233,20 +236,80 @@ impl Ring {
     pub fn on_freed(&mut self, tail: RingPlace) {
         assert!(self.header.tail.sequence <= tail.sequence);
         self.header.tail = tail;
-        self.assert_order();
+        self.assert_invariants();
     }
 
-    fn assert_order(&self) {
-        let RingProgress {
-            written_below,
-            synced_below,
-        } = self.header.progress;
+    fn assert_invariants(&self) {
+        let (tail, head, progress) = (self.tail(), self.head, self.progress());
         assert!(
-            self.header.tail.sequence <= written_below
-                && synced_below <= written_below
-                && written_below <= self.head.sequence
-                && self.used_bytes() <= self.header.capacity_bytes(),
-            "the places of a journal ring are out of order: {self:?}"
+            progress.written_below <= head.sequence,
+            "only placed blocks are written: {self:?}"
         );
+        assert!(
+            progress.synced_below <= progress.written_below,
+            "only written blocks are synced: {self:?}"
+        );
+        assert!(
+            tail.sequence <= progress.written_below,
+            "only written blocks are freed: {self:?}"
+        );
+        assert!(
+            tail.passed_bytes <= head.passed_bytes
+                && self.used_bytes() <= self.header.capacity_bytes(),
+            "the head is at most one lap ahead of the tail: {self:?}"
+        );
+        assert!(
+            (tail.passed_bytes | head.passed_bytes).is_multiple_of(PAGE_BYTES as u64),
+            "blocks lie on page boundaries: {self:?}"
+        );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn ring_with_block_in_flight() -> Ring {
+        let mut ring = Ring::new(RingId(1), RING_BYTES_MIN);
+        ring.place(100);
+        ring
+    }
+
+    #[test]
+    #[should_panic(expected = "only placed")]
+    fn a_block_is_written_once() {
+        let mut ring = ring_with_block_in_flight();
+        ring.on_written();
+        ring.on_written();
+    }
+
+    #[test]
+    #[should_panic(expected = "are synced")]
+    fn a_block_in_flight_is_not_synced() {
+        let mut ring = ring_with_block_in_flight();
+        ring.on_synced(ring.head().sequence);
+    }
+
+    #[test]
+    #[should_panic(expected = "are freed")]
+    fn a_block_in_flight_is_not_freed() {
+        let mut ring = ring_with_block_in_flight();
+        ring.on_freed(ring.head());
+    }
+
+    #[test]
+    #[should_panic(expected = "one lap")]
+    fn the_head_does_not_overtake_the_tail() {
+        let mut ring = ring_with_block_in_flight();
+        ring.head.passed_bytes += RING_BYTES_MIN;
+        ring.on_written();
+    }
+
+    #[test]
+    #[should_panic(expected = "page boundaries")]
+    fn the_head_is_aligned() {
+        let mut ring = ring_with_block_in_flight();
+        ring.head.passed_bytes += 1;
+        ring.on_written();
     }
 }

@@ -42,6 +42,7 @@ impl Log {
 
     pub fn bypass_full_chunks(&mut self, threshold_bytes: u64) {
         self.appender.bypass_full_chunks(threshold_bytes);
+        self.assert_invariants();
     }
 
     /// The log's next journal entry, which is shorter than `threshold_bytes` plus one sector.
@@ -51,6 +52,7 @@ impl Log {
         let start = FilePosition(end.position.0 - len_bytes);
         let bytes = self.unwritten(end.segment, start..end.position);
         assert_eq!(bytes.end(), end.position, "uncovered bytes are in memory");
+        self.assert_invariants();
         Some(JournalPart {
             segment: end.segment,
             bytes,
@@ -79,6 +81,7 @@ impl Log {
 
     pub fn on_journaled(&mut self, range: JournalRange) {
         self.marks.on_journaled(range);
+        self.assert_invariants();
     }
 
     /// Counts everything that was appended as durable, for `write.caching`.
@@ -86,11 +89,13 @@ impl Log {
         Reached::WriteCached.count();
         self.appender.skip_journal();
         self.marks.on_durable_without_journal(self.appender.end());
+        self.assert_invariants();
     }
 
     /// Makes `next_write` return everything that was appended so far.
     pub fn write_back(&mut self, urgency: Urgency) {
         self.appender.write_back(urgency);
+        self.assert_invariants();
     }
 
     /// The urgency of the segment write that may start now, if any.
@@ -99,7 +104,9 @@ impl Log {
     }
 
     pub fn next_write(&mut self) -> Option<TailWrite> {
-        self.appender.next_write()
+        let write = self.appender.next_write()?;
+        self.assert_invariants();
+        Some(write)
     }
 
     /// Segment write `id` has completed with its full length.
@@ -108,6 +115,7 @@ impl Log {
         if let Some(end) = self.appender.on_written(id, |frozen| tail.push(frozen)) {
             self.marks.on_in_segment(end);
         }
+        self.assert_invariants();
     }
 
     /// The segment files that `plan` must sync.
@@ -130,5 +138,6 @@ impl Log {
 
     pub fn on_synced(&mut self, plan: SyncPlan) {
         self.marks.on_synced(plan);
+        self.assert_invariants();
     }
 }

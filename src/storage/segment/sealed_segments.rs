@@ -30,6 +30,13 @@ pub struct ToSeal {
     pub producers: Option<RollSnapshot>,
 }
 
+/// Of a longer log, `assert_invariants` walks only this many of the newest segments.
+const CHECKED_SEGMENTS_MAX: usize = 8;
+
+/// The invariants:
+/// - Each segment has at least one offset, and ends where the next segment begins. The last one ends at the active segment.
+/// - A segment stays until it is sealed.
+/// - `size_bytes` is the sum of the segments' sizes.
 pub struct SealedSegments {
     /// All of them, oldest first.
     segments: VecDeque<Rc<SealedSegment>>,
@@ -53,6 +60,26 @@ impl SealedSegments {
             being_sealed_count: 0,
             is_swapping: false,
         }
+    }
+
+    pub(crate) fn assert_invariants(&self, active_base: Offset) {
+        let (mut next_base, mut size_bytes) = (active_base, 0);
+        for segment in self.segments.iter().rev().take(CHECKED_SEGMENTS_MAX) {
+            assert!(
+                segment.base_offset() < next_base && segment.next_offset() == next_base,
+                "a segment ends where the next one begins, at {next_base}"
+            );
+            next_base = segment.base_offset();
+            size_bytes += segment.size().0;
+        }
+        assert!(
+            self.rolled.len() + self.being_sealed_count <= self.len(),
+            "a segment stays until it is sealed"
+        );
+        assert!(
+            self.len() > CHECKED_SEGMENTS_MAX || size_bytes == self.size_bytes,
+            "the size of a log is that of its segments"
+        );
     }
 
     pub fn len(&self) -> usize {

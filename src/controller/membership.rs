@@ -342,6 +342,21 @@ impl Membership {
         Ok(())
     }
 
+    /// Holds after `advance`. `Controller` lists the invariants.
+    pub fn assert_invariants(&self) {
+        self.quorum.assert_invariants();
+        debug_assert!(
+            Arc::ptr_eq(&self.basis.image, self.quorum.image()),
+            "changes are planned on the applied image"
+        );
+        if let Some(leadership) = &self.leadership {
+            debug_assert!(
+                self.quorum.leads() && leadership.term() == self.quorum.saved().term,
+                "only the Raft leader is the active controller"
+            );
+        }
+    }
+
     fn on_event(
         &mut self,
         event: QuorumEvent,
@@ -461,5 +476,44 @@ fn tell_changes(before: &Nodes, after: &Nodes) {
                 "broker {node} has registered"
             ),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::log::{founded, image_of};
+    use corelog_metadata::{ClusterId, ClusterLevel};
+
+    fn follower() -> Membership {
+        let (empty, nodes) = (
+            MetadataImage::new(ClusterId::from_bits(1)),
+            Nodes::example(),
+        );
+        let snapshot = founded(
+            &empty,
+            ClusterLevel::NEWEST,
+            nodes.members().take(1).cloned(),
+        )
+        .unwrap();
+        let image = Arc::new(image_of(&snapshot).unwrap());
+        let saved = Save::of_first_snapshot(Save::of_new_directory(NodeId(2)).state, snapshot);
+        Membership::new(&saved, image, &BrokerConfig::default(), Monotonic::ZERO).unwrap()
+    }
+
+    #[test]
+    #[should_panic(expected = "the applied image")]
+    fn no_change_is_planned_on_another_image() {
+        let mut member = follower();
+        member.basis.image = Arc::new(MetadataImage::new(ClusterId::from_bits(1)));
+        member.assert_invariants();
+    }
+
+    #[test]
+    #[should_panic(expected = "only the Raft leader")]
+    fn a_follower_is_not_the_active_controller() {
+        let mut member = follower();
+        member.leadership = Some(Leadership::new(NodeId(2), 1, PAUSE_MIN, Monotonic::ZERO));
+        member.assert_invariants();
     }
 }

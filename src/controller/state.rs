@@ -31,6 +31,11 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(200);
 /// How often a node that cannot finish starting logs what it is waiting for.
 const WAITING_TOLD_EACH: Duration = Duration::from_secs(5);
 
+/// The invariants, which are checked before any action leaves the controller:
+/// - The node has a cluster id exactly if it is a member.
+/// - A member plans changes on the image that Raft has applied last.
+/// - Only the Raft leader of the saved term acts as the active controller.
+/// - The rules of `quorum/raft_node.rs` hold. The image and its partitions check their own invariants.
 pub struct Controller {
     me: Identity,
     config: BrokerConfig,
@@ -289,7 +294,19 @@ impl Controller {
             Action::Send(_, message) => level.allows(message.level()),
             Action::Save(..) | Action::Publish(_) | Action::Reply(_) => true,
         });
+        self.assert_invariants();
         Ok(mem::take(&mut self.actions))
+    }
+
+    fn assert_invariants(&self) {
+        debug_assert_eq!(
+            self.me.cluster.is_some(),
+            self.membership().is_some(),
+            "exactly the members have a cluster id"
+        );
+        if let Some(membership) = self.membership() {
+            membership.assert_invariants();
+        }
     }
 
     fn on_message(
@@ -562,5 +579,21 @@ impl Controller {
 
     fn quorum(&self) -> Option<&Quorum> {
         self.membership().map(Membership::quorum)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use corelog_base::model::NodeId;
+
+    #[test]
+    #[should_panic(expected = "have a cluster id")]
+    fn an_empty_node_has_no_cluster_id() {
+        let saved = Save::of_new_directory(NodeId(1));
+        let (config, watch) = Default::default();
+        let mut controller = Controller::new(config, &saved, None, watch, Monotonic::ZERO).unwrap();
+        controller.me.cluster = Some(corelog_metadata::ClusterId::from_bits(1));
+        controller.assert_invariants();
     }
 }

@@ -25,6 +25,9 @@ use corelog_base::model::{
 };
 use corelog_io::planted::Planted;
 
+/// Debug builds check the invariants of images with at most this many partitions.
+const CHECKED_PARTITIONS_MAX: usize = 256;
+
 /// The index of the last metadata log entry that an image includes. Images with the same version are equal on all nodes.
 #[derive(
     Clone,
@@ -43,6 +46,11 @@ pub struct ImageVersion(pub u64);
 
 /// The cluster's metadata at one point in the metadata log. An image is immutable: `apply` builds the next image, which shares
 /// nearly all unchanged data with this one. A clone only increments reference counts.
+///
+/// The invariants, which hold for any records that apply:
+/// - A topic has partitions, and its name and its id lead to the same version of it.
+/// - The replica counts are those of the topics.
+/// - Only existing partitions have remote pointers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MetadataImage {
     cluster_id: ClusterId,
@@ -241,7 +249,36 @@ impl MetadataImage {
         for change in next.topics.changes_since(&self.topics) {
             ReplicaCounts::follow(&mut next.replica_counts, &change);
         }
+        next.assert_invariants();
         Ok(next)
+    }
+
+    fn assert_invariants(&self) {
+        if !cfg!(debug_assertions) || self.replica_counts.partition_count() > CHECKED_PARTITIONS_MAX
+        {
+            return;
+        }
+        let mut counts = ReplicaCounts::default();
+        for topic in self.topics() {
+            let by_id = self.topic_by_id(topic.id);
+            assert!(
+                topic.partition_count() > 0 && by_id.is_some_and(|other| Arc::ptr_eq(topic, other)),
+                "a topic has partitions, and is found by its id"
+            );
+            for partition in &topic.partitions {
+                counts.count(&partition.replicas, 1);
+            }
+        }
+        assert_eq!(
+            counts, *self.replica_counts,
+            "the replica counts are current"
+        );
+        assert!(
+            self.remote
+                .partitions()
+                .all(|id| self.partition(id).is_some()),
+            "a remote pointer belongs to a partition"
+        );
     }
 
     /// The differences from an earlier image, however many changes lie between the two images.

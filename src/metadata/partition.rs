@@ -21,6 +21,18 @@ use super::verification::Verification;
 use corelog_base::model::{LeaderEpoch, NodeId, Offset};
 use corelog_io::planted::Planted;
 
+mod invariants;
+
+/// The invariants, of which all builds check the first four:
+/// - An unverified leader is alone in the ISR.
+/// - The removing replicas follow the target replicas, of which there is at least one.
+/// - A reassignment is in progress exactly if it adds or removes a replica.
+/// - The original replicas stay until the reassignment completes.
+/// - No broker has two replicas, and each replica is in at most one of `isr`, `elr` and `last_known`. They list only replicas.
+/// - The leader and its successor are in the ISR. No other member of the ISR is unverified.
+/// - A new leader has a new leader epoch.
+///
+/// A record can set any state. So a change must keep the invariants only if they held before it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Partition {
     /// The preferred leader comes first. During a reassignment: the target replicas, followed by `removing`.
@@ -165,11 +177,14 @@ impl Partition {
     /// Elects the unfenced replica with the longest log, whatever records it lacks. `None` if no unfenced broker has a replica.
     pub fn after_unclean_election(&self, nodes: &Nodes) -> Option<Self> {
         let leader = self.greatest(|it| nodes.serves(it))?;
-        Some(self.changed(|it| {
-            (it.isr, it.elr, it.last_known) = Default::default();
-            it.lead_with_what_is_left(leader);
-            it.note_unclean_election(nodes);
-        }))
+        Some(
+            self.changed(|it| {
+                (it.isr, it.elr, it.last_known) = Default::default();
+                it.lead_with_what_is_left(leader);
+                it.note_unclean_election(nodes);
+            })
+            .checked(self, nodes),
+        )
     }
 
     pub(super) fn admit(&mut self, node: NodeId) {
@@ -294,7 +309,9 @@ impl Partition {
         if self.leader.is_some() && next.leader.is_none() {
             next.set_leader(None);
         }
-        (next != *self).then(|| self.changed(|it| *it = next))
+        let next = (next != *self).then(|| self.changed(|state| *state = next))?;
+        next.assert_invariants(self, |node| node == broker || nodes.serves(node));
+        Some(next)
     }
 
     /// The partition after the replica on `node` has dropped out. A new leader epoch starts, unless the partition has no leader both before

@@ -61,6 +61,10 @@ pub struct IsrChange {
 impl Petition {
     /// Returns the partition with the request applied. `None` if the request is stale or not allowed.
     pub fn grant(&self, before: &Partition, nodes: &Nodes) -> Option<Partition> {
+        Some(self.apply(before, nodes)?.checked(before, nodes))
+    }
+
+    fn apply(&self, before: &Partition, nodes: &Nodes) -> Option<Partition> {
         let from = self.from;
         let broker = nodes
             .broker(from)

@@ -37,7 +37,7 @@ impl Partition {
 
     /// The replicas that remain when the reassignment in progress completes. Without a reassignment, all replicas.
     pub fn target_replicas(&self) -> &[NodeId] {
-        &self.replicas[..self.replicas.len() - self.removing.len()]
+        &self.replicas[..self.replicas.len().saturating_sub(self.removing.len())]
     }
 
     /// The replicas that a cancellation restores. Without a reassignment, all replicas.
@@ -101,8 +101,7 @@ impl Partition {
         }
         // The new target may have dropped the last replica that an unverified leader was waiting for.
         next.compare_logs(next.leader_epoch != self.leader_epoch);
-        next.check_assignment();
-        (next != *self).then(|| self.changed(|state| *state = next))
+        (next != *self).then(|| self.changed(|state| *state = next).checked(self, nodes))
     }
 
     /// Whether the original replicas could lead again without an unclean election.
@@ -121,7 +120,7 @@ impl Partition {
         let target = self.target_replicas();
         let needed_count = in_sync_count(self.original_replicas())
             .max(min_in_sync_count)
-            .clamp(1, target.len());
+            .clamp(1, target.len().max(1));
         self.is_reassigning()
             && in_sync_count(&self.adding) == self.adding.len()
             && in_sync_count(target) >= needed_count
@@ -168,7 +167,7 @@ impl Partition {
 
     fn set_target(&mut self, target: &[NodeId], nodes: &Nodes) {
         let original = self.original_replicas().to_vec();
-        let was_single = !self.is_replicated();
+        let was_single = self.replicas.len() == 1;
         for &node in target {
             if !self.replicas.contains(&node) {
                 self.add_replica(node);
@@ -240,23 +239,6 @@ impl Partition {
             // Only a planted bug removes the leader.
             self.set_leader(self.replicas.first().copied());
         }
-    }
-
-    fn check_assignment(&self) {
-        let is_replica = |node| self.replicas.contains(node);
-        assert!(
-            self.replicas.ends_with(&self.removing) && self.removing.len() < self.replicas.len(),
-            "the removing replicas follow the target replicas"
-        );
-        assert_eq!(
-            self.is_reassigning(),
-            !(self.adding.is_empty() && self.removing.is_empty()),
-            "a reassignment in progress adds or removes a replica"
-        );
-        assert!(
-            self.history.original.iter().all(is_replica),
-            "the original replicas stay until the reassignment completes"
-        );
     }
 }
 

@@ -304,6 +304,12 @@ impl RemoteTable {
         }
     }
 
+    /// The partitions that have a pointer.
+    pub fn partitions(&self) -> impl Iterator<Item = TopicPartition> {
+        let used = self.buckets.iter().filter(|bucket| !bucket.is_empty());
+        used.flat_map(|bucket| bucket.keys().copied())
+    }
+
     pub fn to_records(&self) -> Vec<RemoteRecord> {
         let mut records = Vec::new();
         let mut discarded = self.first_sequences.as_ref().clone();

@@ -45,7 +45,7 @@ impl ReplicaCounts {
         }
     }
 
-    fn count(&mut self, replicas: &[NodeId], step: isize) {
+    pub(super) fn count(&mut self, replicas: &[NodeId], step: isize) {
         self.partition_count = self
             .partition_count
             .checked_add_signed(step)

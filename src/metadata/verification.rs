@@ -132,10 +132,13 @@ impl Partition {
     pub fn after_ending_wait(&self, nodes: &Nodes) -> Option<Self> {
         let leader = self.leader.filter(|leader| self.is_unverified(*leader))?;
         let can_compare = self.told_end(leader).is_some();
-        Some(self.changed(|state| {
-            state.elect_longest(|node| node == leader || can_compare);
-            state.note_unclean_election(nodes);
-        }))
+        Some(
+            self.changed(|state| {
+                state.elect_longest(|node| node == leader || can_compare);
+                state.note_unclean_election(nodes);
+            })
+            .checked(self, nodes),
+        )
     }
 
     /// Call this after the leader has been set.
@@ -152,8 +155,10 @@ impl Partition {
         let mut compared = self.replicas.clone();
         compared.retain(|node| counts(*node));
         let rank = |node: &NodeId| (self.told_end(*node), self.is_electable(*node));
-        let winner = compared.iter().copied().rev().max_by_key(rank);
-        let winner = winner.expect("the leader is compared");
+        // A record may have named a leader that is not a replica.
+        let Some(winner) = compared.iter().copied().rev().max_by_key(rank) else {
+            return;
+        };
         let end = self.told_end(winner);
         compared.retain(|node| self.told_end(*node) == end);
         for node in compared {
@@ -180,10 +185,6 @@ impl Partition {
             kept.unclean_epoch = None;
         }
         self.verification = kept;
-        assert!(
-            !self.has_unverified_leader() || self.isr.len() == 1,
-            "an unverified leader is alone in the ISR"
-        );
     }
 }
 

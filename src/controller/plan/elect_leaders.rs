@@ -17,9 +17,9 @@ pub(super) fn plan(
     match (election, before.leader) {
         (Election::Preferred, leader) => match before.replicas.first() {
             Some(first) if leader == Some(*first) => Err(ElectionError::NotNeeded),
-            Some(first) if leader.is_some() && before.isr.contains(first) => {
-                Ok(before.changed(|it| it.successor = Some(*first)))
-            }
+            Some(first) if leader.is_some() && before.isr.contains(first) => Ok(before
+                .changed(|it| it.successor = Some(*first))
+                .checked(before, image.nodes())),
             _ => Err(ElectionError::PreferredNotInSync),
         },
         (Election::Unclean, Some(_)) => before
@@ -30,7 +30,9 @@ pub(super) fn plan(
             .ok_or(ElectionError::NoCandidate),
         (Election::Next, Some(leader)) => {
             let after = before.isr.iter().skip_while(|it| **it != leader).nth(1);
-            Ok(before.changed(|it| it.set_leader(after.or(before.isr.first()).copied())))
+            Ok(before
+                .changed(|it| it.set_leader(after.or(before.isr.first()).copied()))
+                .checked(before, image.nodes()))
         }
         (Election::Next, None) => Err(ElectionError::NoCandidate),
     }

@@ -45,7 +45,9 @@ pub fn add_offsets_copies(Basis { image, config, .. }: &Basis) -> Vec<MetadataRe
             .add_follower(&before.replicas)?;
         Some(MetadataRecord::setting(
             id,
-            &before.changed(|it| it.append_replica(node)),
+            &before
+                .changed(|it| it.append_replica(node))
+                .checked(before, image.nodes()),
         ))
     });
     grown.flatten().collect()

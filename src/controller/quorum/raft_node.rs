@@ -4,7 +4,8 @@
 //! - A vote or an append is answered only after it is saved. One save is in flight at a time, and later changes are batched into the next.
 //! - Heartbeats and their responses do not wait for a save, so a disk that is busy with partition data does not cause an election.
 //! - An entry is applied only after it is saved *as committed*, so a node never restarts from an image older than one its shards acted on.
-//! - Raft's voters and learners are always those of the applied image.
+//! - A saved term or vote is never taken back.
+//! - Raft's voters and learners are those of the applied image, unless a newer snapshot waits to be saved.
 
 use std::mem;
 use std::sync::Arc;
@@ -20,7 +21,7 @@ use crate::error::ControllerError;
 use crate::log::{BadChange, Change, NodeState, Save, image_of};
 use corelog_io::planted::Planted;
 use corelog_io::random;
-use corelog_metadata::{DirectoryId, ImageVersion, MetadataImage};
+use corelog_metadata::{DirectoryId, ImageVersion, Member, MetadataImage, Seat};
 use corelog_peer::{RaftMessage, Refusal, Snapshot};
 
 pub const TICK: Duration = Duration::from_millis(50);
@@ -329,6 +330,39 @@ impl Quorum {
 
     pub fn take_events(&mut self) -> Vec<QuorumEvent> {
         mem::take(&mut self.events)
+    }
+
+    pub(crate) fn assert_invariants(&self) {
+        let (raft, saved) = (&self.node.raft, &self.saved);
+        assert!(
+            self.image().version().0 <= saved.commit,
+            "an applied entry is saved as committed: {saved:?}"
+        );
+        assert!(
+            raft.term > saved.term
+                || raft.term == saved.term && [INVALID_ID, raft.vote].contains(&saved.vote),
+            "a saved term or vote stays: {saved:?}"
+        );
+        let saves_snapshot = self
+            .saving
+            .as_ref()
+            .is_some_and(|save| save.snapshot.is_some());
+        if !cfg!(debug_assertions) || saves_snapshot || self.node.snap().is_some() {
+            return;
+        }
+        let (nodes, tracked) = (self.image().nodes(), raft.prs());
+        let has_its_seat = |member: &Member| {
+            let id = member.directory.raft_id();
+            if member.seat == Seat::Voter {
+                tracked.conf().voters().contains(id)
+            } else {
+                tracked.conf().learners().contains(&id)
+            }
+        };
+        assert!(
+            nodes.members().count() == tracked.iter().len() && nodes.members().all(has_its_seat),
+            "Raft has the members of the applied image"
+        );
     }
 
     /// Returns the index of the first locally committed entry that has a different term in the leader's `append`.

@@ -315,3 +315,11 @@ fn a_single_replica_on_a_hung_disk_stops_leading_when_it_gains_a_follower() {
     assert_eq!((after.leader, &after.elr[..]), (None, &[NodeId(1)][..]));
     assert!(after.isr.is_empty() && after.leader_epoch > before.leader_epoch);
 }
+
+#[test]
+#[should_panic(expected = "counts are current")]
+fn only_existing_replicas_are_counted() {
+    let mut image = MetadataImage::new(ClusterId::from_bits(1));
+    Arc::make_mut(&mut image.replica_counts).count(&[NodeId(1)], 1);
+    image.assert_invariants();
+}

@@ -166,3 +166,32 @@ fn a_snapshot_that_is_dropped_while_a_save_is_in_flight_is_sent_again() {
     pair.run(20);
     pair.assert_caught_up();
 }
+
+#[test]
+#[should_panic(expected = "saved as committed")]
+fn an_entry_is_not_applied_before_its_commit_is_saved() {
+    let mut quorum = start(LEADER);
+    settle(&mut quorum);
+    quorum.saved.commit -= 1;
+    quorum.assert_invariants();
+}
+
+#[test]
+#[should_panic(expected = "vote stays")]
+fn a_node_votes_once_in_a_term() {
+    let mut quorum = start(LEADER);
+    settle(&mut quorum);
+    quorum.node.raft.vote = LEARNER.raft_id();
+    quorum.assert_invariants();
+}
+
+#[test]
+#[should_panic(expected = "has the members")]
+fn raft_follows_the_members_of_the_image() {
+    let mut quorum = start(LEADER);
+    settle(&mut quorum);
+    let removal = NodeRecord::NodeRemoved(NodeId(2)).into();
+    let image = quorum.image().apply(&[removal]).unwrap();
+    quorum.node.mut_store().set_image(Arc::new(image));
+    quorum.assert_invariants();
+}

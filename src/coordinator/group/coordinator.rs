@@ -1,5 +1,6 @@
 //! The coordinator of all groups in one `__consumer_offsets` partition.
 
+mod invariants;
 mod jobs;
 mod markers;
 
@@ -48,6 +49,10 @@ const CONSUMER_TIMERS_PER_TICK_MAX: usize = 200;
 /// order, at last `stop`. Every write in `Effects` ends exactly once: with `on_confirmed` when the high watermark has passed its records,
 /// or with `on_refused` if they were never appended. Writes are confirmed in the order of their ids. `on_timed_out` may come before
 /// `on_confirmed`; it answers the clients and does not end the write.
+///
+/// The invariants, besides those of each group:
+/// - The counts of bytes and members are those of the groups.
+/// - The groups count every pending write, so that no group is removed before its write ends.
 #[derive(Debug)]
 pub struct Coordinator<T> {
     rules: GroupRules,
@@ -351,6 +356,7 @@ impl<T> Coordinator<T> {
             self.bytes -= group.bytes();
             self.groups.remove(id);
         }
+        self.assert_invariants(id);
     }
 
     fn list(&self, request: &ListRequest) -> Vec<ListedGroup> {

@@ -13,6 +13,11 @@ use corelog_base::model::{
 };
 
 /// What one group has committed. An offset is seen once its record is on disk; until then its place is only taken.
+///
+/// The invariants:
+/// - A slot has an offset that is committed, pending or being written.
+/// - A producer has at most one pending offset in a slot, and its open transaction lists that slot.
+/// - The counts of slots and bytes are exact.
 #[derive(Debug, Default)]
 pub struct GroupOffsets {
     topics: BTreeMap<TopicName, BTreeMap<PartitionIndex, Slot>>,
@@ -326,6 +331,41 @@ impl GroupOffsets {
         for (topic, partition) in all {
             self.remove(&topic, partition);
         }
+    }
+
+    pub fn assert_invariants(
+        &self,
+        is_listed: impl Fn(ProducerId, &TopicName, PartitionIndex) -> bool,
+    ) {
+        let (mut count, mut metadata_bytes, mut pending_bytes) = (0, 0, 0);
+        for (topic, partitions) in &self.topics {
+            for (partition, slot) in partitions {
+                assert!(
+                    slot.stored.is_some() || slot.writing > 0 || !slot.pending.is_empty(),
+                    "an unused slot is removed"
+                );
+                for (index, pending) in slot.pending.iter().enumerate() {
+                    let is_first = slot.pending[..index]
+                        .iter()
+                        .all(|earlier| earlier.producer != pending.producer);
+                    assert!(
+                        is_first && is_listed(pending.producer, topic, *partition),
+                        "a marker finds each pending offset: {slot:?}"
+                    );
+                    pending_bytes += pending.bytes();
+                }
+                count += 1;
+                metadata_bytes += slot
+                    .stored
+                    .as_ref()
+                    .map_or(0, |stored| stored.metadata.len());
+            }
+        }
+        assert_eq!(
+            (self.count, self.metadata_bytes, self.pending_bytes),
+            (count, metadata_bytes, pending_bytes),
+            "the counts are those of the offsets"
+        );
     }
 
     fn slot(&self, topic: &TopicName, partition: PartitionIndex) -> Option<&Slot> {

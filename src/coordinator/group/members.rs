@@ -8,6 +8,8 @@ use super::id::{InstanceId, MemberId};
 use super::member::{Member, Protocols};
 
 /// The members of one group: who leads, who is static, who waits, which protocols all of them have.
+///
+/// The invariants: one of the members leads, each instance id belongs to one member, and the counts are exact.
 #[derive(Debug)]
 pub struct Members<T> {
     by_id: BTreeMap<MemberId, Member<T>>,
@@ -207,6 +209,33 @@ impl<T> Members<T> {
         chosen.cloned()
     }
 
+    pub fn assert_invariants(&self) {
+        assert!(
+            self.leader()
+                .map_or(self.is_empty(), |leader| self.contains(leader)),
+            "one of the members leads"
+        );
+        let (mut counted, mut static_count) = (Self::default(), 0);
+        for member in self.iter() {
+            counted.count_in(member);
+            if let Some(instance) = &member.instance {
+                static_count += 1;
+                assert_eq!(
+                    self.with_instance(instance),
+                    Some(&member.id),
+                    "an instance id belongs to one member"
+                );
+            }
+        }
+        assert!(
+            self.statics.len() == static_count
+                && self.joining_count == counted.joining_count
+                && self.having == counted.having
+                && self.bytes == counted.bytes,
+            "the counts are those of the members"
+        );
+    }
+
     fn count_in(&mut self, member: &Member<T>) {
         self.bytes += member.bytes();
         self.joining_count += usize::from(member.joining.is_some());
@@ -231,4 +260,27 @@ impl<T> Members<T> {
 /// A client may name a protocol twice; it has it once.
 fn distinct(protocols: &Protocols) -> std::collections::BTreeSet<Arc<str>> {
     protocols.names().cloned().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    #[should_panic(expected = "members leads")]
+    fn the_leader_is_a_member() {
+        let mut members = Members::<()>::default();
+        members.leader = Some(MemberId::new("gone"));
+        members.assert_invariants();
+    }
+
+    #[test]
+    #[should_panic(expected = "the counts")]
+    fn an_instance_id_leaves_with_its_member() {
+        let mut members = Members::<()>::default();
+        members
+            .statics
+            .insert(InstanceId::new("i"), MemberId::new("gone"));
+        members.assert_invariants();
+    }
 }

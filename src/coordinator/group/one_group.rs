@@ -10,6 +10,7 @@ use super::classic::Membership;
 use super::consumer::{ConsumerGroup, Entry};
 use super::group_offsets::GroupOffsets;
 use super::id::GroupId;
+use super::open_transactions::OpenTransactions;
 use super::protocol::Protocol;
 use super::request::GroupRequest;
 use super::timers::Alarm;
@@ -20,6 +21,9 @@ use corelog_base::model::TopicPartition;
 #[cfg(test)]
 pub use offsets::{OFFSETS_PER_GROUP_MAX, PENDING_OFFSETS_PER_PARTITION_MAX};
 
+/// The invariants, besides those of its offsets and its protocol:
+/// - A group without any state is removed.
+/// - A deletion or a conversion has a write in flight, whose outcome ends it.
 #[derive(Debug)]
 pub struct Group<T> {
     id: GroupId,
@@ -115,6 +119,30 @@ impl<T> Group<T> {
     pub fn count_writes(&mut self, count: usize, is_logged: bool) {
         self.writing += count;
         self.is_logged |= is_logged;
+    }
+
+    pub fn write_count(&self) -> usize {
+        self.writing
+    }
+
+    pub fn assert_invariants(&self, open: &OpenTransactions) {
+        let (id, is_converting) = (&self.id, self.conversion.is_some());
+        assert!(
+            !self.is_nothing(),
+            "a group without state is removed: {id:?}"
+        );
+        assert!(
+            self.writing > 0 || !(self.is_ending || is_converting),
+            "a deletion or a conversion has a write in flight: {id:?}"
+        );
+        self.offsets
+            .assert_invariants(|producer, topic, partition| {
+                open.contains(producer, id, topic, partition)
+            });
+        match &self.protocol {
+            Protocol::Classic(classic) => classic.assert_invariants(is_converting),
+            Protocol::Consumer(consumer) => consumer.assert_invariants(),
+        }
     }
 
     /// How much more memory the request wants, roughly; what would be answered with an error counts all the same.

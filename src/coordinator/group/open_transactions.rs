@@ -35,6 +35,20 @@ impl OpenTransactions {
         self.entry_count += usize::from(partitions.insert((topic.clone(), partition)));
     }
 
+    pub fn contains(
+        &self,
+        producer: ProducerId,
+        group: &GroupId,
+        topic: &TopicName,
+        partition: PartitionIndex,
+    ) -> bool {
+        let partitions = self
+            .by_producer
+            .get(&producer)
+            .and_then(|groups| groups.get(group));
+        partitions.is_some_and(|partitions| partitions.contains(&(topic.clone(), partition)))
+    }
+
     pub fn producers(&self) -> Vec<ProducerId> {
         self.by_producer.keys().copied().collect()
     }

@@ -130,6 +130,10 @@ impl<T> PendingWrites<T> {
         self.waiting.remove(&id)
     }
 
+    pub fn count(&self) -> usize {
+        self.waiting.len()
+    }
+
     /// Puts back a write that has timed out and may still be committed.
     pub fn resume(&mut self, id: GroupWriteId, group: GroupId, awaited: Awaited<T>) {
         let before = self.waiting.insert(id, (group, awaited));

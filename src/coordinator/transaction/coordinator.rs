@@ -6,6 +6,7 @@
 
 mod deadlines;
 mod eviction;
+mod invariants;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -95,6 +96,13 @@ impl Began {
 /// `T` is where an answer goes. Each token is returned with its answer exactly once.
 ///
 /// The order of calls: `new`, `replay` of every record, `loaded`, then all others in any order, and last `stop`.
+///
+/// The invariants, of which all builds check the first whenever a state is stored:
+/// - Each id's state follows the rules of `ProducerTransaction`. `replay` refuses a record that does not.
+/// - Each id is either in `open`, where it can time out, or in `idle`, where it can be evicted.
+/// - Requests are blocked only by a prepared transaction.
+/// - An unwritten id exists, and has no write in flight.
+/// - The counts of bytes, partitions and blocked requests are exact.
 #[derive(Debug)]
 pub struct Coordinator<T> {
     config: TransactionConfig,
@@ -193,6 +201,7 @@ impl<T> Coordinator<T> {
             effects.prepared.extend(prepared);
         }
         self.schedule(now);
+        self.assert_invariants();
         effects
     }
 
@@ -207,6 +216,7 @@ impl<T> Coordinator<T> {
         };
         self.attempt(request, time, &mut effects);
         self.schedule(time.now);
+        self.assert_invariants();
         effects
     }
 
@@ -373,6 +383,7 @@ impl<T> Coordinator<T> {
                 self.schedule(now);
             }
         }
+        self.assert_invariants();
         effects
     }
 
@@ -389,6 +400,7 @@ impl<T> Coordinator<T> {
             self.attempt(waiting, time, &mut effects);
         }
         self.schedule(time.now);
+        self.assert_invariants();
         effects
     }
 

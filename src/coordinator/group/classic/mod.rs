@@ -4,6 +4,7 @@
 //! `session` removes members. Every transition is a method in this module or one of those four, and takes the current `Turn` as an
 //! argument.
 
+mod invariants;
 mod join;
 mod rebalance;
 mod session;
@@ -29,6 +30,11 @@ use super::write::GroupRecord;
 use corelog_base::model::{TimestampMs, TopicName};
 use rebalance::InitialDelay;
 
+/// The invariants:
+/// - An `Empty` group has no members. A `CompletingRebalance` or `Stable` group has some.
+/// - `PreparingRebalance` has a deadline, unless the group is suspended. Only that state has an initial delay.
+/// - Only in `CompletingRebalance` is an assignment being stored, or does a SyncGroup wait. No JoinGroup waits in that state.
+/// - The group expects SyncGroup only from members.
 #[derive(Debug)]
 pub struct Membership<T> {
     group: GroupId,

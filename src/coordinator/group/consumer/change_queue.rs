@@ -82,6 +82,24 @@ impl<T> ChangeQueue<T> {
         self.bytes
     }
 
+    pub fn assert_invariants(&self) {
+        assert!(
+            self.in_flight_count <= self.changes.len()
+                && (self.in_flight_count > 0 || !self.has_timed_out),
+            "a write in flight has changes"
+        );
+        let mut bytes = self.open.bytes;
+        for (index, change) in self.changes.iter().enumerate() {
+            assert_eq!(
+                change.records.is_empty(),
+                index < self.in_flight_count,
+                "changes are written in order"
+            );
+            bytes += change.bytes;
+        }
+        assert_eq!(self.bytes, bytes, "the size is that of the changes");
+    }
+
     pub fn push(&mut self, record: GroupRecord, undo: Entry) {
         let bytes = record.key.len() + record.value.as_ref().map_or(0, |value| value.len());
         self.bytes += bytes;
@@ -180,5 +198,18 @@ impl<T> ChangeQueue<T> {
             failed.extend(waiting.map(|(token, answer)| (token, answer.failed(error))));
         }
         failed
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    #[should_panic(expected = "in order")]
+    fn a_change_keeps_its_records_until_it_is_written() {
+        let mut queue = ChangeQueue::<()>::default();
+        queue.changes.push_back(Change::default());
+        queue.assert_invariants();
     }
 }

@@ -47,6 +47,12 @@ use roster::{MEMBER_BYTES, Roster, names_bytes};
 use sessions::Sessions;
 use target::TargetSchedule;
 
+/// The invariants:
+/// - The roster's indexes are those that a load of its entries would build. An instance id leads to a member that has it.
+/// - Only members have timers.
+/// - The write in flight has the oldest changes, and every later change still has its records.
+///
+/// One owner for each partition is not an invariant: a classic leader or a log that has lost a batch can assign a partition twice.
 #[derive(Debug)]
 pub struct ConsumerGroup<T> {
     id: GroupId,
@@ -188,6 +194,16 @@ impl<T> ConsumerGroup<T> {
         self.changes.flush(turn, &self.id);
     }
 
+    pub fn assert_invariants(&self) {
+        self.roster.assert_invariants();
+        self.changes.assert_invariants();
+        assert!(
+            self.sessions.members().all(|id| self.roster.contains(id)),
+            "only members have timers: {:?}",
+            self.id
+        );
+    }
+
     pub fn on_confirmed(&mut self, turn: &mut Turn<'_, T>) {
         self.changes.on_confirmed(turn);
     }
@@ -266,5 +282,22 @@ fn sender_of(request: &GroupRequest) -> Option<&MemberId> {
         GroupRequest::Sync(request) => Some(&request.member),
         GroupRequest::Heartbeat(request) => Some(&request.member),
         _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::group::timers::Timers;
+
+    #[test]
+    #[should_panic(expected = "have timers")]
+    fn a_session_ends_with_its_member() {
+        let mut group = ConsumerGroup::<()>::new(GroupId::new("g"));
+        let (mut timers, id) = (Timers::default(), MemberId::new("gone"));
+        group
+            .sessions
+            .set(&mut timers, &id, Timeout::Session, Monotonic::ZERO);
+        group.assert_invariants();
     }
 }

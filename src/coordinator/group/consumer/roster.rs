@@ -173,6 +173,33 @@ impl Roster {
         }
     }
 
+    pub fn assert_invariants(&self) {
+        let mut loaded = Self::default();
+        for entry in self.entries() {
+            loaded.apply(entry);
+        }
+        assert!(
+            self.holders == loaded.holders
+                && self.topic_lists.0 == loaded.topic_lists.0
+                && self.regex_users.0 == loaded.regex_users.0
+                && self.assignor_votes.0 == loaded.assignor_votes.0
+                && self.classic_protocols.0 == loaded.classic_protocols.0
+                && self.classic_count == loaded.classic_count
+                && self.stable_by_epoch.0 == loaded.stable_by_epoch.0
+                && self.unstable_count == loaded.unstable_count
+                && self.bytes == loaded.bytes,
+            "a load builds the same indexes: {self:?}"
+        );
+        for (instance, id) in &self.statics {
+            assert_eq!(
+                self.profile(id)
+                    .and_then(|profile| profile.instance.as_ref()),
+                Some(instance),
+                "an instance id leads to its member"
+            );
+        }
+    }
+
     /// The entries that build this roster, in Kafka's order.
     pub fn entries(&self) -> Vec<Entry> {
         let mut entries = Vec::new();
@@ -461,4 +488,29 @@ fn profile_bytes(id: &MemberId, profile: &Profile) -> usize {
     MEMBER_BYTES
         + texts.into_iter().flatten().map(str::len).sum::<usize>()
         + classic.map_or(0, |classic| classic.protocols.bytes())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    #[should_panic(expected = "the same indexes")]
+    fn no_entry_bypasses_the_indexes() {
+        let mut roster = Roster::default();
+        roster
+            .currents
+            .insert(MemberId::new("m"), Current::default());
+        roster.assert_invariants();
+    }
+
+    #[test]
+    #[should_panic(expected = "leads to its member")]
+    fn an_instance_id_leaves_with_its_member() {
+        let mut roster = Roster::default();
+        roster
+            .statics
+            .insert(InstanceId::new("i"), MemberId::new("gone"));
+        roster.assert_invariants();
+    }
 }

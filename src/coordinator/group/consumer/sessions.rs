@@ -46,6 +46,10 @@ impl Sessions {
         }
     }
 
+    pub fn members(&self) -> impl Iterator<Item = &MemberId> {
+        self.members.keys()
+    }
+
     pub fn set(&mut self, timers: &mut Timers, id: &MemberId, timeout: Timeout, due: Monotonic) {
         let session = self.members.entry(id.clone()).or_default();
         let alarm = &mut session.alarms[timeout as usize];

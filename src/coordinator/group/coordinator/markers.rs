@@ -12,11 +12,12 @@ impl<T> Coordinator<T> {
             outcome = TransactionOutcome::Commit;
         }
         for (id, partitions) in self.open_transactions.take(producer) {
-            self.apply_to(id, |group| {
+            self.apply_to(id.clone(), |group| {
                 for (topic, partition) in &partitions {
                     group.end_pending_offset(topic, *partition, producer, outcome);
                 }
             });
+            self.assert_group_invariants(&id);
         }
     }
 

@@ -54,6 +54,7 @@ impl<T> Coordinator<T> {
             self.expire_idle(time.now, judging);
         }
         self.schedule(time.now);
+        self.assert_invariants();
         effects
     }
 

@@ -9,8 +9,8 @@ use crate::lost_objects::Derived;
 use corelog_base::model::TopicPartition;
 use corelog_metadata::{MetadataImage, RemotePointer};
 use corelog_tiering::{
-    Location, Manifest, Page, PageEntry, Rebuild, SegmentEntry, SegmentIndex, Store, StoreError,
-    TopicDescription,
+    Location, Manifest, Object, Page, PageEntry, Rebuild, SegmentEntry, SegmentIndex, Store,
+    StoreError, TopicDescription,
 };
 
 /// A rebuild that has failed for lack of objects is repeated after this multiple of its duration, within these limits.
@@ -48,7 +48,9 @@ impl<'a> Recovery<'a> {
     pub async fn manifest(&self, pointer: RemotePointer) -> Result<Loaded<Manifest>, StoreError> {
         let Rebuild { store, location } = self.objects;
         let recover = async || {
-            let mirror = store.read_mirror(location, pointer.manifest).await;
+            let mirror = store
+                .read_committed_manifest(location, Object::Mirror(pointer.manifest), pointer)
+                .await;
             let topic = self
                 .context
                 .newest_image()
@@ -65,7 +67,9 @@ impl<'a> Recovery<'a> {
             let content = manifest.encode().into();
             Ok((manifest, content))
         };
-        let read = store.read_manifest(location, pointer.manifest).await;
+        let read = store
+            .read_committed_manifest(location, Object::Manifest(pointer.manifest), pointer)
+            .await;
         self.or_recover(read, Derived::Manifest(pointer), recover)
             .await
     }

@@ -64,6 +64,7 @@ pub async fn commit(
             .persist(async || access.put(&key, page.encode()).await)
             .await?;
     }
+    manifest.assert_invariants(attempt.previous);
     write_manifest(attempt, &manifest).await?;
     attempt
         .persist(async || access.confirm_identity().await)

@@ -46,7 +46,7 @@ impl<'a> ManifestLoader<'a> {
             let mirror = self
                 .access
                 .store
-                .read_mirror(self.location, manifest.id)
+                .read_committed_manifest(self.location, Object::Mirror(manifest.id), pointer)
                 .await;
             // A store that is full must still be swept.
             if mirror.is_err_and(|error| error.is_lost())

@@ -48,8 +48,12 @@ impl TopicDescription {
 /// | log start i64 | end i64 | leader epochs | list of page entries | list of segment entries |
 /// ```
 ///
-/// Rules: the pages and then the segments are adjacent, and the last one ends at `end`. If there are pages, there are also segments, so the
-/// last segment is always in the manifest itself. A commit clones the previous manifest, changes it and gives it a fresh id.
+/// A commit clones the previous manifest, changes it and gives it a fresh id. The invariants, which all builds check before a commit:
+/// - The pages and then the segments are adjacent and not empty, and the last one ends at `end`.
+/// - If there are pages, there are also segments, so the last segment is always in the manifest itself.
+/// - A commit keeps every record of the previous commit from the log start on.
+///
+/// A stored or rebuilt manifest that breaks one of the first two is damaged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Manifest {
     pub id: ObjectId,
@@ -87,15 +91,21 @@ impl Manifest {
         }
     }
 
-    /// Replaces all entries. They must follow the manifest's rules.
-    pub(crate) fn with_segments(self, pages: Vec<PageEntry>, segments: Vec<SegmentEntry>) -> Self {
+    /// Replaces all entries. Fails if they break an invariant.
+    pub(crate) fn with_segments(
+        self,
+        pages: Vec<PageEntry>,
+        segments: Vec<SegmentEntry>,
+    ) -> Result<Self, Damage> {
         let end = segments.last().map_or(self.log_start, |last| last.span.end);
-        Self {
+        let manifest = Self {
             end,
             pages,
             segments,
             ..self
-        }
+        };
+        manifest.check_entries()?;
+        Ok(manifest)
     }
 
     /// Where the first segment begins, or the end if there is none.
@@ -225,6 +235,9 @@ impl Manifest {
         // The epoch of the last record stays, because replicas compare their logs with it.
         self.epochs
             .truncate_from_start(log_start.min(self.end.plus(-1)));
+        if cfg!(debug_assertions) {
+            self.assert_invariants(None);
+        }
         Ok(dropped)
     }
 
@@ -290,11 +303,39 @@ impl Manifest {
             segments: take_list(body, SegmentEntry::take)?,
             ..head
         };
-        let end = Span::check_adjacent(manifest.spans())?;
-        let has_last_segment = manifest.pages.is_empty() || !manifest.segments.is_empty();
-        if end.is_some_and(|end| end != manifest.end) || !has_last_segment {
+        manifest.check_entries()?;
+        Ok(manifest)
+    }
+
+    fn check_entries(&self) -> Result<(), Damage> {
+        let end = Span::check_adjacent(self.spans())?;
+        let has_last_segment = self.pages.is_empty() || !self.segments.is_empty();
+        if end.is_some_and(|end| end != self.end) || !has_last_segment {
             return Err(Damage::Order);
         }
-        Ok(manifest)
+        Ok(())
+    }
+
+    /// Panics unless this manifest may be committed after `previous`.
+    pub fn assert_invariants(&self, previous: Option<RemotePointer>) {
+        assert!(
+            self.check_entries().is_ok(),
+            "the segments of a remote log are adjacent up to its end: {self:?}"
+        );
+        if let Some(previous) = previous.filter(|previous| !previous.is_empty()) {
+            let kept = previous.start.max(self.log_start)..previous.end;
+            assert!(
+                kept.is_empty() || self.start() <= kept.start && kept.end <= self.end,
+                "a commit keeps the records {kept:?}: {self:?}"
+            );
+        }
+    }
+
+    /// Whether this manifest has the offsets and the size that the metadata has recorded for it.
+    pub(crate) fn matches(&self, pointer: RemotePointer) -> bool {
+        let extent = |pointer: RemotePointer| {
+            (!pointer.is_empty()).then_some((pointer.start, pointer.end, pointer.size_bytes))
+        };
+        extent(self.pointer()) == extent(pointer)
     }
 }

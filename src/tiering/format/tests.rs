@@ -216,3 +216,21 @@ fn any_changed_byte_any_truncation_and_any_other_object_is_damage() {
         Err(Damage::OtherObject)
     );
 }
+
+#[test]
+#[should_panic(expected = "are adjacent")]
+fn a_commit_leaves_no_gap() {
+    let mut manifest = Remote::of([(1, 1, 1); 5].into_iter(), 2).manifest;
+    let previous = manifest.pointer();
+    manifest.pages.pop();
+    manifest.assert_invariants(Some(previous));
+}
+
+#[test]
+#[should_panic(expected = "keeps the records")]
+fn a_commit_drops_no_record_above_the_log_start() {
+    let mut manifest = Remote::of([(1, 1, 1); 5].into_iter(), 2).manifest;
+    let previous = manifest.pointer();
+    manifest.pages.remove(0);
+    manifest.assert_invariants(Some(previous));
+}

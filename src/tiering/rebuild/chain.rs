@@ -57,7 +57,11 @@ impl Rebuild<'_> {
             .zip(runs)
             .map(|(entry, run)| Page::new(entry.id, run))
             .collect();
-        Ok((head.with_segments(entries, recent), pages))
+        let object = Object::Manifest(head.id);
+        let manifest = head
+            .with_segments(entries, recent)
+            .map_err(|damage| self.damage(object, damage))?;
+        Ok((manifest, pages))
     }
 
     /// The segments of a page, if it is intact and ends at `end`.

@@ -360,3 +360,21 @@ fn a_restore_finds_any_wrong_byte_of_a_data_object_in_the_copy_and_in_the_source
         assert!(copy(Missing::Fail) == Ok(None) && target.get(data) == original);
     }
 }
+
+#[test]
+fn a_manifest_that_contradicts_its_pointer_counts_as_lost() {
+    let mut bucket = Bucket::new();
+    let pointer = bucket.manifest.pointer();
+    let object = Object::Manifest(pointer.manifest);
+    let store_and_read = |bucket: &Bucket| {
+        bucket.set(object, Some(bucket.manifest.encode()));
+        block_on(
+            bucket
+                .store
+                .read_committed_manifest(bucket.location, object, pointer),
+        )
+    };
+    assert_eq!(store_and_read(&bucket).unwrap(), bucket.manifest);
+    bucket.append(pointer.manifest, plain(), &[]);
+    assert!(store_and_read(&bucket).unwrap_err().is_lost());
+}

@@ -2,6 +2,8 @@
 
 use bytes::Bytes;
 
+use corelog_metadata::RemotePointer;
+
 use super::Store;
 use crate::error::StoreError;
 use crate::format::{Damage, Manifest, Page, PageEntry, SegmentEntry, SegmentIndex};
@@ -24,6 +26,24 @@ impl Store {
     ) -> Result<Manifest, StoreError> {
         let key = location.key(Object::Mirror(id));
         self.checked(&key, Manifest::decode(&self.get(&key).await?, id))
+    }
+
+    /// Reads `object`, which is the manifest of `pointer` or its mirror. It is damaged if it describes another log than `pointer` does.
+    pub async fn read_committed_manifest(
+        &self,
+        location: Location,
+        object: Object,
+        pointer: RemotePointer,
+    ) -> Result<Manifest, StoreError> {
+        let key = location.key(object);
+        let manifest = self.checked(
+            &key,
+            Manifest::decode(&self.get(&key).await?, pointer.manifest),
+        )?;
+        if !manifest.matches(pointer) {
+            return self.checked(&key, Err(Damage::OtherObject));
+        }
+        Ok(manifest)
     }
 
     pub async fn read_page(

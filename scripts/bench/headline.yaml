@@ -22,3 +22,24 @@ cases:
     what: 1,000 single records a second and one consumer. This rate neither fills the cache nor rolls a segment.
     run: 1-topic-16-partitions-1kb --rate 1000msg/s --linger-ms 0 --batch-bytes 2KiB
       --duration 4s --warmup 1s --read-duration 0s --audit watermark --baseline-seconds 0s
+  # Loads that production clusters have.
+  - name: many-clients
+    what: 100 idempotent producers with keys and no linger, and 20 consumers. Requests hold a record or two.
+    run: 1-topic-100-partitions-1kb --producers 100 --consumers 20 --keys uniform --linger-ms 0 --idempotence --acks all --batch-bytes 2KiB --request-bytes 4KiB --rate max,5MB/s
+      --duration 4s --warmup 2s --read-duration 0s --audit watermark --baseline-seconds 0s
+  - name: small-records
+    what: Records of 100 bytes.
+    run: 1-topic-16-partition-100b --rate max
+      --duration 3s --warmup 2s --read-duration 0s --audit watermark --baseline-seconds 0s
+  - name: zstd
+    what: Batches of 16 KiB, compressed with zstd.
+    run: 1-topic-16-partitions-1kb --compression zstd --batch-bytes 16KiB --rate max
+      --duration 3s --warmup 2s --read-duration 0s --audit watermark --baseline-seconds 0s
+  - name: fan-out
+    what: Five subscriptions read every record.
+    run: 1-topic-16-partitions-1kb --subscriptions 5 --rate max
+      --duration 3s --warmup 2s --read-duration 0s --audit watermark --baseline-seconds 0s
+  - name: many-partitions
+    what: 1,000 partitions with keys at a moderate rate.
+    run: 1-topic-1000-partitions-1kb --keys uniform --producers 4 --consumers 4 --rate 20MB/s
+      --duration 5s --warmup 3s --read-duration 0s --audit watermark --baseline-seconds 0s

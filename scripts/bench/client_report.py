@@ -1,0 +1,64 @@
+"""The runs of one client case at one rate on two sides, as text and as JSON."""
+
+import dataclasses
+import pathlib
+import statistics
+from collections.abc import Iterator, Sequence
+
+from . import results
+from .client_cases import RECORD_BYTES, Case, records_per_s
+from .client_run import Metrics
+
+UNITS = {"throughput": "MB/s", "consumed": "MB/s", "broker-cpu": "CPU-s/GB", "client-cpu": "CPU-s/GB", "write-factor": "B/B"}
+KEPT_UP_SHARE_MIN = 0.95
+
+
+@dataclasses.dataclass
+class Comparison:
+    case: Case
+    rate: str
+    # By side. The reference comes first.
+    runs: dict[str, list[Metrics]]
+    failures: list[str] = dataclasses.field(default_factory=list)
+
+    def values(self, metric: str) -> list[list[float]]:
+        return [[run[metric] for run in runs if metric in run] for runs in self.runs.values()]
+
+    def metrics(self) -> list[str]:
+        return list({metric: None for runs in self.runs.values() for run in runs for metric in run})
+
+    def ratios(self) -> Metrics:
+        """The second side's median divided by the first side's."""
+        ratios = {}
+        for metric in self.metrics():
+            first, second = self.values(metric)
+            if first and second and statistics.median(first):
+                ratios[metric] = statistics.median(second) / statistics.median(first)
+        return ratios
+
+    def warnings(self) -> Iterator[str]:
+        offered_mb_per_s = (records_per_s(self.rate) or 0) * RECORD_BYTES / 1e6
+        for side, runs in self.runs.items():
+            for number, run in enumerate(runs, 1):
+                if run["throughput"] < KEPT_UP_SHARE_MIN * offered_mb_per_s:
+                    yield f"{side}-{number}: the producer did not reach the rate"
+                if "consumed" in run and run["consumed"] < KEPT_UP_SHARE_MIN * run["throughput"]:
+                    yield f"{side}-{number}: the consumer fell behind"
+                if "write-factor" not in run:
+                    yield f"{side}-{number}: no write factor, because the file system has no block device"
+
+    def text(self) -> str:
+        rows, ratios = [["", *self.runs, "ratio"]], self.ratios()
+        for metric in self.metrics():
+            ratio = f"{ratios[metric]:.2f}" if metric in ratios else "-"
+            rows.append([f"{metric} {UNITS.get(metric, '')}", *map(results.spread, self.values(metric)), ratio])
+        notes = [*(f"WARNING {warning}" for warning in self.warnings()), *(f"FAILED {failure}" for failure in self.failures)]
+        return "\n".join(["", f"{self.case.name} at {self.rate}", self.case.describe(), results.table(rows), *notes])
+
+
+def write(folder: pathlib.Path, comparisons: Sequence[Comparison], notes: Sequence[str], provenance: object, is_complete: bool) -> None:
+    cases = [{**dataclasses.asdict(each), "ratios": each.ratios(), "warnings": list(each.warnings())} for each in comparisons]
+    header = {"schema": "corelog-client-cases", "schema_version": 1, "complete": is_complete, "provenance": provenance}
+    results.write_json(folder / "clients.json", {**header, "notes": notes, "cases": cases})
+    lines = [] if is_complete else ["Partial: the series was interrupted."]
+    (folder / "clients.txt").write_text("\n".join([*lines, *notes, *(each.text() for each in comparisons), ""]))

@@ -1,0 +1,80 @@
+"""The stock client cases of scripts/versus-kafka, and the fetch sessions of corelog-perf."""
+
+import json
+import pathlib
+import subprocess
+
+import pytest
+from bench import client_cases
+from bench.client_cases import Case
+from bench.client_programs import CONSUMED, PRODUCE_ERROR, Programs
+from bench.client_report import Comparison
+from bench.client_run import Run, RunError, device_written_bytes, running
+from bench.clusters import Cluster
+from harness.local_cluster import until
+
+CASES = client_cases.built_in(1, "local")
+
+
+def test_names_that_are_no_client_case_are_left_to_the_generator():
+    assert client_cases.select(CASES, "light,java", has_tls=False) == (CASES[:1], ["light"])
+
+
+def test_tls_skips_rdkafka_and_refuses_it_by_name():
+    assert {case.client for case in client_cases.select(CASES, None, has_tls=True)[0]} == {"java"}
+    with pytest.raises(ValueError, match="without TLS"):
+        client_cases.select(CASES, "rdkafka", has_tls=True)
+
+
+def test_the_last_flag_wins_and_unsupported_flags_are_returned():
+    flags = "--duration 2s --duration=1m --warmup 0s --acks 1 --rate max,20%".split()
+    (case,), ignored = client_cases.overridden(CASES[:1], flags)
+    assert (case.duration_s, case.warmup_s, case.rates) == (60, 0, CASES[0].rates)
+    assert ignored == ["--acks", "1", "--rate", "max,20%"]
+
+
+def test_only_complete_counts_and_failed_deliveries_are_read_from_the_output():
+    assert CONSUMED.findall("2026-01-01 00:00:00:001, 0, 1.5, 2.5, 1536, 9.0\n|  100 |  77 | 5\n|  200 |  9") == ["1536", "77"]
+    assert not PRODUCE_ERROR.search("| 1 | 2 | 3 | 4 | 5 | 6 | 7.50 | 0 | 9 ")
+    assert PRODUCE_ERROR.search("| 1 | 2 | 3 | 4 | 5 | 6 | 7.50 | 8 | 0 ")
+    assert PRODUCE_ERROR.search("org.apache.kafka.common.errors.TimeoutException: Expiring 15 record(s)")
+
+
+def test_a_report_names_the_runs_that_did_not_keep_up():
+    good, slow = ({"throughput": rate, "consumed": consumed, "write-factor": 1} for rate, consumed in [(30, 30), (15, 5)])
+    comparison = Comparison(CASES[0], "30MB/s", {"a": [good], "b": [slow]})
+    assert comparison.ratios()["throughput"] == 0.5
+    assert list(comparison.warnings()) == ["b-1: the producer did not reach the rate", "b-1: the consumer fell behind"]
+    assert "FAILED why" in Comparison(CASES[0], "max", {"a": [good], "b": []}, ["why"]).text()
+
+
+def test_a_client_that_exits_fails_the_run(folder):
+    with running(["echo", "reason"], folder / "producer.log") as client, pytest.raises(RunError, match="reason"):
+        client.process.wait()
+        client.check_deliveries()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("client", ["java", "rdkafka"])
+def test_stock_clients_produce_and_consume(start_cluster, binary, folder, client):
+    cluster = start_cluster(1)
+    programs = Programs(folder / "clients", pathlib.Path(binary).parent)
+    run = Run(programs, Cluster("corelog", cluster.bootstrap, [cluster.pids[1]]), folder)
+    metrics = run.measure(Case("test", client, (), partitions=4, is_keyed=True, warmup_s=1, duration_s=3), "200msg/s")
+    assert min(metrics["throughput"], metrics["consumed"], metrics["broker-cpu"]) > 0
+    assert device_written_bytes(folder) is None or metrics["write-factor"] >= 1
+
+
+@pytest.mark.long
+def test_the_generator_consumes_everything_through_sessions_and_a_leader_change(start_cluster, binary, folder):
+    cluster = start_cluster(3)
+    flags = "--rate 200msg/s --keys uniform --compression lz4 --replication-factor 3 --acks all --idempotence --group-assignment range"
+    flags += " --warmup 0s --duration 10s --baseline-seconds 0s --read-duration 200ms"
+    command = [f"{binary}-perf", "run", "1-topic-16-partitions-1kb", "-b", cluster.bootstrap, *flags.split()]
+    with subprocess.Popen([*command, "--write-factor-dir", folder, "--json", folder / "report.json"]) as perf:
+        until("each leader has a session", lambda: all(cluster.of_shards(node, "fetch_sessions") for node in cluster.clients))
+        cluster.script("stop", 3)
+    assert perf.returncode == 0
+    report = json.loads((folder / "report.json").read_text())
+    assert report["audit"]["outcome"] == "passed" and report["audit"]["consumption"]
+    assert device_written_bytes(folder) is None or report["steps"][0]["write_factor"] > 0

@@ -1,7 +1,5 @@
 //! Converts between JSON and the body of a record, which is what follows the id or GUID.
 
-use prost_reflect::{FileDescriptor, MessageDescriptor};
-
 use crate::avro::{self, AvroSchema};
 use crate::error::SchemaError;
 use crate::json::Json;
@@ -15,7 +13,7 @@ pub struct Decoder(Reader);
 enum Reader {
     Avro(Box<AvroSchema>),
     Json,
-    Protobuf(FileDescriptor),
+    Protobuf(protobuf::Reader),
 }
 
 impl Decoder {
@@ -24,7 +22,7 @@ impl Decoder {
         Ok(Self(match schema.format {
             Format::Avro => Reader::Avro(Box::new(AvroSchema::parse(schema)?)),
             Format::Json => Reader::Json,
-            Format::Protobuf => Reader::Protobuf(protobuf::parse(schema)?),
+            Format::Protobuf => Reader::Protobuf(protobuf::Reader::new(schema)?),
         }))
     }
 
@@ -33,7 +31,7 @@ impl Decoder {
         match &self.0 {
             Reader::Avro(schema) => avro::decode(schema, body),
             Reader::Json => Ok(Json::parse_record(body)?.to_string()),
-            Reader::Protobuf(file) => protobuf::decode(file, body),
+            Reader::Protobuf(reader) => reader.decode(body),
         }
     }
 }
@@ -43,7 +41,7 @@ pub struct Encoder(Writer);
 enum Writer {
     Avro(Box<AvroSchema>),
     Json(Validator),
-    Protobuf(MessageDescriptor),
+    Protobuf(protobuf::Writer),
 }
 
 impl Encoder {
@@ -60,9 +58,7 @@ impl Encoder {
         Ok(Self(match schema.format {
             Format::Avro => Writer::Avro(Box::new(AvroSchema::parse(schema)?)),
             Format::Json => Writer::Json(Validator::new(&Documents::parse(schema)?)?),
-            Format::Protobuf => {
-                Writer::Protobuf(protobuf::find_message(&protobuf::parse(schema)?, message)?)
-            }
+            Format::Protobuf => Writer::Protobuf(protobuf::Writer::new(schema, message)?),
         }))
     }
 
@@ -74,7 +70,7 @@ impl Encoder {
                 validator.validate(&json.to_value())?;
                 Ok(json.to_string().into_bytes())
             }
-            Writer::Protobuf(message) => protobuf::encode(message, json.to_value()),
+            Writer::Protobuf(writer) => writer.encode(json.to_value()),
         }
     }
 }

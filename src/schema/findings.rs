@@ -11,6 +11,9 @@ const FINDINGS_MAX: usize = 50;
 /// A message shows only the end of a longer path.
 const PATH_BYTES_MAX: usize = 400;
 
+pub(crate) const NEW_SCHEMA: &str = "the new schema";
+pub(crate) const OLD_SCHEMA: &str = "the old schema";
+
 /// `Err` only if the check exceeds a limit.
 pub(crate) type Checked = Result<(), SchemaError>;
 

@@ -7,6 +7,8 @@
 
 mod avro;
 mod codec;
+#[cfg(test)]
+mod documentation_tests;
 mod error;
 mod findings;
 pub mod framing;
@@ -22,5 +24,7 @@ mod worker;
 
 pub use codec::{Decoder, Encoder};
 pub use error::SchemaError;
-pub use model::{Direction, Format, Import, Policy, Printed, Reference, Schema, Source};
+pub use model::{
+    Direction, Format, Identity, Import, Normalization, Policy, Printed, Reference, Schema, Source,
+};
 pub use worker::{Body, Decoded, WORKER_COMMAND, Worker, serve_parent};

@@ -173,6 +173,47 @@ impl Printed {
     }
 }
 
+/// Who has asked for normalization.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Normalization {
+    Off,
+    /// The writer does not know of it, so message indexes stay as they are.
+    ByRegistry,
+    /// A writer that sends Protobuf text then gives no index to the entry messages of maps.
+    ByClient,
+}
+
+/// What decides whether two schemas are the same.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Identity {
+    pub printed: Printed,
+    /// `None` if it is the printed text.
+    pub(crate) content: Option<String>,
+    /// Of the nested Protobuf messages.
+    pub message_indexes: Vec<usize>,
+    /// The text has a `map<>` before a nested message, and does not say which indexes its writers use.
+    pub has_unknown_indexes: bool,
+}
+
+impl Identity {
+    /// A text without the differences that clients introduce. Avro references are written out, and Protobuf's maps, oneofs and nested
+    /// messages have one form and place.
+    pub fn content(&self) -> &str {
+        self.content.as_ref().unwrap_or(&self.printed.text)
+    }
+}
+
+impl From<Printed> for Identity {
+    fn from(printed: Printed) -> Self {
+        Self {
+            printed,
+            content: None,
+            message_indexes: Vec::new(),
+            has_unknown_indexes: false,
+        }
+    }
+}
+
 /// Which schema must be able to read the other's data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Direction {

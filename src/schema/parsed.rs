@@ -2,24 +2,25 @@
 
 use crate::avro::{self, AvroSchema};
 use crate::error::SchemaError;
-use crate::findings::Findings;
+use crate::findings::{Findings, NEW_SCHEMA, OLD_SCHEMA};
 use crate::json_schema::{self, Documents};
 use crate::limits;
-use crate::model::{Direction, Format, Policy, Printed, Schema};
+use crate::model::{Direction, Format, Identity, Normalization, Policy, Schema};
 use crate::protobuf;
 
-pub(crate) fn print(schema: &Schema, normalize: bool) -> Result<Printed, SchemaError> {
+pub(crate) fn identify(
+    schema: &Schema,
+    normalization: Normalization,
+) -> Result<Identity, SchemaError> {
     schema.check_size()?;
-    let printed = match schema.format {
-        Format::Avro => avro::print(schema, normalize)?,
-        Format::Json => json_schema::print(schema, normalize)?,
-        Format::Protobuf => Printed {
-            text: protobuf::stored_text(schema, normalize)?,
-            flaw: None,
-        },
+    let normalize = normalization != Normalization::Off;
+    let identity = match schema.format {
+        Format::Avro => avro::identify(schema, normalize)?,
+        Format::Json => json_schema::print(schema, normalize)?.into(),
+        Format::Protobuf => protobuf::identify(schema, normalization)?,
     };
-    limits::SCHEMA_BYTES.check(printed.text.len())?;
-    Ok(printed)
+    limits::SCHEMA_BYTES.check(identity.printed.text.len())?;
+    Ok(identity)
 }
 
 pub(crate) fn incompatibilities(
@@ -55,20 +56,17 @@ fn compare<T>(
 ) -> Result<Vec<String>, SchemaError> {
     new.check_size()?;
     old.check_size()?;
-    let parsed_new = parse(new)?;
     if new == old {
         return Ok(Vec::new());
     }
+    let parsed_new = parse(new)?;
     let parsed_old = parse(old).map_err(|error| match error {
         SchemaError::Invalid(reason) => {
             SchemaError::invalid(format!("in the old schema: {reason}"))
         }
         other => other,
     })?;
-    let (new, old) = (
-        (&parsed_new, "the new schema"),
-        (&parsed_old, "the old schema"),
-    );
+    let (new, old) = ((&parsed_new, NEW_SCHEMA), (&parsed_old, OLD_SCHEMA));
     let pairs = match direction {
         Direction::Backward => vec![(new, old)],
         Direction::Forward => vec![(old, new)],

@@ -165,11 +165,49 @@ def test_one_config_gives_a_secured_cluster_a_secured_registry(binary, folder):
         allow("All", "--topic", ":.__GLOBAL:")
         assert alice.error("PUT", "/mode/:.__GLOBAL:", {"mode": "READONLY"}) == 40301
         allow("All", "--topic", "orders-value")
-        alice.call("PUT", "/config/orders-value", {"alias": "secret"})
+        assert alice.error("PUT", "/config/orders-value", {"alias": "secret"}) == 40301
+        admin.call("PUT", "/config/orders-value", {"alias": "secret"})
         assert alice.error("GET", "/subjects/orders-value/versions/1") == 40301
         assert alice.error("PUT", "/mode/orders-value?force=true", {"mode": "IMPORT"}) == 40301
         set_password("alter", "second")
         assert alice.error("GET", "/subjects") == 401
+
+
+def test_acls_apply_in_contexts_and_through_aliases_and_references(binary, folder):
+    with LocalCluster(binary, folder, 1, [ON], flags=["--secure"]) as cluster:
+        tls = ssl.create_default_context(cafile=folder / "security/ca.crt")
+        flags = ["--command-config", folder / "client.properties", "-b", cluster.bootstrap]
+        (folder / "password").write_text("secret")
+
+        def user(name, *acls):
+            run(binary, "user", "create", name, "--password-file", folder / "password", *flags)
+            for acl in acls:
+                run(binary, "acl", "add", "--principal", f"User:{name}", "--operation", "All", "--topic", *acl.split(), *flags)
+            return Registry(cluster, login=f"{name}:secret", tls=tls)
+
+        admin = Registry(cluster, login=(folder / "security/users.properties").read_text().strip().replace("=", ":", 1), tls=tls)
+        most, owner = user("most", "*", "salaries --deny"), user("owner", "orders", ":.test:orders --deny")
+        salary = admin.call("POST", "/subjects/:.prod:salaries-value/versions", {"schema": avro("Salary")})
+        references = [{"name": "Salary", "subject": "salaries-value", "version": 1}]
+        admin.register(":.prod:report", avro("Report", {"name": "salary", "type": "Salary"}), references=references)
+        owner.register(":.prod:orders-value", avro())
+        assert owner.error("POST", "/subjects/:.test:orders-value/versions", {"schema": avro()}) == 40301
+        assert most.get("/subjects") == [":.prod:orders-value", ":.prod:report"]
+        for request in [
+            ("GET", "/subjects/:.prod:salaries-value/versions/1"),
+            ("GET", "/schemas/ids/1?subject=:.prod:"),
+            ("GET", f"/schemas/guids/{salary['guid']}"),
+            ("GET", "/subjects/:.prod:report/versions/1?format=resolved"),
+            ("POST", "/contexts/.prod/subjects/salaries-value/versions", {"schema": avro("Salary", "a")}),
+            ("DELETE", "/subjects/:.prod:salaries-value"),
+            ("PUT", "/config/:.prod:", {"compatibility": "NONE"}),
+            ("PUT", "/config/:.prod:orders-key", {"alias": "salaries-value"}),
+        ]:
+            assert most.error(*request) == owner.error(*request) == 40301, request
+        most.call("PUT", "/config/:.test:", {"compatibility": "NONE"})
+        owner.call("PUT", "/config/orders-key", {"alias": ":.prod:orders-value"})
+        assert admin.error("DELETE", "/subjects/orders-key") == admin.error("DELETE", "/subjects/orders-key/versions/1") == 40401
+        assert owner.get("/subjects/orders-key/versions") == [1]
 
 
 @pytest.mark.long

@@ -1,15 +1,20 @@
 //! The routes that change the state.
 
+use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use super::call::{Answer, Call, json};
+use super::reads::reformatted;
 use crate::error::{ApiError, Code};
+use crate::reader::Reader;
 use crate::rules::registration::Submission;
 use crate::rules::settings::{self, Mode};
-use crate::rules::{access, deletion};
+use crate::rules::{Plan, Store, access, deletion};
+use crate::state::definition::SchemaId;
 use crate::state::subject::GLOBAL;
 use corelog_base::checked_json;
 use corelog_metadata::authorizer::Operation;
+use corelog_schema::Format;
 
 /// Of a request that sets a config or a mode.
 const SETTING_BYTES_MAX: usize = 16 * 1024;
@@ -25,6 +30,18 @@ pub(super) fn submission(call: &Call, subject: &str) -> Result<Submission, ApiEr
 
 pub(super) async fn register(call: Call, name: &str) -> Answer {
     let (reader, subject) = call.subject(Operation::Write, name).await?;
+    let mut answer = registered(call.clone(), reader, subject.clone()).await?;
+    if let (Ok(id), Ok(format)) = (
+        SchemaId::deserialize(&answer["id"]),
+        Format::deserialize(&answer["schemaType"]),
+    ) && let Some(text) = reformatted(&call, subject, id, format).await?
+    {
+        answer["schema"] = text.into();
+    }
+    json(&answer)
+}
+
+async fn registered(call: Call, reader: Reader, subject: String) -> Result<Value, ApiError> {
     let registry = call.registry.clone();
     // Every producer registers its schema when it starts. Those requests change nothing, and must not wait for changes.
     let (first_call, first_subject) = (call.clone(), subject.clone());
@@ -33,7 +50,7 @@ pub(super) async fn register(call: Call, name: &str) -> Answer {
         Ok(plan.records.is_empty().then_some(plan.answer))
     });
     if let Some(answer) = existing.await? {
-        return json(&answer);
+        return Ok(answer);
     }
     let mut parsed = None;
     let registered = registry.change(move |store| {
@@ -42,11 +59,12 @@ pub(super) async fn register(call: Call, name: &str) -> Answer {
             .map_or_else(|| submission(&call, &subject), Ok)?;
         parsed.insert(current).register(store)
     });
-    json(&registered.await?)
+    registered.await
 }
 
 pub(super) async fn delete_subject(call: Call, name: &str) -> Answer {
-    let (_, subject) = call.subject(Operation::Delete, name).await?;
+    let subject = call.qualified(name);
+    access::authorize(&call.viewer, Operation::Delete, &subject)?;
     let is_permanent = call.query.flag("permanent");
     let deleted = call
         .registry
@@ -55,7 +73,8 @@ pub(super) async fn delete_subject(call: Call, name: &str) -> Answer {
 }
 
 pub(super) async fn delete_version(call: Call, name: &str, number: Option<i32>) -> Answer {
-    let (_, subject) = call.subject(Operation::Delete, name).await?;
+    let subject = call.qualified(name);
+    access::authorize(&call.viewer, Operation::Delete, &subject)?;
     let is_permanent = call.query.flag("permanent");
     let deleted = call.registry.change(move |store| {
         deletion::delete_version(&*store.read()?, &subject, number, is_permanent)
@@ -73,48 +92,55 @@ fn fields(body: &[u8]) -> Result<Map<String, Value>, ApiError> {
         .map_err(|error| Code::BadRequest.with(format!("Invalid request body: {error}")))
 }
 
-pub(super) async fn set_config(call: &Call, scope: String) -> Answer {
+async fn change_setting(
+    call: &Call,
+    scope: String,
+    plan: impl Fn(&Store, &str) -> Result<Plan, ApiError> + Send + 'static,
+) -> Answer {
     access::authorize(&call.viewer, Operation::AlterConfigs, &scope)?;
-    let body = call.body.clone();
-    json(
-        &call
-            .registry
-            .change(move |store| settings::set_config(store, &scope, &fields(&body)?))
-            .await?,
-    )
+    let viewer = call.viewer.clone();
+    let changed = call.registry.change(move |store| {
+        access::authorize_context(&viewer, &*store.read()?, &scope)?;
+        plan(store, &scope)
+    });
+    json(&changed.await?)
+}
+
+pub(super) async fn set_config(call: &Call, scope: String) -> Answer {
+    let (body, viewer) = (call.body.clone(), call.viewer.clone());
+    let plan = move |store: &Store, scope: &str| {
+        let fields = fields(&body)?;
+        // An alias sends other users' registrations to its target.
+        if let Some(target) = settings::alias_target(scope, &fields) {
+            access::authorize(&viewer, Operation::AlterConfigs, &target)?;
+        }
+        settings::set_config(store, scope, &fields)
+    };
+    change_setting(call, scope, plan).await
 }
 
 pub(super) async fn delete_config(call: &Call, scope: String) -> Answer {
-    access::authorize(&call.viewer, Operation::AlterConfigs, &scope)?;
-    json(
-        &call
-            .registry
-            .change(move |store| settings::delete_config(&*store.read()?, &scope))
-            .await?,
-    )
+    change_setting(call, scope, |store, scope| {
+        settings::delete_config(&*store.read()?, scope)
+    })
+    .await
 }
 
 pub(super) async fn set_mode(call: &Call, scope: String) -> Answer {
-    access::authorize(&call.viewer, Operation::AlterConfigs, &scope)?;
     let (mode, force) = (Mode::parse(&fields(&call.body)?)?, call.query.flag("force"));
     if mode == Mode::Import {
         // An importer chooses ids, which all subjects share.
         access::authorize(&call.viewer, Operation::AlterConfigs, GLOBAL)?;
     }
-    json(
-        &call
-            .registry
-            .change(move |store| settings::set_mode(store, &scope, mode, force))
-            .await?,
-    )
+    change_setting(call, scope, move |store, scope| {
+        settings::set_mode(store, scope, mode, force)
+    })
+    .await
 }
 
 pub(super) async fn delete_mode(call: &Call, scope: String) -> Answer {
-    access::authorize(&call.viewer, Operation::AlterConfigs, &scope)?;
-    json(
-        &call
-            .registry
-            .change(move |store| settings::delete_mode(&*store.read()?, &scope))
-            .await?,
-    )
+    change_setting(call, scope, |store, scope| {
+        settings::delete_mode(&*store.read()?, scope)
+    })
+    .await
 }

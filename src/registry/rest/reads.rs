@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::call::{Answer, Call, json, version_number};
 use super::changes::submission;
 use crate::error::ApiError;
 use crate::reader::{Described, Reader};
 use crate::rules::settings::{Config, Mode};
-use crate::rules::{access, resolve_stored};
+use crate::rules::{access, resolve_authorized, resolve_stored};
 use crate::state::definition::{Definition, SchemaId};
 use crate::state::subject::{self, DEFAULT_CONTEXT, GLOBAL};
 use crate::state::{State, Version};
@@ -32,38 +32,50 @@ struct Identified {
     definition: Definition,
 }
 
-/// Applies `format=serialized`. `subject` is any subject in the context of `id`.
-async fn reformat(
+/// The text for the parameter `format`, if that applies. `subject` is any subject in the context of `id`.
+pub(super) async fn reformatted(
     call: &Call,
     subject: String,
     id: SchemaId,
-    definition: &mut Definition,
-) -> Result<(), ApiError> {
-    if definition.format == Format::Protobuf && call.query.get("format") == Some("serialized") {
-        let store = call.registry.reader(&call.viewer).store;
-        let serialized = call.registry.read_slowly(move || {
-            let state = store.read()?;
-            let schema = resolve_stored(
-                &state,
-                subject::context_of(&subject),
-                state.schema(&subject, id)?,
-            )?;
-            drop(state);
-            Ok(store.worker.serialized(&schema)?)
-        });
-        definition.text = serialized.await?;
+    format: Format,
+) -> Result<Option<String>, ApiError> {
+    if !matches!(
+        (format, call.query.get("format")),
+        (Format::Protobuf, Some("serialized")) | (Format::Avro, Some("resolved"))
+    ) {
+        return Ok(None);
     }
-    Ok(())
+    let reader = call.registry.reader(&call.viewer);
+    let text = call.registry.read_slowly(move || {
+        let (state, worker) = (reader.store.read()?, &reader.store.worker);
+        let (context, stored) = (subject::context_of(&subject), state.schema(&subject, id)?);
+        if format == Format::Protobuf {
+            let schema = resolve_stored(&state, context, stored)?;
+            drop(state);
+            return Ok(worker.serialized(&schema)?);
+        }
+        // The answer shows the referenced schemas.
+        let authorize = |subject: &str| reader.authorize(Operation::Describe, subject);
+        let references = stored.without_text().references;
+        let schema = resolve_authorized(
+            &state,
+            context,
+            format,
+            stored.text(),
+            &references,
+            authorize,
+        )?;
+        drop(state);
+        Ok(worker.resolved(&schema)?)
+    });
+    text.await.map(Some)
 }
 
 async fn show(call: &Call, mut described: Described, shape: Shape) -> Answer {
-    reformat(
-        call,
-        described.subject.clone(),
-        SchemaId(described.id),
-        &mut described.definition,
-    )
-    .await?;
+    let (subject, id) = (described.subject.clone(), SchemaId(described.id));
+    if let Some(text) = reformatted(call, subject, id, described.definition.format).await? {
+        described.definition.text = text;
+    }
     match shape {
         Shape::Object => json(&described),
         Shape::Text => Ok(described.definition.text.into_bytes()),
@@ -90,7 +102,9 @@ pub(super) async fn by_name(call: Call, name: SchemaName, shape: Shape) -> Answe
         ))
     });
     let (context, id, mut identified) = found.await?;
-    reformat(&call, context, id, &mut identified.definition).await?;
+    if let Some(text) = reformatted(&call, context, id, identified.definition.format).await? {
+        identified.definition.text = text;
+    }
     match shape {
         Shape::Object => json(&identified),
         Shape::Text => Ok(identified.definition.text.into_bytes()),
@@ -242,9 +256,7 @@ pub(super) async fn by_metadata(call: Call, name: &str) -> Answer {
                 .unwrap_or_default();
             let mut wanted = call.query.all("key").zip(call.query.all("value"));
             call.query.lists(version.is_deleted)
-                && wanted.all(|(key, value)| {
-                    definition.property(key).and_then(Value::as_str) == Some(value)
-                })
+                && wanted.all(|(key, value)| definition.property(key).as_deref() == Some(value))
         });
         found.ok_or_else(ApiError::no_schema)
     })?;

@@ -1,8 +1,9 @@
 //! The ACL rules. Kafka has no resource type for subjects, so the ACLs of topics apply: those for the subject's name, and for
-//! `TOPIC-key` and `TOPIC-value` also those for `TOPIC`.
+//! `TOPIC-key` and `TOPIC-value` also those for `TOPIC`. In a context, each name counts with and without that context.
 
 use crate::error::{ApiError, Code};
-use crate::state::subject::{GLOBAL, GLOBAL_CONTEXT};
+use crate::state::State;
+use crate::state::subject::{self, GLOBAL, GLOBAL_CONTEXT};
 use corelog_http::viewer::Viewer;
 use corelog_metadata::ResourceType;
 use corelog_metadata::authorizer::{Operation, Resource};
@@ -12,12 +13,42 @@ pub(crate) fn may(viewer: &Viewer, operation: Operation, scope: &str) -> bool {
     if matches!(scope, GLOBAL | GLOBAL_CONTEXT) {
         return viewer.may(operation, Resource::Cluster);
     }
-    let topic = scope.strip_suffix("-value").or(scope.strip_suffix("-key"));
-    let names = [scope, topic.unwrap_or(scope)];
-    let names = &names[..1 + usize::from(topic.is_some())];
+    let bare = Some(subject::split(scope).1).filter(|name| !name.is_empty() && *name != scope);
+    let (mut names, mut count) = ([scope; 4], 0);
+    for subject in [scope].into_iter().chain(bare) {
+        let topic = subject
+            .strip_suffix("-value")
+            .or(subject.strip_suffix("-key"));
+        for name in [subject].into_iter().chain(topic) {
+            names[count] = name;
+            count += 1;
+        }
+    }
     viewer
-        .rights_on(ResourceType::Topic, names)
+        .rights_on(ResourceType::Topic, &names[..count])
         .includes(operation)
+}
+
+/// The config and mode of a context apply to its subjects, so a change needs AlterConfigs on each of them too.
+pub(crate) fn authorize_context(
+    viewer: &Viewer,
+    state: &State,
+    scope: &str,
+) -> Result<(), ApiError> {
+    let is_context = scope != GLOBAL && subject::split(scope).1.is_empty();
+    let operation = Operation::AlterConfigs;
+    if is_context
+        && !state
+            .versions_under(scope)
+            .all(|(subject, _)| may(viewer, operation, subject))
+    {
+        return Err(denial(
+            viewer,
+            operation,
+            &format!("a subject of the context '{scope}'"),
+        ));
+    }
+    Ok(())
 }
 
 pub(crate) fn authorize(

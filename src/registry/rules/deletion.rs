@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::Plan;
-use super::settings::check_writable;
+use super::settings::{check_writable, follow_alias};
 use crate::error::{ApiError, Code};
 use crate::state::record::{Key, Record, SchemaValue};
 use crate::state::{State, Version, subject};
@@ -15,6 +15,7 @@ pub(crate) fn delete_version(
     number: Option<i32>,
     is_permanent: bool,
 ) -> Result<Plan, ApiError> {
+    check_not_alias(state, subject)?;
     let version = state.find(subject, number, is_permanent || number.is_some())?;
     let number = version.number;
     if version.is_deleted && !is_permanent {
@@ -55,6 +56,7 @@ pub(crate) fn delete_subject(
     subject: &str,
     is_permanent: bool,
 ) -> Result<Plan, ApiError> {
+    check_not_alias(state, subject)?;
     let highest = state.find(subject, None, true)?.number;
     let mut versions: Vec<_> = state.live_versions(subject).collect();
     if versions.is_empty() && !is_permanent {
@@ -91,6 +93,14 @@ pub(crate) fn delete_subject(
         records,
         answer: json!(numbers),
     })
+}
+
+/// A deletion never follows an alias, because its caller may not know of the alias. It deletes only the name's own versions.
+fn check_not_alias(state: &State, subject: &str) -> Result<(), ApiError> {
+    if state.versions(subject).next().is_some() || follow_alias(state, subject) == subject {
+        return Ok(());
+    }
+    Err(Code::NoSubject.with(format!("Subject '{subject}' is an alias and has no versions. To remove the alias, delete its config.")))
 }
 
 /// A soft-deleted schema still resolves by id, so it needs its references until it is deleted permanently. `versions` are in order.

@@ -7,11 +7,11 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use rustc_hash::FxBuildHasher;
 
-use super::Store;
+use super::{Store, resolve_stored};
 use crate::error::ApiError;
 use crate::state::definition::{Guid, SchemaId, sketch};
 use crate::state::{State, subject};
-use corelog_schema::{Reference, Schema, SchemaError};
+use corelog_schema::{Format, Identity, Normalization, Reference, Schema, SchemaError};
 
 /// How many stored texts one request may have printed again. Later requests continue with the others, because the results are kept.
 const REPRINTS_MAX: usize = 200;
@@ -25,7 +25,7 @@ fn as_set(references: &[Reference]) -> BTreeSet<&Reference> {
     references.iter().collect()
 }
 
-/// The schemas in the context of `subject` that have these references and print as `printed`. Metadata and rules are not compared.
+/// The schemas in the context of `subject` that have the content of `printed`. Metadata and rules are not compared.
 ///
 /// The only candidates are `asked`, the schemas with the same sketch, and the subject's own versions.
 pub(super) struct Search<'a> {
@@ -33,33 +33,56 @@ pub(super) struct Search<'a> {
     /// The id that the request names.
     pub asked: Option<SchemaId>,
     pub printed: &'a Schema,
+    pub identity: &'a Identity,
     pub references: &'a [Reference],
     pub normalize: bool,
 }
 
-/// Whether each candidate that has been printed again is equal.
-type Verdicts = BTreeMap<(SchemaId, Guid), bool>;
+#[derive(Default)]
+pub(super) struct Matches {
+    /// They have the same printed text and references, so any subject can share their ids.
+    pub equal: Vec<SchemaId>,
+    /// They give every record the same meaning, and have at least the request's references. This includes `equal`.
+    pub equivalent: Vec<SchemaId>,
+    /// Their message indexes are unknown, or they write out an Avro type that the request has as a reference.
+    pub substitutes: Vec<SchemaId>,
+    /// They have other message indexes.
+    pub renumbered: Vec<SchemaId>,
+}
+
+/// The narrowest list of [`Matches`] that a candidate belongs to.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Verdict {
+    Equal,
+    Equivalent,
+    Substitute,
+    Renumbered,
+    Different,
+}
+
+/// For the candidates that have been printed again.
+type Verdicts = BTreeMap<(SchemaId, Guid), Verdict>;
 
 impl Search<'_> {
     /// Also returns the state for which the ids hold. The state can change during a reprint, so the search ends with a pass that needs none.
     pub(super) fn run<'s>(
         &self,
         store: &'s Store,
-    ) -> Result<(RwLockReadGuard<'s, State>, Vec<SchemaId>), ApiError> {
+    ) -> Result<(RwLockReadGuard<'s, State>, Matches), ApiError> {
         let mut verdicts = Verdicts::new();
         let mut reprints_left = REPRINTS_MAX;
         loop {
             let state = store.read()?;
-            let (equal, mut unsure) = self.classify(&state, &verdicts);
+            let (matches, mut unsure) = self.classify(&state, &verdicts);
             if state
                 .live_versions(self.subject)
-                .any(|version| equal.contains(&version.id))
+                .any(|version| matches.equal.contains(&version.id))
             {
                 unsure.retain(|id| Some(*id) == self.asked);
             }
             unsure.truncate(reprints_left);
             if unsure.is_empty() {
-                return Ok((state, equal));
+                return Ok((state, matches));
             }
             drop(state);
             reprints_left -= unsure.len();
@@ -69,37 +92,62 @@ impl Search<'_> {
         }
     }
 
-    /// The candidates that are equal, and those that must be printed again.
-    fn classify(&self, state: &State, verdicts: &Verdicts) -> (Vec<SchemaId>, Vec<SchemaId>) {
-        let (mut equal, mut unsure) = (Vec::new(), Vec::new());
+    /// Also returns the candidates that must be printed again.
+    fn classify(&self, state: &State, verdicts: &Verdicts) -> (Matches, Vec<SchemaId>) {
+        let (mut matches, mut unsure) = (Matches::default(), Vec::new());
         let Some(context) = state.context(subject::context_of(self.subject)) else {
-            return (equal, unsure);
+            return (matches, unsure);
         };
         let Schema { format, text, .. } = self.printed;
-        let wanted_hash = print_hash(text);
+        let (wanted_hash, wanted_references) =
+            (print_hash(self.identity.content()), as_set(self.references));
         let similar = context.with_sketch(sketch(*format, text));
-        let own = state.versions(self.subject).rev().map(|version| version.id);
-        for id in self.asked.into_iter().chain(similar).chain(own) {
-            let Some(stored) = context.get(id) else {
+        let foreign = self.asked.into_iter().chain(similar).map(|id| (id, false));
+        let own = state
+            .versions(self.subject)
+            .rev()
+            .map(|version| (version.id, true));
+        for (id, is_own) in foreign.chain(own) {
+            let Some(stored) = context.get(id).filter(|stored| stored.format == *format) else {
                 continue;
             };
             let known_hash = stored.print_hashes[usize::from(self.normalize)].load(Relaxed);
-            let may_be_equal =
-                known_hash == wanted_hash || (known_hash == 0 && unsure.len() < REPRINTS_MAX);
-            let list = match verdicts.get(&(id, stored.guid)) {
-                _ if stored.text() == text => &mut equal,
-                Some(true) => &mut equal,
-                None if may_be_equal => &mut unsure,
-                Some(false) | None => continue,
-            };
-            if stored.format == *format
-                && !list.contains(&id)
-                && as_set(&stored.without_text().references) == as_set(self.references)
+            let has_same_text = stored.text().trim() == text.trim();
+            let verdict = verdicts.get(&(id, stored.guid)).copied();
+            if !has_same_text
+                && known_hash != wanted_hash
+                && (known_hash != 0 || unsure.len() >= REPRINTS_MAX)
             {
-                list.push(id);
+                continue;
+            }
+            let references = stored.without_text().references;
+            let references = as_set(&references);
+            let has_same_references = references == wanted_references;
+            let may_be_written_out = is_own
+                && *format == Format::Avro
+                && (references.is_subset(&wanted_references)
+                    || references.is_superset(&wanted_references));
+            let add_to = |list: &mut Vec<SchemaId>| {
+                if !list.contains(&id) {
+                    list.push(id);
+                }
+            };
+            match (has_same_text && has_same_references)
+                .then_some(Verdict::Equal)
+                .or(verdict)
+            {
+                Some(Verdict::Equal) => {
+                    add_to(&mut matches.equal);
+                    add_to(&mut matches.equivalent);
+                }
+                Some(Verdict::Equivalent) => add_to(&mut matches.equivalent),
+                Some(Verdict::Substitute) => add_to(&mut matches.substitutes),
+                Some(Verdict::Renumbered) => add_to(&mut matches.renumbered),
+                None if has_same_references || may_be_written_out => add_to(&mut unsure),
+                Some(Verdict::Different) | None => {}
             }
         }
-        (equal, unsure)
+        (matches, unsure)
     }
 
     fn reprint(
@@ -108,22 +156,61 @@ impl Search<'_> {
         id: SchemaId,
         verdicts: &mut Verdicts,
     ) -> Result<(), ApiError> {
-        let mut candidate = self.printed.clone();
-        match store.read()?.schema(self.subject, id) {
-            Ok(stored) => stored.text().clone_into(&mut candidate.text),
-            Err(_) => return Ok(()),
-        }
-        let reprinted = match store.worker.print(&candidate, self.normalize) {
+        let state = store.read()?;
+        let Ok(stored) = state.schema(self.subject, id) else {
+            return Ok(());
+        };
+        let (guid, references) = (stored.guid, stored.without_text().references);
+        let verdict = verdicts.entry((id, guid)).or_insert(Verdict::Different);
+        let candidate = if as_set(&references) == as_set(self.references) {
+            // Normalization may have sorted the stored references into an order that does not parse.
+            Ok(Schema {
+                text: stored.text().to_owned(),
+                ..self.printed.clone()
+            })
+        } else {
+            resolve_stored(&state, subject::context_of(self.subject), stored)
+        };
+        drop(state);
+        // A mirror may still bring the missing reference, so no hash is kept.
+        let Ok(candidate) = candidate else {
+            return Ok(());
+        };
+        let normalization = if self.normalize {
+            Normalization::ByRegistry
+        } else {
+            Normalization::Off
+        };
+        let identity = match store.worker.identify(&candidate, normalization) {
             Err(error @ SchemaError::Unavailable(_)) => return Err(error.into()),
-            // A text that Corelog cannot parse equals no text that it has printed.
-            reprinted => reprinted.map(|printed| printed.text).unwrap_or_default(),
+            // A text that Corelog cannot parse equals only itself.
+            identity => identity.ok(),
         };
         if let Ok(stored) = store.read()?.schema(self.subject, id)
-            && stored.text() == candidate.text
+            && (stored.guid, stored.text()) == (guid, &candidate.text)
         {
-            stored.print_hashes[usize::from(self.normalize)].store(print_hash(&reprinted), Relaxed);
-            verdicts.insert((id, stored.guid), reprinted == self.printed.text);
+            let content = identity.as_ref().map_or("", Identity::content);
+            stored.print_hashes[usize::from(self.normalize)].store(print_hash(content), Relaxed);
+            *verdict = identity.map_or(Verdict::Different, |identity| {
+                self.judge(&identity, &references)
+            });
         }
         Ok(())
+    }
+
+    fn judge(&self, candidate: &Identity, references: &[Reference]) -> Verdict {
+        let (references, wanted_references) = (as_set(references), as_set(self.references));
+        let has_same_indexes = candidate.message_indexes == self.identity.message_indexes;
+        if candidate.content() != self.identity.content() {
+            Verdict::Different
+        } else if candidate.printed.text == self.printed.text && references == wanted_references {
+            Verdict::Equal
+        } else if has_same_indexes && references.is_superset(&wanted_references) {
+            Verdict::Equivalent
+        } else if has_same_indexes || candidate.has_unknown_indexes {
+            Verdict::Substitute
+        } else {
+            Verdict::Renumbered
+        }
     }
 }

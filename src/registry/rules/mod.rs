@@ -1,9 +1,12 @@
 //! The rules of the registry. Each change is a function from the state to a [`Plan`], without any I/O on the topic.
 
 pub(crate) mod access;
+mod annotations;
 pub(crate) mod deletion;
+mod draft;
 mod identity;
 pub(crate) mod registration;
+mod request;
 pub(crate) mod settings;
 
 use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
@@ -70,6 +73,11 @@ impl Store {
     }
 }
 
+fn latest_schema<'a>(state: &'a State, subject: &str) -> Option<&'a Stored> {
+    let latest = state.live_versions(subject).next_back()?;
+    state.schema(subject, latest.id).ok()
+}
+
 /// A stored schema with the texts of all its references, which may be soft-deleted.
 pub(crate) fn resolve_stored(
     state: &State,
@@ -87,10 +95,23 @@ fn resolve(
     text: &str,
     references: &[Reference],
 ) -> Result<Schema, ApiError> {
+    resolve_authorized(state, context, format, text, references, |_| Ok(()))
+}
+
+/// `authorize` is called with the subject of each direct and indirect reference.
+pub(crate) fn resolve_authorized(
+    state: &State,
+    context: &str,
+    format: Format,
+    text: &str,
+    references: &[Reference],
+    authorize: impl Fn(&str) -> Result<(), ApiError>,
+) -> Result<Schema, ApiError> {
     Schema::resolve(format, source(context, text, references), |reference| {
         let Reference {
             subject, version, ..
         } = reference;
+        authorize(subject)?;
         let found = state
             .version(subject, *version)
             .ok_or_else(|| missing(reference))?;

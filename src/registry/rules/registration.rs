@@ -2,240 +2,112 @@
 
 use std::collections::BTreeSet;
 
-use serde::Deserialize;
-use serde::de::IgnoredAny;
-use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
-use super::identity::Search;
-use super::settings::{Config, Mode, check_writable};
-use super::{Plan, Store, missing, resolve, resolve_stored};
+use super::annotations::{self, Contract};
+use super::draft::{Draft, LastIdentity};
+use super::identity::Matches;
+use super::request::{Placement, Request, invalid};
+use super::settings::{Mode, check_writable};
+use super::{Plan, Store, latest_schema, missing, resolve_stored};
 use crate::error::{ApiError, Code};
+use crate::reader::Described;
 use crate::state::definition::{Definition, Guid, SchemaId};
-use crate::state::record::SchemaValue;
+use crate::state::record::{Record, SchemaValue};
 use crate::state::{State, Version, subject};
-use corelog_base::checked_json::Checked;
+use corelog_schema::SchemaError;
 use corelog_schema::framing::SchemaName;
-use corelog_schema::{Format, Printed, Reference, Schema, limits};
-
-/// Of the metadata, and of the rules.
-const ANNOTATION_BYTES_MAX: usize = 64 * 1024;
-
-/// Where Confluent's registry may repeat a version's number in its metadata.
-const VERSION_PROPERTY: &str = "/properties/confluent:version";
 
 /// A transitive check stops at the version that reaches this number of messages.
 const MESSAGES_MAX: usize = 100;
 
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Request<'a> {
-    schema: Option<String>,
-    schema_type: Option<String>,
-    references: Option<Vec<Reference>>,
-    #[serde(borrow)]
-    metadata: Option<&'a RawValue>,
-    #[serde(borrow)]
-    rule_set: Option<&'a RawValue>,
-    id: Option<i32>,
-    version: Option<i32>,
-}
-
 /// A request's schema. It remembers the results of the worker, so that planning again after a lost race is quick.
 pub(crate) struct Submission {
-    subject: String,
-    given: Definition,
-    id: Option<SchemaId>,
-    version: Option<i32>,
-    normalize: bool,
-    /// The input of the last print, and its result.
-    last_print: Option<(Schema, bool, Printed)>,
+    request: Request,
+    last_identity: LastIdentity,
     /// The schemas that it is compatible with, each with the level and whether the policy was lenient.
     compatible: BTreeSet<(Guid, &'static str, bool)>,
 }
 
-/// A submission as it would be stored.
-struct Draft {
-    definition: Definition,
-    printed: Schema,
-    flaw: Option<String>,
-    config: Config,
-    normalize: bool,
-}
-
-impl Draft {
-    /// A schema that another registry has accepted stays usable with its flaw. `equal_ids` are those of the stored schemas that equal it.
-    fn check_flaw(&self, equal_ids: &[SchemaId]) -> Result<(), ApiError> {
-        match &self.flaw {
-            Some(flaw) if equal_ids.is_empty() => Err(invalid(flaw)),
-            _ => Ok(()),
-        }
+/// For a schema that only another registry can parse.
+fn with_remedy(error: SchemaError) -> ApiError {
+    match error {
+        SchemaError::Invalid(reason) => invalid(format!(
+            "{reason}; the compatibility level NONE skips this comparison"
+        )),
+        other => other.into(),
     }
-}
-
-fn invalid(reason: impl std::fmt::Display) -> ApiError {
-    Code::InvalidSchema.with(format!("Invalid schema: {reason}"))
 }
 
 fn not_permitted(reason: String) -> ApiError {
     Code::NotPermitted.with(reason)
 }
 
-fn annotation(name: &str, raw: Option<&RawValue>) -> Result<Option<Value>, ApiError> {
-    let Some(text) = raw.map(RawValue::get) else {
-        return Ok(None);
-    };
-    if text.len() > ANNOTATION_BYTES_MAX {
-        return Err(invalid(format!(
-            "{name} is over the limit of {ANNOTATION_BYTES_MAX} bytes"
-        )));
-    }
-    // Parsed inside a list, because the record adds a level of nesting too and must stay readable.
-    match serde_json::from_str::<[Checked; 1]>(&format!("[{text}]")) {
-        Ok([Checked(value)]) if value.is_object() => Ok(Some(value)),
-        Ok(_) => Err(invalid(format!("{name} is not an object"))),
-        Err(error) => Err(invalid(format!("{name}: {error}"))),
-    }
-}
-
 impl Submission {
     pub(crate) fn parse(subject: &str, body: &[u8], normalize: bool) -> Result<Self, ApiError> {
-        subject::check(subject)?;
-        let request: Request<'_> = serde_json::from_slice(body).map_err(|error| {
-            let code = if error.is_data() {
-                Code::InvalidSchema
-            } else {
-                Code::BadRequest
-            };
-            code.with(format!("Invalid request body: {error}"))
-        })?;
-        let format = match request.schema_type.as_deref() {
-            None | Some("") => Format::Avro,
-            Some(name) => Format::from_name(name)
-                .ok_or_else(|| invalid("schemaType must be AVRO, JSON or PROTOBUF"))?,
-        };
-        let text = request.schema.filter(|text| !text.trim().is_empty());
-        let references = request.references.unwrap_or_default();
-        limits::REFERENCE_COUNT.check(references.len())?;
         Ok(Self {
-            subject: subject.to_owned(),
-            given: Definition {
-                format,
-                references,
-                metadata: annotation("metadata", request.metadata)?,
-                rule_set: annotation("ruleSet", request.rule_set)?,
-                text: text.ok_or_else(|| invalid("the field `schema` is missing or empty"))?,
-            },
-            // Some clients send 0 or -1 for a field that is not set.
-            id: request.id.filter(|id| *id > 0).map(SchemaId),
-            version: request.version.filter(|version| *version > 0),
-            normalize,
-            last_print: None,
+            request: Request::parse(subject, body, normalize)?,
+            last_identity: None,
             compatible: BTreeSet::new(),
         })
     }
 
     pub(crate) fn referenced_subjects(&self) -> impl Iterator<Item = String> {
-        let references = self.given.references.iter();
-        references.map(|reference| self.subject_of(reference))
-    }
-
-    fn subject_of(&self, reference: &Reference) -> String {
-        subject::qualified(subject::context_of(&self.subject), &reference.subject)
+        let references = self.request.given.references.iter();
+        references.map(|reference| self.request.subject_of(reference))
     }
 
     fn draft(&mut self, store: &Store) -> Result<Draft, ApiError> {
-        let mut definition = self.given.clone();
-        let state = store.read()?;
-        let config = Config::effective(&state, &self.subject);
-        let normalize = self.normalize || config.get("normalize") == Some(&Value::Bool(true));
-        for reference in definition
-            .references
-            .iter_mut()
-            .filter(|reference| reference.version == -1)
-        {
-            let latest = state.live_versions(&self.subject_of(reference)).next_back();
-            reference.version = latest.ok_or_else(|| missing(reference))?.number;
-        }
-        let context = subject::context_of(&self.subject);
-        let mut printed = resolve(
-            &state,
-            context,
-            definition.format,
-            &definition.text,
-            &definition.references,
-        )?;
-        drop(state);
-        if normalize {
-            definition.references.sort();
-            definition.references.dedup();
-        }
-        let (input, _, output) = match self.last_print.take() {
-            Some(last) if (&last.0, last.1) == (&printed, normalize) => last,
-            _ => (
-                printed.clone(),
-                normalize,
-                store.worker.print(&printed, normalize)?,
-            ),
-        };
-        let Printed { text, flaw } = output.clone();
-        (printed.text, definition.text) = (text.clone(), text);
-        self.last_print = Some((input, normalize, output));
-        Ok(Draft {
-            definition,
-            printed,
-            flaw,
-            config,
-            normalize,
-        })
+        Draft::new(&self.request, store, &mut self.last_identity)
     }
 
-    fn search<'a>(&'a self, draft: &'a Draft) -> Search<'a> {
-        Search {
-            subject: &self.subject,
-            asked: self.id,
-            printed: &draft.printed,
-            references: &draft.definition.references,
-            normalize: draft.normalize,
-        }
+    /// The request's metadata and rules, as a new version would have them.
+    fn completed(&self, state: &State, draft: &Draft) -> Definition {
+        let latest = latest_schema(state, &self.request.subject);
+        let mut completed = draft.definition.clone();
+        annotations::complete(
+            &mut completed,
+            latest
+                .map(|stored| stored.without_text())
+                .unwrap_or_default(),
+            &draft.config,
+        );
+        completed
     }
 
-    /// The newest version that has one of `ids` and the annotations of `wanted`. A live version wins. If `wanted` has no annotations, any match,
+    /// The best of the allowed versions that have one of `ids` and the request's metadata and rules. A text without any matches all,
     /// because serializers send none.
     fn version_among(
         &self,
         state: &State,
+        draft: &Draft,
         ids: &[SchemaId],
-        wanted: &Definition,
-        with_deleted: bool,
+        is_allowed: impl Fn(Version, Definition) -> bool,
     ) -> Option<Version> {
-        let matches = state.versions(&self.subject).filter(|version| {
+        let given = Contract::of(&draft.definition);
+        let has_text = self.request.has_text();
+        let matches_all = has_text && given == Contract::default();
+        let completed = (!matches_all).then(|| Contract::of(&self.completed(state, draft)));
+        let is_requested =
+            |stored: Contract| (has_text && stored == given) || Some(stored) == completed;
+        let matches = state.versions(&self.request.subject).filter(|version| {
             ids.contains(&version.id)
-                && (with_deleted || !version.is_deleted)
-                && (!wanted.has_annotations() || self.is_as_requested(state, version.id, wanted))
+                && state
+                    .schema(&self.request.subject, version.id)
+                    .is_ok_and(|stored| {
+                        let stored = stored.without_text();
+                        (matches_all || is_requested(Contract::of(&stored)))
+                            && is_allowed(*version, stored)
+                    })
         });
-        matches.max_by_key(|version| (!version.is_deleted, version.number))
-    }
-
-    fn has_annotations_of(&self, state: &State, id: SchemaId, wanted: &Definition) -> bool {
-        let stored = state.schema(&self.subject, id);
-        stored.is_ok_and(|stored| stored.without_text().has_same_annotations(wanted))
-    }
-
-    /// Like `has_annotations_of`, but an inherited version number does not count.
-    fn is_as_requested(&self, state: &State, id: SchemaId, wanted: &Definition) -> bool {
-        let Ok(stored) = state.schema(&self.subject, id) else {
-            return false;
-        };
-        let mut stored = stored.without_text();
-        if self.given.metadata.is_none()
-            && let (Some(own), Some(inherited)) = (&mut stored.metadata, &wanted.metadata)
-            && let Some(own) = own.pointer_mut(VERSION_PROPERTY)
-            && let Some(inherited) = inherited.pointer(VERSION_PROPERTY)
-        {
-            own.clone_from(inherited);
-        }
-        stored.has_same_annotations(wanted)
+        let named = annotations::version_property(&draft.definition);
+        matches.max_by_key(|version| {
+            (
+                !version.is_deleted,
+                Some(version.number) == named,
+                version.number,
+            )
+        })
     }
 
     pub(crate) fn look_up(
@@ -243,12 +115,29 @@ impl Submission {
         store: &Store,
         with_deleted: bool,
     ) -> Result<Version, ApiError> {
-        store.read()?.find(&self.subject, None, with_deleted)?;
+        self.request.check_text()?;
+        store
+            .read()?
+            .find(&self.request.subject, None, with_deleted)?;
         let draft = self.draft(store)?;
-        let (state, ids) = self.search(&draft).run(store)?;
-        draft.check_flaw(&ids)?;
-        let found = self.version_among(&state, &ids, &draft.definition, with_deleted);
-        found.ok_or_else(ApiError::no_schema)
+        let (state, matches) = draft.search(&self.request, store)?;
+        // Of the clients that send a descriptor and normalize, some count maps and others do not.
+        let takes_any_indexes = self.request.normalize && self.request.is_descriptor();
+        let choices = [&matches.equivalent, &matches.substitutes]
+            .into_iter()
+            .chain(takes_any_indexes.then_some(&matches.renumbered));
+        let mut found = choices.filter_map(|ids| {
+            self.version_among(&state, &draft, ids, |version, _| {
+                with_deleted || !version.is_deleted
+            })
+        });
+        found.next().ok_or_else(|| {
+            let mut error = ApiError::no_schema();
+            if state.live_versions(&self.request.subject).any(|version| matches.renumbered.contains(&version.id)) {
+                error.message += ". The subject has it with other message indexes, because a map precedes a nested message.";
+            }
+            error
+        })
     }
 
     /// Checks it against one version, or without `only` against those that the subject's level names.
@@ -258,9 +147,9 @@ impl Submission {
         only: Option<Version>,
     ) -> Result<Vec<String>, ApiError> {
         let draft = self.draft(store)?;
+        annotations::check(&draft.definition).map_err(invalid)?;
         if draft.flaw.is_some() {
-            let (_state, ids) = self.search(&draft).run(store)?;
-            draft.check_flaw(&ids)?;
+            drop(draft.search(&self.request, store)?);
         }
         let versions = match only {
             Some(version) => vec![version],
@@ -282,7 +171,7 @@ impl Submission {
         };
         for Version { number, id, .. } in versions {
             let state = store.read()?;
-            let Ok(stored) = state.schema(&self.subject, id) else {
+            let Ok(stored) = state.schema(&self.request.subject, id) else {
                 continue;
             };
             let checked = (
@@ -293,12 +182,12 @@ impl Submission {
             if self.compatible.contains(&checked) {
                 continue;
             }
-            let old = resolve_stored(&state, subject::context_of(&self.subject), stored)?;
+            let old = resolve_stored(&state, subject::context_of(&self.request.subject), stored)?;
             drop(state);
-            let reasons =
-                store
-                    .worker
-                    .incompatibilities(&draft.printed, &old, direction, policy)?;
+            let reasons = store
+                .worker
+                .incompatibilities(&draft.printed, &old, direction, policy)
+                .map_err(with_remedy)?;
             if reasons.is_empty() {
                 self.compatible.insert(checked);
             }
@@ -322,12 +211,17 @@ impl Submission {
             .get("compatibilityGroup")
             .and_then(Value::as_str);
         let own = group.and_then(|name| Some((name, draft.definition.property(name)?)));
-        let versions = state.live_versions(&self.subject).rev().filter(|version| {
-            own.is_none_or(|(name, value)| {
-                let stored = state.schema(&self.subject, version.id);
-                stored.is_ok_and(|stored| stored.without_text().property(name) == Some(value))
-            })
-        });
+        let versions = state
+            .live_versions(&self.request.subject)
+            .rev()
+            .filter(|version| {
+                own.as_ref().is_none_or(|(name, value)| {
+                    let stored = state.schema(&self.request.subject, version.id);
+                    stored.is_ok_and(|stored| {
+                        stored.without_text().property(name).as_ref() == Some(value)
+                    })
+                })
+            });
         versions
             .take(if draft.config.level().is_transitive {
                 usize::MAX
@@ -341,50 +235,52 @@ impl Submission {
     /// with an identical one that is committed meanwhile.
     pub(crate) fn register(&mut self, store: &Store) -> Result<Plan, ApiError> {
         let mut draft = self.draft(store)?;
-        let (state, ids) = self.search(&draft).run(store)?;
-        let is_import = Mode::effective(&state, &self.subject) == Mode::Import;
-        let as_given = self.registered(&state, &ids, &draft.definition);
+        let (state, matches) = draft.search(&self.request, store)?;
+        let is_import = Mode::effective(&state, &self.request.subject) == Mode::Import;
+        if let Some(version) = self.registered(&state, &draft, &matches, is_import) {
+            return Ok(self.plan(
+                Vec::new(),
+                Described::of(&state, &self.request.subject, version)?,
+            ));
+        }
+        check_writable(&state, &self.request.subject)?;
         if !is_import {
-            draft.check_flaw(&ids)?;
-            self.complete_annotations(&state, &mut draft);
+            draft.definition = self.completed(&state, &draft);
         }
-        if let Some(version) = as_given.or_else(|| self.registered(&state, &ids, &draft.definition))
+        annotations::check(&draft.definition).map_err(invalid)?;
+        let mut known = self.with_annotations(&state, &matches.equal, &draft.definition);
+        let is_repeated = state
+            .live_versions(&self.request.subject)
+            .any(|version| known.contains(&version.id));
+        let is_moved_up = is_repeated && self.request.placement == Placement::Latest;
+        if !is_import && (is_moved_up || annotations::version_property(&draft.definition).is_some())
         {
-            let guid = state.schema(&self.subject, version.id)?.guid;
-            return Ok(Plan {
-                records: Vec::new(),
-                answer: answer(version.id, guid, version.number),
-            });
+            annotations::set_version_property(&mut draft.definition, self.next_version(&state)?);
+            known = self.with_annotations(&state, &matches.equal, &draft.definition);
         }
-        check_writable(&state, &self.subject)?;
-        if !is_import
-            && self.given.metadata.is_none()
-            && let Some(metadata) = &mut draft.definition.metadata
-            && let Some(inherited) = metadata.pointer_mut(VERSION_PROPERTY)
-        {
-            *inherited = self.next_version(&state)?.to_string().into();
-        }
-        let mut known = ids
-            .into_iter()
-            .filter(|id| self.has_annotations_of(&state, *id, &draft.definition));
         let (id, number) = if is_import {
-            self.place_import(&state, &known.collect::<Vec<_>>())?
+            self.place_import(&state, &known)?
         } else {
-            self.place(&state, &draft, known.next())?
+            self.place(&state, &draft, known.first().copied())?
         };
-        let (definition, guid) = match state.schema(&self.subject, id) {
+        let (definition, guid) = match state.schema(&self.request.subject, id) {
             Ok(stored) => (stored.definition(), stored.guid),
             Err(_) => {
                 let mut definition = draft.definition.clone();
                 // An imported text stays as it is, so that its GUID does too.
-                if is_import && !draft.normalize && is_servable(&self.given) {
-                    definition.text.clone_from(&self.given.text);
+                if is_import && !draft.normalize && self.request.is_servable() {
+                    definition.text.clone_from(&self.request.given.text);
                 }
                 let guid = definition.guid();
                 (definition, guid)
             }
         };
-        let record = SchemaValue::record((&self.subject, number), (id, guid), definition, false);
+        let record = SchemaValue::record(
+            (&self.request.subject, number),
+            (id, guid),
+            definition.clone(),
+            false,
+        );
         store.check_room(&state, &record)?;
         let predecessors = if is_import {
             Vec::new()
@@ -396,70 +292,98 @@ impl Submission {
         if !messages.is_empty() {
             return Err(Code::Incompatible.with(format!(
                 "Schema being registered is incompatible with an earlier schema for subject \"{}\", details: [{}]",
-                self.subject,
+                self.request.subject,
                 messages.join("; ")
             )));
         }
-        Ok(Plan {
-            records: vec![record],
-            answer: answer(id, guid, number),
-        })
+        let described = Described {
+            subject: self.request.subject.clone(),
+            version: number,
+            id: id.0,
+            guid: SchemaName::Guid(guid).to_string(),
+            definition,
+            is_deleted: false,
+        };
+        Ok(self.plan(vec![record], described))
+    }
+
+    /// The answer has the whole schema, because a Java serializer runs the rules that it finds there.
+    fn plan(&self, records: Vec<Record>, mut described: Described) -> Plan {
+        // The Python client caches the answer for its deserializers, which cannot parse text.
+        if self.request.is_descriptor() {
+            described
+                .definition
+                .text
+                .clone_from(&self.request.given.text);
+        }
+        Plan {
+            records,
+            answer: json!(described),
+        }
     }
 
     /// The live version that the request asks for, if it exists.
-    fn registered(&self, state: &State, ids: &[SchemaId], wanted: &Definition) -> Option<Version> {
-        let mut ids = ids.to_vec();
-        ids.retain(|id| self.id.is_none_or(|asked| asked == *id));
-        let Some(number) = self.version else {
-            return self.version_among(state, &ids, wanted, false);
+    fn registered(
+        &self,
+        state: &State,
+        draft: &Draft,
+        matches: &Matches,
+        is_import: bool,
+    ) -> Option<Version> {
+        let named = annotations::version_property(&draft.definition);
+        if !is_import && named.is_some() && named == self.next_version(state).ok() {
+            return None;
+        }
+        let latest = state.live_versions(&self.request.subject).next_back()?;
+        let is_allowed = |version: Version, stored: Definition| {
+            let is_in_place = match self.request.placement {
+                Placement::Any => true,
+                Placement::Latest => is_import || version == latest,
+                Placement::Number(number) => version.number == number,
+            };
+            is_in_place
+                && !version.is_deleted
+                && self.request.id.is_none_or(|asked| asked == version.id)
+                && (is_import || annotations::follows(stored, &draft.config))
         };
-        state.version(&self.subject, number).filter(|version| {
-            !version.is_deleted
-                && ids.contains(&version.id)
-                && self.is_as_requested(state, version.id, wanted)
-        })
+        self.version_among(state, draft, &matches.equivalent, is_allowed)
+            .or_else(|| {
+                // A new version is better than a substitute, unless it would be refused or would put an old schema after a newer one.
+                let substitute =
+                    self.version_among(state, draft, &matches.substitutes, is_allowed)?;
+                (substitute != latest
+                    || Mode::effective(state, &self.request.subject) != Mode::ReadWrite)
+                    .then_some(substitute)
+            })
     }
 
-    /// A version inherits the metadata and rules that its request lacks. The config's defaults go below them, and its overrides on top.
-    fn complete_annotations(&self, state: &State, draft: &mut Draft) {
-        let latest = state.live_versions(&self.subject).next_back();
-        let latest = latest.and_then(|version| state.schema(&self.subject, version.id).ok());
-        let inherited = latest
-            .map(|stored| stored.without_text())
-            .unwrap_or_default();
-        for (own, inherited, below, above) in [
-            (
-                &mut draft.definition.metadata,
-                inherited.metadata,
-                "defaultMetadata",
-                "overrideMetadata",
-            ),
-            (
-                &mut draft.definition.rule_set,
-                inherited.rule_set,
-                "defaultRuleSet",
-                "overrideRuleSet",
-            ),
-        ] {
-            let layers = [
-                draft.config.get(below).cloned(),
-                own.take().or(inherited),
-                draft.config.get(above).cloned(),
-            ];
-            *own = layers.into_iter().flatten().reduce(merged);
-        }
+    /// Those of `ids` that have the metadata and rules of `wanted`, including a version number.
+    fn with_annotations(
+        &self,
+        state: &State,
+        ids: &[SchemaId],
+        wanted: &Definition,
+    ) -> Vec<SchemaId> {
+        let key = |of: &Definition| (Contract::of(of), annotations::version_property(of));
+        let wanted = key(wanted);
+        let has_them = |id: &SchemaId| {
+            state
+                .schema(&self.request.subject, *id)
+                .is_ok_and(|stored| key(&stored.without_text()) == wanted)
+        };
+        ids.iter().copied().filter(has_them).collect()
     }
 
     fn next_version(&self, state: &State) -> Result<i32, ApiError> {
         let highest = state
-            .versions(&self.subject)
+            .versions(&self.request.subject)
             .next_back()
             .map_or(0, |version| version.number);
         let next = highest.checked_add(1);
         next.ok_or_else(|| {
             not_permitted(format!(
                 "Subject {} has no version number left",
-                self.subject
+                self.request.subject
             ))
         })
     }
@@ -471,25 +395,30 @@ impl Submission {
         draft: &Draft,
         known: Option<SchemaId>,
     ) -> Result<(SchemaId, i32), ApiError> {
-        if self.id.is_some() {
+        if self.request.id.is_some() {
             return Err(not_permitted(format!(
                 "Subject {} is not in import mode",
-                self.subject
+                self.request.subject
             )));
         }
         let number = self.next_version(state)?;
-        if self.version.is_some_and(|asked| asked != number) {
+        if self
+            .request
+            .placement
+            .number()
+            .is_some_and(|asked| asked != number)
+        {
             return Err(invalid(format!(
                 "the next version of the subject is {number}"
             )));
         }
         for reference in &draft.definition.references {
-            let version = state.version(&self.subject_of(reference), reference.version);
+            let version = state.version(&self.request.subject_of(reference), reference.version);
             version
                 .filter(|version| !version.is_deleted)
                 .ok_or_else(|| missing(reference))?;
         }
-        let context = state.context(subject::context_of(&self.subject));
+        let context = state.context(subject::context_of(&self.request.subject));
         let highest = context.map_or(0, |context| context.highest_id().0);
         let id = known.or(highest.checked_add(1).map(SchemaId));
         Ok((
@@ -499,8 +428,8 @@ impl Submission {
     }
 
     fn place_import(&self, state: &State, known: &[SchemaId]) -> Result<(SchemaId, i32), ApiError> {
-        let subject = &self.subject;
-        let id = self.id.ok_or_else(|| {
+        let subject = &self.request.subject;
+        let id = self.request.id.ok_or_else(|| {
             not_permitted(format!(
                 "Subject {subject} is in import mode, so the request needs an id"
             ))
@@ -511,7 +440,11 @@ impl Submission {
                 id.0
             )));
         }
-        let number = self.version.map_or_else(|| self.next_version(state), Ok)?;
+        let number = self
+            .request
+            .placement
+            .number()
+            .map_or_else(|| self.next_version(state), Ok)?;
         if state
             .version(subject, number)
             .is_some_and(|taken| taken.id != id)
@@ -521,39 +454,5 @@ impl Submission {
             )));
         }
         Ok((id, number))
-    }
-}
-
-/// False for JSON with comments, and for a Protobuf descriptor in base64.
-fn is_servable(given: &Definition) -> bool {
-    match given.format {
-        Format::Protobuf => given.text.contains(['{', '"']),
-        _ => serde_json::from_str::<IgnoredAny>(&given.text).is_ok(),
-    }
-}
-
-fn answer(id: SchemaId, guid: Guid, version: i32) -> Value {
-    json!({"id": id, "version": version, "guid": SchemaName::Guid(guid).to_string()})
-}
-
-/// Objects are merged by key, and lists of rules by the rules' names.
-fn merged(below: Value, above: Value) -> Value {
-    match (below, above) {
-        (Value::Object(mut members), Value::Object(others)) => {
-            for (name, other) in others {
-                let member = members.entry(name).or_insert(Value::Null);
-                *member = merged(member.take(), other);
-            }
-            Value::Object(members)
-        }
-        (Value::Array(mut items), Value::Array(others)) => {
-            let name = |item: &Value| item.get("name").unwrap_or(item).to_string();
-            let replaced: BTreeSet<_> = others.iter().map(name).collect();
-            items.retain(|item| !replaced.contains(&name(item)));
-            items.extend(others);
-            Value::Array(items)
-        }
-        (below, Value::Null) => below,
-        (_, above) => above,
     }
 }

@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value, json};
 
-use super::{Plan, Store};
+use super::{Plan, Store, annotations};
 use crate::error::{ApiError, Code};
 use crate::state::State;
 use crate::state::record::Key;
@@ -13,7 +13,7 @@ const LEVEL: &str = "compatibilityLevel";
 
 /// The other fields of a config, each with the check of its value.
 type Field = (&'static str, fn(&Value) -> bool);
-const FIELDS: [Field; 10] = [
+const FIELDS: [Field; 11] = [
     ("alias", Value::is_string),
     ("compatibilityGroup", Value::is_string),
     ("compatibilityPolicy", |value| {
@@ -25,6 +25,7 @@ const FIELDS: [Field; 10] = [
     ("overrideMetadata", Value::is_object),
     ("overrideRuleSet", Value::is_object),
     ("validateFields", Value::is_boolean),
+    ("validateNewSchemas", Value::is_boolean),
     ("validateRules", Value::is_boolean),
 ];
 
@@ -141,11 +142,16 @@ impl Config {
 /// The subject that `subject` stands for. An alias of an alias is not followed.
 pub(crate) fn follow_alias(state: &State, subject: &str) -> String {
     let own = state.setting(&config_key(subject)).unwrap_or_default();
-    let alias = own
-        .get("alias")
-        .and_then(Value::as_str)
-        .filter(|alias| !alias.is_empty());
-    subject::qualified(subject::context_of(subject), alias.unwrap_or(subject))
+    alias_target(subject, &own).unwrap_or_else(|| subject.to_owned())
+}
+
+/// `fields` are the config of `subject`, or a request to change it.
+pub(crate) fn alias_target(subject: &str, fields: &Map<String, Value>) -> Option<String> {
+    let alias = fields
+        .get("alias")?
+        .as_str()
+        .filter(|alias| !alias.is_empty())?;
+    Some(subject::qualified(subject::context_of(subject), alias))
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -250,6 +256,16 @@ pub(crate) fn set_config(
             Some(_) => return Err(Code::InvalidLevel.with(format!("Invalid value of {name}."))),
             None => {}
         }
+    }
+    for (name, value) in &answer {
+        let checked = match name.as_str() {
+            "defaultMetadata" | "overrideMetadata" => annotations::check_metadata(value),
+            "defaultRuleSet" | "overrideRuleSet" => annotations::check_rule_set(value),
+            _ => Ok(()),
+        };
+        checked.map_err(|reason| {
+            Code::InvalidLevel.with(format!("Invalid value of {name}: {reason}."))
+        })?;
     }
     let state = store.read()?;
     let mut fields = state.setting(&config_key(scope)).unwrap_or_default();

@@ -32,7 +32,7 @@ pub(crate) struct Stored {
     sketch: u32,
     pub(super) subject: Arc<str>,
     pub(super) version: i32,
-    /// Hashes of the text as Corelog prints it, without and with normalization. 0 until it has been printed.
+    /// Hashes of its [content](corelog_schema::Identity::content), without and with normalization. 0 until it has been printed.
     pub print_hashes: [AtomicU32; 2],
 }
 

@@ -48,24 +48,22 @@ impl Definition {
         md5.finalize().into()
     }
 
-    pub(crate) fn has_annotations(&self) -> bool {
-        !self.has_same_annotations(&Self::default())
+    pub(crate) fn property(&self, name: &str) -> Option<String> {
+        scalar_text(self.metadata.as_ref()?.get("properties")?.get(name)?)
     }
+}
 
-    /// Compares metadata and rules.
-    pub(crate) fn has_same_annotations(&self, other: &Self) -> bool {
-        let essences =
-            |of: &Self| [&of.metadata, &of.rule_set].map(|it| it.as_ref().and_then(essence));
-        essences(self) == essences(other)
-    }
-
-    pub(crate) fn property(&self, name: &str) -> Option<&Value> {
-        self.metadata.as_ref()?.get("properties")?.get(name)
+/// Java reads a number or a boolean as its text where it expects a string.
+pub(crate) fn scalar_text(value: &Value) -> Option<String> {
+    match value {
+        Value::String(text) => Some(text.clone()),
+        Value::Number(_) | Value::Bool(_) => Some(value.to_string()),
+        _ => None,
     }
 }
 
 /// The value without the members that are null, false or empty, which some clients send and others leave out.
-fn essence(value: &Value) -> Option<Value> {
+pub(crate) fn essence(value: &Value) -> Option<Value> {
     match value {
         Value::Null | Value::Bool(false) => None,
         Value::Array(items) => {

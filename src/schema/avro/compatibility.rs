@@ -6,7 +6,7 @@ use apache_avro::Schema as Type;
 use apache_avro::schema::{EnumSchema, Name, RecordSchema};
 
 use super::{AvroSchema, Definition, fixed_size, type_name};
-use crate::findings::{Checked, Findings};
+use crate::findings::{Checked, Findings, NEW_SCHEMA};
 
 struct Resolution<'a> {
     reader: &'a AvroSchema,
@@ -133,9 +133,11 @@ impl<'a> Resolution<'a> {
         }
     }
 
+    /// The encoding does not depend on the precision, so it may grow in a check of either direction.
     fn decimals(&mut self, reader: &Type, writer: &Type) {
         if let (Type::Decimal(reader), Type::Decimal(writer)) = (reader, writer)
-            && (reader.precision, reader.scale) != (writer.precision, writer.scale)
+            && (reader.scale != writer.scale
+                || (reader.precision < writer.precision && self.findings.reader == NEW_SCHEMA))
         {
             let explanation = format!(
                 "precision and scale are {} and {} in {}, but {} and {} in {}",

@@ -4,10 +4,11 @@ mod compatibility;
 mod decimal;
 mod decode;
 mod encode;
+mod inline;
 mod names;
 mod reprint;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 use std::collections::HashMap;
 
@@ -17,7 +18,7 @@ use serde_json::{Value, json};
 
 use crate::error::SchemaError;
 use crate::json::Json;
-use crate::model::{Printed, Schema};
+use crate::model::{Identity, Printed, Schema};
 pub(crate) use compatibility::check;
 pub(crate) use decode::decode;
 pub(crate) use encode::encode;
@@ -42,10 +43,25 @@ struct Definition {
     is_imported: bool,
 }
 
-/// Only a new schema must have valid defaults. Other registries have accepted invalid ones, and their schemas must stay usable.
-pub(crate) fn print(schema: &Schema, normalize: bool) -> Result<Printed, SchemaError> {
-    let (parsed, stored) = AvroSchema::parse_and_reprint(schema, normalize)?;
-    Printed::new(stored.to_string(), encode::check_defaults(&parsed))
+/// Only a new schema must have valid names and defaults. Other registries have accepted invalid ones, and their schemas must stay usable.
+pub(crate) fn identify(schema: &Schema, normalize: bool) -> Result<Identity, SchemaError> {
+    let (parsed, imports, stored) = AvroSchema::parse_and_reprint(schema, normalize)?;
+    let mut identity = Identity::from(Printed::new(
+        stored.to_string(),
+        names::check(&parsed).and_then(|()| encode::check_defaults(&parsed)),
+    )?);
+    if !imports.is_empty() {
+        // A schema that is too deep when it is written out cannot arrive in that form either.
+        identity.content = inline::inlined(imports, stored)
+            .ok()
+            .map(|json| json.to_string());
+    }
+    Ok(identity)
+}
+
+pub(crate) fn resolved(schema: &Schema) -> Result<String, SchemaError> {
+    let (_, imports, stored) = AvroSchema::parse_and_reprint(schema, false)?;
+    Ok(inline::inlined(imports, stored)?.to_string())
 }
 
 impl AvroSchema {
@@ -53,21 +69,29 @@ impl AvroSchema {
         Ok(Self::parse_and_reprint(schema, false)?.0)
     }
 
-    fn parse_and_reprint(schema: &Schema, normalize: bool) -> Result<(Self, Json), SchemaError> {
+    /// Also returns the stored spelling of the imports and of the schema itself.
+    fn parse_and_reprint(
+        schema: &Schema,
+        normalize: bool,
+    ) -> Result<(Self, Vec<Json>, Json), SchemaError> {
         names::install_rules();
         let mut reprinter = Reprinter::new(normalize);
+        let mut imports = Vec::new();
         for import in &schema.imports {
             let read = reprinter.document(&import.text);
-            read.map_err(|error| error.in_import(&import.name))?;
+            imports.push(read.map_err(|error| error.in_import(&import.name))?.stored);
         }
         reprinter.end_imports();
         let root = reprinter.document(&schema.text)?;
-        let outlines = reprinter.into_outlines();
+        let mut outlines = reprinter.into_outlines();
+        let bodies: Vec<_> = outlines
+            .values_mut()
+            .map(|outline| outline.body.take())
+            .collect();
 
         // The library needs each name before its first use. A placeholder for each name lets it read the definitions without recursion.
         let placeholders =
             (outlines.keys()).map(|name| json!({"type": "fixed", "name": name, "size": 0}));
-        let bodies = outlines.values().map(|outline| outline.body.clone());
         let mut types = parse_all(placeholders.chain(bodies).chain([root.outline]))?;
         let root_type = types.pop().expect("the root was added last");
         let mut definitions = HashMap::new();
@@ -87,7 +111,7 @@ impl AvroSchema {
             root: root_type,
             definitions,
         };
-        Ok((parsed, root.stored))
+        Ok((parsed, imports, root.stored))
     }
 
     fn definition(&self, of: &Type) -> Option<&Definition> {
@@ -127,7 +151,9 @@ impl AvroSchema {
 
 /// Parses the types in order, as the fields of one record.
 fn parse_all(types: impl Iterator<Item = Value>) -> Result<Vec<Type>, SchemaError> {
-    let field = |(index, of): (usize, Value)| json!({"name": format!("f{index}"), "type": of});
+    let field = |(index, of): (usize, Value)| {
+        Value::from_iter([("name", format!("f{index}").into()), ("type", of)])
+    };
     let mut all = json!({"type": "record", "name": "all"});
     all["fields"] = types.enumerate().map(field).collect();
     match Type::parse(all).map_err(SchemaError::invalid)? {

@@ -10,18 +10,52 @@ use apache_avro::validator::{
     set_schema_name_validator, set_schema_namespace_validator,
 };
 
-/// Wider than the specification, as in Avro's Java library: letters need not be ASCII, and a namespace may have hyphens.
-struct JavaRules;
+use super::{AvroSchema, Type};
+use crate::error::SchemaError;
+
+/// Lets the library parse the names that other registries have accepted. [`check`] has the rules for a new schema.
+struct AnyName;
 
 pub(super) fn install_rules() {
     static INSTALLED: Once = Once::new();
     INSTALLED.call_once(|| {
         // These fail only if the process has used the library before. Its stricter rules then stay.
-        let _ = set_schema_name_validator(Box::new(JavaRules));
-        let _ = set_schema_namespace_validator(Box::new(JavaRules));
-        let _ = set_record_field_name_validator(Box::new(JavaRules));
-        let _ = set_enum_symbol_name_validator(Box::new(JavaRules));
+        let _ = set_schema_name_validator(Box::new(AnyName));
+        let _ = set_schema_namespace_validator(Box::new(AnyName));
+        let _ = set_record_field_name_validator(Box::new(AnyName));
+        let _ = set_enum_symbol_name_validator(Box::new(AnyName));
     });
+}
+
+/// Wider than the specification, as in Avro's Java library: letters need not be ASCII, and a namespace may have hyphens.
+pub(super) fn check(schema: &AvroSchema) -> Result<(), SchemaError> {
+    let own = schema
+        .definitions
+        .values()
+        .filter(|definition| !definition.is_imported);
+    let invalid = own.filter_map(|definition| {
+        let full_name: &str = definition.name.as_ref();
+        let (namespace, name) = split(full_name);
+        match &definition.body {
+            _ if !is_namespace(namespace) || !is_name(name) => Some(full_name),
+            Type::Record(record) => record
+                .fields
+                .iter()
+                .map(|field| field.name.as_str())
+                .find(|name| !is_name(name)),
+            Type::Enum(symbols) => symbols
+                .symbols
+                .iter()
+                .map(String::as_str)
+                .find(|name| !is_name(name)),
+            _ => None,
+        }
+    });
+    invalid.min().map_or(Ok(()), |name| {
+        Err(SchemaError::invalid(format!(
+            "the name \"{name}\" must have only letters, digits and underscores, and no digit first"
+        )))
+    })
 }
 
 fn is_name(name: &str) -> bool {
@@ -37,10 +71,10 @@ fn is_namespace(namespace: &str) -> bool {
     namespace.is_empty() || namespace.split('.').all(is_part)
 }
 
-impl SchemaNameValidator for JavaRules {
+impl SchemaNameValidator for AnyName {
     fn validate(&self, full_name: &str) -> AvroResult<usize> {
-        let (namespace, name) = split(full_name);
-        if !is_namespace(namespace) || !is_name(name) {
+        let name = split(full_name).1;
+        if name.is_empty() {
             return Err(
                 Details::InvalidSchemaName(full_name.to_owned(), "[A-Za-z_][A-Za-z0-9_]*").into(),
             );
@@ -49,25 +83,25 @@ impl SchemaNameValidator for JavaRules {
     }
 }
 
-impl SchemaNamespaceValidator for JavaRules {
+impl SchemaNamespaceValidator for AnyName {
     /// A namespace is checked as part of its full name.
     fn validate(&self, _: &str) -> AvroResult<()> {
         Ok(())
     }
 }
 
-impl RecordFieldNameValidator for JavaRules {
+impl RecordFieldNameValidator for AnyName {
     fn validate(&self, name: &str) -> AvroResult<()> {
-        if !is_name(name) {
+        if name.is_empty() {
             return Err(Details::FieldName(name.to_owned()).into());
         }
         Ok(())
     }
 }
 
-impl EnumSymbolNameValidator for JavaRules {
+impl EnumSymbolNameValidator for AnyName {
     fn validate(&self, symbol: &str) -> AvroResult<()> {
-        if !is_name(symbol) {
+        if symbol.is_empty() {
             return Err(Details::EnumSymbolName(symbol.to_owned()).into());
         }
         Ok(())
@@ -92,5 +126,31 @@ pub(super) fn abbreviate(full_name: &str, namespace: &str) -> String {
     match split(full_name) {
         (own, name) if own == namespace => name.to_owned(),
         (own, name) => format!("{own}.{name}"),
+    }
+}
+
+/// The full name of the type that `name` refers to inside `namespace`. A type without a namespace is the second choice.
+pub(super) fn resolve(
+    name: &str,
+    namespace: &str,
+    is_defined: impl Fn(&str) -> bool,
+) -> Option<String> {
+    let mut candidates = [namespace, ""]
+        .into_iter()
+        .map(|namespace| qualify(name, namespace));
+    candidates.find(|full_name| is_defined(full_name))
+}
+
+/// The shortest spelling that [`resolve`] turns back into `full_name`.
+pub(super) fn shortest(
+    full_name: &str,
+    namespace: &str,
+    is_defined: impl Fn(&str) -> bool,
+) -> String {
+    let name = split(full_name).1;
+    if resolve(name, namespace, is_defined).as_deref() == Some(full_name) {
+        name.to_owned()
+    } else {
+        abbreviate(full_name, namespace)
     }
 }

@@ -7,7 +7,7 @@ use indexmap::IndexMap;
 use serde_json::{Value, json};
 
 use super::decimal::PRECISION_MAX;
-use super::names::{abbreviate, qualify, split};
+use super::names::{abbreviate, qualify, resolve, shortest, split};
 use crate::error::SchemaError;
 use crate::json::{Json, Object, without_comments};
 
@@ -95,27 +95,14 @@ impl Reprinter {
                 outline: name.into(),
             });
         }
-        let find = |name: &str| {
-            let candidates = [qualify(name, namespace), qualify(name, "")];
-            candidates
-                .into_iter()
-                .find(|full_name| self.outlines.contains_key(full_name))
-        };
-        let Some(full_name) = find(name) else {
+        let is_defined = |name: &str| self.outlines.contains_key(name);
+        let Some(full_name) = resolve(name, namespace, is_defined) else {
             let reason =
                 format!("the type \"{name}\" is not defined before its use, or in a reference");
             return Err(SchemaError::invalid(reason));
         };
-        let (own_namespace, short_name) = split(&full_name);
-        let stored = if find(short_name).as_ref() == Some(&full_name)
-            && ["", namespace].contains(&own_namespace)
-        {
-            short_name.to_owned()
-        } else {
-            abbreviate(&full_name, namespace)
-        };
         Ok(Reprinted {
-            stored: Json::String(stored),
+            stored: Json::String(shortest(&full_name, namespace, is_defined)),
             outline: absolute(&full_name),
         })
     }

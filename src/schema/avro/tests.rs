@@ -5,7 +5,9 @@ use crate::limits::{AVRO_VALUE_DEPTH, COMPARISON_DEPTH, RECORD_JSON_BYTES};
 use crate::tests::{
     Dice, assert_invalid, assert_rules, backward, for_similar_pairs, stored, with_imports,
 };
-use crate::{Decoder, Direction, Encoder, Format, Policy, Schema, SchemaError, Worker};
+use crate::{
+    Decoder, Direction, Encoder, Format, Normalization, Policy, Schema, SchemaError, Worker,
+};
 
 /// Single quotes stand for double quotes. A text that starts with `{'name'` lists the fields of the record `R`.
 fn avro(text: &str) -> Schema {
@@ -99,6 +101,50 @@ fn a_type_without_a_namespace_keeps_its_meaning_inside_one() {
         {'name':'c','type':'B'},{'name':'d','type':{'type':'fixed','name':'B','size':2}},{'name':'e','type':'.B'}]}",
     );
     assert_eq!(stored(&schema, false), schema.text);
+}
+
+#[test]
+fn the_precision_of_a_decimal_may_grow() {
+    for of in ["'type':'bytes'", "'type':'fixed','name':'F','size':8"] {
+        let [narrow, wide] = [10, 12].map(|digits| {
+            avro(&format!(
+                "{{{of},'logicalType':'decimal','precision':{digits},'scale':2}}"
+            ))
+        });
+        let messages =
+            Worker::in_process().incompatibilities(&wide, &narrow, Direction::Full, Policy::Strict);
+        assert_eq!(messages, Ok(Vec::new()));
+        assert!(backward(&wide, &narrow)[0].starts_with("DECIMAL_MISMATCH"));
+    }
+}
+
+#[test]
+fn a_referenced_type_is_written_out_at_its_first_use() {
+    let kind = r#"{"type":"enum","name":"Kind","namespace":"","symbols":["A"],"z":1,"a":2}"#;
+    let zip = r#"{"type":"fixed","name":"geo.Zip","size":5,"aliases":["Code"]}"#;
+    let record = |name: &str, [a, b, c]: [&str; 3]| {
+        let fields = format!(
+            r#"{{"name":"a","type":{a}}},{{"name":"b","type":{{"type":"map","values":{b}}}}},{{"name":"c","type":["null",{c}]}}"#
+        );
+        format!(r#"{{"type":"record","name":"{name}","fields":[{fields}]}}"#)
+    };
+    let address = |zip, kind| record("geo.Address", [zip, kind, r#""Address""#]);
+    let order = |zip, address: &str| record("shop.Order", [zip, address, r#""geo.Address""#]);
+    let referring = with_imports(
+        Format::Avro,
+        &order(r#""geo.Zip""#, r#""geo.Address""#),
+        &[("Kind", kind), ("geo.Address", &address(zip, r#""Kind""#))],
+    );
+    let whole = Schema::new(Format::Avro, order(zip, &address(r#""geo.Zip""#, kind)));
+    let worker = Worker::in_process();
+    assert_eq!(worker.resolved(&referring).unwrap(), stored(&whole, false));
+    assert_eq!(
+        worker
+            .identify(&referring, Normalization::ByClient)
+            .unwrap()
+            .content(),
+        stored(&whole, true)
+    );
 }
 
 #[test]
@@ -380,7 +426,7 @@ proptest::proptest! {
 }
 
 /// A type and values that together use each of its symbols and branches.
-fn random_type(dice: Dice, place: &str) -> (Value, Vec<Value>) {
+pub(crate) fn random_type(dice: Dice, place: &str) -> (Value, Vec<Value>) {
     let inner = |segment: &str| random_type(dice, &format!("{place}_{segment}"));
     let kind = match place.matches('_').count() {
         0 => 0,

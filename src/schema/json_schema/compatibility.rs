@@ -8,6 +8,7 @@ use regex::Regex;
 
 use super::documents::Documents;
 use super::node::{Condition, Node, Types, conditions};
+use super::sameness::Sameness;
 use crate::error::SchemaError;
 use crate::findings::{Checked, Finding, Findings};
 use crate::model::Policy;
@@ -23,6 +24,7 @@ pub(super) struct Comparison<'a> {
     /// The pairs that are compatible, or are being compared and count as compatible meanwhile. That ends recursion.
     assumed: IndexSet<Pair>,
     failed: HashMap<Pair, Finding>,
+    sameness: Sameness,
 }
 
 /// One way in which the writer's conditions can imply a reader's condition.
@@ -53,7 +55,14 @@ pub(crate) fn check(
         patterns: HashMap::new(),
         assumed: IndexSet::new(),
         failed: HashMap::new(),
+        sameness: Sameness::default(),
     };
+    if comparison
+        .sameness
+        .holds(Node::root(reader), Node::root(writer))
+    {
+        return Ok(());
+    }
     comparison.schemas("#", &[Node::root(reader)], &[Node::root(writer)])
 }
 
@@ -97,7 +106,10 @@ impl Comparison<'_> {
     ) -> Checked {
         let is_impossible =
             |written: &Condition<'_>| matches!(written, Condition::Keywords(_, Types::NONE));
-        if self.findings.is_full() || written.iter().any(is_impossible) {
+        if self.findings.is_full()
+            || written.iter().any(is_impossible)
+            || self.has_same(written, condition)
+        {
             return Ok(());
         }
         let outer = self.findings.enter("")?;
@@ -109,6 +121,25 @@ impl Comparison<'_> {
         }
         self.findings.leave(outer);
         Ok(())
+    }
+
+    fn has_same(&mut self, written: &[Condition<'_>], condition: Condition<'_>) -> bool {
+        written.iter().any(|written| match (condition, *written) {
+            (Condition::Keywords(reader, _), Condition::Keywords(writer, _)) => {
+                self.sameness.holds(reader, writer)
+            }
+            (
+                Condition::Union {
+                    branches: read,
+                    is_exclusive: must_be_exclusive,
+                },
+                Condition::Union {
+                    branches,
+                    is_exclusive,
+                },
+            ) => (is_exclusive || !must_be_exclusive) && self.sameness.holds(read, branches),
+            _ => false,
+        })
     }
 
     /// If every argument fails, reports the failure that got furthest into the schema.
@@ -126,6 +157,9 @@ impl Comparison<'_> {
             let Some(finding) = self.findings.end_trial(trial) else {
                 return Ok(());
             };
+            // An `anyOf` cannot be spread over the branches of a `oneOf`, but may fit into one of them.
+            let is_exhaustive = matches!(argument, Argument::EachBranch { .. })
+                && finding.rule != "COMBINED_TYPE_CHANGED";
             let rank = |finding: &Finding| {
                 (
                     finding.path.matches('/').count(),
@@ -138,7 +172,7 @@ impl Comparison<'_> {
             {
                 nearest = Some(finding);
             }
-            if is_union && matches!(argument, Argument::EachBranch { .. }) && written.len() == 1 {
+            if is_union && is_exhaustive && written.len() == 1 {
                 // Each of the writer's branches has been tried against each of the reader's.
                 break;
             }

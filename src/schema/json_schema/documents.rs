@@ -13,7 +13,7 @@ use crate::json::Json;
 use crate::model::Schema;
 
 /// Keywords whose value is a schema or an array of schemas.
-const APPLICATORS: [&str; 15] = [
+pub(super) const APPLICATORS: [&str; 15] = [
     "additionalItems",
     "additionalProperties",
     "allOf",
@@ -32,7 +32,7 @@ const APPLICATORS: [&str; 15] = [
 ];
 
 /// Keywords whose value maps names to schemas.
-const MAPS: [&str; 6] = [
+pub(super) const MAPS: [&str; 6] = [
     "$defs",
     "definitions",
     "dependencies",
@@ -43,7 +43,7 @@ const MAPS: [&str; 6] = [
 
 const POINTER_ESCAPES: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'~');
 
-/// Each `$ref` has been replaced by the [`Place::url`] of its target, unless it names a draft's metaschema.
+/// Each `$ref` has been replaced by the [`Place::url`] of its target, unless it names a draft's metaschema or a remote document.
 pub(crate) struct Documents {
     /// The schema itself is the first.
     pub(super) values: Vec<Value>,
@@ -51,6 +51,8 @@ pub(crate) struct Documents {
     pub(super) draft: Draft,
     /// Every subschema that is an object.
     pub(super) places: BTreeSet<Place>,
+    /// The flaw of a `$ref` that another registry may have downloaded. Such references are compared by their text.
+    pub(super) remote_ref: Option<SchemaError>,
     targets: HashMap<String, Place>,
 }
 
@@ -73,6 +75,7 @@ struct Index {
     resources: HashMap<String, Rc<Resource>>,
     anchors: HashMap<(Place, String), Place>,
     unresolved: Vec<(Place, Rc<Resource>, String)>,
+    remote_ref: Option<SchemaError>,
     places: BTreeSet<Place>,
 }
 
@@ -120,6 +123,7 @@ impl Documents {
             values,
             draft,
             places: index.places,
+            remote_ref: index.remote_ref,
             targets,
         })
     }
@@ -213,10 +217,14 @@ impl Index {
                 None if Draft::from_url(reference.split('#').next().unwrap_or_default())
                     .is_some() => {}
                 None => {
-                    return Err(SchemaError::invalid(format!(
+                    let error = SchemaError::invalid(format!(
                         "the $ref \"{reference}\" at #{} is neither in the schema nor in its references; URLs and files are never opened",
                         place.pointer
-                    )));
+                    ));
+                    if !reference.starts_with("http://") && !reference.starts_with("https://") {
+                        return Err(error);
+                    }
+                    self.remote_ref = Some(error);
                 }
             }
         }

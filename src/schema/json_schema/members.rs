@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::compatibility::Comparison;
 use super::node::Node;
+use super::sameness::significant_keywords;
 use crate::findings::Checked;
 use crate::limits;
 use crate::model::Policy;
@@ -224,11 +225,7 @@ impl Comparison<'_> {
         let (reader_schema, writer_schema, noun) =
             (self.findings.reader, self.findings.writer, member.noun);
         let is_open = |schema: &Node<'_>| {
-            *schema.value == true
-                || schema
-                    .value
-                    .as_object()
-                    .is_some_and(|keywords| keywords.is_empty())
+            significant_keywords(schema.value).is_some_and(|keywords| keywords.is_empty())
         };
         let (rule, explanation) = if !writer.is_declared && writer.schemas.iter().all(is_open) {
             (

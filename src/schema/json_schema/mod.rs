@@ -5,6 +5,7 @@ mod documents;
 mod keywords;
 mod members;
 mod node;
+mod sameness;
 #[cfg(test)]
 mod tests;
 mod validator;
@@ -17,7 +18,11 @@ pub(crate) use documents::Documents;
 pub(crate) use validator::Validator;
 
 pub(crate) fn print(schema: &Schema, normalize: bool) -> Result<Printed, SchemaError> {
-    let checked = validator::check_schema(&Documents::parse(schema)?);
+    let documents = Documents::parse(schema)?;
+    let checked = documents
+        .remote_ref
+        .clone()
+        .map_or_else(|| validator::check_schema(&documents), Err);
     let mut json = Json::parse_schema(&schema.text)?;
     if normalize {
         json.sort_keys();

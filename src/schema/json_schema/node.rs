@@ -90,6 +90,10 @@ impl<'a> Node<'a> {
         Some(self.with(self.documents.target(self.value["$ref"].as_str()?)?))
     }
 
+    pub(super) fn ignores_keywords_beside_ref(self) -> bool {
+        self.documents.draft < Draft::V2019_09
+    }
+
     /// This schema and the subschemas that apply to the same value. `unevaluatedProperties` and `unevaluatedItems` see what they declare.
     pub(super) fn in_place(self, findings: &mut Findings) -> Result<Vec<Self>, SchemaError> {
         let (mut found, mut seen, mut stack) = (Vec::new(), HashSet::new(), vec![self]);
@@ -142,8 +146,7 @@ pub(super) fn conditions<'a>(
         findings.step()?;
         let target = node.target();
         stack.extend(target);
-        if target.is_some() && node.documents.draft < Draft::V2019_09 {
-            // These drafts ignore the keywords beside a `$ref`.
+        if target.is_some() && node.ignores_keywords_beside_ref() {
             continue;
         }
         let has_constraint = match node.value {

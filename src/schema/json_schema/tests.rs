@@ -392,6 +392,26 @@ fn unions_may_grow_and_intersections_may_shrink() {
                 "COMBINED_TYPE_CHANGED",
             ),
             (
+                "'oneOf':[{'anyOf':[{'type':'integer'},{'type':'null'}]},{'type':'object'}]",
+                "'oneOf':[{'type':'object'},{'anyOf':[{'type':'number'},{'type':'null'}]},{'type':'array'}]",
+                "",
+            ),
+            (
+                "'anyOf':[{'type':'string'},{'type':'null'}]",
+                "'oneOf':[{'anyOf':[{'type':'string'},{'type':'null'}]},{'type':'object'}]",
+                "",
+            ),
+            (
+                "'oneOf':[{'const':{'title':'a'}}]",
+                "'oneOf':[{'const':{'title':'b'}}]",
+                "ENUM_ARRAY_NARROWED",
+            ),
+            (
+                "'anyOf':[{'properties':{'title':{'type':'null'}}}]",
+                "'anyOf':[{'properties':{'title':{'type':'string'}}}]",
+                "TYPE_CHANGED",
+            ),
+            (
                 "'type':'string'",
                 "'oneOf':[{'type':'null'},{'type':'string'}]",
                 "",

@@ -8,6 +8,7 @@ use prost_reflect::{
 
 use super::printer::type_name;
 use super::records::all_messages;
+use super::tolerance::without_suffixes;
 use crate::findings::{Checked, Findings};
 
 struct Comparison<'a> {
@@ -199,7 +200,7 @@ impl Comparison<'_> {
                     let names: Vec<_> = moved.iter().map(FieldDescriptor::name).collect();
                     let explanation = format!(
                         "the oneof in {reader_schema} has fields that {writer_schema} can set together: {}",
-                        names.join(", ")
+                        without_suffixes(names.join(", "), writer.parent_pool())
                     );
                     self.findings.report_at(
                         oneof.full_name(),
@@ -233,7 +234,7 @@ impl Comparison<'_> {
     /// `predicate` completes "field N ...".
     fn report(&mut self, field: &FieldDescriptor, rule: &'static str, predicate: String) {
         self.findings.report_at(
-            field.full_name(),
+            &without_suffixes(field.full_name().to_owned(), field.parent_pool()),
             rule,
             format!("field {} {predicate}", field.number()),
         );

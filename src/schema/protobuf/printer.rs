@@ -11,11 +11,25 @@ use prost_reflect::{
 use prost_types::FieldDescriptorProto;
 use prost_types::field_descriptor_proto::{Label, Type};
 
+use super::numbering::Numbering;
 use super::options::{assignments, constant, quoted};
+use super::tolerance::{as_declared, without_suffixes};
 
 const FIELD_NUMBER_MAX: i32 = (1 << 29) - 1;
 
-struct Printer {
+/// How maps and nested messages are printed.
+#[derive(Clone, Copy)]
+pub(super) enum Layout<'a> {
+    /// A map's entry is a `message` block if a later message's index depends on it.
+    Indexed(&'a Numbering),
+    /// Every map is a `map<>` field, in the place of its entry message. Release 0.2.0 stored this.
+    Folded,
+    /// Fields with `map<>`, then oneofs, then messages. It loses the indexes, and serves only for comparison.
+    Uniform,
+}
+
+struct Printer<'a> {
+    layout: Layout<'a>,
     text: String,
     indent: usize,
     syntax: Syntax,
@@ -38,18 +52,19 @@ struct Field {
 struct Pending(VecDeque<Option<MessageDescriptor>>);
 
 /// `is_sorted`: orders imports by name, and fields, enum values and reserved entries by number.
-pub(super) fn print(file: &FileDescriptor, is_sorted: bool) -> String {
+pub(super) fn print(file: &FileDescriptor, is_sorted: bool, layout: Layout<'_>) -> String {
     let mut printer = Printer {
+        layout,
         text: String::new(),
         indent: 0,
         syntax: file.syntax(),
         is_sorted,
     };
     printer.file(file);
-    printer.text
+    without_suffixes(printer.text, file.parent_pool())
 }
 
-impl Printer {
+impl Printer<'_> {
     fn file(&mut self, file: &FileDescriptor) {
         let declared = file.file_descriptor_proto();
         let version = if self.syntax == Syntax::Proto3 { 3 } else { 2 };
@@ -107,6 +122,9 @@ impl Printer {
 
     /// Prints the messages whose indexes come before those that `fields` take.
     fn make_way(&mut self, pending: &mut Pending, fields: &[Field]) {
+        if matches!(self.layout, Layout::Uniform) {
+            return;
+        }
         for _ in fields.iter().filter(|field| field.own_message.is_some()) {
             while let Some(Some(message)) = pending.0.pop_front() {
                 self.message(&message);
@@ -131,12 +149,31 @@ impl Printer {
             .field
             .iter()
             .filter_map(|field| message.get_field(field.number() as u32));
-        let fields = self.sorted(fields.map(Field::of), |field| field.declared.number());
+        let mut fields = self.sorted(fields.map(Field::of), |field| field.declared.number());
+        match self.layout {
+            Layout::Indexed(numbering) => {
+                let entries = numbering.significant_entries(message);
+                for field in &mut fields {
+                    field
+                        .own_message
+                        .take_if(|own| entries.contains(own.full_name()));
+                }
+            }
+            Layout::Folded => {}
+            Layout::Uniform => fields.sort_by_key(|field| field.oneof.is_some()),
+        }
         let extensions: Vec<_> = message
             .child_extensions()
             .map(Field::of_extension)
             .collect();
         let mut pending = Pending::new(message.child_messages(), fields.iter().chain(&extensions));
+        if let Layout::Indexed(numbering) = self.layout {
+            // An entry with an unusual name stays a block, and must not shift other messages.
+            pending
+                .0
+                .make_contiguous()
+                .sort_by_key(|block| block.as_ref().is_some_and(|block| numbering.skips(block)));
+        }
         for block in blocks(fields) {
             self.make_way(&mut pending, &block);
             if let Some(oneof) = &block[0].oneof {
@@ -319,13 +356,13 @@ impl Printer {
 
 impl Field {
     fn of(field: FieldDescriptor) -> Self {
-        let declared = field.field_descriptor_proto().clone();
+        let declared = as_declared(field.field_descriptor_proto());
         let kind = field.kind();
         // Older tools print a map as a repeated field and an entry message, which may have any name.
         let is_own_entry = |entry: &MessageDescriptor| {
             field.is_map()
                 && entry.parent_message().as_ref() == Some(field.parent_message())
-                && entry.name() == camel_case(field.name(), true) + "Entry"
+                && entry.name() == camel_case(declared.name(), true) + "Entry"
         };
         let own_message = kind
             .as_message()
@@ -437,7 +474,7 @@ fn bracketed(options: &[String]) -> String {
 }
 
 /// How `protoc` derives a field's JSON name, and the name of a map's entry message.
-fn camel_case(name: &str, mut is_upper: bool) -> String {
+pub(super) fn camel_case(name: &str, mut is_upper: bool) -> String {
     let mut converted = String::new();
     for letter in name.chars() {
         if letter != '_' {

@@ -12,63 +12,108 @@ use prost_reflect::{
     DynamicMessage, FileDescriptor, MessageDescriptor, ReflectMessage, SerializeOptions, Value,
 };
 
+use super::link_stored;
+use super::numbering::Numbering;
+use super::tolerance::without_suffixes;
 use crate::error::SchemaError;
 use crate::limits;
+use crate::model::Schema;
 
 const JSON_FORM: SerializeOptions = SerializeOptions::new()
     .use_proto_field_name(true)
     .skip_default_fields(false);
 
-pub(crate) fn decode(file: &FileDescriptor, mut body: &[u8]) -> Result<String, SchemaError> {
-    let indexes = read_indexes(&mut body)
-        .ok_or_else(|| SchemaError::bad_record("the message indexes are malformed"))?;
-    // Serializers that work from the schema's text do not count the entry messages of maps.
-    let Some(message) =
-        message_at(file, &indexes, true).or_else(|| message_at(file, &indexes, false))
-    else {
-        return Err(SchemaError::bad_record(format!(
-            "the schema has no message with the indexes {indexes:?}"
-        )));
-    };
-    let message = DynamicMessage::decode(message, body).map_err(SchemaError::bad_record)?;
-    let mut serializer = serde_json::Serializer::new(Vec::new());
-    message
-        .serialize_with_options(&mut serializer, &JSON_FORM)
-        .map_err(SchemaError::bad_record)?;
-    String::from_utf8(serializer.into_inner()).map_err(SchemaError::bad_record)
+pub(crate) struct Reader {
+    file: FileDescriptor,
+    /// The schema's own, and then those of writers that ignore it. A later one is used only if a record is unreadable otherwise.
+    numberings: Vec<Numbering>,
 }
 
-pub(crate) fn encode(
-    of: &MessageDescriptor,
-    json: serde_json::Value,
-) -> Result<Vec<u8>, SchemaError> {
-    let message = DynamicMessage::deserialize(of.clone(), &json).map_err(|error| {
-        // The library's error does not say where it is.
-        let fails_alone = |(key, value): &(&String, &serde_json::Value)| {
-            DynamicMessage::deserialize(of.clone(), serde_json::json!({*key: value})).is_err()
-        };
-        match json
-            .as_object()
-            .and_then(|fields| fields.iter().find(fails_alone))
-        {
-            Some((key, _)) => SchemaError::bad_record(format!("at {key}: {error}")),
-            None => SchemaError::bad_record(error),
-        }
-    })?;
-    check_required(&message)?;
-    // A path alternates between a field of the descriptor and an index.
-    let indexes: Vec<i32> = of.path().iter().copied().skip(1).step_by(2).collect();
-    let indexes = if indexes == [0] { Vec::new() } else { indexes };
-    let mut body = Vec::new();
-    for number in [indexes.len() as i32].into_iter().chain(indexes) {
-        encode_varint(2 * number as u64, &mut body);
+pub(crate) struct Writer {
+    message: MessageDescriptor,
+    indexes: Vec<usize>,
+}
+
+impl Reader {
+    pub(crate) fn new(schema: &Schema) -> Result<Self, SchemaError> {
+        let linked = link_stored(schema)?;
+        Ok(Self {
+            numberings: vec![
+                linked.numbering,
+                Numbering::default(),
+                Numbering::without_entries(&linked.file),
+            ],
+            file: linked.file,
+        })
     }
-    body.extend(message.encode_to_vec());
-    Ok(body)
+
+    pub(crate) fn decode(&self, mut body: &[u8]) -> Result<String, SchemaError> {
+        let indexes = read_indexes(&mut body)
+            .ok_or_else(|| SchemaError::bad_record("the message indexes are malformed"))?;
+        let mut attempts = self
+            .numberings
+            .iter()
+            .filter_map(|numbering| numbering.message_at(&self.file, &indexes))
+            .map(|message| DynamicMessage::decode(message, body));
+        let Some(first) = attempts.next() else {
+            return Err(SchemaError::bad_record(format!(
+                "the schema has no message with the indexes {indexes:?}"
+            )));
+        };
+        let message = first
+            .or_else(|error| attempts.find_map(Result::ok).ok_or(error))
+            .map_err(SchemaError::bad_record)?;
+        let mut serializer = serde_json::Serializer::new(Vec::new());
+        message
+            .serialize_with_options(&mut serializer, &JSON_FORM)
+            .map_err(SchemaError::bad_record)?;
+        let json = String::from_utf8(serializer.into_inner()).map_err(SchemaError::bad_record)?;
+        Ok(without_suffixes(json, self.file.parent_pool()))
+    }
+}
+
+impl Writer {
+    pub(crate) fn new(schema: &Schema, message: Option<&str>) -> Result<Self, SchemaError> {
+        let linked = link_stored(schema)?;
+        let message = find_message(&linked.file, message)?;
+        Ok(Self {
+            indexes: linked.numbering.indexes_of(&message),
+            message,
+        })
+    }
+
+    pub(crate) fn encode(&self, json: serde_json::Value) -> Result<Vec<u8>, SchemaError> {
+        let of = &self.message;
+        let message = DynamicMessage::deserialize(of.clone(), &json).map_err(|error| {
+            // The library's error does not say where it is.
+            let fails_alone = |(key, value): &(&String, &serde_json::Value)| {
+                DynamicMessage::deserialize(of.clone(), serde_json::json!({*key: value})).is_err()
+            };
+            match json
+                .as_object()
+                .and_then(|fields| fields.iter().find(fails_alone))
+            {
+                Some((key, _)) => SchemaError::bad_record(format!("at {key}: {error}")),
+                None => SchemaError::bad_record(error),
+            }
+        })?;
+        check_required(&message)?;
+        let indexes = if self.indexes == [0] {
+            &[][..]
+        } else {
+            &self.indexes
+        };
+        let mut body = Vec::new();
+        for &number in [indexes.len()].iter().chain(indexes) {
+            encode_varint(2 * number as u64, &mut body);
+        }
+        body.extend(message.encode_to_vec());
+        Ok(body)
+    }
 }
 
 /// `None` selects the first message.
-pub(crate) fn find_message(
+fn find_message(
     file: &FileDescriptor,
     name: Option<&str>,
 ) -> Result<MessageDescriptor, SchemaError> {
@@ -119,22 +164,6 @@ fn read_indexes(body: &mut &[u8]) -> Option<Vec<usize>> {
     }
 }
 
-fn message_at(
-    file: &FileDescriptor,
-    indexes: &[usize],
-    counts_map_entries: bool,
-) -> Option<MessageDescriptor> {
-    let (first, nested) = indexes.split_first()?;
-    let mut message = file.messages().nth(*first)?;
-    for index in nested {
-        let child = (message.child_messages())
-            .filter(|child| counts_map_entries || !child.is_map_entry())
-            .nth(*index)?;
-        message = child;
-    }
-    (!message.is_map_entry()).then_some(message)
-}
-
 /// Other libraries refuse to read a message that lacks a required field.
 fn check_required(message: &DynamicMessage) -> Result<(), SchemaError> {
     let descriptor = message.descriptor();
@@ -144,7 +173,7 @@ fn check_required(message: &DynamicMessage) -> Result<(), SchemaError> {
     {
         return Err(SchemaError::bad_record(format!(
             "the required field {} is missing",
-            missing.full_name()
+            without_suffixes(missing.full_name().to_owned(), missing.parent_pool())
         )));
     }
     let check = |value: &Value| value.as_message().map_or(Ok(()), check_required);

@@ -11,7 +11,7 @@ use crate::tests::{
 use crate::{Decoder, Encoder, Format, Schema, SchemaError, Worker};
 
 /// Text without `message M` or `syntax` is the body of the message `M`. It is proto2 if it starts with `2`.
-fn proto(text: &str) -> Schema {
+pub(super) fn proto(text: &str) -> Schema {
     let (version, text) = text.strip_prefix('2').map_or((3, text), |rest| (2, rest));
     let text = match text {
         _ if text.contains("syntax") => text.to_owned(),
@@ -23,7 +23,7 @@ fn proto(text: &str) -> Schema {
     Schema::new(Format::Protobuf, text)
 }
 
-fn as_descriptor(schema: &Schema) -> Schema {
+pub(super) fn as_descriptor(schema: &Schema) -> Schema {
     Schema {
         text: Worker::in_process().serialized(schema).unwrap(),
         ..schema.clone()
@@ -45,17 +45,17 @@ message Order {
   reserved 100 to max;
   reserved "old";
   optional string note = 7 [json_name = "n", deprecated = true];
+  message Line {
+    repeated sint64 counts = 1 [packed = false];
+  }
+  message Last {
+  }
   map<string, .shop.v1.Order.Line> line_by_id = 2;
   oneof payment {
     .google.type.Money cash = 5;
     bytes token = 3;
   }
-  message Line {
-    repeated sint64 counts = 1 [packed = false];
-  }
   map<int32, .shop.v1.State> states = 1;
-  message Last {
-  }
 }
 enum State {
   option allow_alias = true;
@@ -142,7 +142,7 @@ fn normalization_sorts_fields_but_moves_no_message() {
     assert_ne!(stored(&one, false), stored(&other, false));
     assert_eq!(stored(&one, true), stored(&other, true));
     for text in [PROTO3, PROTO2] {
-        let positions = |text: &str| super::message_positions(&parse(&proto(text)).unwrap());
+        let positions = |text: &str| super::message_positions(&super::link(&proto(text)).unwrap());
         assert_eq!(positions(&stored(&proto(text), true)), positions(text));
     }
     assert!(stored(&proto(PROTO3), true).contains("NEW = 0;\n  LOST = -1;"));
@@ -199,10 +199,10 @@ fn invalid_schemas_are_refused_with_the_reason() {
             "editions are not supported",
         ),
         ("int32 a = 1; int32 b = 1;", "already used"),
-        ("int32 id = 1; int32 _id = 2;", "case and underscores"),
+        ("int32 id = 1; int32 id = 2;", "conflicts with field"),
         (
             "2optional int32 a_b = 1; optional int32 aB = 2;",
-            "case and underscores",
+            "have the JSON name 'aB'",
         ),
         (
             &("message M {".repeat(40) + &"}".repeat(40)),
@@ -359,7 +359,7 @@ fn a_record_names_its_message_by_indexes() {
     let encode = |message, json: &str| Encoder::new(&schema, message)?.encode(json.as_bytes());
     let decode = |body: &[u8]| Decoder::new(&schema).unwrap().decode(body);
     assert_eq!(encode(None, r#"{"aB":5}"#).unwrap(), [0, 8, 5]);
-    assert_eq!(encode(Some("N.O"), r#"{"n":5}"#).unwrap(), [4, 2, 2, 8, 5]);
+    assert_eq!(encode(Some("N.O"), r#"{"n":5}"#).unwrap(), [4, 2, 0, 8, 5]);
     assert_eq!(decode(&[0]).unwrap(), r#"{"a_b":0}"#);
     for without_or_with_the_map in [0, 2] {
         assert_eq!(
@@ -394,7 +394,7 @@ fn a_record_names_its_message_by_indexes() {
     );
 }
 
-fn random_schema(dice: Dice) -> Schema {
+pub(crate) fn random_schema(dice: Dice) -> Schema {
     let is_proto2 = dice.seed & 1 == 0;
     let types = [
         "int32", "uint64", "bool", "sint32", "sint64", "fixed32", "sfixed32", "float", "double",

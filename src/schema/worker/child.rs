@@ -13,7 +13,7 @@ use super::messages::{Body, Decoded, RECEIVED, Request, read_frame, write_frame}
 use crate::codec::Decoder;
 use crate::error::SchemaError;
 use crate::model::Schema;
-use crate::{limits, parsed, protobuf};
+use crate::{avro, limits, parsed, protobuf};
 
 /// Enough for the parsers at the limits on nesting, even without optimization.
 const STACK_BYTES: usize = 16 << 20;
@@ -87,7 +87,11 @@ pub(super) fn answer_on_own_thread(request: &[u8]) -> Vec<u8> {
 
 fn answer(request: &[u8]) -> Vec<u8> {
     match serde_json::from_slice(request) {
-        Ok(Request::Print { schema, normalize }) => response(parsed::print(&schema, normalize)),
+        Ok(Request::Identify {
+            schema,
+            normalization,
+        }) => response(parsed::identify(&schema, normalization)),
+        Ok(Request::Inline(schema)) => response(avro::resolved(&schema)),
         Ok(Request::Compare {
             new,
             old,

@@ -10,7 +10,7 @@ use std::io::{self, Read, Write};
 use serde::{Deserialize, Serialize};
 
 use crate::limits::Limit;
-use crate::model::{Direction, Policy, Schema};
+use crate::model::{Direction, Normalization, Policy, Schema};
 
 /// Tells a worker that a request has ended from one that had ended before.
 pub(super) const RECEIVED: u8 = 1;
@@ -22,9 +22,9 @@ pub(super) const FRAME_BYTES: Limit = Limit::new(
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Request {
-    Print {
+    Identify {
         schema: Schema,
-        normalize: bool,
+        normalization: Normalization,
     },
     Compare {
         new: Schema,
@@ -33,6 +33,7 @@ pub(super) enum Request {
         policy: Policy,
     },
     Serialize(Schema),
+    Inline(Schema),
     Decode {
         schema: Schema,
         bodies: Vec<Body>,

@@ -11,7 +11,7 @@ use std::sync::{Mutex, PoisonError};
 use serde::de::DeserializeOwned;
 
 use crate::error::SchemaError;
-use crate::model::{Direction, Format, Policy, Printed, Schema};
+use crate::model::{Direction, Format, Identity, Normalization, Policy, Printed, Schema};
 pub use child::serve_parent;
 use messages::Request;
 pub use messages::{Body, Decoded};
@@ -44,10 +44,24 @@ impl Worker {
 
     /// Validates the schema and returns the text to store.
     pub fn print(&self, schema: &Schema, normalize: bool) -> Result<Printed, SchemaError> {
+        let normalization = if normalize {
+            Normalization::ByClient
+        } else {
+            Normalization::Off
+        };
+        Ok(self.identify(schema, normalization)?.printed)
+    }
+
+    /// Like [`Self::print`], with all that a search for the schema needs.
+    pub fn identify(
+        &self,
+        schema: &Schema,
+        normalization: Normalization,
+    ) -> Result<Identity, SchemaError> {
         schema.check_size()?;
-        self.call(&Request::Print {
+        self.call(&Request::Identify {
             schema: schema.clone(),
-            normalize,
+            normalization,
         })
     }
 
@@ -73,6 +87,14 @@ impl Worker {
             return Ok(schema.text.clone());
         }
         self.call(&Request::Serialize(schema.clone()))
+    }
+
+    /// The text for `?format=resolved`: an Avro schema with its references written out, and the unchanged text otherwise.
+    pub fn resolved(&self, schema: &Schema) -> Result<String, SchemaError> {
+        if schema.format != Format::Avro {
+            return Ok(schema.text.clone());
+        }
+        self.call(&Request::Inline(schema.clone()))
     }
 
     /// Returns one result for each body, in order.

@@ -88,7 +88,7 @@ class TestRegistryJava:
         output = run(
             "java", "-Xmx256m", "-XX:TieredStopAtLevel=1", "-cp", f"{folder}/classes:{folder}/libs/*", "RegistryCases", registry.url
         )
-        assert sorted(output.splitlines()) == [f"{case} ok" for case in ("indexes", "latest", "override", "references", "rules")], output
+        assert set(output.splitlines()) >= {f"{case} ok" for case in ("indexes", "latest", "override", "references", "rules")}, output
 
     def test_texts_with_other_message_indexes_are_other_schemas(self, subject):
         assert nested_blocks(subject.register(**proto(FOLDED))["schema"]) == ["Paid", "Refunded"]

@@ -120,9 +120,8 @@ impl<'a> Member<'a> for ZstdFrame<'a> {
             reads: usize::MAX,
         };
         let metered = Metered::new(compressed, allowed);
-        let descriptor = compressed.get(ZSTD_MAGIC.len());
-        let is_single_segment = descriptor.is_some_and(|bits| bits & ZSTD_SINGLE_SEGMENT != 0);
-        let frame = FrameDecoder::new(Self::window_bytes(compressed), is_single_segment)?;
+        let declared = zstd::zstd_safe::get_frame_content_size(compressed);
+        let frame = FrameDecoder::new(Self::window_bytes(compressed), declared.ok().flatten())?;
         let mut decoder = Self::new(metered, frame);
         decoder.set_single_frame();
         Ok(decoder)

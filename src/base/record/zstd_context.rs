@@ -25,13 +25,15 @@ struct Context {
 pub(super) struct FrameDecoder {
     context: Option<Context>,
     content_bytes: usize,
+    declared_bytes: Option<u64>,
 }
 
 impl FrameDecoder {
-    /// `is_single_segment`: the window holds the frame's whole content.
-    pub fn new(window_bytes: usize, is_single_segment: bool) -> io::Result<Self> {
+    /// The arguments are the window and the content size in the frame's header.
+    pub fn new(window_bytes: usize, declared_bytes: Option<u64>) -> io::Result<Self> {
+        let is_within_window = declared_bytes.is_some_and(|bytes| bytes <= window_bytes as u64);
         // zstd checks a match against its buffer, not against the window. A larger buffer would accept frames that consumers reject.
-        let fits = |idle: &Context| is_single_segment || idle.window_bytes <= window_bytes;
+        let fits = |idle: &Context| is_within_window || idle.window_bytes <= window_bytes;
         let mut context = match IDLE.take().filter(fits) {
             Some(idle) => idle,
             None => Context {
@@ -47,6 +49,7 @@ impl FrameDecoder {
         Ok(Self {
             context: Some(context),
             content_bytes: 0,
+            declared_bytes,
         })
     }
 }
@@ -63,6 +66,15 @@ impl Operation for FrameDecoder {
         let before_bytes = output.pos();
         let wanted_bytes = context.decoder.run(input, output)?;
         self.content_bytes += output.pos() - before_bytes;
+        // If the last block is empty, zstd notices this only when its buffer overflows.
+        if self
+            .declared_bytes
+            .is_some_and(|bytes| self.content_bytes as u64 > bytes)
+        {
+            return Err(io::Error::other(
+                "a frame has more content than it declares",
+            ));
+        }
         if wanted_bytes == 0 && self.content_bytes <= REUSED_CONTENT_BYTES_MAX {
             IDLE.set(self.context.take());
         }
@@ -114,6 +126,19 @@ mod tests {
             assert_eq!(decode(&small).unwrap(), b"abc");
             assert_eq!(decode(frame).is_ok(), is_valid);
             assert_eq!(IDLE.take().is_some(), is_kept);
+        }
+    }
+
+    #[test]
+    fn content_beyond_the_declared_size_is_refused_whatever_was_decoded_before() {
+        let valid = streamed(&vec![7; 300_000]);
+        // Descriptors for a content size of 4 bytes: as a single segment, and with the valid frame's window.
+        for descriptors in [&[0xa0][..], &[0x80, valid[5]]] {
+            let declaring =
+                |bytes: u32| [&valid[..4], descriptors, &bytes.to_le_bytes(), &valid[6..]].concat();
+            decode(&valid).unwrap();
+            decode(&declaring(300_000)).unwrap();
+            assert!(decode(&declaring(200_000)).is_err());
         }
     }
 

@@ -89,7 +89,7 @@ impl LogDir {
             why.to_string().into()
         });
         if is_first {
-            tracing::error!(directory = %self.path().display(), reason = %why, "the log directory is offline until the broker restarts");
+            tracing::error!(target: "corelog_shard::log_dir", directory = %self.path().display(), reason = %why, "the log directory is offline until the broker restarts");
         }
     }
 }

@@ -15,7 +15,7 @@ impl OpenRing {
         match LogFile::open(&prepared.path, OpenMode::Existing).await {
             Ok(file) => Some(Self { prepared, file }),
             Err(error) => {
-                tracing::warn!(%error, "a shard runs without its journal until the next start, so small batches are slower");
+                tracing::warn!(target: "corelog_shard::open_ring", %error, "a shard runs without its journal until the next start, so small batches are slower");
                 // If the manifest stays, the next start reads an empty ring.
                 let _stays = blocking::run(move || prepared.in_use.end()).await;
                 None

@@ -1,12 +1,8 @@
 //! Log targets are public paths, such as `corelog::storage::log`, in `RUST_LOG` and in JSON logs. `tracing` names the crate instead:
 //! `corelog_storage::log`. This module translates between the two.
 
-/// The public paths of the writer's modules, after `corelog::`, and their own paths, after `corelog_`. The first match counts.
-const WRITER_PATHS: [(&str, &str); 3] = [
-    ("shard::log_dir", "writer::log_dir"),
-    ("shard::open_ring", "writer::open_ring"),
-    ("shard::write", "writer"),
-];
+/// The public path of the crate `corelog_writer`, after `corelog::`.
+const WRITER_PATH: &str = "shard::write";
 
 /// Adds directives with the crates' names after each `RUST_LOG` directive that has a public path.
 pub(super) fn with_crate_names(directives: &str) -> String {
@@ -25,13 +21,8 @@ fn in_writer(directive: &str) -> Option<String> {
     match directive.strip_prefix("shard") {
         // A directive matches by prefix, and the longer one wins. So this one yields to that for `shard::write`.
         Some(level) if !level.starts_with("::") => Some(format!("write{level}")),
-        _ => replace_prefix(directive, WRITER_PATHS),
+        _ => Some(format!("writer{}", directive.strip_prefix(WRITER_PATH)?)),
     }
-}
-
-fn replace_prefix(text: &str, pairs: [(&str, &str); 3]) -> Option<String> {
-    let replace = |(from, to)| Some(format!("{to}{}", text.strip_prefix(from)?));
-    pairs.into_iter().find_map(replace)
 }
 
 /// Rewrites the target of a JSON log line. The target is the last field, and quotes inside values are escaped, so no value can match.
@@ -39,9 +30,10 @@ pub(super) fn with_public_target(line: &str) -> String {
     let Some((before, path)) = line.rsplit_once(r#""target":"corelog_"#) else {
         return line.to_owned();
     };
-    let moved = replace_prefix(path, WRITER_PATHS.map(|(public, own)| (own, public)));
-    let path = moved.as_deref().unwrap_or(path);
-    format!(r#"{before}"target":"corelog::{path}"#)
+    match path.strip_prefix("writer") {
+        Some(rest) => format!(r#"{before}"target":"corelog::{WRITER_PATH}{rest}"#),
+        None => format!(r#"{before}"target":"corelog::{path}"#),
+    }
 }
 
 #[cfg(test)]
@@ -52,7 +44,7 @@ mod tests {
     fn the_writer_keeps_the_targets_of_the_shard() {
         for (public, own) in [
             ("corelog::shard::write::sealer", "corelog_writer::sealer"),
-            ("corelog::shard::log_dir", "corelog_writer::log_dir"),
+            ("corelog::shard::log_dir", "corelog_shard::log_dir"),
         ] {
             assert!(with_crate_names(&format!("{public}=off")).ends_with(&format!(",{own}=off")));
             let line = |target| format!(r#"{{"target":"{target}"}}"#);

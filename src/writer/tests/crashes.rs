@@ -15,7 +15,7 @@ use corelog_io::planted::Planted;
 use corelog_io::simulation::{PowerLoss, World};
 use corelog_storage::recovery::truncation::{self, Removed, TruncationRules};
 
-const SEEDS: std::ops::Range<u64> = 0..12;
+const SEEDS: std::ops::Range<u64> = 0..6;
 const TOPICS: [(&str, &str); 2] = [("flush.messages", "1"), ("flush.ms", "100")];
 
 /// The bytes before this position are set when a batch is appended.

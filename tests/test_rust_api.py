@@ -40,6 +40,7 @@ BREAKS = {
     "new_variant": ("pub enum A { X }", "X", "X, Y", "its variants changed"),
     "new_hidden_variant": ("#[doc(hidden)] pub enum A { X }", "X", "X, #[doc(hidden)] Y", "its variants changed"),
     "growing_loses_variant": ("pub enum A { X, Y }", ", Y", "", "A::Y: removed"),
+    "growing_order": ("pub enum A { X, Y }", "X,", "X, Z,", "A: its variants"),
     "growing_variant_field": ("pub enum A { X { x: u8 } }", "u8", "u8, #[doc(hidden)] y: u8", "A::X: its fields changed"),
     "growing_array": (ALL, "= 1", "= 2", "A::ALL: changed"),
     "lost_derive": ("#[derive(Clone, Copy)] pub struct A;", ", Copy", "", "no longer implements std::marker::Copy"),

@@ -39,8 +39,13 @@ def breaks(released: Facts, current: Facts, growing_enums: Collection[str]) -> I
             yield f"{subject}: no longer implements {aspect.removeprefix('impl ')}"
         elif now is None:
             yield f"{subject}: {MISSING.get(aspect, 'removed')}"
-        elif not (is_relaxed(aspect, before, now) or (aspect == "variants" and subject in growing)):
+        elif not (is_relaxed(aspect, before, now) or (aspect == "variants" and subject in growing and keeps_order(subject, before, now))):
             yield f"{subject}: {CHANGED.get(aspect, f'changed ({aspect})')}\n    released: {before}\n    now:      {now}"
+
+
+def keeps_order(enum: str, before: str, now: str) -> bool:
+    """A variant's position is its stored tag and its rank. Metrics are listed by subject, and their positions only index arrays."""
+    return now.startswith(f"{before}, ") or enum.startswith("metrics::")
 
 
 def is_relaxed(aspect: str, before: str, now: str) -> bool:

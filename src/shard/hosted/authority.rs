@@ -100,8 +100,7 @@ impl HostedPartition {
     }
 
     pub fn begin_leader_check(self: &Rc<Self>) -> Result<LeaderCheck, PartitionError> {
-        let mut replica = self.replica_mut();
-        let leader = replica.leader_mut()?;
+        let mut leader = self.leader_mut()?;
         let check = LeaderCheck {
             partition: self.clone(),
             epoch: leader.epoch(),

@@ -21,9 +21,10 @@ use corelog_base::metrics::Counter;
 use corelog_base::model::{LeaderEpoch, Offset, TopicName, TopicPartition};
 use corelog_io::event::Event;
 use corelog_partition::follower::Follower;
-use corelog_partition::leader::Progress;
+use corelog_partition::leader::{Leader, Progress};
 use corelog_partition::replica::{NotLeader, Replica};
-use corelog_storage::log::{LogId, SegmentKey};
+use corelog_storage::log::{Log, LogId, SegmentKey};
+use corelog_storage::producers::producer_state::ProducerState;
 use corelog_writer::{Directory, PartitionSetup, PartitionWriter, WriteError, Writer};
 
 /// The replica, with the broker's tokens for pending acks and waiting fetches.
@@ -97,6 +98,20 @@ impl HostedPartition {
         self.replica.borrow()
     }
 
+    pub fn log_mut(&self) -> RefMut<'_, Log> {
+        RefMut::map(self.replica_mut(), Replica::log_mut)
+    }
+
+    pub fn producers_mut(&self) -> RefMut<'_, ProducerState> {
+        RefMut::map(self.replica_mut(), Replica::producers_mut)
+    }
+
+    pub fn leader_mut(&self) -> Result<RefMut<'_, Leader<AppendToken>>, NotLeader> {
+        RefMut::filter_map(self.replica_mut(), |replica| replica.leader_mut().ok())
+            .map_err(|_| NotLeader)
+    }
+
+    /// For the replica's own transitions. Prefer the three narrower methods above.
     pub fn replica_mut(&self) -> RefMut<'_, HostedReplica> {
         self.replica.borrow_mut()
     }

@@ -96,7 +96,7 @@ impl Replies {
     /// Drops the parked batches and the pending acks of closed connections.
     pub fn drop_abandoned(&self, partition: &HostedPartition) {
         let mut tokens = partition.parked().take_abandoned();
-        if let Ok(leader) = partition.replica_mut().leader_mut() {
+        if let Ok(mut leader) = partition.leader_mut() {
             for acks in [Acks::Leader, Acks::All] {
                 tokens.extend(leader.take_acks(acks, AppendToken::is_abandoned));
             }

@@ -206,10 +206,7 @@ impl Roles {
     }
 
     pub fn reconfigure(&self, partition: &Rc<HostedPartition>, config: TopicConfig) {
-        partition
-            .replica_mut()
-            .log_mut()
-            .set_settings(log_settings(&config));
+        partition.log_mut().set_settings(log_settings(&config));
         partition
             .replica_mut()
             .set_flush_messages(flush_message_count(

@@ -406,8 +406,8 @@ impl Cleaner {
         emptied: &[Offset],
     ) -> Result<(), CleaningError> {
         let has_index = {
-            let mut replica = partition.replica_mut();
-            let aborted = replica.producers_mut().transactions_mut().aborted_mut();
+            let mut producers = partition.producers_mut();
+            let aborted = producers.transactions_mut().aborted_mut();
             let has_index = !aborted.is_empty();
             aborted.forget_markers(emptied);
             has_index

@@ -155,6 +155,6 @@ impl Evictor {
         let written = turn.change(move |dir| start.write(dir)).await;
         partition.check_usable()?;
         written?;
-        Ok(partition.replica_mut().log_mut().evict_below(end))
+        Ok(partition.log_mut().evict_below(end))
     }
 }

@@ -94,7 +94,7 @@ impl Retention {
         let mut starts = Vec::new();
         for partition in self.table.all() {
             executor::yield_if_needed().await;
-            partition.replica_mut().producers_mut().expire(expiry);
+            partition.producers_mut().expire(expiry);
             self.tell_of_future(&partition, &told);
             if partition.config().tiering.is_enabled && self.context.store().is_none() {
                 let topic = partition.topic();
@@ -171,7 +171,7 @@ impl Retention {
         if partition.replication().is_replicated() {
             return self.delete_everywhere(&partition, start).await;
         }
-        partition.replica_mut().log_mut().plan_start(start);
+        partition.log_mut().plan_start(start);
         let bases = {
             let replica = partition.replica();
             let sealed = replica.log().sealed().iter();
@@ -362,11 +362,11 @@ impl Retention {
         let is_roll_due = || self.due(partition).is_active_due() || self.is_roll_overdue(partition);
         partition.writer().roll_if(is_roll_due).await;
         let due = self.due(partition);
-        partition.replica_mut().log_mut().plan_start(due.start());
+        partition.log_mut().plan_start(due.start());
         if due.reasons().is_empty() || !self.store_start(partition, due.bases()).await {
             return false;
         }
-        let dropped = partition.replica_mut().log_mut().drop_below(due.start());
+        let dropped = partition.log_mut().drop_below(due.start());
         partition.report_to_sessions();
         let has_forgotten = partition.replica_mut().forget_deleted_transactions();
         self.count_deleted(due.reasons(), &dropped);

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::command::PartitionError;
 use crate::context::ShardContext;
-use crate::hosted::partition::{HostedPartition, HostedReplica};
+use crate::hosted::partition::HostedPartition;
 use crate::hosted::replies::Replies;
 use crate::upkeep::remover::Remover;
 use corelog_base::metrics::Counter;
@@ -63,8 +63,8 @@ impl Swapper {
         let turn = partition.directory().lock().await;
         let turn = turn.ok_or(CleaningError::Ended)?;
         // Retention may have been faster.
-        let has_begun = self.check_may_clean(partition).is_ok()
-            && partition.replica_mut().log_mut().begin_swap(group);
+        let has_begun =
+            self.check_may_clean(partition).is_ok() && partition.log_mut().begin_swap(group);
         if !has_begun {
             drop(turn);
             self.discard(partition, group).await;
@@ -141,15 +141,12 @@ impl Swapper {
             .remove_after(Duration::ZERO, turn.path(), linked);
         let removed_bytes = group.size_bytes().saturating_sub(cleaned.size.0);
         partition.writer().on_removed(removed_bytes);
-        partition
-            .replica_mut()
-            .log_mut()
-            .end_swap(group, Some(cleaned));
+        partition.log_mut().end_swap(group, Some(cleaned));
         partition.changes().notify();
         drop(turn);
         if !partition.writer().status().is_active {
             // Nobody puts it to rest again.
-            partition.replica_mut().log_mut().release_memory();
+            partition.log_mut().release_memory();
         }
         for segment in group.segments() {
             partition.uncache_segment(segment.key(log), &self.context);
@@ -207,8 +204,7 @@ impl Swapper {
         group: &SegmentGroup,
         turn: DirectoryLock,
     ) {
-        let end_swap = |replica: &mut HostedReplica| replica.log_mut().end_swap(group, None);
-        end_swap(&mut partition.replica_mut());
+        partition.log_mut().end_swap(group, None);
         drop(turn);
         self.discard(partition, group).await;
     }

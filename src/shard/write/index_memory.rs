@@ -24,8 +24,7 @@ pub async fn enforce(partitions: &[Rc<HostedPartition>], limit_bytes: usize) {
         for partition in partitions {
             // A checkpoint in flight has counted the entries that it will save.
             if !partition.writer().status().is_checkpointing {
-                let mut replica = partition.replica_mut();
-                replica.log_mut().thin_active_indexes(spacing_bytes);
+                partition.log_mut().thin_active_indexes(spacing_bytes);
             }
             executor::yield_if_needed().await;
         }

@@ -143,8 +143,7 @@ impl ProducerMemory {
         if is_over() {
             let expiry = fencing_expiry(&self.context.config(), self.context.judging_time());
             for partition in partitions {
-                let mut replica = partition.replica_mut();
-                replica.producers_mut().transactions_mut().expire(expiry);
+                partition.producers_mut().transactions_mut().expire(expiry);
             }
         }
         let share_count = is_over().then(|| limit_count / partitions.len());
@@ -193,8 +192,7 @@ impl ProducerMemory {
         };
         let (_, &mut newest_forgotten, _) = writes.select_nth_unstable(last);
         for partition in partitions {
-            let mut replica = partition.replica_mut();
-            replica.producers_mut().forget_up_to(newest_forgotten);
+            partition.producers_mut().forget_up_to(newest_forgotten);
         }
         if self.may_warn() {
             tracing::warn!(

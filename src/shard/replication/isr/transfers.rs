@@ -315,8 +315,8 @@ impl LeadershipTransfers {
 
     /// Starts a leadership transfer. Does nothing if this replica is not the leader or a transfer is already in progress.
     fn begin(self: &Rc<Self>, partition: &Rc<HostedPartition>, to: Option<NodeId>) {
-        match partition.replica_mut().leader_mut() {
-            Ok(leader) if leader.hand_over().is_none() => {
+        match partition.leader_mut() {
+            Ok(mut leader) if leader.hand_over().is_none() => {
                 leader.begin_hand_over(to, self.context.clock().monotonic())
             }
             _ => return,

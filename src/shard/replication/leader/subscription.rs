@@ -203,8 +203,10 @@ impl Subscription {
     }
 
     fn change_followers(&self, change: impl FnOnce(&mut Followers)) {
-        let mut replica = self.partition.replica_mut();
-        let leader = replica.leader_mut().expect("the subscription is current");
+        let mut leader = self
+            .partition
+            .leader_mut()
+            .expect("the subscription is current");
         change(leader.followers_mut());
     }
 }

@@ -139,7 +139,7 @@ impl IsrChange {
             partition.drop_out(node, Loss::Nothing);
         }
         for &(node, epoch) in &self.joining {
-            if nodes.serving_epoch(node) == Some(epoch) {
+            if partition.replicas.contains(&node) && nodes.serving_epoch(node) == Some(epoch) {
                 partition.admit(node);
                 partition.set_verified(node, true);
             }

@@ -146,7 +146,6 @@ mod tests {
                 return state.reassigned(&others, min_in_sync_count, nodes);
             }
             3 => {
-                others.retain(|other| state.replicas.contains(other));
                 let (leaving, joining): (Vec<_>, Vec<_>) =
                     others.iter().partition(|other| state.isr.contains(other));
                 let joining = joining.into_iter().map(|other| (other, epoch)).collect();

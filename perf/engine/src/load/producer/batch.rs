@@ -67,6 +67,8 @@ pub struct BatchTemplate {
     keys: Option<Arc<Keys>>,
     /// From a record's key to its stamp.
     key_to_stamp_bytes: usize,
+    /// After this many records, random payloads repeat.
+    unrepeated_count: usize,
 }
 
 /// What is fixed about one record of a batch.
@@ -158,6 +160,10 @@ impl BatchTemplate {
             shifts,
             sums: RecordSums::new(message_bytes - STAMP_BYTES, KEY_BYTES + value_length.len()),
             keys,
+            unrepeated_count: match payloads {
+                PayloadPool::Random { .. } => fillers.len(),
+                PayloadPool::File(_) => usize::MAX,
+            },
             key_to_stamp_bytes: KEY_BYTES + value_length.len(),
         }
     }
@@ -179,6 +185,21 @@ impl BatchTemplate {
 
     pub fn batch_bytes_max(&self) -> usize {
         self.bytes.len()
+    }
+
+    /// How many records fit into `batch_bytes` after compression. They repeat no random payload, which a codec would remove.
+    pub(super) fn fitting_count(
+        &self,
+        batch_bytes: usize,
+        mut compressed_bytes: impl FnMut(&[u8]) -> usize,
+    ) -> u32 {
+        // These bytes of a record are zero in the template, and may not compress in a real batch.
+        let patched_bytes = STAMP_BYTES - SEQUENCE_AT + self.keys.as_ref().map_or(0, |_| KEY_BYTES);
+        let counts = Vec::from_iter(1..=self.places.len().min(self.unrepeated_count));
+        counts.partition_point(|&count| {
+            let records = &self.bytes[BATCH_HEADER_BYTES..self.places[count - 1].end as usize];
+            BATCH_HEADER_BYTES + compressed_bytes(records) + count * patched_bytes <= batch_bytes
+        }) as u32
     }
 
     /// A buffer whose payload is in place; `encode` patches it as often as wanted.

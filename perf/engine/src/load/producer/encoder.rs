@@ -19,6 +19,8 @@ pub struct BatchEncoder {
     plain: Vec<u8>,
     batch_bytes_max: usize,
     estimate: SizeEstimate,
+    /// Java splits a batch that turns out too large. This limit prevents such a batch instead.
+    fitting_count: u32,
 }
 
 impl BatchEncoder {
@@ -34,20 +36,26 @@ impl BatchEncoder {
         if compression != Compression::None {
             batch_bytes_max = batch_bytes_max.max(batch_bytes);
         }
-        let mut fills_a_batch = |template: &BatchTemplate| {
+        let mut fitting_count = template.record_count_max();
+        let mut compressed_bytes = |plain: &[u8]| {
             let mut compressed = Vec::new();
             compressor
-                .compress(&template.slot(), &mut compressed)
+                .compress(plain, &mut compressed)
                 .expect("compressing into memory does not fail");
-            compressed.len() >= batch_bytes
+            compressed.len()
         };
         let plain_bytes_max = plain_batch_bytes_max(batch_bytes, compression);
         let mut plain_bytes = batch_bytes;
-        while plain_bytes < plain_bytes_max && !fills_a_batch(&template) {
+        while plain_bytes < plain_bytes_max && compressed_bytes(&template.slot()) < batch_bytes {
             plain_bytes = (2 * plain_bytes).min(plain_bytes_max);
             template = template_of(plain_bytes);
         }
+        if plain_bytes > batch_bytes {
+            fitting_count =
+                fitting_count.max(template.fitting_count(batch_bytes, compressed_bytes));
+        }
         Self {
+            fitting_count,
             template,
             compressor,
             plain: Vec::new(),
@@ -70,7 +78,7 @@ impl BatchEncoder {
         }
         let records_bytes = self.template.batch_bytes_max() - BATCH_HEADER_BYTES;
         let record_bytes = records_bytes as f64 / f64::from(capacity);
-        capacity.min(
+        self.fitting_count.min(
             self.estimate
                 .record_count(self.batch_bytes_max, record_bytes),
         )
@@ -149,6 +157,29 @@ mod tests {
                     "{codec:?}: {size}"
                 );
             }
+        }
+    }
+
+    #[test]
+    fn a_batch_grows_neither_into_repeated_payloads_nor_beyond_batch_size() {
+        let random = PayloadPool::Random {
+            random_bytes_ratio: 0.5,
+            pool_size: 20,
+        };
+        let noise = PayloadPool::Random {
+            random_bytes_ratio: 1.0,
+            pool_size: 100,
+        };
+        let zeros_then_noise = [vec![0; 64 * 256], noise.fillers(256, 100, 1).concat()].concat();
+        for (pool, counts) in [
+            (random, 20..21),
+            (PayloadPool::File(zeros_then_noise.into()), 64..78),
+        ] {
+            let (run, producer, none) = (RunId(1), ProducerNumber(2), ProducerIdentity::NONE);
+            let template = |bytes| BatchTemplate::new(run, producer, none, 256, bytes, None, &pool);
+            let mut encoder = BatchEncoder::new(template, 4096, Compression::Zstd);
+            (0..200).for_each(|_| encoder.estimate.observe(1000, 1));
+            assert!(counts.contains(&encoder.record_count_max()), "{counts:?}");
         }
     }
 

@@ -132,7 +132,7 @@ impl ProduceFrame {
         self.sent_bytes > 0
     }
 
-    /// Adds a batch for `partition`: `encode` writes it into the slot and returns its size. At most `capacity` fit.
+    /// Adds a batch for `partition`: `encode` writes it into the slot and returns its size.
     pub fn push(&mut self, partition: i32, encode: impl FnOnce(&mut Vec<u8>) -> usize) {
         let batch_bytes = encode(&mut self.slots[self.parts.len()]);
         // What precedes the first batch is the head of the whole request too.

@@ -15,7 +15,7 @@ const PERF_LAYERS: &[(&str, &str)] = &[
     ("probe", "clock histogram cpu broker_metrics"),
     (
         "kafka",
-        "checksum compression compressor client null_broker",
+        "checksum lz4_frame compression compressor client null_broker",
     ),
     (
         "load",

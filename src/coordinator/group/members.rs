@@ -269,8 +269,10 @@ mod tests {
     #[test]
     #[should_panic(expected = "members leads")]
     fn the_leader_is_a_member() {
-        let mut members = Members::<()>::default();
-        members.leader = Some(MemberId::new("gone"));
+        let members = Members::<()> {
+            leader: Some(MemberId::new("gone")),
+            ..Members::default()
+        };
         members.assert_invariants();
     }
 

@@ -8,7 +8,7 @@ use flate2::bufread::GzDecoder;
 use serde::{Deserialize, Serialize};
 use zstd::zstd_safe::{DCtx, ResetDirective, get_error_name};
 
-use super::lz4_frame;
+use crate::kafka::lz4_frame;
 
 // Creating a context costs more than decoding a small batch. Snappy and LZ4 blocks need none.
 thread_local! {

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::SchemaError;
 use crate::limits::{self, Limit};
+use crate::protobuf::MAPS_HAVE_NO_INDEX;
 
 /// The language of a schema. Serializes as the REST API's `schemaType`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -193,6 +194,8 @@ pub struct Identity {
     pub message_indexes: Vec<usize>,
     /// The text has a `map<>` before a nested message, and does not say which indexes its writers use.
     pub has_unknown_indexes: bool,
+    /// Those of the served descriptor, if they are not `message_indexes`.
+    pub(crate) descriptor_indexes: Option<Vec<usize>>,
 }
 
 impl Identity {
@@ -200,6 +203,29 @@ impl Identity {
     /// messages have one form and place.
     pub fn content(&self) -> &str {
         self.content.as_ref().unwrap_or(&self.printed.text)
+    }
+
+    /// Whether `stored` is the printed text, as this release or 0.2.0 stores it.
+    pub fn is_printed_as(&self, stored: &str) -> bool {
+        let (text, stored) = (&self.printed.text, stored.trim());
+        stored == text.trim() || stored == text.trim_end_matches(MAPS_HAVE_NO_INDEX).trim()
+    }
+
+    /// The message indexes of `format=serialized` and of the tools, for a stored text.
+    pub fn descriptor_indexes(&self) -> &[usize] {
+        self.descriptor_indexes
+            .as_ref()
+            .unwrap_or(&self.message_indexes)
+    }
+
+    /// Whether an index of the descriptor can name another message in the text. That needs a later message in the same parent.
+    pub fn can_confuse_messages(&self) -> bool {
+        let mut pairs = self
+            .message_indexes
+            .windows(2)
+            .zip(self.descriptor_indexes());
+        pairs
+            .any(|(in_text, in_descriptor)| in_text[0] != *in_descriptor && in_text[1] > in_text[0])
     }
 }
 
@@ -210,6 +236,7 @@ impl From<Printed> for Identity {
             content: None,
             message_indexes: Vec::new(),
             has_unknown_indexes: false,
+            descriptor_indexes: None,
         }
     }
 }

@@ -2,6 +2,7 @@
 
 import base64
 import json
+import pathlib
 import re
 
 import pytest
@@ -48,7 +49,7 @@ class Subject:
     """A subject in a context of its own."""
 
     def __init__(self, cluster, context):
-        self.cluster, self.registry, self.name = cluster, Registry(cluster), f":.{context}:s"
+        self.cluster, self.registry, self.name = (cluster, Registry(cluster), f":.{context}:s")
         self.path = f"/subjects/{self.name}"
 
     def register(self, query="", **body):
@@ -64,6 +65,15 @@ class Subject:
 
     def configure(self, **config):
         self.registry.call("PUT", f"/config/{self.name}", config)
+
+    def get(self, version, query=""):
+        return self.registry.get(f"{self.path}/versions/{version}{query}")
+
+    def descriptor(self, version):
+        return proto(self.get(version, "?format=serialized")["schema"])
+
+    def set_mode(self, mode):
+        self.registry.call("PUT", f"/mode/{self.name}", {"mode": mode})
 
     def mirror(self, version, schema, **fields):
         write_topic(self.cluster, [schema_record(self.name, version, version, schema, **fields)])
@@ -101,14 +111,37 @@ class TestRegistryJava:
         subject.configure(normalize=True)
         assert subject.look_up(**proto(WITH_ENTRY)) == 2
 
-    def test_a_folded_text_of_the_previous_release_is_found_until_its_writer_registers_again(self, subject):
-        subject.mirror(1, **proto(FOLDED))
-        before = subject.registry.get(f"{subject.path}/versions/1")
-        assert subject.look_up(**proto(WITH_ENTRY)) == subject.register(**proto(FOLDED))["version"] == 1
-        subject.mirror(2, **proto(FOLDED + "message Later {\n}\n"))
-        assert subject.register(**proto(WITH_ENTRY)) == before
-        latest = proto(WITH_ENTRY + "message Later {}")
-        assert subject.register(**latest)["version"] == subject.look_up(**latest) == 3
+    @pytest.mark.parametrize("text", [FOLDED, FOLDED.replace("\n", " ")], ids=["printed", "imported"])
+    def test_a_writer_that_counts_maps_gets_a_new_id_for_a_text_of_the_previous_release(self, subject, text):
+        subject.mirror(1, **proto(text))
+        subject.mirror(2, **proto(text + "message Later {\n}\n"))
+        assert subject.look_up(**subject.descriptor(1)) == subject.register(**proto(FOLDED))["version"] == 1
+        assert subject.look_up(**proto(WITH_ENTRY)) == 40403
+        assert nested_blocks(subject.register(**proto(WITH_ENTRY))["schema"]) == ["TagsEntry", "Paid", "Refunded"]
+        assert subject.look_up(**proto(WITH_ENTRY)) == subject.register(**subject.descriptor(1))["version"] == 3
+        assert subject.get("latest") == subject.get(2) | {"version": 4}
+        assert subject.register(**subject.descriptor(2))["version"] == subject.get("latest")["version"] == 5
+
+    def test_java_finds_a_text_of_the_previous_release_whose_messages_cannot_be_confused(self, subject):
+        folded, with_entry = (proto(re.sub(r"message Refunded {[^}]*}", "", text)) for text in (FOLDED, WITH_ENTRY))
+        subject.mirror(1, **folded)
+        assert subject.look_up(**with_entry) == 1
+
+    def test_a_look_up_with_other_indexes_is_refused_with_the_remedy(self, cluster, subject):
+        other = Subject(cluster, "counted")
+        other.register(**proto(WITH_ENTRY))
+        subject.register(**proto(FOLDED))
+        for query in ("", "?normalize=true"):
+            answer = subject.registry.send("POST", subject.path + query, other.descriptor(1))[1]
+            assert answer["error_code"] == 40403 and "auto.register.schemas=true" in answer["message"]
+        assert subject.register(**other.descriptor(1))["version"] == subject.look_up("?normalize=true", **other.descriptor(1)) == 2
+
+    def test_the_served_text_has_the_indexes_of_the_javascript_serializer(self, subject):
+        subject.register(**proto(WITH_ENTRY))
+        node = ["env", f"NODE_PATH={CACHE}/node-registry/node_modules", "node", str(pathlib.Path(__file__).parent / "node/nested.js")]
+        record = bytes.fromhex(run(*node, subject.registry.url, "javascript", subject.descriptor(1)["schema"]))
+        served = subject.registry.get(f"/schemas/ids/{int.from_bytes(record[1:5])}")["schema"]
+        assert nested_blocks(served)[record[7] // 2] == "Refunded"
 
     def test_python_and_the_tools_use_the_indexes_of_the_served_text(self, cluster):
         registry = Registry(cluster)
@@ -123,7 +156,7 @@ class TestRegistryJava:
         pool.Add(descriptor_pb2.FileDescriptorProto.FromString(base64.b64decode(descriptor)))
         paid = message_factory.GetMessageClass(pool.FindMessageTypeByName("Event.Paid"))
         # The deserializer takes the registration's answer from the shared client's cache.
-        client, context = SchemaRegistryClient({"url": registry.url}), SerializationContext("python", MessageField.VALUE)
+        client, context = (SchemaRegistryClient({"url": registry.url}), SerializationContext("python", MessageField.VALUE))
         assert ProtobufSerializer(paid, client)(paid(paid=5), context) == payload
         assert ProtobufDeserializer(paid, None, client)(payload, context).paid == 5
 
@@ -157,6 +190,44 @@ class TestRegistryJava:
             subject.configure(**{name: value})
             assert subject.register(schema='"int"', ruleSet=RULES)["version"] == subject.register(schema='"int"')["version"] == version
 
+    @pytest.mark.parametrize("own", [{}, {"metadata": {"properties": {"major": "1"}}}], ids=["plain", "metadata"])
+    def test_an_earlier_schema_gets_an_override_and_does_not_become_the_latest(self, subject, own):
+        first = subject.register(schema='"int"', **own)
+        latest = subject.register(schema='"long"', ruleSet={"domainRules": [MASK | {"name": "later"}]})
+        subject.configure(defaultMetadata={"properties": {"owner": "a"}})
+        assert subject.register(schema='"int"', **own) == first
+        subject.configure(overrideRuleSet=RULES)
+        for _ in range(2):
+            assert subject.register(schema='"int"', **own).items() >= {"version": 3, "ruleSet": RULES}.items()
+        assert subject.get("latest") == latest | {"version": 4}
+        subject.set_mode("READONLY")
+        assert subject.register(schema='"long"')["id"] == latest["id"]
+
+    def test_a_version_with_migration_rules_is_never_repeated(self, subject):
+        subject.register(schema='"int"')
+        subject.register(schema='"long"', ruleSet={"migrationRules": [MASK | {"mode": "UPGRADE"}]})
+        subject.configure(overrideRuleSet=RULES)
+        assert subject.refusal(schema='"int"') == 40901
+
+    @pytest.mark.parametrize("schema", ["int", "long"])
+    def test_mistakes_that_the_previous_release_stored_are_corrected_in_the_next_version(self, subject, schema):
+        wrong, corrected = ({"domainRules": [MASK | {"mode": mode}]} for mode in ("READWRITE", "WRITEREAD"))
+        subject.mirror(1, '"int"', metadata={"properties": {"a": None}}, ruleSet=wrong)
+        assert subject.register(schema=f'"{schema}"') == subject.register(schema=f'"{schema}"') == subject.get(2)
+        assert subject.get(2).items() >= {"metadata": {"properties": {}}, "ruleSet": corrected}.items()
+
+    def test_a_written_out_schema_and_its_form_with_references_share_versions_and_rules(self, subject):
+        address = avro("Address", "zip")
+        order, whole = (avro("Order", {"name": "to", "type": of}) for of in ("Address", json.loads(address)))
+        referring = {"schema": order, "references": [{"name": "Address", "subject": "s2", "version": 1}]}
+        first = subject.register(schema=whole)
+        write_topic(subject.cluster, [schema_record(f"{subject.name}2", 1, 9, address)])
+        assert subject.register(**referring) == first
+        subject.mirror(2, **referring)
+        assert [subject.look_up(schema=whole), subject.look_up(**referring)] == [1, 2]
+        assert subject.register(ruleSet=RULES) == subject.register(schema=whole)
+        assert subject.look_up(schema=whole) == 3
+
     def test_rules_and_metadata_that_clients_cannot_use_are_refused(self, subject):
         changes = [{"mode": "READWRITE"}, {"mode": "UPGRADE"}, {"kind": "CHECK"}, {"name": ""}, {"tags": "PII"}, {"onFailure": "NONE,DLQ"}]
         lists = [*([MASK | change] for change in changes), [MASK, MASK], [None], MASK]
@@ -178,6 +249,7 @@ class TestRegistryJava:
         stored = subject.register(schema=order, references=[{"name": "Address", "subject": "s2", "version": 1}])
         for path in [f"{subject.path}/versions/1?", f"/schemas/ids/2?subject={subject.name}&", f"/schemas/guids/{stored['guid']}?"]:
             assert json.loads(registry.get(f"{path}format=resolved")["schema"]) == json.loads(whole)
+        assert json.loads(registry.get(f"/schemas?subjectPrefix={subject.name}&format=resolved")[0]["schema"]) == json.loads(whole)
         assert subject.register(schema=whole) == stored
         assert json.loads(subject.register("?format=resolved", schema=whole)["schema"]) == json.loads(whole)
         assert subject.look_up(schema=whole.replace("zip", "city")) == 40403

@@ -30,6 +30,8 @@ pub(super) struct Call {
     /// From a path that starts with `/contexts/NAME`.
     pub context: Option<String>,
     pub body: Bytes,
+    /// The request says that it comes from Confluent's JavaScript client.
+    pub is_from_javascript: bool,
 }
 
 impl Call {

@@ -21,7 +21,11 @@ const SETTING_BYTES_MAX: usize = 16 * 1024;
 
 /// Parsing takes time and memory, so this runs after the request has left its queue.
 pub(super) fn submission(call: &Call, subject: &str) -> Result<Submission, ApiError> {
-    let submission = Submission::parse(subject, &call.body, call.query.flag("normalize"))?;
+    let mut submission = Submission::parse(subject, &call.body, call.query.flag("normalize"))?;
+    // With `deleted`, a consumer looks up the descriptor that it was served.
+    if call.is_from_javascript && !call.query.flag("deleted") {
+        submission.skip_map_entries();
+    }
     (submission.referenced_subjects()).try_for_each(|referenced| {
         access::authorize(&call.viewer, Operation::Describe, &referenced)
     })?;

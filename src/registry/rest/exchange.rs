@@ -172,6 +172,10 @@ impl Service {
             viewer,
             query: Query::parse(parts.uri.query().unwrap_or_default()),
             context: None,
+            is_from_javascript: parts
+                .headers
+                .get("confluent-client-version")
+                .is_some_and(|client| client.as_bytes().starts_with(b"javascript/")),
             body,
         };
         let dispatch = || routes::dispatch(call.clone(), parts.method.as_str(), parts.uri.path());

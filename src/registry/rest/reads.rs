@@ -46,29 +46,34 @@ pub(super) async fn reformatted(
         return Ok(None);
     }
     let reader = call.registry.reader(&call.viewer);
-    let text = call.registry.read_slowly(move || {
-        let (state, worker) = (reader.store.read()?, &reader.store.worker);
-        let (context, stored) = (subject::context_of(&subject), state.schema(&subject, id)?);
-        if format == Format::Protobuf {
-            let schema = resolve_stored(&state, context, stored)?;
-            drop(state);
-            return Ok(worker.serialized(&schema)?);
-        }
-        // The answer shows the referenced schemas.
-        let authorize = |subject: &str| reader.authorize(Operation::Describe, subject);
-        let references = stored.without_text().references;
-        let schema = resolve_authorized(
-            &state,
-            context,
-            format,
-            stored.text(),
-            &references,
-            authorize,
-        )?;
-        drop(state);
-        Ok(worker.resolved(&schema)?)
-    });
+    let text = call
+        .registry
+        .read_slowly(move || other_format(&reader, &subject, id));
     text.await.map(Some)
+}
+
+/// A Protobuf schema's descriptor, or an Avro schema with its references written out.
+fn other_format(reader: &Reader, subject: &str, id: SchemaId) -> Result<String, ApiError> {
+    let (state, worker) = (reader.store.read()?, &reader.store.worker);
+    let (context, stored) = (subject::context_of(subject), state.schema(subject, id)?);
+    if stored.format == Format::Protobuf {
+        let schema = resolve_stored(&state, context, stored)?;
+        drop(state);
+        return Ok(worker.serialized(&schema)?);
+    }
+    // The answer shows the referenced schemas.
+    let authorize = |subject: &str| reader.authorize(Operation::Describe, subject);
+    let references = stored.without_text().references;
+    let schema = resolve_authorized(
+        &state,
+        context,
+        stored.format,
+        stored.text(),
+        &references,
+        authorize,
+    )?;
+    drop(state);
+    Ok(worker.resolved(&schema)?)
 }
 
 async fn show(call: &Call, mut described: Described, shape: Shape) -> Answer {
@@ -199,8 +204,20 @@ pub(super) async fn schemas(call: Call) -> Answer {
                 }
                 versions.into_iter().map(move |version| (subject, version))
             });
+        if call.query.get("format") != Some("resolved") {
+            return call.query.page_with(listed, |(subject, version)| {
+                Described::of(&state, subject, version)
+            });
+        }
+        let listed = Vec::from_iter(listed.map(|(subject, version)| (subject.to_owned(), version)));
+        drop(state);
         call.query.page_with(listed, |(subject, version)| {
-            Described::of(&state, subject, version)
+            let mut described = describe(&reader, &subject, |_| Ok(version))?;
+            let definition = &mut described.definition;
+            if definition.format == Format::Avro && !definition.references.is_empty() {
+                definition.text = other_format(&reader, &subject, version.id)?;
+            }
+            Ok(described)
         })
     };
     registry.read_slowly(list).await

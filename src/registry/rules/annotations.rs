@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use super::settings::Config;
-use crate::state::definition::{Definition, essence, scalar_text};
+use crate::state::State;
+use crate::state::definition::{Definition, SchemaId, essence, scalar_text};
 
 /// The property in which a version may repeat its number. It gives a schema that is registered again an id of its own.
 const VERSION_PROPERTY: &str = "confluent:version";
@@ -26,6 +27,10 @@ const RULE_LISTS: [(&str, [&str; 3]); 3] = [
 pub(super) struct Contract([Option<Value>; 2]);
 
 impl Contract {
+    pub(super) fn of_stored(state: &State, subject: &str, id: SchemaId) -> Option<Self> {
+        Some(Self::of(&state.schema(subject, id).ok()?.without_text()))
+    }
+
     pub(super) fn of(definition: &Definition) -> Self {
         let mut copy = Definition {
             metadata: definition.metadata.clone(),
@@ -86,6 +91,23 @@ fn stringify(definition: &mut Definition) {
     }
 }
 
+/// Corrects the mistakes that release 0.2.0 accepted and whose meaning is clear.
+pub(super) fn repair(definition: &mut Definition) {
+    if let Some(Value::Object(properties)) = member(&mut definition.metadata, "properties") {
+        properties.retain(|_, value| !value.is_null());
+    }
+    for rule in rules(&mut definition.rule_set).filter(|rule| rule["mode"] == "READWRITE") {
+        rule["mode"] = "WRITEREAD".into();
+    }
+}
+
+pub(super) fn has_migration_rules(definition: &Definition) -> bool {
+    definition
+        .rule_set
+        .as_ref()
+        .is_some_and(|rule_set| rule_set["migrationRules"].get(0).is_some())
+}
+
 pub(super) fn version_property(definition: &Definition) -> Option<i32> {
     definition.property(VERSION_PROPERTY)?.parse().ok()
 }
@@ -120,10 +142,18 @@ pub(super) fn complete(definition: &mut Definition, inherited: Definition, confi
         *own = layers.into_iter().flatten().reduce(merged);
     }
     stringify(definition);
+    repair(definition);
 }
 
-/// Whether a stored schema has the config's defaults and overrides already.
-pub(super) fn follows(mut stored: Definition, config: &Config) -> bool {
+/// Whether a stored schema has the config's defaults and overrides already. Only the latest version needs the default metadata.
+pub(super) fn follows(mut stored: Definition, config: &Config, is_latest: bool) -> bool {
+    if !is_latest {
+        let layers = [
+            config.get("defaultMetadata").cloned(),
+            stored.metadata.take(),
+        ];
+        stored.metadata = layers.into_iter().flatten().reduce(merged);
+    }
     let before = Contract::of(&stored);
     complete(&mut stored, Definition::default(), config);
     Contract::of(&stored) == before

@@ -69,6 +69,9 @@ impl Draft {
         }
         let identified = match last.take() {
             Some(last) if (&last.0, last.1) == (&printed, normalization) => Ok(last.2),
+            _ if request.skips_map_entries => store
+                .worker
+                .identify_without_map_indexes(&printed, normalization),
             _ => store.worker.identify(&printed, normalization),
         };
         let validates = config.get("validateNewSchemas") != Some(&Value::Bool(false));
@@ -125,12 +128,11 @@ impl Draft {
             identity: &self.identity,
             references: &self.definition.references,
             normalize: self.normalize,
+            counts_map_entries: request.is_descriptor() && !request.skips_map_entries,
         };
         let (state, matches) = search.run(store)?;
         match &self.flaw {
-            Some(flaw) if matches.equivalent.is_empty() && matches.substitutes.is_empty() => {
-                Err(invalid(flaw))
-            }
+            Some(flaw) if matches.all().is_empty() => Err(invalid(flaw)),
             _ => Ok((state, matches)),
         }
     }

@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use rustc_hash::FxBuildHasher;
 
+use super::annotations::Contract;
 use super::{Store, resolve_stored};
 use crate::error::ApiError;
 use crate::state::definition::{Guid, SchemaId, sketch};
@@ -36,18 +37,26 @@ pub(super) struct Search<'a> {
     pub identity: &'a Identity,
     pub references: &'a [Reference],
     pub normalize: bool,
+    /// The client numbers messages as a descriptor does.
+    pub counts_map_entries: bool,
 }
 
 #[derive(Default)]
 pub(super) struct Matches {
     /// They have the same printed text and references, so any subject can share their ids.
     pub equal: Vec<SchemaId>,
-    /// They give every record the same meaning, and have at least the request's references. This includes `equal`.
+    /// They give every record the same meaning. This includes `equal`.
     pub equivalent: Vec<SchemaId>,
-    /// Their message indexes are unknown, or they write out an Avro type that the request has as a reference.
+    /// Their descriptor has the request's message indexes, but their text does not.
     pub substitutes: Vec<SchemaId>,
     /// They have other message indexes.
     pub renumbered: Vec<SchemaId>,
+}
+
+impl Matches {
+    pub(super) fn all(&self) -> Vec<SchemaId> {
+        [&self.equivalent[..], &self.substitutes, &self.renumbered].concat()
+    }
 }
 
 /// The narrowest list of [`Matches`] that a candidate belongs to.
@@ -74,12 +83,7 @@ impl Search<'_> {
         loop {
             let state = store.read()?;
             let (matches, mut unsure) = self.classify(&state, &verdicts);
-            if state
-                .live_versions(self.subject)
-                .any(|version| matches.equal.contains(&version.id))
-            {
-                unsure.retain(|id| Some(*id) == self.asked);
-            }
+            self.keep_relevant(&state, &matches, &mut unsure);
             unsure.truncate(reprints_left);
             if unsure.is_empty() {
                 return Ok((state, matches));
@@ -90,6 +94,24 @@ impl Search<'_> {
                 self.reprint(store, id, &mut verdicts)?;
             }
         }
+    }
+
+    /// If a live version is equal, only a later one with other metadata or rules can be a better answer.
+    fn keep_relevant(&self, state: &State, matches: &Matches, unsure: &mut Vec<SchemaId>) {
+        let newest_first = || {
+            state
+                .live_versions(self.subject)
+                .rev()
+                .map(|version| version.id)
+        };
+        let Some(equal) = newest_first().find(|id| matches.equal.contains(id)) else {
+            return;
+        };
+        let contract = |id| Contract::of_stored(state, self.subject, id);
+        let is_later = |id| newest_first().find(|other| [id, equal].contains(other)) == Some(id);
+        unsure.retain(|&id| {
+            Some(id) == self.asked || (contract(id) != contract(equal) && is_later(id))
+        });
     }
 
     /// Also returns the candidates that must be printed again.
@@ -112,7 +134,7 @@ impl Search<'_> {
                 continue;
             };
             let known_hash = stored.print_hashes[usize::from(self.normalize)].load(Relaxed);
-            let has_same_text = stored.text().trim() == text.trim();
+            let has_same_text = self.identity.is_printed_as(stored.text());
             let verdict = verdicts.get(&(id, stored.guid)).copied();
             if !has_same_text
                 && known_hash != wanted_hash
@@ -200,14 +222,16 @@ impl Search<'_> {
 
     fn judge(&self, candidate: &Identity, references: &[Reference]) -> Verdict {
         let (references, wanted_references) = (as_set(references), as_set(self.references));
-        let has_same_indexes = candidate.message_indexes == self.identity.message_indexes;
+        let fits_text = candidate.message_indexes == self.identity.message_indexes;
+        let fits_descriptor = candidate.descriptor_indexes() == self.identity.message_indexes;
         if candidate.content() != self.identity.content() {
             Verdict::Different
         } else if candidate.printed.text == self.printed.text && references == wanted_references {
             Verdict::Equal
-        } else if has_same_indexes && references.is_superset(&wanted_references) {
+        } else if fits_text && (fits_descriptor || !self.counts_map_entries) {
             Verdict::Equivalent
-        } else if has_same_indexes || candidate.has_unknown_indexes {
+        } else if fits_descriptor && (self.counts_map_entries || !candidate.can_confuse_messages())
+        {
             Verdict::Substitute
         } else {
             Verdict::Renumbered

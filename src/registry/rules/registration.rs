@@ -21,6 +21,9 @@ use corelog_schema::framing::SchemaName;
 /// A transitive check stops at the version that reaches this number of messages.
 const MESSAGES_MAX: usize = 100;
 
+const OTHER_INDEXES: &str = ". The subject has it with other message indexes, because a map precedes a nested message. \
+    Register the producer's form too: run it once with auto.register.schemas=true. Or declare nested messages before maps.";
+
 /// A request's schema. It remembers the results of the worker, so that planning again after a lost race is quick.
 pub(crate) struct Submission {
     request: Request,
@@ -52,6 +55,11 @@ impl Submission {
         })
     }
 
+    /// For a client that gives no index to the entry messages of its descriptor.
+    pub(crate) fn skip_map_entries(&mut self) {
+        self.request.skips_map_entries = self.request.is_descriptor();
+    }
+
     pub(crate) fn referenced_subjects(&self) -> impl Iterator<Item = String> {
         let references = self.request.given.references.iter();
         references.map(|reference| self.request.subject_of(reference))
@@ -61,13 +69,16 @@ impl Submission {
         Draft::new(&self.request, store, &mut self.last_identity)
     }
 
-    /// The request's metadata and rules, as a new version would have them.
-    fn completed(&self, state: &State, draft: &Draft) -> Definition {
-        let latest = latest_schema(state, &self.request.subject);
+    /// The request's metadata and rules, as a new version would have them. It inherits from `origin`, or else from the latest version.
+    fn completed(&self, state: &State, draft: &Draft, origin: Option<Version>) -> Definition {
+        let parent = match origin {
+            Some(origin) => state.schema(&self.request.subject, origin.id).ok(),
+            None => latest_schema(state, &self.request.subject),
+        };
         let mut completed = draft.definition.clone();
         annotations::complete(
             &mut completed,
-            latest
+            parent
                 .map(|stored| stored.without_text())
                 .unwrap_or_default(),
             &draft.config,
@@ -87,16 +98,24 @@ impl Submission {
         let given = Contract::of(&draft.definition);
         let has_text = self.request.has_text();
         let matches_all = has_text && given == Contract::default();
-        let completed = (!matches_all).then(|| Contract::of(&self.completed(state, draft)));
-        let is_requested =
-            |stored: Contract| (has_text && stored == given) || Some(stored) == completed;
+        let completed = (!matches_all).then(|| Contract::of(&self.completed(state, draft, None)));
+        let is_requested = |stored: Contract, version: Version| {
+            let is_given = has_text && stored == given;
+            // A renewed version has not inherited from the latest one.
+            let is_renewed = || {
+                has_text
+                    && !annotations::follows(draft.definition.clone(), &draft.config, true)
+                    && stored == Contract::of(&self.completed(state, draft, Some(version)))
+            };
+            is_given || Some(&stored) == completed.as_ref() || is_renewed()
+        };
         let matches = state.versions(&self.request.subject).filter(|version| {
             ids.contains(&version.id)
                 && state
                     .schema(&self.request.subject, version.id)
                     .is_ok_and(|stored| {
                         let stored = stored.without_text();
-                        (matches_all || is_requested(Contract::of(&stored)))
+                        (matches_all || is_requested(Contract::of(&stored), *version))
                             && is_allowed(*version, stored)
                     })
         });
@@ -110,6 +129,25 @@ impl Submission {
         })
     }
 
+    /// An equal version wins over a later equivalent one, unless that has other metadata or rules.
+    fn equivalent_version(
+        &self,
+        state: &State,
+        draft: &Draft,
+        matches: &Matches,
+        is_allowed: impl Fn(Version, Definition) -> bool,
+    ) -> Option<Version> {
+        let best = self.version_among(state, draft, &matches.equivalent, &is_allowed)?;
+        if matches.equal.contains(&best.id) {
+            return Some(best);
+        }
+        let contract =
+            |version: &Version| Contract::of_stored(state, &self.request.subject, version.id);
+        self.version_among(state, draft, &matches.equal, is_allowed)
+            .filter(|equal| !equal.is_deleted && contract(equal) == contract(&best))
+            .or(Some(best))
+    }
+
     pub(crate) fn look_up(
         &mut self,
         store: &Store,
@@ -121,20 +159,17 @@ impl Submission {
             .find(&self.request.subject, None, with_deleted)?;
         let draft = self.draft(store)?;
         let (state, matches) = draft.search(&self.request, store)?;
-        // Of the clients that send a descriptor and normalize, some count maps and others do not.
-        let takes_any_indexes = self.request.normalize && self.request.is_descriptor();
-        let choices = [&matches.equivalent, &matches.substitutes]
-            .into_iter()
-            .chain(takes_any_indexes.then_some(&matches.renumbered));
-        let mut found = choices.filter_map(|ids| {
-            self.version_among(&state, &draft, ids, |version, _| {
-                with_deleted || !version.is_deleted
-            })
-        });
-        found.next().ok_or_else(|| {
+        let is_allowed = |version: Version, _| with_deleted || !version.is_deleted;
+        let found = self
+            .equivalent_version(&state, &draft, &matches, is_allowed)
+            .or_else(|| self.version_among(&state, &draft, &matches.substitutes, is_allowed));
+        found.ok_or_else(|| {
             let mut error = ApiError::no_schema();
-            if state.live_versions(&self.request.subject).any(|version| matches.renumbered.contains(&version.id)) {
-                error.message += ". The subject has it with other message indexes, because a map precedes a nested message.";
+            if state
+                .live_versions(&self.request.subject)
+                .any(|version| matches.renumbered.contains(&version.id))
+            {
+                error.message += OTHER_INDEXES;
             }
             error
         })
@@ -244,10 +279,12 @@ impl Submission {
             ));
         }
         check_writable(&state, &self.request.subject)?;
-        if !is_import {
-            draft.definition = self.completed(&state, &draft);
-        }
         annotations::check(&draft.definition).map_err(invalid)?;
+        let mut origin = None;
+        if !is_import {
+            origin = self.renewed(&state, &draft, &matches);
+            draft.definition = self.completed(&state, &draft, origin);
+        }
         let mut known = self.with_annotations(&state, &matches.equal, &draft.definition);
         let is_repeated = state
             .live_versions(&self.request.subject)
@@ -281,8 +318,14 @@ impl Submission {
             definition.clone(),
             false,
         );
-        store.check_room(&state, &record)?;
-        let predecessors = if is_import {
+        let mut records = vec![record];
+        if origin.is_some() {
+            records.extend(self.latest_again(&state, &matches, number)?);
+        }
+        records
+            .iter()
+            .try_for_each(|record| store.check_room(&state, record))?;
+        let predecessors = if is_import || origin.is_some() {
             Vec::new()
         } else {
             self.predecessors(&state, &draft)
@@ -304,11 +347,52 @@ impl Submission {
             definition,
             is_deleted: false,
         };
-        Ok(self.plan(vec![record], described))
+        Ok(self.plan(records, described))
+    }
+
+    /// The version that the request repeats, and that only lacks the request's message indexes or the config's metadata and rules.
+    fn renewed(&self, state: &State, draft: &Draft, matches: &Matches) -> Option<Version> {
+        if self.request.placement != Placement::Any
+            || annotations::version_property(&draft.definition).is_some()
+        {
+            return None;
+        }
+        let origin = self.version_among(state, draft, &matches.all(), |version, _| {
+            !version.is_deleted
+        })?;
+        // Consumers run the migration rules of all versions between two, so the order of such versions must not change.
+        let migrates = state.versions(&self.request.subject).any(|version| {
+            let stored = state.schema(&self.request.subject, version.id);
+            stored.is_ok_and(|stored| annotations::has_migration_rules(&stored.without_text()))
+        });
+        (!migrates).then_some(origin)
+    }
+
+    /// Repeats the latest version after the version `renewed`, so that the producer of an earlier schema does not make that the latest.
+    fn latest_again(
+        &self,
+        state: &State,
+        matches: &Matches,
+        renewed: i32,
+    ) -> Result<Option<Record>, ApiError> {
+        let subject = &self.request.subject;
+        let latest = state.live_versions(subject).next_back();
+        let Some(Version { id, .. }) = latest.filter(|latest| !matches.all().contains(&latest.id))
+        else {
+            return Ok(None);
+        };
+        let (stored, number) = (state.schema(subject, id)?, self.version_after(renewed)?);
+        Ok(Some(SchemaValue::record(
+            (subject, number),
+            (id, stored.guid),
+            stored.definition(),
+            false,
+        )))
     }
 
     /// The answer has the whole schema, because a Java serializer runs the rules that it finds there.
     fn plan(&self, records: Vec<Record>, mut described: Described) -> Plan {
+        annotations::repair(&mut described.definition);
         // The Python client caches the answer for its deserializers, which cannot parse text.
         if self.request.is_descriptor() {
             described
@@ -335,6 +419,7 @@ impl Submission {
             return None;
         }
         let latest = state.live_versions(&self.request.subject).next_back()?;
+        let can_renew = Mode::effective(state, &self.request.subject) == Mode::ReadWrite;
         let is_allowed = |version: Version, stored: Definition| {
             let is_in_place = match self.request.placement {
                 Placement::Any => true,
@@ -344,17 +429,14 @@ impl Submission {
             is_in_place
                 && !version.is_deleted
                 && self.request.id.is_none_or(|asked| asked == version.id)
-                && (is_import || annotations::follows(stored, &draft.config))
+                && (!can_renew || annotations::follows(stored, &draft.config, version == latest))
         };
-        self.version_among(state, draft, &matches.equivalent, is_allowed)
-            .or_else(|| {
-                // A new version is better than a substitute, unless it would be refused or would put an old schema after a newer one.
-                let substitute =
-                    self.version_among(state, draft, &matches.substitutes, is_allowed)?;
-                (substitute != latest
-                    || Mode::effective(state, &self.request.subject) != Mode::ReadWrite)
-                    .then_some(substitute)
-            })
+        match self.equivalent_version(state, draft, matches, is_allowed) {
+            None if !can_renew || self.request.placement.number().is_some() => {
+                self.version_among(state, draft, &matches.substitutes, is_allowed)
+            }
+            found => found,
+        }
     }
 
     /// Those of `ids` that have the metadata and rules of `wanted`, including a version number.
@@ -379,8 +461,11 @@ impl Submission {
             .versions(&self.request.subject)
             .next_back()
             .map_or(0, |version| version.number);
-        let next = highest.checked_add(1);
-        next.ok_or_else(|| {
+        self.version_after(highest)
+    }
+
+    fn version_after(&self, number: i32) -> Result<i32, ApiError> {
+        number.checked_add(1).ok_or_else(|| {
             not_permitted(format!(
                 "Subject {} has no version number left",
                 self.request.subject

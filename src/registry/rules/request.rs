@@ -35,6 +35,8 @@ pub(super) struct Request {
     pub id: Option<SchemaId>,
     pub placement: Placement,
     pub normalize: bool,
+    /// The client gives no index to the entry messages of its descriptor.
+    pub skips_map_entries: bool,
 }
 
 /// Which version of the subject must have the schema after a registration.
@@ -111,6 +113,7 @@ impl Request {
                 text: text.unwrap_or_default(),
             },
             normalize,
+            skips_map_entries: false,
         };
         if parsed.given.metadata.is_none() && parsed.given.rule_set.is_none() {
             parsed.check_text()?;

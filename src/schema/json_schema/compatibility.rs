@@ -7,7 +7,7 @@ use indexmap::IndexSet;
 use regex::Regex;
 
 use super::documents::Documents;
-use super::node::{Condition, Node, Types, conditions};
+use super::node::{Condition, Node, Types, branch_types, conditions, possible_types};
 use super::sameness::Sameness;
 use crate::error::SchemaError;
 use crate::findings::{Checked, Finding, Findings};
@@ -159,7 +159,8 @@ impl Comparison<'_> {
             };
             // An `anyOf` cannot be spread over the branches of a `oneOf`, but may fit into one of them.
             let is_exhaustive = matches!(argument, Argument::EachBranch { .. })
-                && finding.rule != "COMBINED_TYPE_CHANGED";
+                && !(finding.rule == "COMBINED_TYPE_CHANGED"
+                    && self.meets_one_branch_at_most(written, condition)?);
             let rank = |finding: &Finding| {
                 (
                     finding.path.matches('/').count(),
@@ -199,6 +200,57 @@ impl Comparison<'_> {
         Ok(())
     }
 
+    fn meets_one_branch_at_most(
+        &mut self,
+        written: &[Condition<'_>],
+        condition: Condition<'_>,
+    ) -> Result<bool, SchemaError> {
+        let Condition::Union {
+            branches,
+            is_exclusive: true,
+        } = condition
+        else {
+            return Ok(true);
+        };
+        let possible = possible_types(written, 0, self.findings)?;
+        let read = branch_types(branches, 0, self.findings)?.into_iter();
+        Ok(read.filter(|types| types.overlaps(possible)).count() <= 1)
+    }
+
+    /// Whether an `anyOf` that is a branch of the writer's `oneOf` is still such a branch for the reader.
+    fn keeps_inner_union(
+        &mut self,
+        written: &[Condition<'_>],
+        condition: Condition<'_>,
+    ) -> Result<bool, SchemaError> {
+        let is_any_of = |condition: &Condition<'_>| {
+            matches!(
+                condition,
+                Condition::Union {
+                    is_exclusive: false,
+                    ..
+                }
+            )
+        };
+        if let Condition::Union {
+            branches,
+            is_exclusive: true,
+        } = condition
+            && written.iter().any(is_any_of)
+        {
+            for branch in branches.items() {
+                if conditions(&[branch], self.findings)?.iter().any(is_any_of) {
+                    let trial = self.findings.begin_trial();
+                    self.argue(written, condition, Argument::ReaderBranch(branch))?;
+                    if self.findings.end_trial(trial).is_none() {
+                        return Ok(true);
+                    }
+                }
+            }
+        }
+        Ok(false)
+    }
+
     fn argue(
         &mut self,
         written: &[Condition<'_>],
@@ -235,7 +287,9 @@ impl Comparison<'_> {
                             .iter()
                             .filter(|written| matches!(written, Condition::Keywords(..))),
                     );
-                    self.implies(&narrowed, condition, index)?;
+                    if !(is_exclusive && self.keeps_inner_union(&narrowed, condition)?) {
+                        self.implies(&narrowed, condition, index)?;
+                    }
                 }
             }
             Argument::ReaderBranch(branch) => {

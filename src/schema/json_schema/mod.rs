@@ -19,10 +19,7 @@ pub(crate) use validator::Validator;
 
 pub(crate) fn print(schema: &Schema, normalize: bool) -> Result<Printed, SchemaError> {
     let documents = Documents::parse(schema)?;
-    let checked = documents
-        .remote_ref
-        .clone()
-        .map_or_else(|| validator::check_schema(&documents), Err);
+    let checked = validator::check_schema(&documents).and(documents.remote_ref.map_or(Ok(()), Err));
     let mut json = Json::parse_schema(&schema.text)?;
     if normalize {
         json.sort_keys();

@@ -11,6 +11,9 @@ use super::keywords::is_constraint;
 use crate::error::SchemaError;
 use crate::findings::Findings;
 
+/// A union inside this many others counts as allowing any type. That also ends recursion.
+const UNION_DEPTH_MAX: usize = 3;
+
 static ANYTHING: Value = Value::Bool(true);
 
 /// A value inside a schema.
@@ -174,6 +177,35 @@ pub(super) fn conditions<'a>(
         );
     }
     Ok(conditions)
+}
+
+/// Includes the type of every value that meets `all`. `depth` is the number of unions around them.
+pub(super) fn possible_types(
+    all: &[Condition<'_>],
+    depth: usize,
+    findings: &mut Findings,
+) -> Result<Types, SchemaError> {
+    let mut possible = Types::ALL;
+    for condition in all {
+        possible = possible.and(match *condition {
+            Condition::Keywords(_, types) => types,
+            Condition::Union { .. } if depth == UNION_DEPTH_MAX => Types::ALL,
+            Condition::Union { branches, .. } => {
+                Types::union(branch_types(branches, depth + 1, findings)?.into_iter())
+            }
+        });
+    }
+    Ok(possible)
+}
+
+/// The [`possible_types`] of each branch of a union.
+pub(super) fn branch_types(
+    branches: Node<'_>,
+    depth: usize,
+    findings: &mut Findings,
+) -> Result<Vec<Types>, SchemaError> {
+    let types_of = |branch| possible_types(&conditions(&[branch], findings)?, depth, findings);
+    branches.items().into_iter().map(types_of).collect()
 }
 
 impl Types {

@@ -567,3 +567,24 @@ fn old_data_is_valid_for_every_schema_that_is_backward_compatible() {
         true
     });
 }
+
+#[test]
+fn an_any_of_cannot_become_a_one_of_whose_branches_overlap() {
+    let numbers = "[{'type':'number'},{'type':'integer'}]";
+    let any = format!("'anyOf':{numbers}");
+    let inner = format!("[{{{any}}},{{'type':'integer'}}]");
+    for branches in [numbers, "[{},{}]", &inner] {
+        let messages = backward(&schema(&any), &schema(&format!("'oneOf':{branches}")));
+        assert!(messages[0].starts_with("COMBINED_TYPE_CHANGED"));
+    }
+    let kept = "{'anyOf':[{'required':['a']},{'required':['b']}]},{'required':['c']}";
+    let [old, new] =
+        ["", "{'required':['d']},"].map(|more| schema(&format!("'oneOf':[{more}{kept}]")));
+    assert_eq!(backward(&old, &new), [""; 0]);
+}
+
+#[test]
+fn a_remote_ref_hides_no_violation_of_the_metaschema() {
+    let both = schema("'type':'strng','items':{'$ref':'https://schemas.invalid/a'}");
+    assert_invalid(&both, "#/type");
+}

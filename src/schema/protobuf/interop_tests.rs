@@ -97,19 +97,35 @@ fn an_entry_that_shifts_no_message_is_a_map_field() {
 }
 
 #[test]
-fn a_text_of_the_previous_release_keeps_its_indexes() {
-    let old = proto(&stored(&nested(&['m', 'n', 'n']), false).replace(MAPS_HAVE_NO_INDEX, ""));
-    assert_eq!(
-        Decoder::new(&old)
+fn a_text_that_the_previous_release_stored_or_imported_keeps_its_indexes() {
+    let imported = nested(&['m', 'n', 'n']);
+    let printed = proto(&stored(&imported, false).replace(MAPS_HAVE_NO_INDEX, ""));
+    let identity = super::identify(&imported, Normalization::Off).unwrap();
+    assert!(identity.is_printed_as(&printed.text));
+    for old in [imported, printed] {
+        let decoded = Decoder::new(&old).unwrap().decode(&[4, 0, 2, 8, 5]);
+        assert_eq!(decoded.unwrap(), r#"{"n1":5}"#);
+        assert_eq!(
+            descriptor_of(&old).message_type[0].nested_type[1].name(),
+            "N1"
+        );
+    }
+}
+
+#[test]
+fn a_schema_that_cannot_be_printed_is_compared_by_its_tokens() {
+    let content = |rest: &str| {
+        let schema = proto(&format!("int32 a = 1 [(unknown) = {rest}"));
+        super::identify(&schema, Normalization::Off)
             .unwrap()
-            .decode(&[4, 0, 2, 8, 5])
-            .unwrap(),
-        r#"{"n1":5}"#
+            .content
+    };
+    assert_eq!(content("1]; // it's\n"), content("1 /* b */ ] ;"));
+    assert_ne!(
+        content("1]; //\n bool b = 2;"),
+        content("1]; // bool b = 2;\n")
     );
-    assert_eq!(
-        descriptor_of(&old).message_type[0].nested_type[1].name(),
-        "N1"
-    );
+    assert_ne!(content("'// a'];"), content("'//  a'];"));
 }
 
 #[test]

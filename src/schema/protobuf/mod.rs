@@ -29,17 +29,23 @@ pub(crate) use records::{Reader, Writer};
 
 /// Ends a stored text that has a `map<>` before a nested message. Release 0.2.0 stored the same text, without this line, for writers that
 /// count the map. It is part of the stored format.
-const MAPS_HAVE_NO_INDEX: &str = "// The indexes in records do not count map fields.\n";
+pub(crate) const MAPS_HAVE_NO_INDEX: &str = "// The indexes in records do not count map fields.\n";
 
 pub(crate) fn parse(schema: &Schema) -> Result<FileDescriptor, SchemaError> {
     Ok(link(schema)?.file)
 }
 
+/// Whether release 0.2.0 may have served this text, with a descriptor that counts its maps. It could only link strictly.
+fn has_unknown_indexes(schema: &Schema, linked: &Linked) -> bool {
+    linked.tolerance == Tolerance::Strict
+        && !schema.text.ends_with(MAPS_HAVE_NO_INDEX)
+        && linked.skips_indexes()
+}
+
 /// With the numbering that the records of a stored schema have.
 fn link_stored(schema: &Schema) -> Result<Linked, SchemaError> {
     let mut linked = link(schema)?;
-    if linked.skips_indexes() && schema.text == printer::print(&linked.file, false, Layout::Folded)
-    {
+    if has_unknown_indexes(schema, &linked) {
         linked.numbering = Numbering::default();
     }
     Ok(linked)
@@ -49,11 +55,29 @@ pub(crate) fn identify(
     schema: &Schema,
     normalization: Normalization,
 ) -> Result<Identity, SchemaError> {
+    identity_of(schema, link(schema)?, normalization)
+}
+
+pub(crate) fn identify_without_map_indexes(
+    schema: &Schema,
+    normalization: Normalization,
+) -> Result<Identity, SchemaError> {
+    schema.check_size()?;
     let mut linked = link(schema)?;
-    let has_unknown_indexes = linked.skips_indexes() && !schema.text.ends_with(MAPS_HAVE_NO_INDEX);
+    linked.numbering = Numbering::without_entries(&linked.file);
+    let identity = identity_of(schema, linked, normalization)?;
+    limits::SCHEMA_BYTES.check(identity.printed.text.len())?;
+    Ok(identity)
+}
+
+fn identity_of(
+    schema: &Schema,
+    mut linked: Linked,
+    normalization: Normalization,
+) -> Result<Identity, SchemaError> {
+    let has_unknown_indexes = has_unknown_indexes(schema, &linked);
     let (text, content) = if linked.tolerance == Tolerance::Relaxed {
-        let words: Vec<_> = schema.text.split_whitespace().collect();
-        (schema.text.clone(), Some(words.join(" ")))
+        (schema.text.clone(), Some(tolerance::tokens(&schema.text)))
     } else {
         if normalization == Normalization::ByClient && linked.is_text {
             linked.numbering = Numbering::without_entries(&linked.file);
@@ -69,6 +93,8 @@ pub(crate) fn identify(
     };
     Ok(Identity {
         message_indexes: linked.numbering.nested_indexes(&linked.file),
+        descriptor_indexes: has_unknown_indexes
+            .then(|| Numbering::default().nested_indexes(&linked.file)),
         printed: Printed {
             text,
             flaw: linked.flaw,

@@ -22,8 +22,6 @@ const FIELD_NUMBER_MAX: i32 = (1 << 29) - 1;
 pub(super) enum Layout<'a> {
     /// A map's entry is a `message` block if a later message's index depends on it.
     Indexed(&'a Numbering),
-    /// Every map is a `map<>` field, in the place of its entry message. Release 0.2.0 stored this.
-    Folded,
     /// Fields with `map<>`, then oneofs, then messages. It loses the indexes, and serves only for comparison.
     Uniform,
 }
@@ -159,7 +157,6 @@ impl Printer<'_> {
                         .take_if(|own| entries.contains(own.full_name()));
                 }
             }
-            Layout::Folded => {}
             Layout::Uniform => fields.sort_by_key(|field| field.oneof.is_some()),
         }
         let extensions: Vec<_> = message

@@ -359,7 +359,7 @@ fn a_record_names_its_message_by_indexes() {
     let encode = |message, json: &str| Encoder::new(&schema, message)?.encode(json.as_bytes());
     let decode = |body: &[u8]| Decoder::new(&schema).unwrap().decode(body);
     assert_eq!(encode(None, r#"{"aB":5}"#).unwrap(), [0, 8, 5]);
-    assert_eq!(encode(Some("N.O"), r#"{"n":5}"#).unwrap(), [4, 2, 0, 8, 5]);
+    assert_eq!(encode(Some("N.O"), r#"{"n":5}"#).unwrap(), [4, 2, 2, 8, 5]);
     assert_eq!(decode(&[0]).unwrap(), r#"{"a_b":0}"#);
     for without_or_with_the_map in [0, 2] {
         assert_eq!(

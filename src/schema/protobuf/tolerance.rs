@@ -7,6 +7,7 @@
 //! ```
 
 use std::collections::{HashMap, HashSet};
+use std::sync::LazyLock;
 
 use prost_reflect::{DescriptorPool, DynamicMessage, FileDescriptor, Value};
 use prost_types::{
@@ -140,6 +141,17 @@ pub(super) fn relax(part: &mut DynamicMessage) {
             }
         }
     }
+}
+
+/// The source without its comments and layout, for comparing schemas that cannot be printed.
+pub(super) fn tokens(source: &str) -> String {
+    static TOKEN: LazyLock<Regex> = LazyLock::new(|| {
+        Regex::new(r#"(?s)//[^\n]*|/\*.*?\*/|"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|[[:word:]]+|[^[:space:]]"#)
+            .expect("the pattern is valid")
+    });
+    let tokens = TOKEN.find_iter(source).map(|token| token.as_str());
+    let code = tokens.filter(|token| !token.starts_with("//") && !token.starts_with("/*"));
+    Vec::from_iter(code).join(" ")
 }
 
 /// Gives an enum of proto3 the first value 0, and one name for each number.

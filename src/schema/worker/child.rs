@@ -98,6 +98,9 @@ fn answer(request: &[u8]) -> Vec<u8> {
             direction,
             policy,
         }) => response(parsed::incompatibilities(&new, &old, direction, policy)),
+        Ok(Request::IdentifyWithoutMapIndexes(schema, normalization)) => response(
+            protobuf::identify_without_map_indexes(&schema, normalization),
+        ),
         Ok(Request::Serialize(schema)) => response(protobuf::serialized(&schema)),
         Ok(Request::Decode { schema, bodies }) => response(decode(&schema, &bodies)),
         Err(error) => response::<()>(Err(super::unavailable(&error))),

@@ -33,6 +33,7 @@ pub(super) enum Request {
         policy: Policy,
     },
     Serialize(Schema),
+    IdentifyWithoutMapIndexes(Schema, Normalization),
     Inline(Schema),
     Decode {
         schema: Schema,

@@ -81,6 +81,18 @@ impl Worker {
         })
     }
 
+    /// Like [`Self::identify`], for the Protobuf schema of a writer that gives no index to the entry messages of maps.
+    pub fn identify_without_map_indexes(
+        &self,
+        schema: &Schema,
+        normalization: Normalization,
+    ) -> Result<Identity, SchemaError> {
+        self.call(&Request::IdentifyWithoutMapIndexes(
+            schema.clone(),
+            normalization,
+        ))
+    }
+
     /// The text for `?format=serialized`: a base64 `FileDescriptorProto` for Protobuf, and the unchanged text otherwise.
     pub fn serialized(&self, schema: &Schema) -> Result<String, SchemaError> {
         if schema.format != Format::Protobuf {

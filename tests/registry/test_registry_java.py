@@ -49,7 +49,7 @@ class Subject:
     """A subject in a context of its own."""
 
     def __init__(self, cluster, context):
-        self.cluster, self.registry, self.name = (cluster, Registry(cluster), f":.{context}:s")
+        self.cluster, self.registry, self.name = cluster, Registry(cluster), f":.{context}:s"
         self.path = f"/subjects/{self.name}"
 
     def register(self, query="", **body):
@@ -156,7 +156,7 @@ class TestRegistryJava:
         pool.Add(descriptor_pb2.FileDescriptorProto.FromString(base64.b64decode(descriptor)))
         paid = message_factory.GetMessageClass(pool.FindMessageTypeByName("Event.Paid"))
         # The deserializer takes the registration's answer from the shared client's cache.
-        client, context = (SchemaRegistryClient({"url": registry.url}), SerializationContext("python", MessageField.VALUE))
+        client, context = SchemaRegistryClient({"url": registry.url}), SerializationContext("python", MessageField.VALUE)
         assert ProtobufSerializer(paid, client)(paid(paid=5), context) == payload
         assert ProtobufDeserializer(paid, None, client)(payload, context).paid == 5
 

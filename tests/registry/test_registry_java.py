@@ -203,6 +203,49 @@ class TestRegistryJava:
         subject.set_mode("READONLY")
         assert subject.register(schema='"long"')["id"] == latest["id"]
 
+    def test_an_earlier_version_hides_no_rules_after_a_new_default(self, subject):
+        subject.register(schema='"int"')
+        subject.register(ruleSet=RULES)
+        subject.configure(defaultMetadata={"properties": {"owner": "a"}})
+        for _ in range(2):
+            assert subject.register(schema='"int"').items() >= {"version": 3, "ruleSet": RULES}.items()
+
+    def test_rules_reach_the_producers_of_both_message_indexes(self, subject):
+        for text in (WITH_ENTRY, FOLDED):
+            subject.register(**proto(text))
+        subject.register(ruleSet=RULES)
+        for text, version in [(WITH_ENTRY, 4), (FOLDED, 3)] * 2:
+            assert subject.register(**proto(text)).items() >= {"version": version, "ruleSet": RULES}.items()
+
+    def test_a_renewal_keeps_the_later_rules_of_the_same_schema(self, subject):
+        first = {"schema": '"int"', "metadata": {"properties": {"major": "1"}}}
+        subject.register(**first)
+        subject.register(metadata={"properties": {"major": "2"}}, ruleSet=RULES)
+        subject.configure(overrideMetadata={"properties": {"owner": "a"}})
+        for _ in range(2):
+            assert subject.register(**first)["version"] == 3
+            assert subject.get("latest").get("ruleSet") == RULES
+            assert subject.register(schema='"int"').items() >= {"version": 5, "ruleSet": RULES}.items()
+
+    def test_a_renewal_keeps_the_latest_version_of_a_compatibility_group(self, subject):
+        subject.configure(compatibilityGroup="major")
+        for schema, major in [('"int"', "1"), ('"double"', "1"), ('"string"', "2")]:
+            subject.register(schema=schema, metadata={"properties": {"major": major}})
+        subject.configure(overrideRuleSet=RULES)
+        assert subject.register(schema='"int"')["ruleSet"] == RULES
+        assert subject.registry.get(f"{subject.path}/metadata?key=major&value=1")["schema"] == '"double"'
+        assert subject.get("latest")["schema"] == '"string"'
+        assert subject.refusal(schema='"long"', metadata={"properties": {"major": "1"}}) == 40901
+
+    @pytest.mark.parametrize(("schema", "version", "rules"), [('"int"', 1, None), ('"long"', 3, RULES)], ids=["earlier", "latest"])
+    def test_a_default_stops_no_producer_and_repeats_no_migration(self, subject, schema, version, rules):
+        subject.register(schema='"int"')
+        subject.register(schema='"long"', ruleSet={"migrationRules": [MASK | {"mode": "UPGRADE"}]})
+        subject.configure(defaultRuleSet=RULES)
+        for _ in range(2):
+            answer = subject.register(schema=schema)
+            assert (answer["version"], answer.get("ruleSet")) == (version, rules)
+
     def test_a_version_with_migration_rules_is_never_repeated(self, subject):
         subject.register(schema='"int"')
         subject.register(schema='"long"', ruleSet={"migrationRules": [MASK | {"mode": "UPGRADE"}]})

@@ -159,6 +159,16 @@ pub(super) fn follows(mut stored: Definition, config: &Config, is_latest: bool) 
     Contract::of(&stored) == before
 }
 
+/// Like [`follows`], but the schema may lack the config's defaults.
+pub(super) fn has_overrides(mut stored: Definition, config: &Config) -> bool {
+    let layers = [
+        config.get("defaultRuleSet").cloned(),
+        stored.rule_set.take(),
+    ];
+    stored.rule_set = layers.into_iter().flatten().reduce(merged);
+    follows(stored, config, false)
+}
+
 /// Objects are merged by key, and lists of rules by the rules' names.
 fn merged(below: Value, above: Value) -> Value {
     match (below, above) {

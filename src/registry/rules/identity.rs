@@ -96,7 +96,7 @@ impl Search<'_> {
         }
     }
 
-    /// If a live version is equal, only a later one with other metadata or rules can be a better answer.
+    /// If a live version is equal, only later versions matter, and only if one of them has other metadata or rules.
     fn keep_relevant(&self, state: &State, matches: &Matches, unsure: &mut Vec<SchemaId>) {
         let newest_first = || {
             state
@@ -109,9 +109,9 @@ impl Search<'_> {
         };
         let contract = |id| Contract::of_stored(state, self.subject, id);
         let is_later = |id| newest_first().find(|other| [id, equal].contains(other)) == Some(id);
-        unsure.retain(|&id| {
-            Some(id) == self.asked || (contract(id) != contract(equal) && is_later(id))
-        });
+        let has_changed = (unsure.iter().chain(&matches.all()))
+            .any(|&id| id != equal && contract(id) != contract(equal) && is_later(id));
+        unsure.retain(|&id| Some(id) == self.asked || (has_changed && is_later(id)));
     }
 
     /// Also returns the candidates that must be printed again.

@@ -6,6 +6,7 @@ pub(crate) mod deletion;
 mod draft;
 mod identity;
 pub(crate) mod registration;
+mod renewal;
 mod request;
 pub(crate) mod settings;
 

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use super::annotations::{self, Contract};
 use super::draft::{Draft, LastIdentity};
 use super::identity::Matches;
+use super::renewal;
 use super::request::{Placement, Request, invalid};
 use super::settings::{Mode, check_writable};
 use super::{Plan, Store, latest_schema, missing, resolve_stored};
@@ -282,7 +283,11 @@ impl Submission {
         annotations::check(&draft.definition).map_err(invalid)?;
         let mut origin = None;
         if !is_import {
-            origin = self.renewed(&state, &draft, &matches);
+            origin = self.repeated(&state, &draft, &matches);
+            if origin.is_some() && renewal::migrates(&state, &self.request.subject) {
+                origin = None;
+                renewal::inherit_no_migration(&state, &self.request.subject, &mut draft.definition);
+            }
             draft.definition = self.completed(&state, &draft, origin);
         }
         let mut known = self.with_annotations(&state, &matches.equal, &draft.definition);
@@ -319,8 +324,19 @@ impl Submission {
             false,
         );
         let mut records = vec![record];
-        if origin.is_some() {
-            records.extend(self.latest_again(&state, &matches, number)?);
+        if let Some(origin) = origin {
+            let subject = &self.request.subject;
+            let mut last = number;
+            for id in renewal::ids_to_repeat(&state, subject, &draft, &matches, origin)? {
+                let stored = state.schema(subject, id)?;
+                last = self.version_after(last)?;
+                records.push(SchemaValue::record(
+                    (subject, last),
+                    (id, stored.guid),
+                    stored.definition(),
+                    false,
+                ));
+            }
         }
         records
             .iter()
@@ -350,44 +366,16 @@ impl Submission {
         Ok(self.plan(records, described))
     }
 
-    /// The version that the request repeats, and that only lacks the request's message indexes or the config's metadata and rules.
-    fn renewed(&self, state: &State, draft: &Draft, matches: &Matches) -> Option<Version> {
+    /// The newest version that the request repeats. It may lack the request's message indexes, or the config's metadata and rules.
+    fn repeated(&self, state: &State, draft: &Draft, matches: &Matches) -> Option<Version> {
         if self.request.placement != Placement::Any
             || annotations::version_property(&draft.definition).is_some()
         {
             return None;
         }
-        let origin = self.version_among(state, draft, &matches.all(), |version, _| {
+        self.version_among(state, draft, &matches.all(), |version, _| {
             !version.is_deleted
-        })?;
-        // Consumers run the migration rules of all versions between two, so the order of such versions must not change.
-        let migrates = state.versions(&self.request.subject).any(|version| {
-            let stored = state.schema(&self.request.subject, version.id);
-            stored.is_ok_and(|stored| annotations::has_migration_rules(&stored.without_text()))
-        });
-        (!migrates).then_some(origin)
-    }
-
-    /// Repeats the latest version after the version `renewed`, so that the producer of an earlier schema does not make that the latest.
-    fn latest_again(
-        &self,
-        state: &State,
-        matches: &Matches,
-        renewed: i32,
-    ) -> Result<Option<Record>, ApiError> {
-        let subject = &self.request.subject;
-        let latest = state.live_versions(subject).next_back();
-        let Some(Version { id, .. }) = latest.filter(|latest| !matches.all().contains(&latest.id))
-        else {
-            return Ok(None);
-        };
-        let (stored, number) = (state.schema(subject, id)?, self.version_after(renewed)?);
-        Ok(Some(SchemaValue::record(
-            (subject, number),
-            (id, stored.guid),
-            stored.definition(),
-            false,
-        )))
+        })
     }
 
     /// The answer has the whole schema, because a Java serializer runs the rules that it finds there.
@@ -420,6 +408,22 @@ impl Submission {
         }
         let latest = state.live_versions(&self.request.subject).next_back()?;
         let can_renew = Mode::effective(state, &self.request.subject) == Mode::ReadWrite;
+        let is_pinned =
+            |version: Version| version != latest && renewal::migrates(state, &self.request.subject);
+        let follows_config = |version: Version, stored: Definition| {
+            annotations::follows(stored.clone(), &draft.config, version == latest)
+                || (annotations::has_overrides(stored, &draft.config) && is_pinned(version))
+        };
+        // An earlier version must not hide the rules of a later one that needs renewal.
+        let is_outdated = |found: Version| {
+            let contract = |id| Contract::of_stored(state, &self.request.subject, id);
+            found != latest
+                && self.repeated(state, draft, matches).is_some_and(|newest| {
+                    newest.number > found.number
+                        && contract(newest.id) != contract(found.id)
+                        && !is_pinned(newest)
+                })
+        };
         let is_allowed = |version: Version, stored: Definition| {
             let is_in_place = match self.request.placement {
                 Placement::Any => true,
@@ -429,12 +433,13 @@ impl Submission {
             is_in_place
                 && !version.is_deleted
                 && self.request.id.is_none_or(|asked| asked == version.id)
-                && (!can_renew || annotations::follows(stored, &draft.config, version == latest))
+                && (!can_renew || follows_config(version, stored))
         };
         match self.equivalent_version(state, draft, matches, is_allowed) {
             None if !can_renew || self.request.placement.number().is_some() => {
                 self.version_among(state, draft, &matches.substitutes, is_allowed)
             }
+            Some(found) if can_renew && self.request.id.is_none() && is_outdated(found) => None,
             found => found,
         }
     }

@@ -3,6 +3,7 @@
 use std::io::{self, Write};
 
 use super::snappy::FramedSnappy;
+use super::zstd_context::FrameEncoder;
 
 /// How the records of a batch are compressed; the header of the batch never is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -133,7 +134,7 @@ enum Encoder {
     Gzip(flate2::write::GzEncoder<Vec<u8>>),
     Snappy(Box<FramedSnappy>),
     Lz4(lz4::Encoder<Vec<u8>>),
-    Zstd(zstd::Encoder<'static, Vec<u8>>),
+    Zstd(FrameEncoder),
 }
 
 impl Compressor {
@@ -148,14 +149,13 @@ impl Compressor {
         input_bytes: usize,
         memory_bytes_max: usize,
     ) -> io::Result<Self> {
-        let mut compressor = Self::appending_to(out, compression)?;
-        if let Encoder::Zstd(encoder) = &mut compressor.0 {
-            let window_log = (memory_bytes_max / ZSTD_MEMORY_PER_WINDOW).max(1).ilog2();
-            encoder.window_log(window_log.clamp(ZSTD_WINDOW_LOGS.0, ZSTD_WINDOW_LOGS.1))?;
-            // Only with a known size does zstd shrink its tables to the window.
-            encoder.set_pledged_src_size(Some(input_bytes as u64))?;
-        }
-        Ok(compressor)
+        let Compression::Zstd { level } = compression else {
+            return Self::appending_to(out, compression);
+        };
+        let window_log = (memory_bytes_max / ZSTD_MEMORY_PER_WINDOW).max(1).ilog2();
+        let window_log = window_log.clamp(ZSTD_WINDOW_LOGS.0, ZSTD_WINDOW_LOGS.1);
+        let encoder = FrameEncoder::bounded(out, level, window_log, input_bytes)?;
+        Ok(Self(Encoder::Zstd(encoder)))
     }
 
     fn appending_to(out: Vec<u8>, compression: Compression) -> io::Result<Self> {
@@ -179,7 +179,7 @@ impl Compressor {
                         .build(out)?,
                 )
             }
-            Compression::Zstd { level } => Encoder::Zstd(zstd::Encoder::new(out, level)?),
+            Compression::Zstd { level } => Encoder::Zstd(FrameEncoder::new(out, level)?),
         }))
     }
 
@@ -190,14 +190,14 @@ impl Compressor {
             Encoder::Gzip(encoder) => encoder.get_ref(),
             Encoder::Snappy(encoder) => encoder.output(),
             Encoder::Lz4(encoder) => encoder.writer(),
-            Encoder::Zstd(encoder) => encoder.get_ref(),
+            Encoder::Zstd(encoder) => encoder.stream.writer(),
         }
     }
 
     /// Compresses now what a slow level would otherwise collect into one long step.
     pub fn end_step(&mut self, compression: Compression) -> io::Result<()> {
         match &mut self.0 {
-            Encoder::Zstd(encoder) if compression.is_slow_zstd() => encoder.flush(),
+            Encoder::Zstd(encoder) if compression.is_slow_zstd() => encoder.stream.flush(),
             _ => Ok(()),
         }
     }
@@ -208,7 +208,7 @@ impl Compressor {
             Encoder::Gzip(encoder) => encoder.write_all(piece)?,
             Encoder::Snappy(encoder) => encoder.write(piece),
             Encoder::Lz4(encoder) => encoder.write_all(piece)?,
-            Encoder::Zstd(encoder) => encoder.write_all(piece)?,
+            Encoder::Zstd(encoder) => encoder.stream.write_all(piece)?,
         }
         Ok(())
     }

@@ -1,9 +1,12 @@
-//! Reuses zstd's decompression context. Creating one runs `cpuid`, which traps in a virtual machine and costs more than a small batch.
+//! Reuses zstd's contexts. Creating one runs `cpuid`, which traps in a virtual machine and costs more than a small batch.
 
 use std::cell::Cell;
 use std::io;
 
-use zstd::stream::raw::{DParameter, Decoder, InBuffer, Operation, OutBuffer, WriteBuf};
+use zstd::stream::raw::{
+    CParameter, DParameter, Decoder, Encoder, InBuffer, Operation, OutBuffer, WriteBuf,
+};
+use zstd::stream::zio::Writer;
 
 /// 128 MiB, the default limit of every client's decoder. A larger window gets CORRUPT_MESSAGE, because no consumer could read it.
 const WINDOW_LOG_MAX: u32 = 27;
@@ -11,7 +14,11 @@ const WINDOW_LOG_MAX: u32 = 27;
 /// A context is freed after a frame with more content. Only the used part of a window is resident, so this limits an idle context.
 const REUSED_CONTENT_BYTES_MAX: usize = 1024 * 1024;
 
+/// A higher level has tables of several MiB, and takes so long that a new context does not matter.
+const REUSED_LEVEL_MAX: i32 = 3;
+
 thread_local! {
+    static IDLE_ENCODER: Cell<Option<Encoder<'static>>> = const { Cell::new(None) };
     static IDLE: Cell<Option<Context>> = const { Cell::new(None) };
 }
 
@@ -91,6 +98,50 @@ impl Operation for FrameDecoder {
     }
 }
 
+/// Encodes one frame. The context of a small frame of known size becomes the thread's idle encoder.
+pub(super) struct FrameEncoder {
+    pub stream: Writer<Vec<u8>, Encoder<'static>>,
+    is_reusable: bool,
+}
+
+impl FrameEncoder {
+    pub fn new(out: Vec<u8>, level: i32) -> io::Result<Self> {
+        Ok(Self {
+            stream: Writer::new(out, Encoder::new(level)?),
+            is_reusable: false,
+        })
+    }
+
+    /// For exactly `content_bytes`. Only with a known size does zstd shrink its tables to the window.
+    pub fn bounded(
+        out: Vec<u8>,
+        level: i32,
+        window_log: u32,
+        content_bytes: usize,
+    ) -> io::Result<Self> {
+        let is_reusable = level <= REUSED_LEVEL_MAX && content_bytes <= REUSED_CONTENT_BYTES_MAX;
+        let idle = is_reusable.then(|| IDLE_ENCODER.take()).flatten();
+        let mut encoder = idle.map_or_else(|| Encoder::new(level), Ok)?;
+        encoder.reinit()?;
+        encoder.set_parameter(CParameter::CompressionLevel(level))?;
+        encoder.set_parameter(CParameter::WindowLog(window_log))?;
+        encoder.set_pledged_src_size(Some(content_bytes as u64))?;
+        Ok(Self {
+            stream: Writer::new(out, encoder),
+            is_reusable,
+        })
+    }
+
+    pub fn finish(mut self) -> io::Result<Vec<u8>> {
+        self.stream.finish()?;
+        let (out, encoder) = self.stream.into_inner();
+        if self.is_reusable {
+            IDLE_ENCODER.set(Some(encoder));
+        }
+        Ok(out)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::io::{Read, Write};
@@ -154,5 +205,21 @@ mod tests {
         assert!(decode(&narrowed).is_err());
         assert_eq!(decode(&valid).unwrap(), unique.repeat(2));
         assert!(decode(&narrowed).is_err());
+    }
+
+    #[test]
+    fn a_reused_encoder_writes_the_frame_of_a_new_one() {
+        let encode = |level, content: &[u8]| {
+            let mut encoder =
+                super::FrameEncoder::bounded(Vec::new(), level, 20, content.len()).unwrap();
+            std::io::Write::write_all(&mut encoder.stream, content).unwrap();
+            encoder.finish().unwrap()
+        };
+        let text = b"the same words, again and again; ".repeat(500);
+        let first = encode(3, &text);
+        encode(-5, &text[..100]);
+        assert_eq!(encode(3, &text), first);
+        assert_eq!(zstd::decode_all(&first[..]).unwrap(), text);
+        assert!(super::IDLE_ENCODER.take().is_some());
     }
 }

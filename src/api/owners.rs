@@ -42,6 +42,13 @@ impl<T> ByOwner<T> {
         self.groups.len()
     }
 
+    /// For commands without an answer.
+    pub(crate) fn tell(self, mut tell: impl FnMut(ShardId, Vec<T>)) {
+        for (owner, _, items) in self.groups {
+            tell(owner, items);
+        }
+    }
+
     /// Asks every owner now; the answers are collected by the result.
     pub fn ask<R>(self, mut ask: impl FnMut(ShardId, Vec<T>) -> Call<Vec<R>>) -> Asked<R> {
         let calls = self

@@ -76,6 +76,9 @@ pub enum Command {
     HandOver(ReplyTo<()>),
     /// Flush and checkpoint everything; nothing is appended afterwards.
     Stop(ReplyTo<Result<(), String>>),
+    /// Each watch reports the next change of its partition. Unlike `Watch`, this needs no answer, because a read follows.
+    #[doc(hidden)]
+    WatchChanges(Vec<(ReadItem, Weak<Watch>)>),
 }
 
 /// Why a partition's owner refuses.

@@ -213,6 +213,11 @@ impl Shard {
             Command::Watch(items, reply) => {
                 self.answer_each(items, reply, async |parts, item| parts.polls.watch(item))
             }
+            Command::WatchChanges(watches) => {
+                for (item, watch) in watches {
+                    parts.polls.watch_changes(&item, watch);
+                }
+            }
             Command::Groups(items, reply) => parts.groups.ask(items, reply),
             Command::Transactions(items, reply) => parts.transactions.ask(items, reply),
             Command::ApplyMetadata(update, report) => parts.applier.push(update, report),

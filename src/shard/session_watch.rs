@@ -1,9 +1,9 @@
 //! Tells a fetch session which of its idle partitions have changed, so that its fetches need not look at the others.
 //!
 //! ```text
-//! connection's core                           owner's core
-//! SessionChanges::watch(key)  --Watch-->      if the partition still is as the session last saw it, its replica keeps the watch
-//! SessionChanges::take        <--(shared)--   the first change reports the key, and ends the watch
+//! connection's core                             owner's core
+//! SessionChanges::watch(key)  --WatchChanges->  the replica keeps the watch; the session's read follows
+//! SessionChanges::take        <---(shared)---   the first change reports the key, and ends the watch
 //! ```
 //!
 //! These events end a watch. Together they cover every change to the result of a fetch at the high watermark:

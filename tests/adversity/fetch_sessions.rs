@@ -214,6 +214,25 @@ fn a_fetch_looks_only_at_the_partitions_that_changed() {
 }
 
 #[test]
+fn a_consumer_that_keeps_up_reads_only_the_partition_with_news() {
+    with_topic(8, &[], |broker, client| {
+        let mut consumer = Consumer::idle(broker, BY_ID, 8);
+        let (checks, mut moved) = (broker.metric(CHECKS), Vec::new());
+        for index in 0..8 {
+            let request = consumer.request(&moved).with_max_wait_ms(i32::MAX);
+            consumer.send(&request.with_min_bytes(1));
+            until("the fetch waits", || {
+                broker.metric("corelog_fetches_waiting") == 1
+            });
+            produce_to(client, index, 10);
+            assert_eq!(listed(&consumer.receive()), [(index, 0, 1, true)]);
+            moved = vec![(index, 1)];
+        }
+        assert_eq!(broker.metric(CHECKS), checks + 8);
+    });
+}
+
+#[test]
 fn a_long_poll_adds_up_the_bytes_of_watched_partitions() {
     with_topic(4, &[], |broker, client| {
         let mut consumer = Consumer::idle(broker, BY_ID, 4);

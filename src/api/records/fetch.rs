@@ -25,7 +25,6 @@ use crate::reply::{PendingReply, Reply, RequestId};
 use crate::reply_budget::REPLY_GRANT_BYTES_MIN;
 use crate::reply_budget::{HeldReply, ReplyBudget, ReplySize};
 use corelog_base::metrics::{Gauge, ShardMetrics, Stage};
-use corelog_base::model::ShardId;
 use corelog_base::protocol::response;
 use corelog_io::executor;
 use corelog_shard::command::{
@@ -104,7 +103,7 @@ async fn fetch_with_session(
     poll_ended: impl Future<Output = ()>,
 ) -> Result<Reply, response::ResponseError> {
     let now = context.shard.clock().monotonic();
-    let session = match context.fetch_session.begin(&request, id.version, now).await {
+    let session = match context.fetch_session.begin(&request, id.version, now) {
         Ok(session) => session,
         Err(error) => return refuse(id, error),
     };
@@ -171,9 +170,11 @@ impl Fetch {
             .saturating_sub(head_bytes.saturating_sub(FETCH_OVERHEAD_BYTES))
     }
 
-    /// `None` if the fetch waits first. A first read would probably find nothing, and it would wake every owner and then this shard.
-    fn first_round(&self) -> Option<Round> {
-        let waits_first = self.context.is_tailing.get() && self.min_bytes == 1;
+    /// `None` if the fetch waits first. A first read would probably find nothing, and it would wake every owner and then this shard. A
+    /// session has selected only the partitions that have news.
+    fn first_round(&mut self) -> Option<Round> {
+        let waits_first =
+            self.session.is_none() && self.context.is_tailing.get() && self.min_bytes == 1;
         (!waits_first).then(|| self.ask(self.enough_bytes()))
     }
 
@@ -206,7 +207,10 @@ impl Fetch {
 
     /// Has the owners of all partitions read what there is now, if it is `min_bytes` or more; else they only count it, as they do where
     /// bounds that span several owners decide what is read.
-    fn ask(&self, min_bytes: u64) -> Round {
+    fn ask(&mut self, min_bytes: u64) -> Round {
+        if let Some(session) = &mut self.session {
+            session.partitions.watch(&self.context, &self.selection);
+        }
         let mut by_owner = ByOwner::default();
         for (index, item) in self.selection.asked.iter().enumerate() {
             by_owner.push(self.context.shard.router(), item.partition, index, *item);
@@ -337,23 +341,22 @@ impl Fetch {
         let waiting_since = shard.clock().monotonic();
         let (reply, told) = shard.router().open_call();
         let poll = Arc::new(LongPoll::new(self.enough_bytes(), reply));
+        if let Some(session) = &mut self.session {
+            session.partitions.unwatch_selected();
+        }
         self.select_changed(Arc::downgrade(&poll));
         if self.selection.has_refusal() {
             return Duration::ZERO;
         }
-        let mut owners: Vec<(ShardId, Vec<ReadItem>)> = Vec::new();
-        for item in &self.selection.asked {
-            let owner = shard.router().owner_of(item.partition);
-            match owners.iter_mut().find(|(shard, _)| *shard == owner) {
-                Some((_, items)) => items.push(*item),
-                None => owners.push((owner, vec![*item])),
-            }
+        let mut by_owner = ByOwner::default();
+        for (index, item) in self.selection.asked.iter().enumerate() {
+            by_owner.push(shard.router(), item.partition, index, *item);
         }
         let told = async {
             shard.router().ready().await;
-            for (owner, items) in owners {
-                shard.tell(owner, Command::AwaitData(items, Arc::downgrade(&poll)));
-            }
+            by_owner.tell(|owner, items| {
+                shard.tell(owner, Command::AwaitData(items, Arc::downgrade(&poll)))
+            });
             told.await;
         };
         future::or(future::or(told, ended), async {
@@ -427,11 +430,11 @@ impl Fetch {
         if sent_bytes >= TAILING_RESPONSE_BYTES_MAX {
             context.is_tailing.set(false);
         }
-        let items = session.as_ref().map(|_| selection.items_by_slot());
         let mut response = response_of(&context, id.version, selection, answers);
-        if let Some((mut session, items)) = session.zip(items) {
-            let topics = &mut response.topics;
-            session.partitions.retain_news(&context, topics, items);
+        if let Some(mut session) = session {
+            session
+                .partitions
+                .retain_news(&context, &mut response.topics);
             response.session_id = session.id();
             let now = context.shard.clock().monotonic();
             context.fetch_session.park(session, now);
@@ -548,7 +551,7 @@ mod tests {
     #[test]
     fn a_fetch_whose_client_leaves_while_it_waits_is_counted_no_more() {
         let registry = corelog_base::metrics::MetricsRegistry::new(1);
-        let metrics = registry.shard(ShardId(0));
+        let metrics = registry.shard(corelog_base::model::ShardId(0));
         let waiting = || metrics.figures().gauge(Gauge::FetchesWaiting);
         let poll = WaitingFetch::new(metrics.clone());
         let mut fetch = Box::pin(async move {

@@ -19,7 +19,7 @@ use corelog_shard::command::{ReadClient, ReadItem};
 pub const TOPIC_IDS_FROM: i16 = 13;
 
 /// What a client asks of one partition.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Position {
     pub index: PartitionIndex,
     pub offset: Offset,
@@ -67,6 +67,11 @@ impl Position {
             current_epoch: LeaderEpoch(asked.current_leader_epoch),
             last_fetched_epoch: LeaderEpoch(asked.last_fetched_epoch),
         }
+    }
+
+    pub fn differs_only_in_offset(self, other: Self) -> bool {
+        let offset = other.offset;
+        Self { offset, ..self } == other
     }
 
     fn read_item(self, topic: TopicId, consumer: Consumer) -> ReadItem {

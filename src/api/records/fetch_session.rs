@@ -3,14 +3,15 @@
 //! A partition is either *active* or *watched*. A fetch looks only at the active partitions, so its cost follows what has changed.
 //!
 //! ```text
-//!            a fetch found it idle, and its owner accepted the watch
-//!   active  -------------------------------------------------------->  watched
-//!           <--------------------------------------------------------
-//!            the owner reported a change, or the request names it
+//!            the client's offset is the high watermark of the last read
+//!   active  ----------------------------------------------------------->  watched
+//!           <-----------------------------------------------------------
+//!            the owner reported a change, or the client moved elsewhere
 //! ```
 //!
-//! A partition is idle if the client's offset is its high watermark. So a partition stays active while it has an error or has records that
-//! the client has not moved past, and each response repeats them.
+//! Each read is preceded by a watch, in the same batch of messages. So a consumer that keeps up waits without a message to any owner, and
+//! then reads only from the owners that have news. A partition stays active while it has an error or has records that the client has not
+//! moved past, and each response repeats them.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -24,23 +25,19 @@ use slab::Slab;
 
 use super::fetch_selection::{Consumer, Position, Selection, room_bytes};
 use crate::context::ApiContext;
-use crate::owners::{Asked, ByOwner};
+use crate::owners::ByOwner;
 use corelog_base::metrics::Counter;
 use corelog_base::model::{Offset, PartitionIndex, TopicId};
 use corelog_base::protocol::fetch_response::{FetchedPartition, FetchedTopic};
 use corelog_io::clock::Monotonic;
 use corelog_metadata::Acls;
-use corelog_shard::command::{Command, ReadItem, WatchItem};
+use corelog_shard::command::Command;
 use corelog_shard::long_poll::LongPoll;
 use corelog_shard::session_watch::{SessionChanges, Watch};
 
 /// What a partition of a session counts as, plus the length of its topic's name. It covers the entry, the two trees, the watch and the
 /// owner's waiter, with the spare capacity of each.
 const SESSION_PARTITION_BYTES: usize = 384;
-
-/// While records flow, idle partitions are handed to their owners only this many at a time. Looking at a few more partitions costs less
-/// than a message to each owner after every fetch.
-const WATCH_BATCH_COUNT_MIN: usize = 32;
 
 /// A session looks at all its partitions this often. No known change needs that. It bounds the delay if an owner fails to report one.
 const FULL_CHECK_INTERVAL: Duration = Duration::from_secs(60);
@@ -66,7 +63,16 @@ struct Entry {
     told: Option<Marks>,
     /// Partitions are read in the order of their ranks.
     rank: u64,
+    /// Present from before the last read until the owner has reported a change.
     watch: Option<Arc<Watch>>,
+}
+
+impl Entry {
+    /// Whether a read at the client's position would find no news, unless the owner has reported some.
+    fn is_idle(&self) -> bool {
+        let high_watermark = self.told.map(|marks| marks.high_watermark);
+        self.watch.is_some() && high_watermark == Some(self.position.offset)
+    }
 }
 
 pub struct SessionPartitions {
@@ -78,8 +84,6 @@ pub struct SessionPartitions {
     selected: Vec<usize>,
     next_rank: u64,
     changes: SessionChanges,
-    /// The keys whose watches were sent to the owners. These partitions stay active until the owners have accepted.
-    offered: Option<(Vec<usize>, Asked<bool>)>,
     fully_checked_at: Monotonic,
     /// The ACLs under which the watched partitions were last authorized.
     acls: Weak<Acls>,
@@ -115,7 +119,6 @@ impl SessionPartitions {
             selected: Vec::new(),
             next_rank: 0,
             changes: SessionChanges::default(),
-            offered: None,
             fully_checked_at: now,
             acls: Weak::new(),
             room_bytes: 0,
@@ -139,8 +142,7 @@ impl SessionPartitions {
     }
 
     /// Starts a fetch: adds or updates the partitions that `request` names, and then removes those that it forgets.
-    pub async fn update(&mut self, request: &FetchRequest, now: Monotonic) {
-        self.collect_watches().await;
+    pub fn update(&mut self, request: &FetchRequest, now: Monotonic) {
         for asked in &request.topics {
             let topic = SessionTopic::new(&asked.topic, TopicId(asked.topic_id));
             for partition in &asked.partitions {
@@ -191,41 +193,53 @@ impl SessionPartitions {
         selection
     }
 
-    /// Ends a fetch. `topics` has the results of the last selection, and `items` has their read items. Removes the results that the client
-    /// knows already.
-    pub fn retain_news(
-        &mut self,
-        context: &ApiContext,
-        topics: &mut Vec<FetchedTopic<Bytes>>,
-        items: Vec<Option<ReadItem>>,
-    ) {
+    /// Has the owners report the next change of each partition in `selection`, which must be the last one. Call this just before a read.
+    pub fn watch(&mut self, context: &ApiContext, selection: &Selection) {
+        let (shard, mut by_owner) = (&context.shard, ByOwner::default());
+        for (&key, item) in self.selected.iter().zip(selection.items_by_slot()) {
+            let watch = &mut self.entries[key].watch;
+            *watch = item.map(|_| self.changes.watch(key));
+            if let Some((item, watch)) = item.zip(watch.as_ref()) {
+                by_owner.push(
+                    shard.router(),
+                    item.partition,
+                    key,
+                    (item, Arc::downgrade(watch)),
+                );
+            }
+        }
+        by_owner.tell(|owner, watches| shard.tell(owner, Command::WatchChanges(watches)));
+    }
+
+    /// Cancels the watches of the last selection, so that a long poll on those partitions counts no byte twice.
+    pub fn unwatch_selected(&mut self) {
+        for &key in &self.selected {
+            self.entries[key].watch = None;
+        }
+    }
+
+    /// Ends a fetch. `topics` has the results of the last selection. Removes the results that the client knows already.
+    pub fn retain_news(&mut self, context: &ApiContext, topics: &mut Vec<FetchedTopic<Bytes>>) {
         let selected = std::mem::take(&mut self.selected);
         let metrics = context.shard.metrics();
         metrics.count(Counter::FetchSessionPartitionChecks, selected.len() as u64);
-        let mut slots = selected.into_iter().zip(items);
-        let (mut idle, mut has_any_records) = (Vec::new(), false);
+        let mut keys = selected.into_iter();
         for topic in topics.iter_mut() {
             topic.partitions.retain(|fetched| {
-                let (key, item) = slots.next().expect("each result has a slot");
+                let key = keys.next().expect("each result has a slot");
                 let entry = &mut self.entries[key];
                 let marks = marks_of(fetched);
                 let was_told = std::mem::replace(&mut entry.told, marks);
                 let has_records = fetched.records.iter().any(|piece| !piece.is_empty());
                 if has_records {
-                    has_any_records = true;
                     self.move_to_end(key);
-                } else if let Some((item, marks)) = item.zip(marks)
-                    && item.offset == marks.high_watermark
-                {
-                    idle.push((key, item, marks.log_start));
+                } else if entry.is_idle() {
+                    self.active.remove(&entry.rank);
                 }
                 has_records || marks.is_none() || marks != was_told
             });
         }
         topics.retain(|topic| !topic.partitions.is_empty());
-        if idle.len() >= WATCH_BATCH_COUNT_MIN || !idle.is_empty() && !has_any_records {
-            self.offer_watches(context, idle);
-        }
     }
 
     fn activate_all(&mut self) {
@@ -252,9 +266,13 @@ impl SessionPartitions {
         let entry = &mut self.entries[key];
         self.room_bytes -= room_bytes(entry.position.max_bytes);
         self.room_bytes += room_bytes(position.max_bytes);
-        entry.position = position;
-        entry.watch = None;
-        self.active.insert(entry.rank, key);
+        let before = std::mem::replace(&mut entry.position, position);
+        if position.differs_only_in_offset(before) && entry.is_idle() {
+            self.active.remove(&entry.rank);
+        } else {
+            entry.watch = None;
+            self.active.insert(entry.rank, key);
+        }
     }
 
     fn forget(&mut self, topic: &Rc<SessionTopic>, index: PartitionIndex) {
@@ -272,45 +290,6 @@ impl SessionPartitions {
         let rank = std::mem::replace(&mut self.entries[key].rank, self.next_rank);
         self.active.remove(&rank);
         self.active.insert(self.next_rank, key);
-    }
-
-    /// The response does not wait for the owners. If the mesh is full, the partitions stay active and a later fetch tries again.
-    fn offer_watches(&mut self, context: &ApiContext, idle: Vec<(usize, ReadItem, Offset)>) {
-        let (shard, router) = (&context.shard, context.shard.router());
-        if !router.is_ready() {
-            return;
-        }
-        let (mut keys, mut by_owner) = (Vec::with_capacity(idle.len()), ByOwner::default());
-        for (key, item, log_start) in idle {
-            let watch = self.entries[key].watch.insert(self.changes.watch(key));
-            let watched = WatchItem {
-                item,
-                log_start,
-                watch: Arc::downgrade(watch),
-            };
-            by_owner.push(router, item.partition, keys.len(), watched);
-            keys.push(key);
-        }
-        let asked =
-            by_owner.ask(|owner, items| shard.call(owner, |reply| Command::Watch(items, reply)));
-        self.offered = Some((keys, asked));
-    }
-
-    /// Must run before the reported changes are taken, because a watch may have ended since its owner accepted it.
-    async fn collect_watches(&mut self) {
-        let Some((keys, asked)) = self.offered.take() else {
-            return;
-        };
-        let mut accepted = vec![None; keys.len()];
-        asked.collect_into(&mut accepted).await;
-        for (key, is_accepted) in keys.into_iter().zip(accepted) {
-            let entry = &mut self.entries[key];
-            if is_accepted == Some(true) {
-                self.active.remove(&entry.rank);
-            } else {
-                entry.watch = None;
-            }
-        }
     }
 }
 

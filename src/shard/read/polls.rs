@@ -6,12 +6,15 @@ use std::sync::Weak;
 
 use crate::command::{PartitionError, ReadItem, WatchItem};
 use crate::context::ShardContext;
+use crate::hosted::partition::HostedPartition;
 use crate::hosted::replies::Replies;
 use crate::hosted::table::PartitionTable;
 use crate::long_poll::{DataWaiter, LongPoll};
 use crate::read::count::counted_bytes;
 use crate::read::position::check_position;
 use crate::read::remote_cursors::{RemoteCursors, Supply};
+use crate::session_watch::Watch;
+use corelog_base::model::LeaderEpoch;
 use corelog_io::executor;
 use corelog_partition::fetch_waiters::WaitsForBytes;
 
@@ -66,15 +69,36 @@ impl Polls {
             return false;
         };
         let is_valid = matches!(check_position(&partition, item, &self.context), Ok(None));
-        let mut replica = partition.replica_mut();
-        let marks = (replica.high_watermark(), replica.log().start());
+        let marks = (
+            partition.replica().high_watermark(),
+            partition.replica().log().start(),
+        );
         if !is_valid || marks != (item.offset, watched.log_start) {
             return false;
         }
+        self.watch_changes(item, watched.watch);
+        true
+    }
+
+    /// Keeps the watch until the partition's next change. If a read at the high watermark would fail, the watch reports that at once.
+    pub fn watch_changes(&self, item: &ReadItem, watch: Weak<Watch>) {
+        let mut waiter = DataWaiter::Watch(watch);
+        let is_valid = |partition: &Rc<HostedPartition>| {
+            let at_end = ReadItem {
+                offset: partition.replica().high_watermark(),
+                last_fetched_epoch: LeaderEpoch::UNKNOWN,
+                ..*item
+            };
+            matches!(check_position(partition, &at_end, &self.context), Ok(None))
+        };
+        let Some(partition) = self.table.get(item.partition).filter(is_valid) else {
+            return waiter.note_change();
+        };
         self.has_had_watches.set(true);
         let room_bytes = item.max_bytes.max(1) as u64;
-        replica.wait_for_data(DataWaiter::Watch(watched.watch), room_bytes, item.isolation);
-        true
+        partition
+            .replica_mut()
+            .wait_for_data(waiter, room_bytes, item.isolation);
     }
 
     /// Ends the watches on leaders that are cut off, so that their consumers look for a successor. A lease expires without an event, so
@@ -214,6 +238,30 @@ mod tests {
             shard.elect(&partition, Some(TestShard::NODE)).await;
             assert!(woken.is_ready());
             assert_eq!(changes.take(Weak::new()), [4]);
+        });
+    }
+
+    #[test]
+    fn a_watch_before_a_read_reports_the_next_change_or_at_once_that_the_read_fails() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", &[]).await;
+            shard.produce(&partition, 10).await.unwrap();
+            let (changes, good) = (SessionChanges::default(), from_start(partition.id()));
+            let fenced = ReadItem {
+                current_epoch: LeaderEpoch(9),
+                ..good
+            };
+            let _kept = [(1, good), (2, fenced)].map(|(key, item)| {
+                let watch = changes.watch(key);
+                shard
+                    .parts
+                    .polls
+                    .watch_changes(&item, Arc::downgrade(&watch));
+                watch
+            });
+            assert_eq!(changes.take(Weak::new()), [2]);
+            shard.produce(&partition, 10).await.unwrap();
+            assert_eq!(changes.take(Weak::new()), [1]);
         });
     }
 

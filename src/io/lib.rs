@@ -5,7 +5,7 @@
 //! Must never know: what the bytes mean. This module has no notion of records, requests or partitions.
 //! Runs on: every executor. Each has its own pools, files, sockets and queues, which must not move to another executor. The types that may
 //! move (`Chunk`, `ReadBytes`, received `Bytes`) are `Send`.
-//! After a crash: the bytes of every completed `LogFile::write` are in the file. Nothing else in this module survives.
+//! After a crash: the bytes of every completed `LogFile::write` and `MappedFile::store` are in the file. Nothing else in this module survives.
 
 // Without the feature there is one world, and a match that tells them apart has one arm.
 #![cfg_attr(
@@ -35,7 +35,7 @@ mod threads;
 pub mod tls;
 
 pub use files::{atomic_file, checksum_frame, dir, dir_lock, file_error};
-pub use machine::{boot, cpu_quota, descriptors, memory_limit, terminal};
+pub use machine::{boot, cpu_quota, descriptors, memory_limit, page_cache, terminal};
 pub use memory::{chunk, page_allocator, page_toucher, recv};
 pub use sync::{answer, event, oneshot, slots, turns};
 #[doc(hidden)]

@@ -25,6 +25,7 @@ pub struct ActivityTimes {
     /// Since when writes are in flight of which none has completed, or `IDLE`.
     writes_wait_since: AtomicU64,
     syncs_wait_since: AtomicU64,
+    store_waits_since: AtomicU64,
     written_at: AtomicU64,
 }
 
@@ -48,6 +49,16 @@ impl DiskActivity {
     pub async fn sync<T>(&self, sync: impl Future<Output = T>) -> T {
         let _in_flight = self.begin(&self.sync_count, &self.times.syncs_wait_since);
         sync.await
+    }
+
+    /// Runs a store into a mapped file, which may block the executor. Its completion says nothing about the disk.
+    #[doc(hidden)]
+    pub fn store<T>(&self, store: impl FnOnce() -> T) -> T {
+        let since = &self.times.store_waits_since;
+        since.store(self.clock.monotonic().as_ns(), Relaxed);
+        let result = store();
+        since.store(IDLE, Relaxed);
+        result
     }
 
     fn begin<'a>(&'a self, count: &'a Cell<usize>, waits_since: &'a AtomicU64) -> InFlight<'a> {
@@ -79,6 +90,7 @@ impl ActivityTimes {
         let times = Arc::new(Self {
             writes_wait_since: IDLE.into(),
             syncs_wait_since: IDLE.into(),
+            store_waits_since: IDLE.into(),
             written_at: 0.into(),
         });
         let activity = DiskActivity {
@@ -92,8 +104,14 @@ impl ActivityTimes {
 
     /// `None` if no operation is in flight.
     pub fn waits_since(&self) -> Option<Monotonic> {
-        let writes = self.writes_wait_since.load(Relaxed);
-        let since_ns = writes.min(self.syncs_wait_since.load(Relaxed));
+        let all = [
+            &self.writes_wait_since,
+            &self.syncs_wait_since,
+            &self.store_waits_since,
+        ];
+        let since_ns = all
+            .iter()
+            .fold(IDLE, |oldest, since| oldest.min(since.load(Relaxed)));
         (since_ns != IDLE).then(|| Monotonic::ZERO + Duration::from_nanos(since_ns))
     }
 

@@ -8,6 +8,7 @@ mod direct_open;
 mod error;
 mod file_system;
 mod log_file;
+mod mapped_file;
 mod read_bytes;
 #[cfg(test)]
 mod tests;
@@ -16,6 +17,7 @@ pub use activity::{ActivityTimes, DiskActivity};
 pub use error::{DiskError, DiskOperation};
 pub use file_system::FileSystemSpace;
 pub use log_file::{FileWatch, LogFile, OpenMode};
+pub use mapped_file::MappedFile;
 pub use read_bytes::ReadBytes;
 
 #[deprecated(note = "opening a file needs no spare descriptor")]

@@ -80,7 +80,7 @@ fn unreclaimable_bytes(hierarchy: Hierarchy, directory: &Path) -> Option<u64> {
 }
 
 /// The number that follows `name` at the start of a line.
-fn field(text: &str, name: &str) -> Option<u64> {
+pub(super) fn field(text: &str, name: &str) -> Option<u64> {
     let mut lines = text.lines().map(str::split_whitespace);
     lines.find_map(|mut words| (words.next()? == name).then(|| words.next()?.parse().ok())?)
 }

@@ -5,4 +5,5 @@ pub(crate) mod control_groups;
 pub mod cpu_quota;
 pub mod descriptors;
 pub mod memory_limit;
+pub mod page_cache;
 pub mod terminal;

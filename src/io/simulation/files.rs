@@ -28,6 +28,8 @@ pub(super) enum Operation {
     Link,
     Rename,
     Remove,
+    /// Into a mapped file.
+    Store,
 }
 
 impl Operation {
@@ -480,7 +482,7 @@ impl SimulatedFile {
         Ok(self.position)
     }
 
-    fn perform<T>(
+    pub(super) fn perform<T>(
         &self,
         operation: Operation,
         effect: impl FnOnce(&mut Disk, i64) -> io::Result<T>,

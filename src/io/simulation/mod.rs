@@ -20,6 +20,7 @@ mod disk;
 mod faults;
 mod files;
 mod lane;
+mod mapping;
 mod network;
 mod node;
 mod onlooker;
@@ -41,6 +42,7 @@ pub(crate) use files::{
     read, remove_dir, remove_dir_all, remove_file, rename, space, stat,
 };
 pub(crate) use lane::SimulatedLane;
+pub(crate) use mapping::SimulatedMapping;
 pub(crate) use network::{SimulatedAccepted, SimulatedListener, bind, connect};
 pub(crate) use schedule::{Spawned, sleep, spawn_executor, tick_event, yields_here};
 pub(crate) use socket::SimulatedStream;

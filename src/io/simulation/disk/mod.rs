@@ -12,6 +12,7 @@
 //! directory. Changes to the names of different files in one directory survive or are lost independently of their order.
 
 mod content;
+mod dirty_pages;
 mod power_loss;
 
 use std::collections::BTreeMap;
@@ -66,6 +67,8 @@ struct FileBody {
     unsynced: Vec<Unsynced>,
     /// The number of the next change.
     change_count: u64,
+    /// Present while a mapping has stores that are not synced: some of the states that the file has had since.
+    earlier_states: Option<Vec<Content>>,
 }
 
 impl FileBody {
@@ -403,6 +406,9 @@ impl Disk {
             .collect();
         for unsynced in synced {
             file.durable.apply(&unsynced.change);
+        }
+        if file.unsynced.is_empty() {
+            file.sync_stores();
         }
     }
 

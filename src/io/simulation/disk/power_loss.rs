@@ -58,6 +58,7 @@ impl Disk {
                                 .apply_torn(&lost.change, || rng.random_bool(kept));
                         }
                     }
+                    file.lose_stores(loss.changes_kept, rng);
                     file.now = file.durable.clone();
                 }
             }

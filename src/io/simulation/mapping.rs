@@ -1,0 +1,73 @@
+//! Simulates a mapped file. A store outlives a kill. The kernel writes pages back whenever it likes, so a power loss keeps each page at
+//! any age since its last sync.
+
+use std::io;
+use std::ops::Range;
+use std::path::Path;
+
+use rand::RngExt;
+
+use super::context::{here, world};
+use super::files::{Fate, Operation, SimulatedFile, SimulatedOpen};
+use super::world::State;
+
+/// The share of stores after which the file's state is remembered for a power loss.
+const REMEMBERED_SHARE: f64 = 0.1;
+
+/// The share of checks that find a page written back.
+const WRITTEN_BACK_SHARE: f64 = 0.01;
+
+pub(crate) struct SimulatedMapping(SimulatedFile);
+
+impl SimulatedMapping {
+    pub fn open(path: &Path) -> io::Result<Self> {
+        let open = SimulatedOpen {
+            write: true,
+            ..SimulatedOpen::default()
+        };
+        open.open(path).map(Self)
+    }
+
+    pub fn is_dirty(&self) -> bool {
+        !world()
+            .state
+            .borrow_mut()
+            .rng
+            .random_bool(WRITTEN_BACK_SHARE)
+    }
+
+    /// It takes time, and never completes on a hung disk.
+    pub async fn touch(&self) -> io::Result<()> {
+        crate::blocking::run(|| Ok(())).await
+    }
+
+    pub fn store(&self, range: Range<u64>, fill: impl FnOnce(&mut [u8])) -> io::Result<()> {
+        let mut bytes = vec![0; (range.end - range.start) as usize];
+        fill(&mut bytes);
+        let (here, world) = (here().expect("files are used by a node"), world());
+        let state = &mut *world.state.borrow_mut();
+        let path = self.0.path().display();
+        let fate = state.fate(here, Operation::Store, &format_args!("{range:?} of {path}"));
+        state.trace.note(crc32fast::hash(&bytes));
+        let State { nodes, rng, .. } = state;
+        let (len_bytes, result) = match fate {
+            Fate::Happens | Fate::Short => (bytes.len(), Ok(())),
+            Fate::Fails(error) => return Err(error),
+            Fate::FailsHalf(error) => (rng.random_range(0..bytes.len()), Err(error)),
+            Fate::FailsAfter(error) => (bytes.len(), Err(error)),
+        };
+        let disk = &mut nodes[here.node.index()].disk;
+        disk.store(self.0.inode(), range.start, &bytes[..len_bytes]);
+        if rng.random_bool(REMEMBERED_SHARE) {
+            disk.remember_pages(self.0.inode(), rng);
+        }
+        result
+    }
+
+    pub fn sync(&self, range: Range<u64>) -> io::Result<()> {
+        self.0.perform(Operation::Sync, |disk, _| {
+            disk.sync_pages(self.0.inode(), range);
+            Ok(())
+        })
+    }
+}

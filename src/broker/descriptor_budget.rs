@@ -30,8 +30,8 @@ const BLOCKING_CALL_DESCRIPTORS: u64 = 3;
 /// Of one shard: a refused connection is being closed, and a reader may hold a file longer than its log does.
 const TURNOVER_DESCRIPTORS: u64 = 8;
 
-/// The ring of one shard.
-const JOURNAL_DESCRIPTORS: u64 = 1;
+/// The ring and the ack buffer of one shard.
+const JOURNAL_DESCRIPTORS: u64 = 2;
 
 /// To leaders and from followers: enough for 33 brokers with equal numbers of shards. More come out of what the other parts leave unused.
 const STREAMS_PER_SHARD: usize = 64;

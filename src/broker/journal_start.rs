@@ -1,5 +1,5 @@
 //! The journal's part of a start, after the partitions are recovered and synced: reports what was lost, voids the replayed entries, and
-//! prepares an empty ring for each shard.
+//! prepares an empty ring and ack buffer for each shard.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,8 @@ use corelog_io::reached::Reached;
 use corelog_metadata::{Loss, MetadataImage};
 use corelog_shard::log_dir::LogDir;
 use corelog_shard::placement;
-use corelog_storage::journal::rings::{self, PreparedRing};
+use corelog_storage::journal::ack_buffers;
+use corelog_storage::journal::rings::{self, PreparedJournal};
 use corelog_storage::journal::stored::{JournalError, JournalLoss, StoredJournal};
 
 /// The partitions named in one log line.
@@ -54,7 +55,7 @@ pub fn restart(
     recovered: &RecoveredAll,
     config: &BrokerConfig,
     shard_count: u16,
-) -> Result<Vec<PreparedRing>, JournalError> {
+) -> Result<PreparedJournal, JournalError> {
     let (data, stored) = (log_dir.path(), log_dir.stored_journal());
     let cached = recovered.partitions.iter();
     let partitions = cached.filter(|it| it.had_cached_writes()).count();
@@ -75,7 +76,7 @@ pub fn restart(
             "the journal keeps the records of partitions that could not be opened; until the next start the broker runs without a \
              journal, so small batches are slower"
         );
-        return Ok(Vec::new());
+        return Ok(PreparedJournal::default());
     }
     match stored.set_damaged_rings_aside() {
         Err(error) if error.shortage().is_some() => {
@@ -90,13 +91,15 @@ pub fn restart(
                 "the journal would be too small: until the next start the broker runs without one, so small batches are slower"
             );
         }
-        rings::prepare(data, shard_count, size_bytes)
+        let buffer_bytes =
+            ack_buffers::size_bytes(data, config.ack_buffer_bytes(), shard_count, size_bytes);
+        rings::prepare_with_ack_buffers(data, shard_count, size_bytes, buffer_bytes)
     };
     match prepare() {
         Err(error) if error.shortage().is_some() => {
             tracing::warn!(%error, "until the next start the broker runs without a journal, so small batches are slower");
             rings::abandon(data)?;
-            Ok(Vec::new())
+            Ok(PreparedJournal::default())
         }
         prepared => Ok(prepared?),
     }

@@ -37,6 +37,7 @@ use corelog_shard::memory_share::MemoryShare;
 use corelog_shard::placement;
 use corelog_shard::runtime::PartitionsAtStart;
 use corelog_shard::upkeep::strays::tell_of_strays;
+use corelog_storage::journal::rings::PreparedJournal;
 use corelog_storage::journal::stored::StoredJournal;
 use corelog_tiering::Store;
 
@@ -339,9 +340,15 @@ impl Node {
         strays.found.append(&mut recovered.displaced);
         opening::sync_opened(&data, &recovered.partitions)?;
         CreatedReplicas::write_at_start(&config, &image, shard_count)?;
-        let rings = journal_start::restart(&log_dir, &recovered, &config, shard_count)?;
+        let PreparedJournal { rings, ack_buffers } =
+            journal_start::restart(&log_dir, &recovered, &config, shard_count)?;
         let ring_bytes = rings.first().map_or(0, |first| first.ring.size_bytes());
         config.note_in_force("log.journal.bytes", ring_bytes);
+        let buffer_bytes = ack_buffers
+            .first()
+            .map_or(0, |first| first.ring.size_bytes());
+        config.note_in_force("log.ack.buffer.bytes", buffer_bytes);
+        let mut ack_buffers = ack_buffers.into_iter();
         config.note_in_force(SHARD_COUNT, shard_count);
         let (config, mut rings) = (Arc::new(config), rings.into_iter());
         let strays = [strays.found, strays.earlier].concat();
@@ -382,6 +389,7 @@ impl Node {
                 image: image.clone(),
                 partitions,
                 ring: rings.next(),
+                ack_buffer: ack_buffers.next(),
                 listeners: std::mem::take(&mut listeners[index]),
                 clock: clock.clone(),
                 metrics: parts.metrics.clone(),

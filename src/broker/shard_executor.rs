@@ -38,6 +38,7 @@ use corelog_shard::router::Router;
 use corelog_shard::runtime::{PartitionsAtStart, Shard};
 use corelog_shard::shared_budgets::SharedBudgets;
 use corelog_storage::cache::CacheBudget;
+use corelog_storage::journal::ack_buffers::PreparedAckBuffer;
 use corelog_storage::journal::rings::PreparedRing;
 
 /// Everything that a shard's thread is given.
@@ -53,6 +54,7 @@ pub struct ShardSeat {
     pub image: Arc<MetadataImage>,
     pub partitions: PartitionsAtStart,
     pub ring: Option<PreparedRing>,
+    pub ack_buffer: Option<PreparedAckBuffer>,
     /// In the order of the settings.
     pub listeners: Vec<BoundListener>,
     pub clock: Clock,
@@ -80,7 +82,7 @@ pub async fn run(seat: ShardSeat) {
         None => None,
     };
     let setup = ShardSetup {
-        ring,
+        ring: ring.map(|ring| ring.with_ack_buffer(seat.ack_buffer)),
         controller: controller.clone(),
         cluster: seat.cluster.clone(),
         image: seat.image,

@@ -5,7 +5,7 @@
 //!
 //! ```text
 //! full         it has reached the largest size
-//! bypass       many new bytes have gathered: the whole pages are written, and the journal gets only the partial last page
+//! bypass       many new bytes have gathered: the whole pages are written, and the journal or the ack buffer gets the partial last page
 //! write-back   its bytes are needed in the segment: the last page is padded with zeros, and the next chunk rewrites that page
 //! ```
 //!
@@ -132,6 +132,8 @@ pub struct Appender {
     write_back_bytes: u64,
     /// The end of the last chunk that was frozen to bypass the journal.
     bypass_bytes: u64,
+    /// The ack buffer waits for a journal entry with the bytes below.
+    journal_due_bytes: u64,
     /// The length of the last frozen chunk, which the next chunk is expected to reach.
     last_chunk_len: usize,
 }
@@ -165,6 +167,7 @@ impl Appender {
             awaited_bytes: 0,
             write_back_bytes: 0,
             bypass_bytes: 0,
+            journal_due_bytes: 0,
             last_chunk_len: 0,
         }
     }
@@ -350,6 +353,40 @@ impl Appender {
             self.covered_bytes = self.frozen_bytes;
             self.awaited_bytes = self.frozen_bytes;
         }
+    }
+
+    // ---- the ack buffer
+
+    /// Leaves the bytes after `durable_bytes` to awaited segment writes, except for a rest of at most `rest_bytes_max`.
+    pub(crate) fn bypass_ack_buffer(&mut self, durable_bytes: u64, rest_bytes_max: u64) {
+        assert!(rest_bytes_max >= PAGE_BYTES as u64);
+        if self.end.bytes - self.frozen_bytes.max(durable_bytes) > rest_bytes_max {
+            self.freeze_whole_pages();
+        }
+        self.await_frozen();
+    }
+
+    /// Requests the write of the bytes below `end_bytes`: to the segment if `threshold_bytes` have gathered, and otherwise to the journal.
+    /// Returns false if they are on their way already.
+    pub(crate) fn flush_buffered(&mut self, end_bytes: u64, threshold_bytes: u64) -> bool {
+        let taken_bytes = self.covered_bytes.max(self.frozen_bytes);
+        if end_bytes
+            <= taken_bytes
+                .max(self.write_back_bytes)
+                .max(self.journal_due_bytes)
+        {
+            return false;
+        }
+        if self.write_back_bytes > taken_bytes || self.end.bytes - taken_bytes >= threshold_bytes {
+            self.write_back_bytes = end_bytes;
+        } else {
+            self.journal_due_bytes = self.end.bytes;
+        }
+        true
+    }
+
+    pub(crate) fn is_journal_due(&self) -> bool {
+        self.journal_due_bytes > self.covered_bytes
     }
 
     // ---- the segment

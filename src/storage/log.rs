@@ -36,6 +36,7 @@ use corelog_base::record::header::RecordBatchHeader;
 use corelog_base::record::validate::ValidBatch;
 use corelog_io::chunk::ChunkPool;
 
+mod buffering;
 mod invariants;
 mod newest_batches;
 mod read_plan;

@@ -1,13 +1,15 @@
-//! Tracks how far a log is durable. A byte becomes durable through the shard's journal or through its segment, whichever is written first.
+//! Tracks how far a log is durable: a kill cannot lose it. A byte becomes durable through the shard's ack buffer, its journal or its
+//! segment, whichever has the byte first.
 //!
 //! ```text
-//!                     written           synced
-//! journal or segment  durable       >=  durable_synced     acks, high watermark | flush.messages, flush.ms
+//! any of the three    durable                              acks, high watermark
+//!                        >=
+//! journal or segment  written       >=  durable_synced     freeing the ack buffer | flush.messages, flush.ms
 //!                        >=                >=
 //! segment             in_segment    >=  segment_synced     eviction, disk reads, sealing | recovery point, freeing the journal
 //! ```
 //!
-//! No mark ever decreases. With `write.caching`, `durable` also counts bytes that are only in memory.
+//! No mark ever decreases. With `write.caching`, `durable` and `written` also count bytes that are only in memory.
 
 use std::collections::VecDeque;
 
@@ -50,7 +52,9 @@ pub struct SyncPlan {
 
 #[derive(Debug)]
 pub struct LogMarks {
-    durable: Reach,
+    written: Reach,
+    /// The end of the newest entry in the ack buffer.
+    buffered: Reach,
     durable_synced: Reach,
     in_segment: Reach,
     segment_synced: Reach,
@@ -64,7 +68,8 @@ impl LogMarks {
     /// For a log that is synced up to its `end`.
     pub fn new(end: Reach) -> Self {
         Self {
-            durable: end,
+            written: end,
+            buffered: end,
             durable_synced: end,
             in_segment: end,
             segment_synced: end,
@@ -74,7 +79,43 @@ impl LogMarks {
     }
 
     pub fn durable(&self) -> LogMark {
-        self.durable.mark
+        self.durable_reach().mark
+    }
+
+    pub(crate) fn durable_reach(&self) -> Reach {
+        let mut durable = self.buffered;
+        durable.raise(self.written);
+        durable
+    }
+
+    /// The journal or the segments have this many of the bytes that were appended since the log was opened.
+    #[doc(hidden)]
+    #[inline]
+    pub fn written_bytes(&self) -> u64 {
+        self.written.bytes
+    }
+
+    /// Where the newest entry in the ack buffer ends, counted like [`Self::written_bytes`].
+    #[doc(hidden)]
+    #[inline]
+    pub fn buffered_bytes(&self) -> u64 {
+        self.buffered.bytes
+    }
+
+    /// Whether durable bytes are only in the ack buffer.
+    #[doc(hidden)]
+    #[inline]
+    pub fn has_buffered_writes(&self) -> bool {
+        self.buffered.bytes > self.written.bytes
+    }
+
+    /// The ack buffer has everything from the durable mark to `end`.
+    pub(crate) fn on_buffered(&mut self, end: Reach) {
+        assert!(
+            !self.has_cached_writes(),
+            "an entry in the ack buffer follows no gap"
+        );
+        self.buffered.raise(end);
     }
 
     pub fn durable_synced(&self) -> LogMark {
@@ -102,17 +143,17 @@ impl LogMarks {
 
     /// Counts the log as durable up to `end`: it is in its segments, or the topic acknowledges from memory.
     pub fn on_durable_without_journal(&mut self, end: Reach) {
-        if end.bytes > self.durable.bytes {
+        if end.bytes > self.written.bytes {
             self.journaled_from_bytes = end.bytes;
         }
-        self.durable.raise(end);
+        self.written.raise(end);
         self.close_gaps();
     }
 
     /// The journal is written up to the block that holds `range`. Entries arrive in order.
     pub fn on_journaled(&mut self, range: JournalRange) {
         if self.follows_written(range) || Planted::DurableAcrossHole.is_here() {
-            self.durable.raise(range.end);
+            self.written.raise(range.end);
             self.assert_invariants();
         } else {
             self.after_gap.push_back(range);
@@ -121,14 +162,14 @@ impl LogMarks {
 
     /// Bytes that `write.caching` has left in memory are a gap too: a kill would lose them, and everything after them.
     fn follows_written(&self, range: JournalRange) -> bool {
-        range.start_bytes <= self.durable.bytes && !self.has_cached_writes()
+        range.start_bytes <= self.written.bytes && !self.has_cached_writes()
     }
 
     fn close_gaps(&mut self) {
         while let Some(&next) = self.after_gap.front()
             && self.follows_written(next)
         {
-            self.durable.raise(next.end);
+            self.written.raise(next.end);
             self.after_gap.pop_front();
         }
         self.assert_invariants();
@@ -144,8 +185,8 @@ impl LogMarks {
         let covered_bytes = segments.map_or(0, |end| end.bytes);
         SyncPlan {
             segments,
-            needs_journal: self.durable.bytes > covered_bytes.max(self.durable_synced.bytes),
-            durable: self.durable,
+            needs_journal: self.written.bytes > covered_bytes.max(self.durable_synced.bytes),
+            durable: self.written,
         }
     }
 
@@ -175,8 +216,8 @@ impl LogMarks {
         assert!(
             in_order(self.segment_synced, self.in_segment)
                 && in_order(self.segment_synced, self.durable_synced)
-                && in_order(self.in_segment, self.durable)
-                && in_order(self.durable_synced, self.durable),
+                && in_order(self.in_segment, self.written)
+                && in_order(self.durable_synced, self.written),
             "the marks of a log are out of order: {self:?}"
         );
     }

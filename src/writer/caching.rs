@@ -44,6 +44,10 @@ impl Caching {
         if partition.replica().has_unwritten_transactions() {
             return false;
         }
+        // The ack buffer would take the cached bytes for written, and free what it has acknowledged before.
+        if partition.replica().log().marks().has_buffered_writes() {
+            return false;
+        }
         let mark = partition.caching_mark();
         if mark == CachingMark::Absent {
             partition.set_caching_mark(CachingMark::BeingCreated);

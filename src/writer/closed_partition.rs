@@ -3,10 +3,12 @@
 use std::path::Path;
 use std::rc::Rc;
 
+use crate::ack_buffer::AckBuffer;
 use crate::directory::DirectoryLock;
 use crate::error::WriteError;
 use crate::journal::Journal;
 use crate::partition::OpenPartition;
+use crate::writer::Writer;
 use corelog_base::model::TopicPartition;
 use corelog_io::executor;
 use corelog_storage::journal::ring::BlockSequence;
@@ -16,50 +18,61 @@ const REVOCATIONS_AT_ONCE_MAX: usize = 64;
 
 /// Its holder alone may change the partition's directory.
 pub struct ClosedPartition {
-    id: TopicPartition,
-    journal: Option<Rc<Journal>>,
-    last_block: Option<BlockSequence>,
+    entries: Entries,
     lock: DirectoryLock,
 }
 
-impl ClosedPartition {
-    pub(crate) fn new(
-        partition: &OpenPartition,
-        journal: Option<Rc<Journal>>,
-        lock: DirectoryLock,
-    ) -> Self {
-        Self {
-            id: partition.id(),
-            journal,
-            last_block: partition.last_block(),
-            lock,
+/// Where a start could still find bytes of the partition.
+#[derive(Clone)]
+struct Entries {
+    id: TopicPartition,
+    journal: Option<Rc<Journal>>,
+    last_block: Option<BlockSequence>,
+    ack_buffer: Option<Rc<AckBuffer>>,
+    last_buffer_block: Option<BlockSequence>,
+}
+
+impl Entries {
+    /// The newer bytes go first, so that a crash in between leaves no gap.
+    async fn revoke(self) -> Result<(), WriteError> {
+        if let Some(buffer) = &self.ack_buffer {
+            buffer.void(self.last_buffer_block).await?;
+        }
+        match &self.journal {
+            Some(journal) => journal.revoke(self.id, self.last_block).await,
+            None => Ok(()),
         }
     }
+}
 
-    /// Revokes the partition's journal entries, so that no replay revives removed records. Then runs `truncate_files` with the
+impl ClosedPartition {
+    pub(crate) fn new(partition: &OpenPartition, writer: &Writer, lock: DirectoryLock) -> Self {
+        let entries = Entries {
+            id: partition.id(),
+            journal: writer.journal.clone(),
+            last_block: partition.last_block(),
+            ack_buffer: writer.ack_buffer.clone(),
+            last_buffer_block: partition.last_buffer_block(),
+        };
+        Self { entries, lock }
+    }
+
+    /// Revokes the partition's entries in the ack buffer and the journal, so that no replay revives removed records. Then runs `truncate_files` with the
     /// directory's path, on a thread that may block. The records that stay must have been checkpointed before the close.
     pub async fn truncate<T: Send + 'static>(
         &self,
         truncate_files: impl FnOnce(&Path) -> T + Send + 'static,
     ) -> Result<T, WriteError> {
-        if let Some(journal) = &self.journal {
-            journal.revoke(self.id, self.last_block).await?;
-        }
+        self.entries.clone().revoke().await?;
         Ok(self.lock.change(truncate_files).await)
     }
 
-    /// For replicas that are deleted and may return under the same topic id. Completes when none of their journal entries can be
+    /// For replicas that are deleted and may return under the same topic id. Completes when none of their entries can be
     /// replayed any more, or the log directory is offline.
     pub async fn revoke_all(partitions: &[Self]) {
         for group in partitions.chunks(REVOCATIONS_AT_ONCE_MAX) {
-            let spawn = |closed: &Self| {
-                let (journal, id, last_block) =
-                    (closed.journal.clone()?, closed.id, closed.last_block);
-                Some(executor::spawn_local(async move {
-                    journal.revoke(id, last_block).await
-                }))
-            };
-            let revocations: Vec<_> = group.iter().filter_map(spawn).collect();
+            let spawn = |closed: &Self| executor::spawn_local(closed.entries.clone().revoke());
+            let revocations: Vec<_> = group.iter().map(spawn).collect();
             for revocation in revocations {
                 let _offline = revocation.await;
             }

@@ -1,7 +1,8 @@
 //! The flush task. At the end of each event-loop iteration, it decides how the newly appended bytes of each partition become durable:
 //!
 //! ```text
-//! few bytes                      one journal block for all partitions; the segment is written later, in large writes
+//! by default                     the ack buffer (see `buffering`); the journal or the segment is written later
+//! otherwise, few bytes           one journal block for all partitions; the segment is written later, in large writes
 //! log.journal.bypass.bytes       whole pages go to the segment, and only the partial last page goes to the journal
 //! write.caching=true             they count as durable in memory; the segment is written later
 //! no journal, or stopping        everything goes to the segment now
@@ -15,6 +16,7 @@ use std::rc::Rc;
 
 use crate::activity::Activity;
 use crate::append_memory::AppendMemory;
+use crate::buffering::Buffering;
 use crate::caching::Caching;
 use crate::context::WriterContext;
 use crate::disk_limit::CREDIT_RECHECK;
@@ -39,6 +41,7 @@ pub struct Flusher {
     context: Rc<WriterContext>,
     queue: Rc<WriteQueue>,
     journal: Option<Rc<Journal>>,
+    buffering: Option<Buffering>,
     write_back: Rc<WriteBack>,
     caching: Rc<Caching>,
     segments: Rc<SegmentWriter>,
@@ -59,6 +62,7 @@ pub struct Flusher {
 pub struct FlusherParts {
     pub queue: Rc<WriteQueue>,
     pub journal: Option<Rc<Journal>>,
+    pub buffering: Option<Buffering>,
     pub write_back: Rc<WriteBack>,
     pub memory: Rc<AppendMemory>,
     pub caching: Rc<Caching>,
@@ -79,6 +83,7 @@ impl Flusher {
             context: context.clone(),
             queue: parts.queue,
             journal: parts.journal,
+            buffering: parts.buffering,
             write_back: parts.write_back,
             caching: parts.caching,
             segments: parts.segments,
@@ -103,6 +108,9 @@ impl Flusher {
         self.activity.set_inactive(partition);
         self.syncer.unschedule(partition);
         self.caching.unschedule(partition);
+        if let Some(buffering) = &self.buffering {
+            buffering.forget(partition);
+        }
         self.write_back.forget(partition);
         self.queue.wake();
     }
@@ -117,6 +125,9 @@ impl Flusher {
                 .filter(|partition| partition.check_usable().is_ok())
             {
                 self.visit(partition);
+            }
+            if let Some(buffering) = &self.buffering {
+                buffering.store_waiting();
             }
             self.journal_waiting();
             self.cache_waiting();
@@ -138,12 +149,25 @@ impl Flusher {
             partition.replica_mut().log_mut().on_journaled(*range);
             let size_bytes = range.end.bytes - range.start_bytes;
             self.syncer.on_written(partition, size_bytes as usize, now);
+            // Newer bytes may have waited for this write.
+            if self.buffering_of(partition).is_some() && !partition.replica().log().is_all_durable()
+            {
+                self.queue.add(partition);
+            }
         }
         self.syncer.sync_ahead(now, false);
     }
 
     fn visit(self: &Rc<Self>, partition: &Rc<OpenPartition>) {
-        if uncovered_bytes(partition) > 0 {
+        if let Some(buffering) = self.buffering_of(partition) {
+            if partition.replica().log().is_journal_due() {
+                self.unjournaled.add(partition);
+            }
+            if !partition.replica().log().is_all_durable() {
+                buffering.add(partition);
+                partition.report_writing();
+            }
+        } else if uncovered_bytes(partition) > 0 {
             if !self.avoids_journal(partition) {
                 let bypass_bytes = self.bypass_bytes(partition);
                 partition
@@ -158,6 +182,13 @@ impl Flusher {
             partition.report_writing();
         }
         self.start_awaited_writes(partition);
+    }
+
+    /// `None` unless the partition's new bytes are acknowledged from the ack buffer.
+    fn buffering_of(&self, partition: &OpenPartition) -> Option<&Buffering> {
+        self.buffering
+            .as_ref()
+            .filter(|buffering| buffering.applies_to(partition))
     }
 
     /// From this many new bytes on, the partition bypasses the journal.

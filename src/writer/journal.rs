@@ -156,6 +156,14 @@ impl Journal {
         self.changes.notify();
     }
 
+    /// The next header reports that the ack buffer has had this many blocks.
+    pub fn report_buffered(&self, below: BlockSequence) {
+        if self.ring.borrow().buffered_below() != below {
+            self.ring.borrow_mut().set_buffered_below(below);
+            self.changes.notify();
+        }
+    }
+
     /// The ranges of the blocks that were written since the last call, in order.
     pub fn take_written(&self) -> BlockRanges {
         self.written.take()

@@ -13,14 +13,17 @@
 //! Writer::start, ::tick and ::maintain drive the background work. ::begin_stop and ::close_journal end it.
 //! ```
 //!
-//! Owns: every write to the end of a log and its timing, the journal, preallocation, checkpoints and the disk scheduler. `writer.rs`
+//! Owns: every write to the end of a log and its timing, the ack buffer, the journal, preallocation, checkpoints and the disk scheduler. `writer.rs`
 //! lists the parts in reading order.
 //! Must never know: the shard, requests, roles, readers, retention or the cluster's metadata.
 //! Runs on: the shard's core. The writers of one directory share only its `LogDir`.
 //! After a crash: every durable batch remains, except with `write.caching`. After a power loss, every synced batch remains.
 
+mod ack_buffer;
 mod activity;
 mod append_memory;
+mod buffer_flush;
+mod buffering;
 mod caching;
 mod checkpointer;
 mod closed_partition;

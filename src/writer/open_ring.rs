@@ -2,18 +2,30 @@
 
 use corelog_io::blocking;
 use corelog_io::disk::{LogFile, OpenMode};
+use corelog_storage::journal::ack_buffers::PreparedAckBuffer;
 use corelog_storage::journal::rings::PreparedRing;
 
 pub struct OpenRing {
     pub(crate) prepared: PreparedRing,
     pub(crate) file: LogFile,
+    pub(crate) ack_buffer: Option<PreparedAckBuffer>,
 }
 
 impl OpenRing {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_ack_buffer(self, ack_buffer: Option<PreparedAckBuffer>) -> Self {
+        Self { ack_buffer, ..self }
+    }
+
     /// `None` if the file cannot be opened. The shard then runs without a journal.
     pub async fn open(prepared: PreparedRing) -> Option<Self> {
         match LogFile::open(&prepared.path, OpenMode::Existing).await {
-            Ok(file) => Some(Self { prepared, file }),
+            Ok(file) => Some(Self {
+                prepared,
+                file,
+                ack_buffer: None,
+            }),
             Err(error) => {
                 tracing::warn!(target: "corelog_shard::open_ring", %error, "a shard runs without its journal until the next start, so small batches are slower");
                 // If the manifest stays, the next start reads an empty ring.

@@ -84,8 +84,11 @@ impl PartitionWriter {
         self.partition.set_paced(is_paced);
     }
 
-    /// Starts a sync of everything that is written.
+    /// Starts a sync of everything that is written or in the ack buffer.
     pub fn sync(&self) {
+        if self.partition.replica().log().marks().has_buffered_writes() {
+            self.writer.buffer_flush.flush(&self.partition);
+        }
         self.writer.syncer.request(&self.partition);
     }
 
@@ -119,6 +122,10 @@ impl PartitionWriter {
 
     /// A shorter `flush.ms`, or the end of `write.caching`, also applies to the bytes that are already acknowledged.
     pub fn set_config(&self, config: TopicConfig) {
+        if config.flush_ms < self.config().flush_ms {
+            // This also ends the old deadline, which later batches would inherit.
+            self.writer.buffer_flush.flush(&self.partition);
+        }
         self.partition.set_config(config);
         self.writer.syncer.on_reconfigured(&self.partition);
     }
@@ -190,6 +197,6 @@ impl PartitionWriter {
         for segment in sealed {
             segment.retire().await;
         }
-        ClosedPartition::new(partition, writer.journal.clone(), last_lock.await)
+        ClosedPartition::new(partition, writer, last_lock.await)
     }
 }

@@ -23,7 +23,7 @@ use corelog_io::executor;
 use corelog_io::planted::Planted;
 use corelog_io::turns::Turns;
 use corelog_storage::appender::Urgency;
-use corelog_storage::journal::ring::{Ring, RingProgress};
+use corelog_storage::journal::ring::{BlockSequence, Ring, RingProgress};
 
 /// After this time the ring's header reports the newest blocks as written. Until then, replay takes their loss for a torn tail.
 const HEADER_INTERVAL: Duration = Duration::from_secs(1);
@@ -35,6 +35,13 @@ const ROUND_BYTES_PER_PARTITION: u64 = 256 * 1024;
 
 /// The other partitions of a round continue to gather bytes until these are written.
 const WRITE_BACKS_QUEUED_MAX: usize = 64;
+
+/// What a header says about the ring's blocks, and about those of the ack buffer.
+type Reported = (RingProgress, BlockSequence);
+
+fn to_report(ring: &Ring) -> Reported {
+    (ring.progress(), ring.buffered_below())
+}
 
 pub struct Reclaimer {
     context: Rc<WriterContext>,
@@ -65,22 +72,22 @@ impl Reclaimer {
 
     /// Runs until the log directory goes offline.
     pub async fn run(self: Rc<Self>) {
-        let mut reported = RingProgress::default();
+        let mut reported = Reported::default();
         while let Ok(progress) = self.step(reported).await {
             reported = progress;
         }
         self.journal.on_offline();
     }
 
-    /// Waits until more blocks are written or synced than `reported`, and stores a header. Returns what that header reports at least.
-    async fn step(&self, reported: RingProgress) -> Result<RingProgress, WriteError> {
+    /// Waits until there is more to report than `reported`, and stores a header. Returns what that header reports at least.
+    async fn step(&self, reported: Reported) -> Result<Reported, WriteError> {
         let is_due = |ring: &Ring| {
             ring.used_bytes() >= round_bytes(ring.size_bytes(), self.write_back.journaled_count())
         };
-        let has_news = |ring: &Ring| ring.progress() != reported || is_due(ring);
+        let has_news = |ring: &Ring| to_report(ring) != reported || is_due(ring);
         self.journal.until(has_news).await?;
         let filled = executor::timeout(self.header_wait(), self.journal.until(is_due)).await;
-        let progress = self.journal.ring().progress();
+        let progress = to_report(&self.journal.ring());
         if filled.is_ok() {
             self.reclaim().await?;
         } else {

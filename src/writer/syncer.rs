@@ -135,7 +135,15 @@ impl Syncer {
         if partition.places().due(Deadline::Sync).is_none() && is_unsynced(partition) {
             self.schedule(partition, now);
         }
+        self.follow_flush(partition, now);
         self.advance(partition);
+    }
+
+    /// If the partition's flush of the ack buffer is written, the next tick syncs it.
+    pub fn follow_flush(&self, partition: &Rc<OpenPartition>, now: Monotonic) {
+        if partition.end_written_flush() && is_unsynced(partition) {
+            self.unsynced.set(partition, now);
+        }
     }
 
     /// A shorter `flush.ms`, or the end of `write.caching`, also applies to what is acknowledged already.
@@ -146,9 +154,9 @@ impl Syncer {
         }
     }
 
+    /// Writes the bytes that were acknowledged from memory or from the ack buffer.
     fn write_cached(&self, partition: &Rc<OpenPartition>) {
-        let has_cached = partition.replica().log().marks().has_cached_writes();
-        if has_cached {
+        if partition.has_acknowledged_unwritten() {
             self.queue.write_back(partition, Urgency::Awaited);
         }
     }

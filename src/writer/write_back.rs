@@ -23,7 +23,7 @@ pub struct WriteBack {
     backlog: PartitionList,
     journaled: PartitionList,
     was_oldest_last: Cell<bool>,
-    /// Since `backlog` was last empty, it has held a partition with bytes that are only in memory.
+    /// Since `backlog` was last empty, it has held a partition with bytes that are only in memory or in the ack buffer.
     has_cached_in_backlog: Cell<bool>,
     /// The lists may contain a closed partition.
     has_closed: Cell<bool>,
@@ -94,7 +94,7 @@ impl WriteBack {
 
     /// The partition has a background write ready.
     pub fn enqueue(&self, partition: &Rc<OpenPartition>) {
-        let is_cached = partition.replica().log().marks().has_cached_writes();
+        let is_cached = partition.has_acknowledged_unwritten();
         self.has_cached_in_backlog
             .update(|has_cached| is_cached || has_cached && self.has_backlog());
         self.backlog.add(partition);

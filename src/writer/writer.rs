@@ -5,8 +5,11 @@
 //! preparer        preallocates space in the segment, or creates the next segment
 //!   preallocation   limits that space
 //!   space_check     measures the file system for the disk guard
-//! flusher         at the end of the event-loop iteration, sends the new bytes to the journal or to their segments
+//! flusher         at the end of the event-loop iteration, sends the new bytes to the ack buffer, the journal or their segments
 //!   queue           the partitions that the flusher has to visit
+//!   buffering       decides which bytes are acknowledged from the ack buffer
+//!   ack_buffer      stores and frees the blocks of that buffer
+//!   buffer_flush    has its bytes written and synced within flush.ms
 //!   journal         writes, syncs and frees the ring
 //!   segment_writer  writes a chunk to its segment
 //!   write_back      limits the memory of bytes that are acknowledged but not in their segments
@@ -22,8 +25,11 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use crate::ack_buffer::AckBuffer;
 use crate::activity::Activity;
 use crate::append_memory::AppendMemory;
+use crate::buffer_flush::BufferFlush;
+use crate::buffering::Buffering;
 use crate::caching::Caching;
 use crate::checkpointer::Checkpointer;
 use crate::context::{WriterContext, WriterSetup};
@@ -58,6 +64,8 @@ pub struct Writer {
     pub(crate) memory: Rc<AppendMemory>,
     pub(crate) caching: Rc<Caching>,
     pub(crate) syncer: Rc<Syncer>,
+    pub(crate) buffer_flush: Rc<BufferFlush>,
+    pub(crate) ack_buffer: Option<Rc<AckBuffer>>,
     pub(crate) reclaimer: Option<Rc<Reclaimer>>,
     pub(crate) checkpointer: Rc<Checkpointer>,
     pub(crate) activity: Rc<Activity>,
@@ -68,7 +76,8 @@ pub struct Writer {
 
 impl Writer {
     pub fn new(mut setup: WriterSetup) -> Rc<Self> {
-        let ring = setup.ring.take();
+        let mut ring = setup.ring.take();
+        let ack_buffer = ring.as_mut().and_then(|ring| ring.ack_buffer.take());
         let write_back = WriteBack::new(setup.write_back_bytes, setup.shard_count);
         let memory = Rc::new(AppendMemory::new(
             &write_back,
@@ -80,6 +89,18 @@ impl Writer {
         let journal = ring.map(|ring| Journal::new(&context, &queue, ring));
         let caching = Caching::new(&context, &queue);
         let syncer = Syncer::new(&context, &queue, journal.as_ref());
+        let buffer_flush = BufferFlush::new(&context, &queue, &syncer);
+        let ack_buffer =
+            ack_buffer.map(|prepared| AckBuffer::new(&context, &queue, &buffer_flush, prepared));
+        let buffering = ack_buffer.as_ref().map(|buffer| {
+            Buffering::new(
+                &context,
+                &queue,
+                (buffer, &buffer_flush),
+                &write_back,
+                &syncer,
+            )
+        });
         let reclaimer = journal
             .as_ref()
             .map(|journal| Reclaimer::new(&context, journal, &queue, &write_back, &syncer));
@@ -91,6 +112,7 @@ impl Writer {
             FlusherParts {
                 queue,
                 journal: journal.clone(),
+                buffering,
                 write_back: write_back.clone(),
                 memory: memory.clone(),
                 caching: caching.clone(),
@@ -108,6 +130,8 @@ impl Writer {
             memory,
             caching,
             syncer,
+            buffer_flush,
+            ack_buffer,
             reclaimer,
             checkpointer,
             activity,
@@ -151,6 +175,7 @@ impl Writer {
     pub fn tick(&self) {
         self.caching.write_what_is_due();
         self.syncer.sync_what_is_due();
+        self.buffer_flush.flush_what_is_due();
         self.write_back.remove_closed();
         let metrics = self.context.metrics();
         metrics.set_gauge(Gauge::FlushAheadBytes, self.syncer.ahead_bytes());
@@ -158,9 +183,21 @@ impl Writer {
         if let Some(journal) = &self.journal {
             metrics.set_gauge(Gauge::JournalSizeBytes, journal.ring().size_bytes());
             metrics.set_gauge(Gauge::JournalUsedBytes, journal.ring().used_bytes());
+            if let Some(buffer) = &self.ack_buffer {
+                let ring = buffer.ring();
+                metrics.set_gauge(Gauge::AckBufferSizeBytes, ring.size_bytes());
+                metrics.set_gauge(Gauge::AckBufferUsedBytes, buffer.used_bytes());
+                // After a failed store, the buffer's header may lack the newest block.
+                if self.context.check_online().is_ok() {
+                    journal.report_buffered(ring.progress().written_below);
+                }
+            }
             // Another shard may have taken the directory offline.
             if self.context.check_online().is_err() {
                 journal.on_offline();
+                self.ack_buffer
+                    .iter()
+                    .for_each(|buffer| buffer.on_offline());
             }
         }
     }
@@ -185,12 +222,15 @@ impl Writer {
         self.context.set_stopping();
     }
 
-    /// Completes when the journal is empty, so that the next start replays nothing.
+    /// Completes when the ack buffer and the journal are empty, so that the next start replays nothing.
     pub async fn close_journal(&self) -> Result<(), WriteError> {
         assert!(
             self.context.is_stopping(),
             "a closed journal gets no more entries"
         );
+        if let Some(buffer) = &self.ack_buffer {
+            buffer.drain().await?;
+        }
         match &self.reclaimer {
             Some(reclaimer) => reclaimer.close().await,
             None => Ok(()),

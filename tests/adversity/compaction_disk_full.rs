@@ -63,6 +63,8 @@ fn a_log_stays_whole_where_the_disk_has_no_room_to_compact_it_and_is_compacted_l
     let cleaner = [
         "log.cleaner.backoff.ms=100",
         "log.cleaner.min.cleanable.ratio=1",
+        // The next start would delete the buffers, which frees enough space.
+        "log.ack.buffer.bytes=0",
     ];
     let broker = Broker::start(&data, &cleaner);
     let mut client = broker.client();

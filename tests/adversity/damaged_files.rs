@@ -26,7 +26,8 @@ fn value(number: i64) -> Vec<u8> {
 
 /// A broker that wrote several segments of topic `t`.
 fn start_with_batches(data: &Path) -> Broker {
-    let broker = Broker::start(data, &[SEGMENT_BYTES]);
+    // After a kill, the ack buffer would have a second copy of the newest batches.
+    let broker = Broker::start(data, &[SEGMENT_BYTES, "log.ack.buffer.bytes=0"]);
     let mut client = broker.client();
     create_topic(&mut client, "t", 1, &[]);
     for number in 0..BATCHES {

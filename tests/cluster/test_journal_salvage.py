@@ -13,6 +13,8 @@ from harness.local_cluster import until
 from harness.replicated import Replicated, batch
 
 SETTINGS = [f"log.journal.bytes={4 << 20}", f"cores={min(os.sched_getaffinity(0))}"]
+# With these configs, the file has the only copy of a small batch.
+RING_CONFIGS = {"0.ring": ["log.ack.buffer.bytes=0"], "0.acks": ["log.flush.interval.ms=600000"]}
 # The header reports a block within two seconds.
 HEADER_DELAY_S = 4
 BATCH_COUNT, VALUE_BYTES = 60, 50
@@ -37,9 +39,9 @@ def write_at_once(cluster, topics):
         assert [Replicated.produced(wire.receive())[0] for _ in requests] == [0] * len(requests)
 
 
-def destroy_sector(cluster, topics, victim, filling):
+def destroy_sector(cluster, topics, victim, filling, name="0.ring"):
     """Overwrites the sector with the head of the victim's first entry. Returns the values whose batches are intact."""
-    path = cluster.path(1, "data/__journal/0.ring")
+    path = cluster.path(1, f"data/__journal/{name}")
     whole = path.read_bytes()
     starts = {value: whole.index(value.encode()) - VALUE_AT for topic in topics for value in values_of(topic)}
     start = (starts[values_of(victim)[0]] - 30) // len(filling) * len(filling)
@@ -52,6 +54,7 @@ def read(cluster, topic):
     return {record.offset: record.value.decode() for record in release_data.consume(cluster.bootstrap, topic.topic, 0)}
 
 
+@pytest.mark.parametrize("file", RING_CONFIGS)
 @pytest.mark.parametrize(
     ("victim", "filling"),
     [
@@ -61,13 +64,13 @@ def read(cluster, topic):
         pytest.param(1, b"\xa5" * 4096, id="page between entries", marks=pytest.mark.long),
     ],
 )
-def test_a_lost_sector_costs_only_its_own_batches_and_no_offset_is_assigned_again(start_cluster, victim, filling):
-    cluster = start_cluster(1, SETTINGS)
+def test_a_lost_sector_costs_only_its_own_batches_and_no_offset_is_assigned_again(start_cluster, victim, filling, file):
+    cluster = start_cluster(1, [*SETTINGS, *RING_CONFIGS[file]])
     *topics, later, idle = (Replicated(cluster, name, (1,)) for name in ("one", "two", "later", "idle"))
     write_at_once(cluster, topics)
     later.confirm(1, "a")
     cluster.script("kill", 1)
-    intact = destroy_sector(cluster, topics, topics[victim], filling)
+    intact = destroy_sector(cluster, topics, topics[victim], filling, file)
     cluster.script("restart", 1)
     for topic in (*topics, idle):
         topic.confirm(1, ["new"])
@@ -81,7 +84,7 @@ def test_a_lost_sector_costs_only_its_own_batches_and_no_offset_is_assigned_agai
 @pytest.mark.long
 def test_the_newest_block_of_many_partitions_loses_no_offset_once_the_header_reports_it(start_cluster):
     """The summary of such a block does not fit into the ring's header."""
-    cluster, indexes = start_cluster(1, SETTINGS), range(400)
+    cluster, indexes = start_cluster(1, [*SETTINGS, *RING_CONFIGS["0.ring"]]), range(400)
     topic, ring = Replicated(cluster, "wide", (1,), partitions=len(indexes)), cluster.path(1, "data/__journal/0.ring")
 
     def produce_to_all(value):

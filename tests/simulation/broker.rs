@@ -87,6 +87,7 @@ impl Setup {
             1 << 20,
         ]);
         let bypass_bytes = one_of(&[8 << 10, 8 << 10, 32 << 10, 1 << 20]);
+        let ack_buffer_bytes = one_of(&[0, 0, 256 << 10, 256 << 10, 300 << 10, 1 << 20]);
         let write_back_bytes = one_of(&[64 << 10, 256 << 10, MEMORY.write_back_bytes]);
         let tail_cache_bytes = one_of(&[32 << 10, 256 << 10, 2 << 20, 2 << 20]);
         let background_rate = if bypass_bytes == 8 << 10 {
@@ -100,6 +101,7 @@ impl Setup {
             256
         };
         let journal = [
+            ("log.ack.buffer.bytes", ack_buffer_bytes),
             ("log.journal.bytes", ring_bytes),
             ("log.journal.bypass.bytes", bypass_bytes),
             ("log.journal.syncfs.partitions", syncfs_partition_count),

@@ -187,13 +187,17 @@ fn name_of(planted: Planted) -> String {
     name
 }
 
+pub fn all_planted() -> Vec<Planted> {
+    [&Planted::ALL[..], &Planted::LATER].concat()
+}
+
 impl FromStr for PlantedFault {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let mut all = Planted::ALL.into_iter().map(PlantedFault);
+        let mut all = all_planted().into_iter().map(PlantedFault);
         all.find(|it| it.name() == text).ok_or_else(|| {
-            let names = Planted::ALL.map(name_of);
+            let names: Vec<_> = all_planted().into_iter().map(name_of).collect();
             format!("expected one of {}", names.join(", "))
         })
     }

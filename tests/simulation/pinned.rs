@@ -229,6 +229,7 @@ pub fn kind_of(planted: Planted) -> Kind {
         | Planted::TimedOutGroupWriteDropped
         | Planted::DurableAcrossHole
         | Planted::RevokeSkipped
+        | Planted::AckBufferNotVoided
         | Planted::MissingRingIgnored
         | Planted::CachingMarkIgnored
         | Planted::LaggingCleanerIgnored
@@ -304,6 +305,10 @@ pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
         Planted::FollowerRejectsLaterOffset => (2, &["is out of range"]),
         Planted::HungDiskKeepsLeading => (3, &["a broker whose disk hangs leaves"]),
         Planted::TimedOutGroupWriteDropped => (18, &["a settled offset has changed"]),
+        Planted::AckBufferIgnored => (0, LOSS),
+        Planted::AckBufferFreedEarly => (0, LOSS),
+        Planted::AckBufferNotFlushed => (0, LOSS),
+        Planted::AckBufferNotVoided => (0, &["valid journal entries overlap"]),
         Planted::JournalFreedEarly => (3, LOSS),
         Planted::DurableAcrossHole => (8, LACK),
         Planted::StaleLapReplayed => (17, LOSS),

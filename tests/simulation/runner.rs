@@ -16,7 +16,7 @@ use corelog_io::planted::Planted;
 use crate::clients::Clients;
 use crate::copies::Workload;
 use crate::counts::Counts;
-use crate::options::{Kind, Options, PlantedFault};
+use crate::options::{Kind, Options, PlantedFault, all_planted};
 use crate::scenario::{self, Report};
 use crate::struck::Struck;
 use crate::{cluster, copies, groups, pinned, replication_timing};
@@ -44,7 +44,7 @@ pub fn run(options: &Options) -> ExitCode {
     } else if let (Some(fault), None) = (options.planted, options.seed) {
         find(fault.0, 0..PLANTED_WITHIN)
     } else if options.all_planted {
-        for_all(&Planted::ALL, |fault| find(fault, 0..PLANTED_WITHIN))
+        for_all(&all_planted(), |fault| find(fault, 0..PLANTED_WITHIN))
     } else if let Some(seed) = options.seed {
         Tally::run(seed..=seed, options)
     } else if let Some(range) = options.seeds {
@@ -321,7 +321,7 @@ fn run_pinned(options: &Options) -> bool {
             pinned::ONCE_FAILED_WITH_SINGLE_BROKER_TRANSACTIONS,
             &of(Kind::SingleBrokerTransactions),
         );
-    let planted = for_all(&Planted::ALL, |planted| {
+    let planted = for_all(&all_planted(), |planted| {
         let (pinned_seed, _) = pinned::find_of(planted);
         find(planted, iter::once(pinned_seed).chain(0..PLANTED_WITHIN))
     });

@@ -10,6 +10,7 @@ use rand::rngs::StdRng;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Step {
     Append,
+    AckBuffer,
     Journal,
     CachingMark,
     SegmentRoll,
@@ -37,7 +38,8 @@ pub enum Step {
 }
 
 /// The first one whose word is in the line is the step. `next-segment.tmp` stands before the segment whose name it gets.
-const WORDS: [(&str, Step); 30] = [
+const WORDS: [(&str, Step); 31] = [
+    (".acks", Step::AckBuffer),
     ("journal", Step::Journal),
     ("write.caching", Step::CachingMark),
     ("truncating", Step::Truncation),
@@ -72,8 +74,9 @@ const WORDS: [(&str, Step); 30] = [
 
 /// A word of an operation that changes more than a log's end, for a kill in it.
 pub fn some_word(rng: &mut StdRng) -> &'static str {
-    const RARE: [&str; 11] = [
+    const RARE: [&str; 12] = [
         ".ring",
+        ".acks",
         "truncating",
         ".swap",
         ".cleaned",

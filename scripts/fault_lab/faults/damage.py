@@ -130,11 +130,11 @@ def kill_all_flip_last_batch(lab: Round) -> None:
 
 
 def kill_all_flip_journal(lab: Round) -> None:
-    """all brokers are killed; one has a flipped bit in its newest journal block, and starts first"""
+    """all brokers are killed; one has a flipped bit in the newest block of its ack buffer or journal, and starts first"""
 
     def crash(broker: int, record_id: str) -> None:
         lab.rig.kill(*BROKERS)
-        flip_record(lab, broker, "__journal/*.ring", record_id)
+        flip_record(lab, broker, "__journal/*", record_id)
 
     damaged_replica_starts_first(lab, b"", crash)
 
@@ -173,7 +173,7 @@ def only_replica_bit_flip(lab: Round) -> None:
 
 
 def only_replica_short_journal(lab: Round) -> None:
-    """the only replica's journal file ends inside its last batch; the earlier batches must survive"""
+    """the only replica's ack buffer or journal ends inside its last batch; the earlier batches must survive"""
     (broker,) = lab.pick(1)
     with lab.own_topic([broker]) as topic:
         script = Script(lab, topic)
@@ -186,7 +186,7 @@ def only_replica_short_journal(lab: Round) -> None:
                 last = [script.write() for _ in range(100)][-1]
                 lab.rig.kill(broker)
         script.history.destroyed = {last}
-        for file, position in locate(lab.rig.disks[broker].data, "__journal/*.ring", last):
+        for file, position in locate(lab.rig.disks[broker].data, "__journal/*", last):
             os.truncate(file, position)
         lab.rig.start(broker)
         lab.audit_own(script.history)

@@ -133,6 +133,13 @@ impl BrokerConfig {
             .then_some(self.flush_ahead_bytes)
     }
 
+    /// `log.ack.buffer.bytes`, for each shard. `None`: it depends on the machine.
+    #[doc(hidden)]
+    pub fn ack_buffer_bytes(&self) -> Option<u64> {
+        let values = Values::new(&self.layers);
+        values.optional_number("log.ack.buffer.bytes").ok()?
+    }
+
     /// `transaction.flush.enable`
     #[doc(hidden)]
     pub fn syncs_transactions(&self) -> bool {

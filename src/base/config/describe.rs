@@ -319,6 +319,7 @@ mod tests {
         let mut config = broker(&[("log.retention.hours", "2")], &[]);
         config.note_in_force("log.tail.cache.bytes", 1 << 26);
         config.note_in_force("log.journal.bytes", 1 << 28);
+        config.note_in_force("log.ack.buffer.bytes", 1 << 23);
         config.note_in_force("shard.count", 2);
         let config = config
             .with_online(&Overrides::default(), &Overrides::default())

@@ -154,9 +154,26 @@ pub enum Planted {
     AssignedBeforeRevoked,
     /// A group member that waits for partitions does not get them after their revocation.
     RevokedPartitionNotAssigned,
+    /// A start does not replay the ack buffers.
+    AckBufferIgnored,
+    /// An entry of the ack buffer is freed without a write.
+    AckBufferFreedEarly,
+    /// A truncation leaves the partition's entries in the ack buffer.
+    AckBufferNotVoided,
+    /// Bytes stay only in the ack buffer beyond `flush.ms`.
+    AckBufferNotFlushed,
 }
 
 impl Planted {
+    /// The faults that the released array `ALL` has no room for.
+    #[doc(hidden)]
+    pub const LATER: [Self; 4] = [
+        Self::AckBufferIgnored,
+        Self::AckBufferFreedEarly,
+        Self::AckBufferNotVoided,
+        Self::AckBufferNotFlushed,
+    ];
+
     pub const ALL: [Self; 75] = [
         Self::AckBeforeWrite,
         Self::FailedWriteConfirmed,

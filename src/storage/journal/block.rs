@@ -131,6 +131,23 @@ impl BlockBuilder {
 
     pub fn encode(self, head: BlockHead, pool: &ChunkPool) -> Chunk {
         let mut chunk = pool.take(self.size_bytes());
+        self.put_pieces(head, |piece| chunk.append(piece));
+        chunk.append(&checksum(&[chunk.bytes()]).to_le_bytes());
+        chunk.freeze()
+    }
+
+    /// Fills `out`, which has the size of the block with its padding.
+    #[doc(hidden)]
+    pub fn encode_into(self, head: BlockHead, out: &mut [u8]) {
+        let (covered, mut after) = out.split_at_mut(HEAD_BYTES + self.entry_bytes);
+        let mut rest = &mut *covered;
+        self.put_pieces(head, |piece| rest.put_slice(piece));
+        after.put_u32_le(checksum(&[covered]));
+        after.fill(0);
+    }
+
+    /// Everything before the CRC.
+    fn put_pieces(self, head: BlockHead, mut put: impl FnMut(&[u8])) {
         let mut fields = Vec::with_capacity(HEAD_BYTES);
         fields.put_slice(&MAGIC);
         fields.put_u8(JOURNAL_VERSION);
@@ -138,7 +155,7 @@ impl BlockBuilder {
         fields.put_u128_le(head.ring.0);
         fields.put_u64_le(head.sequence.0);
         head.progress.put(&mut fields);
-        chunk.append(&fields);
+        put(&fields);
         for entry in self.entries {
             fields.clear();
             match entry {
@@ -153,20 +170,18 @@ impl BlockBuilder {
                     fields.put_i64_le(segment.0);
                     fields.put_u64_le(position.0);
                     fields.put_u32_le(bytes.len() as u32);
-                    chunk.append(&fields);
+                    put(&fields);
                     for piece in bytes.into_pieces() {
-                        chunk.append(&piece);
+                        put(&piece);
                     }
                 }
                 Entry::Revoke(partition) => {
                     fields.put_u8(REVOKE);
                     put_partition(&mut fields, partition);
-                    chunk.append(&fields);
+                    put(&fields);
                 }
             }
         }
-        chunk.append(&checksum(&[chunk.bytes()]).to_le_bytes());
-        chunk.freeze()
     }
 }
 

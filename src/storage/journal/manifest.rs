@@ -1,7 +1,7 @@
 //! The manifest says which rings may hold records. It is absent while the journal is empty, and it lies outside the rings' directory, so
 //! that the loss of that directory is noticed.
 //!
-//! The file has two slots (see `slots`) with this body, little-endian:
+//! The file has two slots (see `slots`). Their format version is 2 if each ring has an ack buffer, and otherwise 1. The body, little-endian:
 //!
 //! ```text
 //!  0          16        32           34         35
@@ -24,7 +24,7 @@ use bytes::{Buf, BufMut};
 use super::block::{put_partition, take_partition};
 use super::guard;
 use super::ring::RingId;
-use super::slots::{self, SlotsError};
+use super::slots::{self, ACK_BUFFER_VERSION, JOURNAL_VERSION, SlotsError};
 use corelog_base::model::{ShardId, TopicPartition};
 use corelog_io::checksum_frame::checksum;
 use corelog_io::file_error::{FileError, SYNC_LOG};
@@ -42,6 +42,7 @@ pub(super) const MARKED_PARTITIONS_MAX: usize = 8 * (SLOT_BYTES - 128);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Manifest {
+    version: u8,
     generation: u64,
     identity: u128,
     /// Of the machine, while the rings were written.
@@ -81,6 +82,7 @@ impl Marks {
 impl Manifest {
     pub fn new(identity: u128, boot_id: u128, ring_count: u16) -> Self {
         Self {
+            version: JOURNAL_VERSION,
             generation: slots::FIRST_GENERATION,
             identity,
             boot_id,
@@ -98,19 +100,36 @@ impl Manifest {
         RingId(self.identity.wrapping_add(shard.0.into()))
     }
 
+    pub(super) fn with_ack_buffers(self) -> Self {
+        Self {
+            version: ACK_BUFFER_VERSION,
+            ..self
+        }
+    }
+
+    /// `None` if the rings have no ack buffers.
+    #[doc(hidden)]
+    pub fn ack_buffer_id(&self, shard: ShardId) -> Option<RingId> {
+        (self.version == ACK_BUFFER_VERSION).then(|| self.ring_id(shard).of_ack_buffer())
+    }
+
     pub fn read(data: &Path) -> Result<Option<Result<Self, SlotsError>>, FileError> {
         let bytes = atomic_file::read(&Self::path(data), 2 * SLOT_BYTES as u64)?;
         Ok(bytes.map(|bytes| Self::from_file(&bytes)))
     }
 
     pub fn from_file(bytes: &[u8]) -> Result<Self, SlotsError> {
-        let (generation, body) = slots::decode(bytes, SLOT_BYTES)?;
-        Self::decode(generation, body).ok_or(SlotsError::Damaged)
+        let frame = slots::decode(bytes, SLOT_BYTES)?;
+        let manifest = Self::decode(frame.sequence, frame.body).ok_or(SlotsError::Damaged)?;
+        Ok(Self {
+            version: frame.version,
+            ..manifest
+        })
     }
 
     /// Creates the file and sets the guard.
     pub fn create(&self, data: &Path) -> Result<(), FileError> {
-        let bytes = slots::encode_first(&self.body(), SLOT_BYTES);
+        let bytes = slots::encode_first(self.version, &self.body(), SLOT_BYTES);
         atomic_file::replace(&Self::path(data), &bytes)?;
         guard::set(data)
     }
@@ -154,7 +173,8 @@ impl Manifest {
         // Both slots are written, so that damage to one cannot make void entries valid again.
         for _ in 0..2 {
             next.generation += 1;
-            let (position, bytes) = slots::encode(next.generation, &next.body(), SLOT_BYTES);
+            let (position, bytes) =
+                slots::encode(self.version, next.generation, &next.body(), SLOT_BYTES);
             fault_point::change(|| file.write_all_at(&bytes, position))
                 .map_err(FileError::of("write", &path))?;
             fault_point::change(|| file.sync_data()).map_err(FileError::of(SYNC_LOG, &path))?;

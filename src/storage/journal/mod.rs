@@ -3,6 +3,7 @@
 //! ```text
 //! journal.manifest        present while the rings may hold records: their identity and their number
 //! __journal/<shard>.ring  a header, then blocks of entries; an entry repeats bytes of a segment, or revokes earlier entries
+//! __journal/<shard>.acks  the ack buffer: the same format, for bytes that are acknowledged before they are written (see `ack_buffers`)
 //! meta.properties         its first line is the guard, which makes older releases refuse the directory
 //! ```
 //!
@@ -37,7 +38,11 @@
 //! | 18 | A block with one flipped bit | The bit is corrected. If the block was acknowledged, the ring still counts as damaged. |
 //! | 19 | An unverified entry | It is replayed only into a partition without other replicas. Like a corrected entry, it never replaces bytes of a segment. |
 //! | 20 | An entry that overlaps an earlier one, after a missing block | A revoke entry is lost. The earlier entries are ignored. |
+//! | 21 | An ack buffer, on the same boot | As for a ring. Its entries are replayed after the ring's. |
+//! | 22 | An ack buffer with fewer blocks than its ring's header reports, on the same boot | Data loss in that buffer. Its entries are unverified. |
+//! | 23 | An ack buffer after a reboot | The consecutive blocks from its header's tail are replayed. Nothing counts as damage. |
 
+pub mod ack_buffers;
 pub mod block;
 mod continuation;
 mod damaged_block;

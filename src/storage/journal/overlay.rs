@@ -8,7 +8,7 @@ use std::path::Path;
 use super::block::Entry;
 use super::replay::Placement;
 use super::scan::{self, InRing, ScannedRing, Trust};
-use super::stored::{JournalError, JournalLoss, StoredJournal};
+use super::stored::{JournalError, JournalLoss, Source, StoredJournal};
 use crate::segment::segment_name::{SegmentFileKind, SegmentFileName};
 use corelog_base::model::{FilePosition, Offset, TopicPartition};
 use corelog_io::file_error::FileError;
@@ -21,6 +21,8 @@ pub struct JournalView {
     losses: Vec<JournalLoss>,
     /// The intact entries. Unlike a broker, a tool keeps them all, so that it reads a ring only once for any number of partitions.
     entries: BTreeMap<TopicPartition, Vec<JournaledBytes>>,
+    /// The entries of the ack buffers with their bytes, which a running broker overwrites within moments.
+    buffered: BTreeMap<TopicPartition, Vec<(JournaledBytes, Vec<u8>)>>,
 }
 
 /// Bytes of a segment that the journal holds.
@@ -46,7 +48,8 @@ impl JournalView {
 
     fn read_once(data: &Path) -> Result<Self, JournalError> {
         let mut entries: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        let journal = StoredJournal::read_with(data, |entry| {
+        let mut buffered: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        let journal = StoredJournal::read_with(data, |source, entry| {
             if let Entry::Append {
                 partition,
                 segment,
@@ -55,22 +58,31 @@ impl JournalView {
             } = entry
                 && bytes.trust == Trust::Intact
             {
-                entries.entry(partition).or_default().push(JournaledBytes {
+                let entry = JournaledBytes {
                     segment,
                     position,
                     place: bytes.place,
                     len_bytes: bytes.bytes.len(),
-                });
+                };
+                match source {
+                    Source::Ring => entries.entry(partition).or_default().push(entry),
+                    Source::AckBuffer => {
+                        let of_partition = buffered.entry(partition).or_default();
+                        of_partition.push((entry, bytes.bytes.to_vec()));
+                    }
+                }
             }
         })?;
         // The rings may have been read once before the manifest turned out not to fit them.
         if journal.losses().iter().any(|loss| loss.ring.is_none()) {
             entries.clear();
+            buffered.clear();
         }
         Ok(Self {
             losses: journal.losses().to_vec(),
             journal,
             entries,
+            buffered,
         })
     }
 
@@ -89,17 +101,25 @@ impl JournalView {
         partition: TopicPartition,
         dir: &Path,
     ) -> Result<PartitionOverlay, FileError> {
-        let found = self.journal.entries_of(partition);
-        let Some(((ring, first), entries)) = found.zip(self.entries.get(&partition)) else {
-            return Ok(PartitionOverlay::default());
-        };
+        let mut overlay = PartitionOverlay::default();
+        if !self.journal.has_entries(partition) {
+            return Ok(overlay);
+        }
         let mut placement = Placement::of(dir)?;
-        let applies = |entry: &&JournaledBytes| {
-            entry.place >= first
-                && placement.admits(entry.segment, entry.position, entry.len_bytes, 0)
+        let mut applies = |entry: &JournaledBytes| {
+            placement.admits(entry.segment, entry.position, entry.len_bytes, 0)
         };
-        let entries: Vec<_> = entries.iter().filter(applies).collect();
-        PartitionOverlay::load(ring, &entries, dir)
+        let found = self.journal.entries_of(Source::Ring, partition);
+        if let Some(((ring, first), entries)) = found.zip(self.entries.get(&partition)) {
+            let entries = entries
+                .iter()
+                .filter(|entry| entry.place >= first && applies(entry));
+            overlay = PartitionOverlay::load(ring, &entries.collect::<Vec<_>>(), dir)?;
+        }
+        let buffered = self.buffered.get(&partition).into_iter().flatten();
+        let buffered: Vec<_> = buffered.filter(|(entry, _)| applies(entry)).collect();
+        overlay.add_buffered(&buffered, dir)?;
+        Ok(overlay)
     }
 }
 
@@ -124,9 +144,7 @@ impl PartitionOverlay {
                 let mut bytes = vec![0; entry.len_bytes];
                 ring.read_exact_at(&mut bytes, entry.place.position.0)
                     .map_err(FileError::of("read", ring_path))?;
-                let same_bytes = file
-                    .as_ref()
-                    .map_or(Ok(0), |file| common_prefix(file, entry.position, &bytes))
+                let same_bytes = common_prefix(file.as_ref(), entry.position, &bytes)
                     .map_err(FileError::of("read", &path))?;
                 if same_bytes < bytes.len() {
                     missing.push((entry, same_bytes, bytes.split_off(same_bytes)));
@@ -146,6 +164,30 @@ impl PartitionOverlay {
         Ok(overlay)
     }
 
+    fn add_buffered(
+        &mut self,
+        entries: &[&(JournaledBytes, Vec<u8>)],
+        dir: &Path,
+    ) -> Result<(), FileError> {
+        for entries in entries.chunk_by(|one, next| one.0.segment == next.0.segment) {
+            let segment = entries[0].0.segment;
+            let path = dir.join(SegmentFileName::new(segment, SegmentFileKind::Log).to_string());
+            let file = open_if_present(&path)?;
+            for (entry, bytes) in entries {
+                let same_bytes = common_prefix(file.as_ref(), entry.position, bytes)
+                    .map_err(FileError::of("read", &path))?;
+                if same_bytes < bytes.len() {
+                    let start = entry.position.0 + same_bytes as u64;
+                    self.0
+                        .entry(segment)
+                        .or_default()
+                        .add(start, bytes[same_bytes..].to_vec());
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// The base offsets of the segments that lack bytes. The last one may have no file.
     pub fn segments(&self) -> impl Iterator<Item = Offset> {
         self.0.keys().copied()
@@ -161,7 +203,7 @@ impl PartitionOverlay {
 pub struct SegmentOverlay(BTreeMap<u64, Vec<u8>>);
 
 impl SegmentOverlay {
-    /// Entries overlap only if the revoke entry between them is lost. As in replay, the later bytes count.
+    /// Where entries overlap, the later bytes count, as in replay.
     fn add(&mut self, start: u64, bytes: Vec<u8>) {
         let end = start + bytes.len() as u64;
         let covered: Vec<u64> = self.within(start..end).map(|piece| piece.0).collect();
@@ -259,7 +301,10 @@ fn open_if_present(path: &Path) -> Result<Option<File>, FileError> {
 }
 
 /// How many of the first `bytes` the file has at `position`.
-fn common_prefix(file: &File, position: FilePosition, bytes: &[u8]) -> io::Result<usize> {
+fn common_prefix(file: Option<&File>, position: FilePosition, bytes: &[u8]) -> io::Result<usize> {
+    let Some(file) = file else {
+        return Ok(0);
+    };
     let left_bytes = file.metadata()?.size_bytes().saturating_sub(position.0);
     let mut stored = vec![0; left_bytes.min(bytes.len() as u64) as usize];
     file.read_exact_at(&mut stored, position.0)?;

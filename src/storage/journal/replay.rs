@@ -244,6 +244,16 @@ impl<'a> SegmentWriter<'a> {
             _ => 0,
         };
         let position = position.plus(skipped_bytes);
+        let gathered_end = self.start.plus(self.gathered.len() as u64);
+        // An entry of an ack buffer repeats the end of the entry before it.
+        if is_intact
+            && self.doubtful_ends.is_empty()
+            && segment == self.segment
+            && (self.start..gathered_end).contains(&position)
+            && position.plus(len_bytes as u64) >= gathered_end
+        {
+            self.gathered.truncate((position.0 - self.start.0) as usize);
+        }
         if (segment, position) != (self.segment, self.start.plus(self.gathered.len() as u64))
             || is_intact != self.doubtful_ends.is_empty()
             || self.gathered.len() >= SCAN_BUFFER_BYTES

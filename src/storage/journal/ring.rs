@@ -11,13 +11,17 @@
 //!
 //! ```text
 //!  0               16          24              32              40              48             56
-//! | ring identity | file size | tail sequence | tail position | written below | synced below |
+//! | ring identity | file size | tail sequence | tail position | written below | synced below | buffered below |
 //! ```
+//!
+//! The last field exists only once the shard's ack buffer has blocks. It counts them, so that a start can tell a stale buffer.
+
+use std::ops::Range;
 
 use bytes::{Buf, BufMut};
 
 use super::block::BlockHead;
-use super::slots::{self, SlotsError};
+use super::slots::{self, JOURNAL_VERSION, SlotsError};
 use corelog_base::model::FilePosition;
 use corelog_base::model::limits::{CHUNK_BYTES_MAX, PAGE_BYTES};
 use corelog_io::reached::Reached;
@@ -34,6 +38,13 @@ const BLOCKS_MIN: u64 = 8;
 /// Drawn at each start, and different for each shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RingId(pub u128);
+
+impl RingId {
+    /// The identity of this ring's ack buffer.
+    pub(super) fn of_ack_buffer(self) -> Self {
+        Self(self.0 ^ (1 << 64))
+    }
+}
 
 /// Counts the blocks of one ring identity from 0.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -89,7 +100,7 @@ impl RingHeader {
 
     /// From the first `HEADER_BYTES` of a ring.
     pub fn decode(pages: &[u8]) -> Result<Self, SlotsError> {
-        let (_, mut body) = slots::decode(pages, PAGE_BYTES)?;
+        let mut body = slots::decode(pages, PAGE_BYTES)?.body;
         let mut take = || {
             Some(Self {
                 id: RingId(body.try_get_u128_le().ok()?),
@@ -109,6 +120,15 @@ impl RingHeader {
                 && i64::try_from(header.tail.sequence.0).is_ok()
         };
         take().filter(is_usable).ok_or(SlotsError::Damaged)
+    }
+
+    /// How many blocks the shard's ack buffer has had at least, according to the first `HEADER_BYTES` of this ring.
+    #[doc(hidden)]
+    pub fn buffered_below(&self, pages: &[u8]) -> BlockSequence {
+        let frame = slots::decode(pages, PAGE_BYTES).ok();
+        let count =
+            frame.and_then(|frame| frame.body.get(self.body().len()..)?.try_get_u64_le().ok());
+        BlockSequence(count.unwrap_or_default())
     }
 
     /// The space for blocks.
@@ -136,6 +156,7 @@ pub struct Ring {
     header: RingHeader,
     header_generation: u64,
     head: RingPlace,
+    buffered_below: BlockSequence,
 }
 
 impl Ring {
@@ -150,12 +171,13 @@ impl Ring {
             },
             header_generation: slots::FIRST_GENERATION,
             head: RingPlace::default(),
+            buffered_below: BlockSequence::default(),
         }
     }
 
     /// The two header pages of a new ring.
     pub fn first_header(&self) -> Vec<u8> {
-        slots::encode_first(&self.header.body(), PAGE_BYTES)
+        slots::encode_first(JOURNAL_VERSION, &self.header.body(), PAGE_BYTES)
     }
 
     pub fn size_bytes(&self) -> u64 {
@@ -164,6 +186,24 @@ impl Ring {
 
     pub fn used_bytes(&self) -> u64 {
         self.head.passed_bytes - self.header.tail.passed_bytes
+    }
+
+    /// The space from `place` to the head.
+    #[doc(hidden)]
+    pub fn bytes_after(&self, place: RingPlace) -> u64 {
+        self.head.passed_bytes - place.passed_bytes
+    }
+
+    /// The number of blocks in the shard's ack buffer that the next header reports.
+    #[doc(hidden)]
+    pub fn buffered_below(&self) -> BlockSequence {
+        self.buffered_below
+    }
+
+    #[doc(hidden)]
+    pub fn set_buffered_below(&mut self, below: BlockSequence) {
+        assert!(self.buffered_below <= below);
+        self.buffered_below = below;
     }
 
     pub fn head(&self) -> RingPlace {
@@ -191,10 +231,7 @@ impl Ring {
     pub fn place(&mut self, size_bytes: usize) -> (BlockHead, FilePosition) {
         assert!(self.has_room() && size_bytes <= self.block_bytes_max());
         let padded_bytes = size_bytes.next_multiple_of(PAGE_BYTES) as u64;
-        let left_bytes = self.size_bytes() - self.header.position_of(self.head).0;
-        if padded_bytes > left_bytes {
-            self.head.passed_bytes += left_bytes;
-        }
+        self.head = self.place_for(padded_bytes);
         let head = BlockHead {
             ring: self.header.id,
             sequence: self.head.sequence,
@@ -207,6 +244,23 @@ impl Ring {
         Reached::RingFull.count_if(!self.has_room());
         self.assert_invariants();
         (head, position)
+    }
+
+    /// The positions that `place` would take.
+    #[doc(hidden)]
+    pub fn next_positions(&self, size_bytes: usize) -> Range<u64> {
+        let padded_bytes = size_bytes.next_multiple_of(PAGE_BYTES) as u64;
+        let start = self.header.position_of(self.place_for(padded_bytes)).0;
+        start..start + padded_bytes
+    }
+
+    fn place_for(&self, padded_bytes: u64) -> RingPlace {
+        let mut place = self.head;
+        let left_bytes = self.size_bytes() - self.header.position_of(place).0;
+        if padded_bytes > left_bytes {
+            place.passed_bytes += left_bytes;
+        }
+        place
     }
 
     /// The oldest block in flight is written.
@@ -228,7 +282,12 @@ impl Ring {
             tail,
             ..self.header
         };
-        let (position, bytes) = slots::encode(self.header_generation, &header.body(), PAGE_BYTES);
+        let mut body = header.body();
+        if self.buffered_below.0 > 0 {
+            body.put_u64_le(self.buffered_below.0);
+        }
+        let (position, bytes) =
+            slots::encode(JOURNAL_VERSION, self.header_generation, &body, PAGE_BYTES);
         (FilePosition(position), bytes)
     }
 

@@ -4,6 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use super::ack_buffers::{self, PreparedAckBuffer};
 use super::manifest::Manifest;
 use super::ring::{RING_BYTES_MIN, Ring};
 use corelog_base::model::ShardId;
@@ -14,7 +15,7 @@ use corelog_io::fs::{self, File};
 use corelog_io::{atomic_file, boot, dir, fault_point, random};
 
 /// It cannot collide with a partition directory, whose name ends in a number.
-const RINGS_DIRECTORY: &str = "__journal";
+pub(super) const RINGS_DIRECTORY: &str = "__journal";
 
 /// A ring cannot grow while the broker runs, so the default has room for thousands of partitions that are created later.
 const DEFAULT_BYTES_MAX: u64 = 1024 * 1024 * 1024;
@@ -56,16 +57,23 @@ pub fn ring_bytes(
         bytes
     } else {
         let space = FileSystemSpace::of(data).map_err(FileError::of("measure", data))?;
-        let own_bytes: u64 = existing_rings(data)?.iter().map(|ring| ring.1).sum();
+        let own_bytes: u64 = existing_files(data, "ring")?
+            .iter()
+            .map(|ring| ring.1)
+            .sum();
         let allowed_bytes = (space.free_bytes + own_bytes) / FREE_SPACE_DIVISOR / shard_count;
         DEFAULT_BYTES_MAX.min(allowed_bytes)
     };
-    let aligned_bytes = bytes - bytes % PAGE_BYTES as u64;
-    Ok(if aligned_bytes < RING_BYTES_MIN {
+    Ok(usable_bytes(bytes))
+}
+
+/// The size of the largest ring within `bytes`, or 0.
+pub(super) fn usable_bytes(bytes: u64) -> u64 {
+    if bytes < RING_BYTES_MIN {
         0
     } else {
-        aligned_bytes
-    })
+        bytes - bytes % PAGE_BYTES as u64
+    }
 }
 
 /// Gives each shard an empty ring of `size_bytes` with a new identity, and removes all other rings. The journal must be empty. Blocks.
@@ -74,15 +82,33 @@ pub fn prepare(
     shard_count: u16,
     size_bytes: u64,
 ) -> Result<Vec<PreparedRing>, FileError> {
+    Ok(prepare_with_ack_buffers(data, shard_count, size_bytes, 0)?.rings)
+}
+
+/// Each list is empty, or has one element for each shard.
+#[derive(Default)]
+pub struct PreparedJournal {
+    pub rings: Vec<PreparedRing>,
+    pub ack_buffers: Vec<PreparedAckBuffer>,
+}
+
+/// Like [`prepare`]. Each ring also gets an ack buffer, unless `ack_buffer_bytes` is 0 or the buffers cannot be created.
+pub fn prepare_with_ack_buffers(
+    data: &Path,
+    shard_count: u16,
+    size_bytes: u64,
+    ack_buffer_bytes: u64,
+) -> Result<PreparedJournal, FileError> {
+    ack_buffers::remove_all(data)?;
     let shards = (0..shard_count).map(ShardId).filter(|_| size_bytes > 0);
     let paths: Vec<_> = shards.clone().map(|it| ring_path(data, it)).collect();
-    for (path, _) in existing_rings(data)? {
+    for (path, _) in existing_files(data, "ring")? {
         if !paths.contains(&path) {
             atomic_file::remove(&path)?;
         }
     }
     if paths.is_empty() {
-        return Ok(Vec::new());
+        return Ok(PreparedJournal::default());
     }
     let directory = data.join(RINGS_DIRECTORY);
     dir::create_dir_all(&directory)?;
@@ -95,9 +121,19 @@ pub fn prepare(
         let in_use = JournalInUse(in_use.clone());
         prepared.push(PreparedRing { path, ring, in_use });
     }
+    let with_buffers = manifest.clone().with_ack_buffers();
+    let ack_buffers = ack_buffers::prepare(data, &with_buffers, ack_buffer_bytes)?;
     dir::sync_dir(&directory)?;
+    let manifest = if ack_buffers.is_empty() {
+        manifest
+    } else {
+        with_buffers
+    };
     manifest.create(data)?;
-    Ok(prepared)
+    Ok(PreparedJournal {
+        rings: prepared,
+        ack_buffers,
+    })
 }
 
 /// Undoes a `prepare` that has failed, so that its files take no space. Blocks.
@@ -117,14 +153,17 @@ fn format(path: &Path, ring: &Ring) -> std::io::Result<()> {
 }
 
 /// Their paths and sizes.
-fn existing_rings(data: &Path) -> Result<Vec<(PathBuf, u64)>, FileError> {
+pub(super) fn existing_files(
+    data: &Path,
+    extension: &str,
+) -> Result<Vec<(PathBuf, u64)>, FileError> {
     let directory = data.join(RINGS_DIRECTORY);
     let list = || -> std::io::Result<_> {
         let mut rings = Vec::new();
         if fs::try_exists(&directory)? {
             for entry in fs::read_dir(&directory)? {
                 let entry = entry?;
-                if entry.path().extension().is_some_and(|it| it == "ring") {
+                if entry.path().extension().is_some_and(|it| it == extension) {
                     rings.push((entry.path(), entry.metadata()?.size_bytes()));
                 }
             }

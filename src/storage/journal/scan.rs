@@ -115,15 +115,7 @@ impl ScannedRing {
         has_rebooted: bool,
         mut on_entry: impl FnMut(Entry<ReadBytes<'_>>),
     ) -> Result<Self, FileError> {
-        let mut ring = Self {
-            path,
-            id,
-            damage: None,
-            runs: Vec::new(),
-            salvaged: Salvaged::default(),
-            intact_below: BlockSequence(u64::MAX),
-            trust,
-        };
+        let mut ring = Self::empty(path, (id, trust));
         let Some(mut window) = Window::open(&ring.path)? else {
             ring.damage = (!Planted::MissingRingIgnored.is_here()).then_some(RingDamage::Missing);
             return Ok(ring);
@@ -183,6 +175,47 @@ impl ScannedRing {
             true
         })?;
         Ok(ring)
+    }
+
+    fn empty(path: PathBuf, (id, trust): (RingId, Trust)) -> Self {
+        Self {
+            path,
+            id,
+            damage: None,
+            runs: Vec::new(),
+            salvaged: Salvaged::default(),
+            intact_below: BlockSequence(u64::MAX),
+            trust,
+        }
+    }
+
+    /// Like [`Self::scan`], for the ack buffer beside the ring at `ring_path`.
+    pub fn scan_ack_buffer(
+        (path, ring_path): (PathBuf, &Path),
+        (id, trust): (RingId, Trust),
+        has_rebooted: bool,
+        on_entry: impl FnMut(Entry<ReadBytes<'_>>),
+    ) -> Result<Self, FileError> {
+        // A running broker advances both headers, so the ring's comes first.
+        let pages = atomic_file::read(ring_path, HEADER_BYTES)?.unwrap_or_default();
+        let own_ring = RingHeader::decode(&pages)
+            .ok()
+            .filter(|ring| ring.id.of_ack_buffer() == id);
+        let reported_below = own_ring.map(|ring| ring.buffered_below(&pages));
+        let header = header(&path)?.filter(|header| header.id == id);
+        if has_rebooted {
+            let size_bytes = Window::open(&path)?.map(|window| window.size_bytes);
+            return match header.filter(|header| Some(header.size_bytes) == size_bytes) {
+                Some(_) => Self::scan(path, (id, trust), has_rebooted, on_entry),
+                None => Ok(Self::empty(path, (id, trust))),
+            };
+        }
+        let stored_below = header.map(|header| header.progress.written_below);
+        let stale_from = stored_below.filter(|below| Some(*below) < reported_below);
+        let trust = stale_from.map_or(trust, |_| Trust::Unverified);
+        let mut buffer = Self::scan(path, (id, trust), has_rebooted, on_entry)?;
+        buffer.damage = buffer.damage.or(stale_from.map(RingDamage::Hole));
+        Ok(buffer)
     }
 
     /// Replaces the runs of damaged blocks by what is left of those blocks.

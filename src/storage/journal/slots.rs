@@ -6,6 +6,9 @@ use corelog_io::checksum_frame::NumberedFrame;
 /// The format version of the manifest, the ring headers and the blocks.
 pub const JOURNAL_VERSION: u8 = 1;
 
+/// The version of a manifest whose rings have ack buffers. Releases that would ignore the buffers refuse it.
+pub const ACK_BUFFER_VERSION: u8 = 2;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SlotsError {
     #[error("it is damaged")]
@@ -14,10 +17,10 @@ pub enum SlotsError {
     Version(u8),
 }
 
-/// Version `generation` of a record: its position in the file, and its bytes.
-pub fn encode(generation: u64, body: &[u8], slot_bytes: usize) -> (u64, Vec<u8>) {
+/// One generation of a record: its position in the file, and its bytes.
+pub fn encode(version: u8, generation: u64, body: &[u8], slot_bytes: usize) -> (u64, Vec<u8>) {
     let frame = NumberedFrame {
-        version: JOURNAL_VERSION,
+        version,
         sequence: generation,
         body,
     };
@@ -26,10 +29,10 @@ pub fn encode(generation: u64, body: &[u8], slot_bytes: usize) -> (u64, Vec<u8>)
 }
 
 /// Both slots of a new record.
-pub fn encode_first(body: &[u8], slot_bytes: usize) -> Vec<u8> {
+pub fn encode_first(version: u8, body: &[u8], slot_bytes: usize) -> Vec<u8> {
     let mut bytes = Vec::new();
     for generation in 0..2 {
-        bytes.extend(encode(generation, body, slot_bytes).1);
+        bytes.extend(encode(version, generation, body, slot_bytes).1);
         bytes.resize((generation as usize + 1) * slot_bytes, 0);
     }
     bytes
@@ -38,12 +41,12 @@ pub fn encode_first(body: &[u8], slot_bytes: usize) -> Vec<u8> {
 /// The generation that `encode_first` leaves.
 pub const FIRST_GENERATION: u64 = 1;
 
-/// The generation and the body of the newest valid version.
-pub fn decode(bytes: &[u8], slot_bytes: usize) -> Result<(u64, &[u8]), SlotsError> {
+/// The newest valid generation.
+pub fn decode(bytes: &[u8], slot_bytes: usize) -> Result<NumberedFrame<'_>, SlotsError> {
     let slots = bytes.chunks(slot_bytes).take(2);
     let valid = slots.filter_map(|slot| NumberedFrame::decode(slot).ok());
     match valid.max_by_key(|frame| frame.sequence) {
-        Some(frame) if frame.version == JOURNAL_VERSION => Ok((frame.sequence, frame.body)),
+        Some(frame) if matches!(frame.version, JOURNAL_VERSION | ACK_BUFFER_VERSION) => Ok(frame),
         Some(frame) => Err(SlotsError::Version(frame.version)),
         None => Err(SlotsError::Damaged),
     }

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use super::ack_buffers;
 use super::block::Entry;
 use super::guard;
 use super::manifest::{HELD_PARTITIONS_MAX, MARKED_PARTITIONS_MAX, Manifest};
@@ -18,7 +19,9 @@ use super::slots::SlotsError;
 use crate::recovery::recover::LostEntries;
 use crate::set_aside::SetAside;
 use corelog_base::model::{FilePosition, Offset, ShardId, TopicPartition};
-use corelog_io::file_error::FileError;
+use corelog_io::file_error::{FileError, SYNC_LOG};
+use corelog_io::fs::File;
+use corelog_io::planted::Planted;
 use corelog_io::{boot, parallel};
 
 pub use super::replay::ReplayTarget;
@@ -54,7 +57,8 @@ pub struct JournalLoss {
 pub struct StoredJournal {
     data: PathBuf,
     ring_count: u16,
-    rings: Vec<ScannedRing>,
+    /// By `Source`, and then by shard.
+    rings: [Vec<ScannedRing>; Source::ALL.len()],
     losses: Vec<JournalLoss>,
     /// The partitions with entries in the rings, whether or not the manifest has voided them.
     journaled: BTreeSet<TopicPartition>,
@@ -69,13 +73,30 @@ pub struct StoredJournal {
 
 type Waiting = BTreeMap<TopicPartition, PartitionEntries>;
 
-/// The valid entries of one partition. They all lie in one ring.
-#[derive(Debug)]
+/// The kinds of files that hold entries, in the order of their replay.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Source {
+    Ring,
+    AckBuffer,
+}
+
+impl Source {
+    const ALL: [Self; 2] = [Self::Ring, Self::AckBuffer];
+}
+
+#[derive(Debug, Default)]
 struct PartitionEntries {
-    ring: usize,
-    first: InRing,
+    /// By `Source`. At least one is present.
+    sources: [Option<RingEntries>; Source::ALL.len()],
     /// `None` until they are replayed.
     replayed: Option<Replayed>,
+}
+
+/// The valid entries of one partition in one source. They all lie in the file of one shard.
+#[derive(Debug)]
+struct RingEntries {
+    ring: usize,
+    first: InRing,
     /// Where the newest entry with a reliable head ends.
     end: (Offset, FilePosition),
     /// The newest block that shows how far the log reached.
@@ -84,22 +105,28 @@ struct PartitionEntries {
     log_end: Offset,
 }
 
-impl PartitionEntries {
+impl RingEntries {
     fn starting_at(ring: usize, first: InRing) -> Self {
         Self {
             ring,
             first,
-            replayed: None,
             end: (Offset::ZERO, FilePosition::ZERO),
             last_known: None,
             log_end: Offset::ZERO,
         }
     }
 
-    fn add(&mut self, ring: usize, start: (Offset, FilePosition), read: ReadBytes<'_>) {
+    fn add(
+        &mut self,
+        (source, ring): (Source, usize),
+        start: (Offset, FilePosition),
+        read: ReadBytes<'_>,
+    ) {
         if read.trust > Trust::Unverified {
             // An unverified entry may have named a partition of another ring. An overlap shows that a revoke entry is lost.
-            if self.ring != ring || read.follows_damage && start < self.end {
+            if self.ring != ring
+                || source == Source::Ring && read.follows_damage && start < self.end
+            {
                 *self = Self::starting_at(ring, read.place);
             }
             self.end = (start.0, start.1.plus(read.bytes.len() as u64));
@@ -114,13 +141,13 @@ impl PartitionEntries {
 impl StoredJournal {
     /// Reads the rings of the data directory, and changes nothing. Blocks.
     pub fn read(data: &Path) -> Result<Self, JournalError> {
-        Self::read_with(data, |_| {})
+        Self::read_with(data, |_, _| {})
     }
 
     /// Also passes every entry to `on_entry`, including those that turn out to be void.
     pub(super) fn read_with(
         data: &Path,
-        mut on_entry: impl FnMut(Entry<ReadBytes<'_>>),
+        mut on_entry: impl FnMut(Source, Entry<ReadBytes<'_>>),
     ) -> Result<Self, JournalError> {
         let empty = || Self {
             data: data.to_owned(),
@@ -147,7 +174,14 @@ impl StoredJournal {
             let Some(header) = scan::header(&ring_path(data, shard))? else {
                 break;
             };
-            journal.read_ring(shard, (header.id, Trust::Unverified), false, &mut on_entry)?;
+            let buffer_id = header.id.of_ack_buffer();
+            let buffer = scan::header(&ack_buffers::path(data, shard))?;
+            if buffer.is_some_and(|buffer| buffer.id == buffer_id) {
+                let id = (buffer_id, Trust::Unverified);
+                journal.read_ring((Source::AckBuffer, shard), id, false, &mut on_entry)?;
+            }
+            let id = (header.id, Trust::Unverified);
+            journal.read_ring((Source::Ring, shard), id, false, &mut on_entry)?;
         }
         journal.losses = vec![JournalLoss {
             path,
@@ -161,13 +195,21 @@ impl StoredJournal {
     fn read_rings(
         &mut self,
         mut manifest: Manifest,
-        on_entry: &mut impl FnMut(Entry<ReadBytes<'_>>),
+        on_entry: &mut impl FnMut(Source, Entry<ReadBytes<'_>>),
     ) -> Result<bool, FileError> {
         self.ring_count = manifest.ring_count;
         let is_void = manifest.held.as_ref().is_some_and(BTreeSet::is_empty);
         for shard in (0..manifest.ring_count).map(ShardId).filter(|_| !is_void) {
+            let has_rebooted = manifest.boot_id != boot::id();
+            // A running broker moves bytes from the buffer to the ring, so a tool that reads them in this order misses none.
+            if let Some(id) = manifest.ack_buffer_id(shard)
+                && !Planted::AckBufferIgnored.is_here()
+            {
+                let id = (id, Trust::Intact);
+                self.read_ring((Source::AckBuffer, shard), id, has_rebooted, on_entry)?;
+            }
             let id = (manifest.ring_id(shard), Trust::Intact);
-            self.read_ring(shard, id, manifest.boot_id != boot::id(), on_entry)?;
+            self.read_ring((Source::Ring, shard), id, has_rebooted, on_entry)?;
         }
         let journaled = self.waiting_where(|_| true);
         if !manifest.resolve_marks(&journaled) {
@@ -185,14 +227,13 @@ impl StoredJournal {
 
     fn read_ring(
         &mut self,
-        shard: ShardId,
+        (source, shard): (Source, ShardId),
         id: (RingId, Trust),
         has_rebooted: bool,
-        on_entry: &mut impl FnMut(Entry<ReadBytes<'_>>),
+        on_entry: &mut impl FnMut(Source, Entry<ReadBytes<'_>>),
     ) -> Result<(), FileError> {
-        let (ring, mut waiting) = (self.rings.len(), self.waiting());
-        let path = ring_path(&self.data, shard);
-        let scanned = ScannedRing::scan(path, id, has_rebooted, |entry| {
+        let (ring, mut waiting) = (self.rings[source as usize].len(), self.waiting());
+        let on_entry = |entry: Entry<ReadBytes<'_>>| {
             match entry {
                 Entry::Append {
                     partition,
@@ -200,21 +241,35 @@ impl StoredJournal {
                     position,
                     bytes,
                 } => {
-                    let found = PartitionEntries::starting_at(ring, bytes.place);
-                    let known = waiting.entry(partition).or_insert(found);
-                    known.add(ring, (segment, position), bytes);
+                    let known = &mut waiting.entry(partition).or_default().sources[source as usize];
+                    let known = known.get_or_insert(RingEntries::starting_at(ring, bytes.place));
+                    known.add((source, ring), (segment, position), bytes);
                 }
-                Entry::Revoke(partition) => drop(waiting.remove(&partition)),
+                Entry::Revoke(partition) => {
+                    let sources = &mut waiting.entry(partition).or_default().sources;
+                    sources[source as usize] = None;
+                    if sources.iter().all(Option::is_none) {
+                        waiting.remove(&partition);
+                    }
+                }
             }
-            on_entry(entry);
-        })?;
+            on_entry(source, entry);
+        };
+        let path = ring_path(&self.data, shard);
+        let scanned = match source {
+            Source::Ring => ScannedRing::scan(path, id, has_rebooted, on_entry)?,
+            Source::AckBuffer => {
+                let paths = (ack_buffers::path(&self.data, shard), &*path);
+                ScannedRing::scan_ack_buffer(paths, id, has_rebooted, on_entry)?
+            }
+        };
         drop(waiting);
         self.losses.extend(scanned.damage.map(|damage| JournalLoss {
             path: scanned.path.clone(),
             damage,
             ring: Some((shard, self.ring_count)),
         }));
-        self.rings.push(scanned);
+        self.rings[source as usize].push(scanned);
         Ok(())
     }
 
@@ -236,24 +291,25 @@ impl StoredJournal {
     /// The offsets that the partition may have used in damaged blocks. Its `ring` is unknown without the manifest.
     #[doc(hidden)]
     pub fn lost_entries(&self, partition: TopicPartition, ring: Option<ShardId>) -> LostEntries {
-        let waiting = self.waiting();
-        let entries = waiting.get(&partition);
-        let last_known = entries.and_then(|entries| entries.last_known);
-        let ring = ring.and_then(|shard| self.rings.get(usize::from(shard.0)));
-        let lost = ring
-            .into_iter()
-            .flat_map(ScannedRing::lost_bytes)
-            .filter(|lost| {
-                Some(lost.block) > last_known
-                    && lost.partition.is_none_or(|owner| owner == partition)
-            });
-        let lost_bytes = lost
-            .map(|lost| lost.size_bytes)
-            .fold(0, u64::saturating_add);
-        LostEntries {
-            log_end: entries.map_or(Offset::ZERO, |entries| entries.log_end),
-            unknown_count: lost_bytes.saturating_mul(OFFSETS_PER_LOST_BYTE),
+        let (waiting, mut all) = (self.waiting(), LostEntries::default());
+        for source in Source::ALL {
+            let entries = waiting.get(&partition);
+            let entries = entries.and_then(|entries| entries.sources[source as usize].as_ref());
+            let last_known = entries.and_then(|entries| entries.last_known);
+            let ring = ring.and_then(|shard| self.rings[source as usize].get(usize::from(shard.0)));
+            let lost = ring
+                .into_iter()
+                .flat_map(ScannedRing::lost_bytes)
+                .filter(|lost| {
+                    Some(lost.block) > last_known
+                        && lost.partition.is_none_or(|owner| owner == partition)
+                });
+            all.unknown_count = lost
+                .map(|lost| lost.size_bytes.saturating_mul(OFFSETS_PER_LOST_BYTE))
+                .fold(all.unknown_count, u64::saturating_add);
+            all.log_end = entries.map_or(all.log_end, |entries| entries.log_end.max(all.log_end));
         }
+        all
     }
 
     /// How many partitions have entries that wait for replay.
@@ -316,7 +372,7 @@ impl StoredJournal {
             return;
         }
         self.forget_failures(&targets);
-        for ring in &self.rings {
+        for ring in self.rings.iter().flatten() {
             if let Err(error) = ring.release_free_space() {
                 tracing::debug!(path = %ring.path.display(), %error, "cannot release the journal's free space");
             }
@@ -325,46 +381,76 @@ impl StoredJournal {
     }
 
     fn replay_rings(&self, targets: &[ReplayTarget], thread_count: usize) {
+        let waiting = self.waiting();
+        let is_due = |target: &&ReplayTarget| {
+            waiting
+                .get(&target.partition)
+                .is_some_and(|entries| entries.replayed.is_none())
+        };
+        let mut targets: Vec<_> = targets.iter().filter(is_due).collect();
+        drop(waiting);
+        let mut results = BTreeMap::new();
+        for source in Source::ALL {
+            for (partition, result) in self.replay_source(source, &targets, thread_count) {
+                let earlier_bytes = results.remove(&partition).and_then(Result::ok).unwrap_or(0);
+                results.insert(partition, result.map(|bytes| earlier_bytes + bytes));
+            }
+            targets.retain(|target| results.get(&target.partition).is_none_or(Result::is_ok));
+        }
+        let mut waiting = self.waiting();
+        for (partition, result) in results {
+            waiting
+                .entry(partition)
+                .and_modify(|entries| entries.replayed = Some(result));
+        }
+    }
+
+    fn replay_source(
+        &self,
+        source: Source,
+        targets: &[&ReplayTarget],
+        thread_count: usize,
+    ) -> Vec<(TopicPartition, Replayed)> {
         let mut by_ring: BTreeMap<usize, Vec<_>> = BTreeMap::new();
         let waiting = self.waiting();
-        for target in targets {
+        for &target in targets {
             let entries = waiting.get(&target.partition);
-            if let Some(entries) = entries.filter(|entries| entries.replayed.is_none()) {
+            if let Some(entries) =
+                entries.and_then(|entries| entries.sources[source as usize].as_ref())
+            {
                 let of_ring = by_ring.entry(entries.ring).or_default();
                 of_ring.push((target.clone(), entries.first));
             }
         }
         drop(waiting);
         let replay_ring = |(ring, targets): (usize, Vec<_>)| {
-            let results = replay::replay(&self.rings[ring], &targets);
-            let mut waiting = self.waiting();
-            for (partition, result) in results {
-                waiting
-                    .entry(partition)
-                    .and_modify(|entries| entries.replayed = Some(result));
-            }
+            replay::replay(&self.rings[source as usize][ring], &targets)
         };
         let thread_count = thread_count.min(by_ring.len());
         if thread_count <= 1 {
-            return by_ring.into_iter().for_each(replay_ring);
+            return by_ring.into_iter().flat_map(replay_ring).collect();
         }
-        let Ok(_) = parallel::for_all(by_ring.into_iter().collect(), thread_count, |ring| {
-            replay_ring(ring);
-            Ok::<(), Infallible>(())
+        let Ok(results) = parallel::for_all(by_ring.into_iter().collect(), thread_count, |ring| {
+            Ok::<_, Infallible>(replay_ring(ring))
         });
+        results.into_iter().flatten().collect()
     }
 
-    /// The ring of the partition's valid entries, and where they start.
-    pub(super) fn entries_of(&self, partition: TopicPartition) -> Option<(&ScannedRing, InRing)> {
+    /// The file with the partition's valid entries, and where they start.
+    pub(super) fn entries_of(
+        &self,
+        source: Source,
+        partition: TopicPartition,
+    ) -> Option<(&ScannedRing, InRing)> {
         let waiting = self.waiting();
-        let entries = waiting.get(&partition)?;
-        Some((&self.rings[entries.ring], entries.first))
+        let entries = waiting.get(&partition)?.sources[source as usize].as_ref()?;
+        Some((&self.rings[source as usize][entries.ring], entries.first))
     }
 
     /// Moves the rings that have lost entries out of the way of new ones. No entry may be waiting. Blocks.
     pub fn set_damaged_rings_aside(&self) -> Result<(), FileError> {
         assert_eq!(self.waiting_count(), 0, "a waiting entry needs its ring");
-        for ring in &self.rings {
+        for ring in self.rings.iter().flatten() {
             let affects_ring = |loss: &&JournalLoss| loss.ring.is_none() || loss.path == ring.path;
             if let Some(loss) = self.losses.iter().find(affects_ring)
                 && loss.damage != RingDamage::Missing
@@ -377,11 +463,29 @@ impl StoredJournal {
 
     /// At start, once the opened partitions are synced: durably voids the entries of all partitions but `unopened`. Blocks.
     pub fn hold_only(&self, unopened: &BTreeSet<TopicPartition>) -> Result<(), JournalError> {
-        let count = self.waiting_where(|it| unopened.contains(it)).len();
+        let held = self.waiting_where(|it| unopened.contains(it));
+        if !held.is_empty() {
+            self.sync_ack_buffers()?;
+        }
+        let count = held.len();
         if count > HELD_PARTITIONS_MAX && self.journaled.len() > MARKED_PARTITIONS_MAX {
             return Err(JournalError::TooManyHeld { count });
         }
         Ok(self.hold(|partition| unopened.contains(partition))?)
+    }
+
+    /// Entries that stay beyond this start must survive a power loss.
+    fn sync_ack_buffers(&self) -> Result<(), FileError> {
+        for ScannedRing { path, .. } in &self.rings[Source::AckBuffer as usize] {
+            match File::open(path) {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                opened => {
+                    let file = opened.map_err(FileError::of("open", path))?;
+                    file.sync_data().map_err(FileError::of(SYNC_LOG, path))?;
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Durably voids the entries of partitions that were opened and synced after the start. Blocks.

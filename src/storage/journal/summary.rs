@@ -145,15 +145,20 @@ impl RecentSummaries {
         newest.map_or(0, |summary| ENTRY_HEAD_BYTES + summary.len())
     }
 
+    /// The space that `place` takes for the block.
+    pub fn placed_bytes(&self, block: &BlockBuilder, ring: &Ring) -> usize {
+        (block.size_bytes() + self.reserved_bytes())
+            .next_multiple_of(PAGE_BYTES)
+            .min(ring.block_bytes_max().max(block.size_bytes()))
+    }
+
     /// Adds summaries to the complete `block`, and takes its space in the ring.
     pub fn place(
         &mut self,
         block: &mut BlockBuilder,
         ring: &mut Ring,
     ) -> (BlockHead, FilePosition) {
-        let size_bytes = (block.size_bytes() + self.reserved_bytes())
-            .next_multiple_of(PAGE_BYTES)
-            .min(ring.block_bytes_max().max(block.size_bytes()));
+        let size_bytes = self.placed_bytes(block, ring);
         let (head, position) = ring.place(size_bytes);
         let own = block.take_summary();
         let own = own.map(|summary| summary.finish(head, position, size_bytes));

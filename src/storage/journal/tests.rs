@@ -17,7 +17,7 @@ use super::block::BlockBuilder;
 use super::manifest::{HELD_PARTITIONS_MAX, Manifest};
 use super::ring::{BlockSequence, HEADER_BYTES, RING_BYTES_MIN, Ring, RingPlace};
 use super::rings::{self, PreparedRing, ring_path};
-use super::slots::JOURNAL_VERSION;
+use super::slots::ACK_BUFFER_VERSION;
 use super::stored::{JournalError, StoredJournal};
 use super::{RingDamage, guard};
 use crate::checkpoint::{PartitionCheckpoint, RecoveryPoint};
@@ -470,7 +470,7 @@ fn case_14_the_manifest_holds_more_partitions_than_it_can_list() {
 fn case_16_a_newer_format_version_is_an_error() {
     let data = Data::new();
     let frame = NumberedFrame {
-        version: JOURNAL_VERSION + 1,
+        version: ACK_BUFFER_VERSION + 1,
         sequence: 2,
         body: b"new",
     };

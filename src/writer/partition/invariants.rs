@@ -4,6 +4,7 @@
 //! - The journal frees an entry only when its bytes are in synced segments.
 //! - Each journal block that is not written yet is in flight.
 //! - Bytes are acknowledged from memory only while the caching mark exists.
+//! - The ack buffer frees an entry only when the journal or the segment has its bytes.
 //! - A log with bytes outside its segments is active, so a checkpoint will write them.
 //! - The write-back memory includes the partition's share.
 //! - Only the task that makes room rolls for a waiting batch.
@@ -52,6 +53,14 @@ impl OpenPartition {
                 || self.caching_mark() == CachingMark::Present,
             "{id} has acknowledged from memory without a caching mark"
         );
+        if let Some(buffer) = &writer.ack_buffer {
+            assert!(
+                !replica.log().marks().has_buffered_writes()
+                    || self.last_buffer_block() >= Some(buffer.tail())
+                    || Planted::AckBufferFreedEarly.is_here(),
+                "the ack buffer has freed unwritten bytes of {id}"
+            );
+        }
         assert!(
             replica.log().is_all_in_segment() || self.places.is_active(),
             "{id} is idle with unwritten bytes"

@@ -65,6 +65,9 @@ pub struct OpenPartition {
     shortage: RefCell<Option<Arc<DiskError>>>,
     /// The block and the end offset of the newest journal entry.
     last_entry: Cell<Option<(BlockSequence, Offset)>>,
+    /// The ack buffer's newest block with an entry of this log.
+    last_buffer_block: Cell<Option<BlockSequence>>,
+    flush: Cell<Option<Flush>>,
     held_bytes: Cell<usize>,
     cached_backlog_bytes: Cell<usize>,
     caching_mark: Cell<CachingMark>,
@@ -82,6 +85,14 @@ pub enum CachingMark {
     Absent,
     BeingCreated,
     Present,
+}
+
+/// Buffered bytes that are being written because of `flush.ms`, and need a sync afterwards.
+#[derive(Clone, Copy, Debug)]
+pub struct Flush {
+    pub end_bytes: u64,
+    /// From then on, acks wait for the write.
+    pub late_at: Monotonic,
 }
 
 impl OpenPartition {
@@ -109,6 +120,8 @@ impl OpenPartition {
             is_paced: Cell::new(false),
             shortage: RefCell::default(),
             last_entry: Cell::default(),
+            last_buffer_block: Cell::default(),
+            flush: Cell::default(),
             held_bytes: Cell::new(0),
             cached_backlog_bytes: Cell::new(0),
             caching_mark: Cell::default(),
@@ -236,6 +249,13 @@ impl OpenPartition {
             .await
     }
 
+    /// Whether acknowledged bytes are only in memory or in the ack buffer.
+    pub fn has_acknowledged_unwritten(&self) -> bool {
+        let replica = self.replica();
+        let marks = replica.log().marks();
+        marks.has_cached_writes() || marks.has_buffered_writes()
+    }
+
     /// Whether all rolled segments are sealed.
     pub fn is_sealed_up(&self) -> bool {
         self.replica().log().is_sealed_up()
@@ -305,6 +325,42 @@ impl OpenPartition {
         let before = self.last_block();
         self.last_entry.set(Some((block, end)));
         assert!(before <= Some(block), "journal blocks are filled in order");
+    }
+
+    pub fn last_buffer_block(&self) -> Option<BlockSequence> {
+        self.last_buffer_block.get()
+    }
+
+    pub fn on_buffered(&self, block: BlockSequence) {
+        let before = self.last_buffer_block.replace(Some(block));
+        assert!(
+            before < Some(block),
+            "the ack buffer's blocks are filled in order"
+        );
+    }
+
+    /// Extends a flush that is in progress.
+    pub fn begin_flush(&self, flush: Flush) {
+        let late_at = self
+            .flush
+            .get()
+            .map_or(flush.late_at, |earlier| earlier.late_at);
+        self.flush.set(Some(Flush { late_at, ..flush }));
+    }
+
+    pub fn flush(&self) -> Option<Flush> {
+        self.flush.get()
+    }
+
+    /// Returns whether a flush was in progress, and all its bytes are written now.
+    pub fn end_written_flush(&self) -> bool {
+        let is_written =
+            |flush: &Flush| flush.end_bytes <= self.replica().log().marks().written_bytes();
+        self.flush
+            .get()
+            .filter(is_written)
+            .and_then(|_| self.flush.take())
+            .is_some()
     }
 
     /// Records the log's share of the shard's write-back memory, and returns the share that was counted before.

@@ -13,6 +13,8 @@ pub enum ListKind {
     Unjournaled,
     /// Its newest bytes wait to be acknowledged from memory.
     Uncached,
+    /// Its newest bytes wait for room in the ack buffer or for write-back memory.
+    Unbuffered,
     /// It has entries in the part of the journal that is not being freed yet.
     Journaled,
     /// It holds write-back memory.
@@ -28,6 +30,8 @@ pub enum ListKind {
 pub enum Deadline {
     /// When the partition's acknowledged bytes that are only in memory will be written.
     WriteBack,
+    /// When its bytes that are only in the ack buffer will be written.
+    BufferFlush,
     /// When `flush.ms` expires for its written bytes that no fdatasync covers.
     Sync,
     /// When it will next be checked for idleness, if it had recent appends.

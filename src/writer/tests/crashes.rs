@@ -15,8 +15,13 @@ use corelog_io::planted::Planted;
 use corelog_io::simulation::{PowerLoss, World};
 use corelog_storage::recovery::truncation::{self, Removed, TruncationRules};
 
-const SEEDS: std::ops::Range<u64> = 0..6;
-const TOPICS: [(&str, &str); 2] = [("flush.messages", "1"), ("flush.ms", "100")];
+const SEEDS: std::ops::Range<u64> = 0..12;
+const TOPICS: [(&str, &str); 4] = [
+    ("flush.messages", "1"),
+    ("flush.ms", "100"),
+    ("segment.ms", "9999"),
+    ("retention.ms", "-1"),
+];
 
 /// The bytes before this position are set when a batch is appended.
 const STAMPED_BYTES: usize = 16;
@@ -105,7 +110,8 @@ fn play(seed: u64, planted: Option<Planted>) -> Result<usize, String> {
         world.begin_life(node);
         let writers = models.clone().map(|model| (model, world.fork_rng()));
         world.spawn_on(node, "writer", async move || {
-            let test = Rc::new(TestWriter::start(()).await);
+            let test =
+                Rc::new(TestWriter::start((), seed % 2 * TestWriter::ACK_BUFFER_BYTES).await);
             for (config, (model, rng)) in TOPICS.into_iter().zip(writers) {
                 executor::spawn_local(write(test.clone(), config, model, rng)).detach();
             }
@@ -141,8 +147,13 @@ fn a_crash_neither_loses_what_was_reported_durable_nor_revives_what_was_truncate
 }
 
 #[test]
-fn the_crashes_expose_an_early_ack_and_a_skipped_revocation() {
-    for planted in [Planted::AckBeforeWrite, Planted::RevokeSkipped] {
+fn the_crashes_expose_an_early_ack_a_skipped_replay_and_a_skipped_revocation() {
+    for planted in [
+        Planted::AckBeforeWrite,
+        Planted::RevokeSkipped,
+        Planted::AckBufferIgnored,
+        Planted::AckBufferNotVoided,
+    ] {
         let is_exposed =
             |seed| play(seed, Some(planted)).is_err_and(|why| why.contains("records were"));
         assert!(SEEDS.into_iter().any(is_exposed), "{planted:?}");

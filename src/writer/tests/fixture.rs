@@ -56,14 +56,21 @@ impl TestWriter {
     /// A segment holds one value of this size.
     pub const LARGE_BYTES: usize = 600_000;
 
+    pub const ACK_BUFFER_BYTES: u64 = 1 << 20;
+
+    /// Without an ack buffer.
     pub fn run(test: impl AsyncFnOnce(Self) + Copy + 'static) {
-        run_alone(async move |disk| test(Self::start(disk).await).await);
+        run_alone(async move |disk| test(Self::start(disk, 0).await).await);
+    }
+
+    pub fn run_buffered(test: impl AsyncFnOnce(Self) + Copy + 'static) {
+        run_alone(async move |disk| test(Self::start(disk, Self::ACK_BUFFER_BYTES).await).await);
     }
 }
 
 impl<D> TestWriter<D> {
     /// Replays the journal that an earlier writer has left.
-    pub async fn start(disk: D) -> Self {
+    pub async fn start(disk: D, ack_buffer_bytes: u64) -> Self {
         let data = Path::new(DATA);
         dir::create_dir_all(data).unwrap();
         let journal = StoredJournal::read(data).unwrap();
@@ -72,9 +79,11 @@ impl<D> TestWriter<D> {
         }
         dir::sync_file_system(data).unwrap();
         journal.hold_only(&[].into()).unwrap();
-        let ring = rings::prepare(data, 1, TestWriter::RING_BYTES)
-            .unwrap()
-            .remove(0);
+        assert_eq!(journal.losses(), []);
+        let mut prepared =
+            rings::prepare_with_ack_buffers(data, 1, TestWriter::RING_BYTES, ack_buffer_bytes)
+                .unwrap();
+        let ring = OpenRing::open(prepared.rings.remove(0)).await;
 
         let syncfs_count = TestWriter::SYNCFS_PARTITION_COUNT.to_string();
         let configs = [
@@ -106,7 +115,7 @@ impl<D> TestWriter<D> {
         );
         let writer = Writer::new(WriterSetup {
             log_dir: LogDir::new(data.into()),
-            ring: OpenRing::open(ring).await,
+            ring: ring.map(|ring| ring.with_ack_buffer(prepared.ack_buffers.pop())),
             config: Arc::new(
                 BrokerConfig::from_file_settings(configs.into_iter().collect()).unwrap(),
             ),
@@ -138,7 +147,20 @@ impl<D> TestWriter<D> {
     /// Starts another writer on the same directory. This writer must have nothing in flight.
     pub async fn restart_after_kill(self) -> Self {
         drop(self.tasks);
-        Self::start(self.disk).await
+        let buffer = self.writer.ack_buffer.as_ref();
+        Self::start(
+            self.disk,
+            buffer.map_or(0, |buffer| buffer.ring().size_bytes()),
+        )
+        .await
+    }
+
+    /// Lets virtual time pass, with the shard's ticks.
+    pub async fn tick_for(&self, time_ms: u64) {
+        for _ in 0..time_ms / 100 {
+            executor::sleep(Duration::from_millis(100)).await;
+            self.writer.tick();
+        }
     }
 
     /// Lets virtual time pass.

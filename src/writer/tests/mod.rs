@@ -5,6 +5,7 @@
 //! Runs on: a simulated core.
 //! After a crash: the simulated disk keeps what a real one would.
 
+mod ack_buffer;
 mod checkpoints;
 mod crashes;
 pub mod fixture;

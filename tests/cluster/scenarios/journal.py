@@ -19,14 +19,16 @@ SETTINGS = ["broker.session.timeout.ms=4000", "auto.leader.rebalance.enable=fals
 FIRST_BLOCK_POSITION = 8192
 FOUND_DAMAGE = 3
 NO_LEADER = -1
+# The files that can hold the only copy of a small batch, and the configs with which they do.
+RING_CONFIGS = {"0.ring": ["log.ack.buffer.bytes=0"], "0.acks": []}
 
 
-def ring(cluster: LocalCluster, node: int) -> pathlib.Path:
-    return cluster.path(node, "data/__journal/0.ring")
+def ring(cluster: LocalCluster, node: int, name: str = "0.ring") -> pathlib.Path:
+    return cluster.path(node, f"data/__journal/{name}")
 
 
-def overwrite_first_block(cluster: LocalCluster) -> None:
-    with open(ring(cluster, 1), "r+b") as file:
+def overwrite_first_block(path: pathlib.Path) -> None:
+    with open(path, "r+b") as file:
         file.seek(FIRST_BLOCK_POSITION)
         file.write(bytes(4096))
 
@@ -75,7 +77,7 @@ def records_in_the_journal_survive_a_kill_and_another_number_of_cores(binary: st
             with open(cluster.path(1, "server.properties"), "a") as properties:
                 properties.write(f"cores={','.join(cores)}\n")
             cluster.script("restart", 1)
-            assert len(list(ring(cluster, 1).parent.iterdir())) == len(cores)
+            assert len(list(ring(cluster, 1).parent.iterdir())) == len(RING_CONFIGS) * len(cores)
             for p0 in topics:
                 expect_served(p0, 1, values)
         assert "ERROR" not in cluster.path(1, "broker.log").read_text()
@@ -110,15 +112,20 @@ def the_log_tools_read_the_journal_and_kafkas_reads_everything_after_a_clean_sto
 
 
 def a_single_broker_starts_with_a_damaged_journal_and_names_its_partitions(binary: str, folder: pathlib.Path) -> None:
+    for name in RING_CONFIGS:
+        damage_a_single_broker(binary, folder / name, name)
+
+
+def damage_a_single_broker(binary: str, folder: pathlib.Path, name: str) -> None:
     damages: dict[str, Callable[[LocalCluster], object]] = {
         "ring is missing": lambda cluster: shutil.rmtree(ring(cluster, 1).parent),
-        "ring belongs to another": lambda cluster: shutil.copyfile(folder / "earlier.ring", ring(cluster, 1)),
-        "block 0 was acknowledged": overwrite_first_block,
+        "ring belongs to another": lambda cluster: shutil.copyfile(folder / "earlier.ring", ring(cluster, 1, name)),
+        "block 0 was acknowledged": lambda cluster: overwrite_first_block(ring(cluster, 1, name)),
         "manifest is missing": lambda cluster: cluster.path(1, "data/journal.manifest").unlink(),
     }
-    with LocalCluster(binary, folder, 1, SETTINGS) as cluster:
-        topics, log = [Replicated(cluster, name, (1,)) for name in ("one", "two")], cluster.path(1, "broker.log")
-        shutil.copyfile(ring(cluster, 1), folder / "earlier.ring")
+    with LocalCluster(binary, folder, 1, [*SETTINGS, *RING_CONFIGS[name]]) as cluster:
+        topics, log = [Replicated(cluster, topic, (1,)) for topic in ("one", "two")], cluster.path(1, "broker.log")
+        shutil.copyfile(ring(cluster, 1, name), folder / "earlier.ring")
         for reason, damage in damages.items():
             topics[0].confirm(1, "ab")
             kill(cluster, 1)
@@ -134,12 +141,17 @@ def a_single_broker_starts_with_a_damaged_journal_and_names_its_partitions(binar
 
 
 def replicas_of_a_damaged_ring_are_not_eligible_and_are_repaired(binary: str, folder: pathlib.Path) -> None:
+    for name in RING_CONFIGS:
+        damage_a_replica(binary, folder / name, name)
+
+
+def damage_a_replica(binary: str, folder: pathlib.Path, file: str) -> None:
     damages: dict[str, Callable[[LocalCluster], object]] = {
-        "deleted": lambda cluster: ring(cluster, 1).unlink(),
-        "foreign": lambda cluster: shutil.copyfile(ring(cluster, 2), ring(cluster, 1)),
-        "damaged": overwrite_first_block,
+        "deleted": lambda cluster: ring(cluster, 1, file).unlink(),
+        "foreign": lambda cluster: shutil.copyfile(ring(cluster, 2, file), ring(cluster, 1, file)),
+        "damaged": lambda cluster: overwrite_first_block(ring(cluster, 1, file)),
     }
-    with LocalCluster(binary, folder, 3, SETTINGS, controllers=1) as cluster:
+    with LocalCluster(binary, folder, 3, [*SETTINGS, *RING_CONFIGS[file]], controllers=1) as cluster:
         for name, damage in damages.items():
             p0 = Replicated(cluster, name)
             p0.confirm(1, "abc")

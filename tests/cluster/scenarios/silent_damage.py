@@ -14,12 +14,14 @@ from harness.local_cluster import LocalCluster, run, until
 from harness.replicated import NOT_ENOUGH_REPLICAS, OFFSET_NOT_AVAILABLE, Replicated, batch, crc32c
 
 from scenarios.disks import AS_ROOT
-from scenarios.journal import FIRST_BLOCK_POSITION, SETTINGS, kill, ring
+from scenarios.journal import FIRST_BLOCK_POSITION, RING_CONFIGS, SETTINGS, kill, ring
 
 PAGE_BYTES = 4096
 CONTROLLER = 4
 UNHEALTHY = 3
 DESCRIBE_TOPIC_PARTITIONS = 75
+# Recovery notices damage to the newest block of an ack buffer, because its header names that block.
+JOURNAL_ONLY = [*SETTINGS, *RING_CONFIGS["0.ring"]]
 # EXT4_IOC_SHUTDOWN, without flushing the file system's journal.
 FAIL_VOLUME = "import fcntl, os, struct, sys; fcntl.ioctl(os.open(sys.argv[1], os.O_RDONLY), 0x8004587D, struct.pack('I', 2))"
 
@@ -45,12 +47,12 @@ def flip_bit(path: pathlib.Path, position: int) -> None:
         file.write(bytes([flipped]))
 
 
-def damage_newest_journal_block(cluster: LocalCluster) -> None:
-    content = ring(cluster, 1).read_bytes()
+def damage_newest_journal_block(cluster: LocalCluster, name: str = "0.ring") -> None:
+    content = ring(cluster, 1, name).read_bytes()
     written = [at for at in range(FIRST_BLOCK_POSITION, len(content), PAGE_BYTES) if any(content[at : at + PAGE_BYTES])]
     # Recovery would correct a single bit.
     for position in (40, 41):
-        flip_bit(ring(cluster, 1), written[-1] + position)
+        flip_bit(ring(cluster, 1, name), written[-1] + position)
 
 
 def start_damaged_broker_alone(cluster: LocalCluster, damage: Callable[[], object]) -> None:
@@ -92,7 +94,7 @@ def a_flipped_bit_in_a_last_batch_that_ends_in_zeros_truncates_no_other_replica(
 
 
 def damage_to_the_newest_journal_block_truncates_no_other_replica(binary: str, folder: pathlib.Path) -> None:
-    with LocalCluster(binary, folder, 3, SETTINGS, controllers=1) as cluster:
+    with LocalCluster(binary, folder, 3, JOURNAL_ONLY, controllers=1) as cluster:
         p0 = Replicated(cluster, "t", settings=["min.insync.replicas=1"])
         p0.confirm(1, "abc")
         start_damaged_broker_alone(cluster, lambda: damage_newest_journal_block(cluster))
@@ -111,21 +113,26 @@ def damage_to_the_newest_journal_block_truncates_no_other_replica(binary: str, f
 
 
 def the_broker_that_was_killed_last_truncates_no_replica_that_has_left_the_isr(binary: str, folder: pathlib.Path) -> None:
-    with LocalCluster(binary, folder, 3, SETTINGS, controllers=1) as cluster:
+    for name in RING_CONFIGS:
+        damage_the_last_replica(binary, folder / name, name)
+
+
+def damage_the_last_replica(binary: str, folder: pathlib.Path, name: str) -> None:
+    with LocalCluster(binary, folder, 3, [*SETTINGS, *RING_CONFIGS[name]], controllers=1) as cluster:
         p0 = Replicated(cluster, "t", (1, 2))
         p0.confirm(1, "abc")
         kill(cluster, 2)
         p0.await_isr(1)
         until("broker 2 is no longer eligible", lambda: eligible_count(p0) == 0)
         kill(cluster, 1)
-        damage_newest_journal_block(cluster)
+        damage_newest_journal_block(cluster, name)
         for node in (1, 2):
             cluster.script("restart", node)
         expect_all_records(p0, (1, 2), 3)
 
 
 def the_wait_ends_by_timeout_or_command_and_the_lost_records_are_set_aside(binary: str, folder: pathlib.Path) -> None:
-    with LocalCluster(binary, folder, 3, SETTINGS, controllers=1) as cluster:
+    with LocalCluster(binary, folder, 3, JOURNAL_ONLY, controllers=1) as cluster:
         by_command, by_timeout = (Replicated(cluster, name, (1, 2)) for name in ("by-command", "by-timeout"))
         by_timeout.confirm(1, "a")
         by_command.confirm(1, ["a", "lost"])

@@ -165,7 +165,13 @@ fn compare_from(
     let stored = world.with_files(host, |files| {
         let mut journals = load.journals.borrow_mut();
         let entries = journals.entries(&files, boot, load.partition(topic));
-        batches(&files, replayed(&files, topic, entries), topic, start, from)
+        batches(
+            &files,
+            &entries.map(|entries| replayed(&files, topic, entries)),
+            topic,
+            start,
+            from,
+        )
     });
     let mut stored = stored.into_iter();
     let is_caching = load.is_caching(topic).get() && world.is_alive(host);
@@ -198,7 +204,7 @@ fn replayed<'a>(files: &Files<'_>, topic: Topic, entries: &'a [Journaled]) -> &'
 /// From the segment that holds `start`, or from a batch that was found before, for as long as whole batches follow each other.
 pub fn batches(
     files: &Files<'_>,
-    journaled: &[Journaled],
+    journaled: &[&[Journaled]],
     topic: Topic,
     start: i64,
     from: Option<Stored>,
@@ -236,13 +242,19 @@ pub fn segment_path(topic: Topic, base_offset: i64) -> PathBuf {
 }
 
 /// After a power loss, a new segment may exist only in the journal.
-fn segment_of(files: &Files<'_>, journaled: &[Journaled], topic: Topic, offset: i64) -> i64 {
+fn segment_of(files: &Files<'_>, journaled: &[&[Journaled]], topic: Topic, offset: i64) -> i64 {
     let paths = files.list(&segment_path(topic, 0).with_file_name(""));
     let bases = paths
         .iter()
         .filter_map(|it| it.file_name()?.to_str()?.strip_suffix(".log")?.parse().ok());
     bases
-        .chain(journaled.iter().map(|entry| entry.segment))
+        .chain(
+            journaled
+                .iter()
+                .copied()
+                .flatten()
+                .map(|entry| entry.segment),
+        )
         .filter(|base| *base <= offset)
         .max()
         .unwrap_or(0)
@@ -250,25 +262,27 @@ fn segment_of(files: &Files<'_>, journaled: &[Journaled], topic: Topic, offset: 
 
 fn batch_at(
     files: &Files<'_>,
-    journaled: &[Journaled],
+    journaled: &[&[Journaled]],
     (path, segment): (&Path, i64),
     position: u64,
 ) -> Option<RecordBatchHeader> {
     let file_bytes = files.size_bytes(path).unwrap_or(0);
-    let first =
-        journaled.partition_point(|entry| (entry.segment, entry.end()) <= (segment, position));
+    let is_before = |entry: &Journaled| (entry.segment, entry.end()) <= (segment, position);
     let read = |size_bytes: usize| {
         let end = position + size_bytes as u64;
         let in_file_bytes = file_bytes.min(end).saturating_sub(position) as usize;
         let mut bytes = files
             .read(path, position, in_file_bytes)
             .unwrap_or_default();
-        let entries = journaled[first..].iter();
-        for entry in entries.take_while(|entry| entry.segment == segment && entry.position < end) {
+        let entries = journaled.iter().flat_map(|entries| {
+            let later = entries[entries.partition_point(is_before)..].iter();
+            later.take_while(|entry| entry.segment == segment && entry.position < end)
+        });
+        for entry in entries {
             let (from, to) = (entry.position.max(position), entry.end().min(end));
             let wanted = (from - position) as usize..(to - position) as usize;
             if wanted.start > bytes.len() {
-                break;
+                continue;
             }
             bytes.resize(bytes.len().max(wanted.end), 0);
             let part = &entry.bytes[(from - entry.position) as usize..][..wanted.len()];

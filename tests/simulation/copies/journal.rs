@@ -1,12 +1,13 @@
-//! Reads a node's journal past its broker, to see the bytes that a start would replay into the segments.
+//! Reads a node's journal and ack buffers past its broker, to see the bytes that a start would replay into the segments.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::path::{Path, PathBuf};
 
 use corelog_base::model::TopicPartition;
-use corelog_base::model::limits::PAGE_BYTES;
+use corelog_base::model::limits::{PAGE_BYTES, SECTOR_BYTES};
 use corelog_io::simulation::Files;
 use corelog_shard::placement;
+use corelog_storage::journal::ack_buffers;
 use corelog_storage::journal::block::{Block, Entry};
 use corelog_storage::journal::manifest::Manifest;
 use corelog_storage::journal::ring::{BlockSequence, HEADER_BYTES, RingHeader, RingId};
@@ -32,6 +33,25 @@ impl Journaled {
     }
 }
 
+/// The two kinds of ring, in the order of their replay.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RingKind {
+    Journal,
+    AckBuffer,
+}
+
+impl RingKind {
+    pub const ALL: [Self; 2] = [Self::Journal, Self::AckBuffer];
+
+    /// How many bytes of the entry before it an entry may repeat.
+    fn repeated_bytes_max(self) -> u64 {
+        match self {
+            Self::Journal => 0,
+            Self::AckBuffer => SECTOR_BYTES - 1,
+        }
+    }
+}
+
 /// The ring that holds a partition's entries.
 pub struct RingFile {
     pub path: PathBuf,
@@ -40,16 +60,22 @@ pub struct RingFile {
 
 impl RingFile {
     /// `None` if no valid ring may have entries of `partition`.
-    pub fn of(files: &Files<'_>, partition: TopicPartition) -> Option<Self> {
+    pub fn of(files: &Files<'_>, partition: TopicPartition, kind: RingKind) -> Option<Self> {
         let manifest = Manifest::from_file(&files.read_all(&manifest_path())?).ok()?;
         let held = manifest.held.as_ref();
         if held.is_some_and(|held| !held.contains(&partition)) {
             return None;
         }
         let shard = placement::owner_of(partition, manifest.ring_count);
-        let path = ring_path(Path::new(DATA), shard);
+        let (path, id) = match kind {
+            RingKind::Journal => (ring_path(Path::new(DATA), shard), manifest.ring_id(shard)),
+            RingKind::AckBuffer => (
+                ack_buffers::path(Path::new(DATA), shard),
+                manifest.ack_buffer_id(shard)?,
+            ),
+        };
         let header = RingHeader::decode(&files.read(&path, 0, HEADER_BYTES as usize)?).ok()?;
-        (header.id == manifest.ring_id(shard)).then_some(Self { path, header })
+        (header.id == id).then_some(Self { path, header })
     }
 
     /// The sequence and the position of the oldest block.
@@ -110,16 +136,32 @@ struct ReadRing {
 }
 
 impl Journals {
-    /// The valid entries of `partition` on `node`, in log order.
+    /// The valid entries of `partition` on `node` in each kind of ring, in log order.
     pub fn entries(
+        &mut self,
+        files: &Files<'_>,
+        boot: (u16, u32),
+        partition: TopicPartition,
+    ) -> [&[Journaled]; 2] {
+        let paths = RingKind::ALL.map(|kind| self.read(files, boot, partition, kind));
+        paths.map(|path| {
+            path.map_or(&[][..], |path| {
+                self.rings[&(boot.0, path)].entries[&partition]
+                    .as_slices()
+                    .0
+            })
+        })
+    }
+
+    /// Returns the ring's path if it has valid entries of `partition`, which are then contiguous in memory.
+    fn read(
         &mut self,
         files: &Files<'_>,
         (node, boot_count): (u16, u32),
         partition: TopicPartition,
-    ) -> &[Journaled] {
-        let Some(ring) = RingFile::of(files, partition) else {
-            return &[];
-        };
+        kind: RingKind,
+    ) -> Option<PathBuf> {
+        let ring = RingFile::of(files, partition, kind)?;
         let (version, tail) = ((ring.header.id, boot_count), ring.tail());
         let unread = || ReadRing {
             version,
@@ -144,15 +186,16 @@ impl Journals {
         entries.drain(..entries.partition_point(|entry| entry.block < tail.0));
         let entries = entries.make_contiguous();
         let follows = |one: &Journaled, next: &Journaled| {
-            (one.segment, one.end()) <= (next.segment, next.position)
+            (one.segment, one.end()) <= (next.segment, next.position + kind.repeated_bytes_max())
+                && (one.segment, one.end()) < (next.segment, next.end())
         };
         if !entries.is_sorted_by(follows) {
             self.violation = Some(format!(
-                "valid journal entries overlap: {partition} on node {node}"
+                "valid journal entries overlap: {partition} on node {node}, in {kind:?}"
             ));
-            return &[];
+            return None;
         }
-        entries
+        Some(ring.path.clone())
     }
 
     /// A disk has lost blocks without a reboot.

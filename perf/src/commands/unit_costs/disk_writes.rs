@@ -2,8 +2,8 @@
 //!
 //! Journaled batches reach their segments long after their acks, so the disk writes during a short run miss most of the write-back.
 //! Each run therefore ends with a flush: every partition gets a batch that is large enough to bypass the journal. A segment is written
-//! in order, so the broker acknowledges that batch only after the write-back of all earlier ones. The flush's payload is subtracted.
-//! Its framing and padding are not, which makes the factor slightly too high.
+//! in order, so all earlier batches are written when that batch is: before its ack or, with an ack buffer, within `flush.ms`. The flush's
+//! payload is subtracted. Its framing and padding are not, which makes the factor slightly too high.
 
 use std::time::Duration;
 
@@ -27,6 +27,8 @@ const FLUSH_BATCH_BYTES_MIN: u64 = 65_536;
 /// Fits the default `message.max.bytes`, and exceeds the 512 KiB at which a partition is written back in any case.
 const FLUSH_BATCH_BYTES_MAX: u64 = 1_000_000;
 const FLUSH_DURATION_MIN: Duration = Duration::from_millis(200);
+/// The default `flush.ms`.
+const ACK_BUFFER_WAIT: Duration = Duration::from_secs(1);
 /// A flush can miss a partition whose leader is slower than the others.
 const FLUSH_ATTEMPTS_MAX: usize = 5;
 
@@ -68,9 +70,17 @@ impl DiskWrites<'_> {
         let settings = brokers
             .first()
             .and_then(|(id, _)| cluster.broker_settings(*id).ok());
-        let flush = self.flush_shape(name, flush_batch_bytes(&settings.unwrap_or_default()));
+        let settings = settings.unwrap_or_default();
+        let flush = self.flush_shape(name, flush_batch_bytes(&settings));
+        let write_all = || {
+            let flush_bytes = self.flush(cluster, &topic, &flush)?;
+            if number(&settings, "log.ack.buffer.bytes") > 0 {
+                std::thread::sleep(ACK_BUFFER_WAIT);
+            }
+            Ok::<_, UnitCostsError>(flush_bytes)
+        };
         // The first write to a partition creates its files, which is not part of the factor.
-        self.flush(cluster, &topic, &flush)?;
+        write_all()?;
         let (mut table, mut stretches) = (Vec::new(), Vec::new());
         for batch_bytes in BATCH_BYTES {
             let shape = Shape {
@@ -83,8 +93,7 @@ impl DiskWrites<'_> {
             let arguments = run_arguments(self.flags, &shape)?;
             let (ran, used) = run::metered(&arguments, &self.flags.bootstrap, || {
                 let (stretch, report) = stretch::run(self.flags, &shape, self.interrupt)?;
-                let flush_bytes = self.flush(cluster, &topic, &flush)?;
-                Ok::<_, UnitCostsError>((stretch, acked_bytes(&report), flush_bytes))
+                Ok::<_, UnitCostsError>((stretch, acked_bytes(&report), write_all()?))
             })?;
             let (stretch, payload_bytes, flush_bytes) = ran?;
             let written_bytes = used.broker.and_then(|broker| broker.disk_written_bytes);
@@ -148,12 +157,16 @@ fn acked_bytes(report: &Report) -> u64 {
     report.audit.records_acked * report.workload.message_size as u64
 }
 
+/// 0 if the broker does not report the config.
+fn number(broker: &Settings, name: &str) -> u64 {
+    let value = broker
+        .get(name)
+        .and_then(|value| value.as_ref()?.parse().ok());
+    value.unwrap_or(0)
+}
+
 fn flush_batch_bytes(broker: &Settings) -> u64 {
-    let bypass_bytes = broker
-        .get("log.journal.bypass.bytes")
-        .and_then(|value| value.as_ref()?.parse::<u64>().ok());
-    bypass_bytes
-        .unwrap_or(0)
+    number(broker, "log.journal.bypass.bytes")
         .saturating_mul(2)
         .clamp(FLUSH_BATCH_BYTES_MIN, FLUSH_BATCH_BYTES_MAX)
 }

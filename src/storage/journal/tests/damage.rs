@@ -1,7 +1,7 @@
 //! What is replayed from a damaged journal. These segments hold batches, because only their CRCs show what is intact.
 
 use super::*;
-use crate::journal::stored::ReplayTarget;
+use crate::journal::stored::{ReplayTarget, Source};
 use crate::set_aside;
 use corelog_base::model::TimestampMs;
 use corelog_base::record::encode::BatchBuilder;
@@ -121,7 +121,7 @@ fn releasing_a_rings_free_space_keeps_its_entries() {
     data.write_letters("abc");
     let journal = data.read();
     journal
-        .entries_of(A)
+        .entries_of(Source::Ring, A)
         .unwrap()
         .0
         .release_free_space()

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use corelog_base::model::TopicPartition;
 use corelog_io::simulation::{DiskFaults, Files};
 use corelog_storage::journal::ring::{HEADER_BYTES, Ring, RingId};
 use rand::RngExt;
@@ -9,7 +10,7 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 
 use super::{DISK_ERRORS, Scenario};
-use crate::copies::journal::{RingFile, manifest_path};
+use crate::copies::journal::{RingFile, RingKind, manifest_path};
 use crate::copies::load::Topic;
 
 /// Every block is at least this long.
@@ -23,6 +24,7 @@ enum Damage {
     Header,
     AcknowledgedBlock,
     Manifest,
+    StaleAckBuffer,
 }
 
 impl Scenario {
@@ -68,15 +70,27 @@ impl Scenario {
         self.expect_ineligible(&victims)
     }
 
-    /// Kills the node, and damages the ring that holds `Kept`. False if the node had no journal.
+    /// Kills the node, and damages the ring or the ack buffer that holds `Kept`. False if the node had no journal.
     pub(super) fn damage_journal(&mut self, at: usize) -> bool {
         let (stage, partition) = (&mut self.stage, self.load.partition(Topic::Kept));
         stage.kill(at);
         let done = stage
             .world
             .with_files(stage.machines[at].host, |mut files| {
-                let ring = RingFile::of(&files, partition)?;
-                Some(damage(&mut files, &ring, &mut stage.rng))
+                let ring = RingFile::of(&files, partition, RingKind::Journal)?;
+                let Some(buffer) = ack_buffer_or_not(&files, partition, &mut stage.rng) else {
+                    return Some((RingKind::Journal, damage(&mut files, &ring, &mut stage.rng)));
+                };
+                let pages = files.read(&ring.path, 0, HEADER_BYTES as usize)?;
+                if ring.header.buffered_below(&pages).0 > 0 && stage.rng.random_bool(0.3) {
+                    let empty = Ring::new(buffer.header.id, buffer.header.size_bytes);
+                    files.overwrite(&buffer.path, 0, &empty.first_header());
+                    return Some((RingKind::AckBuffer, Damage::StaleAckBuffer));
+                }
+                Some((
+                    RingKind::AckBuffer,
+                    damage(&mut files, &buffer, &mut stage.rng),
+                ))
             });
         stage
             .world
@@ -84,6 +98,14 @@ impl Scenario {
         stage.counts.damaged_journals += u64::from(done.is_some());
         done.is_some()
     }
+}
+
+pub(super) fn ack_buffer_or_not(
+    files: &Files<'_>,
+    partition: TopicPartition,
+    rng: &mut StdRng,
+) -> Option<RingFile> {
+    RingFile::of(files, partition, RingKind::AckBuffer).filter(|_| rng.random_bool(0.5))
 }
 
 fn damage(files: &mut Files<'_>, ring: &RingFile, rng: &mut StdRng) -> Damage {
@@ -97,7 +119,7 @@ fn damage(files: &mut Files<'_>, ring: &RingFile, rng: &mut StdRng) -> Damage {
         _ => Damage::MissingRing,
     };
     match kind {
-        Damage::MissingRing => files.remove(&ring.path),
+        Damage::MissingRing | Damage::StaleAckBuffer => files.remove(&ring.path),
         Damage::MissingDirectory => {
             files.remove(ring.path.parent().expect("a ring is in a directory"))
         }

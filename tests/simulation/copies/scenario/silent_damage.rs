@@ -9,10 +9,10 @@ use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 
 use super::Scenario;
-use super::journal_faults::BLOCK_BYTES_MIN;
+use super::journal_faults::{BLOCK_BYTES_MIN, ack_buffer_or_not};
 use crate::committed::SYNCED_AFTER;
 use crate::copies::disks;
-use crate::copies::journal::RingFile;
+use crate::copies::journal::{RingFile, RingKind};
 use crate::copies::load::Topic;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -118,7 +118,8 @@ fn damage_last_batch(files: &mut Files<'_>, rng: &mut StdRng) {
 }
 
 fn damage_newest_block(files: &mut Files<'_>, partition: TopicPartition, rng: &mut StdRng) {
-    let Some(ring) = RingFile::of(files, partition) else {
+    let buffer = ack_buffer_or_not(files, partition, rng);
+    let Some(ring) = buffer.or_else(|| RingFile::of(files, partition, RingKind::Journal)) else {
         return;
     };
     let newest = ring.blocks_from(files, ring.tail()).last();

@@ -1,0 +1,105 @@
+//! The files of the ack buffers. An ack buffer has the format of a ring, but it lives in the page cache, and only its header is ever synced.
+//!
+//! ```text
+//!                     ring                                  ack buffer
+//! an entry is freed   when its segment is synced            when the ring or its segment has its bytes
+//! entries overlap     never                                 in their first sector
+//! a truncation        writes a revoke entry                 waits until the entries are freed, and syncs the header
+//! after a reboot      unsynced blocks may be missing        any page may be old, and nothing counts as damage
+//! ```
+//!
+//! So whichever header a power loss leaves, no valid block from its tail on holds a truncated record.
+
+use std::path::{Path, PathBuf};
+
+use super::manifest::Manifest;
+use super::ring::{HEADER_BYTES, Ring};
+use super::rings::{RINGS_DIRECTORY, existing_files, usable_bytes};
+use corelog_base::model::ShardId;
+use corelog_io::disk::MappedFile;
+use corelog_io::file_error::FileError;
+use corelog_io::{atomic_file, page_cache};
+
+const EXTENSION: &str = "acks";
+
+/// For all shards together. Larger buffers make the segment writes larger, but the kernel writes them to disk twice a minute.
+const DEFAULT_BYTES: u64 = 16 * 1024 * 1024;
+const DEFAULT_BYTES_PER_SHARD_MIN: u64 = 1024 * 1024;
+
+/// One shard's ack buffer, ready for its first block.
+pub struct PreparedAckBuffer {
+    pub file: MappedFile,
+    pub ring: Ring,
+}
+
+pub fn path(data: &Path, shard: ShardId) -> PathBuf {
+    data.join(RINGS_DIRECTORY)
+        .join(format!("{shard}.{EXTENSION}"))
+}
+
+/// The size of each buffer, or 0 for none. By default it is no larger than a ring, whose size follows the free disk space. Blocks.
+pub fn size_bytes(
+    data: &Path,
+    configured_bytes: Option<u64>,
+    shard_count: u16,
+    ring_bytes: u64,
+) -> u64 {
+    let default_bytes =
+        || per_shard_bytes(page_cache::dirty_bytes_max(data), shard_count).min(ring_bytes);
+    usable_bytes(configured_bytes.unwrap_or_else(default_bytes))
+}
+
+fn per_shard_bytes(dirty_bytes_max: u64, shard_count: u16) -> u64 {
+    let shard_count = u64::from(shard_count);
+    let wanted_bytes = (DEFAULT_BYTES / shard_count).max(DEFAULT_BYTES_PER_SHARD_MIN);
+    wanted_bytes.min(dirty_bytes_max / shard_count)
+}
+
+/// Returns no buffers if one of them cannot be created. Blocks.
+pub(super) fn prepare(
+    data: &Path,
+    manifest: &Manifest,
+    size_bytes: u64,
+) -> Result<Vec<PreparedAckBuffer>, FileError> {
+    let create = |shard| {
+        let id = manifest
+            .ack_buffer_id(shard)
+            .expect("the manifest has ack buffers");
+        let (file, ring) = (
+            MappedFile::create(&path(data, shard), size_bytes)?,
+            Ring::new(id, size_bytes),
+        );
+        file.store(0..HEADER_BYTES, |pages| {
+            pages.copy_from_slice(&ring.first_header())
+        })?;
+        Ok(PreparedAckBuffer { file, ring })
+    };
+    let shards = (0..manifest.ring_count)
+        .map(ShardId)
+        .filter(|_| size_bytes > 0);
+    shards.map(create).collect::<Result<_, FileError>>().or_else(|error| {
+        tracing::warn!(%error, "until the next start the broker runs without ack buffers, so small batches are written twice");
+        remove_all(data).map(|()| Vec::new())
+    })
+}
+
+pub(super) fn remove_all(data: &Path) -> Result<(), FileError> {
+    let files = existing_files(data, EXTENSION)?;
+    files
+        .iter()
+        .try_for_each(|(path, _)| atomic_file::remove(path))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_default_size_stays_below_the_limit_for_dirty_pages() {
+        const MIB: u64 = 1 << 20;
+        assert_eq!(per_shard_bytes(1024 * MIB, 2), 8 * MIB);
+        assert_eq!(per_shard_bytes(1024 * MIB, 64), MIB);
+        assert_eq!(per_shard_bytes(8 * MIB, 2), 4 * MIB);
+        assert_eq!(usable_bytes(per_shard_bytes(8 * MIB, 64)), 0);
+    }
+}

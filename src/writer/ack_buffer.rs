@@ -1,0 +1,317 @@
+//! The shard's ack buffer: a ring in the page cache, whose blocks outlive the process. Small appends are acknowledged once they are copied
+//! into it, and reach the disk later, in large writes.
+//!
+//! ```text
+//! | free | tail: being written to the journal or to segments | gathering: the newest half of the ring | head | free |
+//! ```
+//!
+//! The header is stored after each block, and before freed space is reused. So after a kill it names all blocks that were acknowledged.
+
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::ops::Range;
+use std::rc::Rc;
+
+use crate::buffer_flush::BufferFlush;
+use crate::context::WriterContext;
+use crate::error::WriteError;
+use crate::partition::OpenPartition;
+use crate::queue::WriteQueue;
+use corelog_base::metrics::Counter;
+use corelog_io::disk::MappedFile;
+use corelog_io::event::Event;
+use corelog_io::executor;
+use corelog_io::planted::Planted;
+use corelog_io::turns::Turns;
+use corelog_storage::journal::ack_buffers::PreparedAckBuffer;
+use corelog_storage::journal::block::BlockBuilder;
+use corelog_storage::journal::ring::{BlockSequence, HEADER_BYTES, Ring, RingPlace};
+use corelog_storage::journal::summary::RecentSummaries;
+use corelog_storage::marks::Reach;
+
+/// After the kernel has written the buffer back, acks wait while this much is made writable again.
+const PREPARED_AHEAD_BYTES: u64 = 512 * 1024;
+
+const HEADER: Range<u64> = 0..HEADER_BYTES;
+
+/// Each partition in a block, and the end of its entry.
+pub type BlockEnds = Vec<(Rc<OpenPartition>, Reach)>;
+
+struct Entry {
+    block: RingPlace,
+    partition: Rc<OpenPartition>,
+    end_bytes: u64,
+}
+
+pub struct AckBuffer {
+    context: Rc<WriterContext>,
+    queue: Rc<WriteQueue>,
+    flush: Rc<BufferFlush>,
+    file: MappedFile,
+    /// Its tail is the one in the stored header.
+    ring: RefCell<Ring>,
+    summaries: RefCell<RecentSummaries>,
+    /// From the oldest one that is not written. The ring's size limits their number.
+    entries: RefCell<VecDeque<Entry>>,
+    /// The writes of this many of the first entries are requested.
+    requested_count: Cell<usize>,
+    /// A truncation or a stop waits for the blocks below to be freed.
+    awaited_below: Cell<BlockSequence>,
+    /// No power loss leaves a header with an earlier tail.
+    synced_tail: Cell<BlockSequence>,
+    syncs: Turns,
+    is_preparing: Cell<bool>,
+    /// Entries were freed, pages were prepared, or the log directory went offline.
+    changes: Event,
+}
+
+impl AckBuffer {
+    pub fn new(
+        context: &Rc<WriterContext>,
+        queue: &Rc<WriteQueue>,
+        flush: &Rc<BufferFlush>,
+        prepared: PreparedAckBuffer,
+    ) -> Rc<Self> {
+        Rc::new(Self {
+            context: context.clone(),
+            queue: queue.clone(),
+            flush: flush.clone(),
+            file: prepared.file,
+            ring: RefCell::new(prepared.ring),
+            summaries: RefCell::default(),
+            entries: RefCell::default(),
+            requested_count: Cell::new(0),
+            awaited_below: Cell::default(),
+            synced_tail: Cell::default(),
+            syncs: Turns::default(),
+            is_preparing: Cell::new(false),
+            changes: Event::new(),
+        })
+    }
+
+    pub fn ring(&self) -> Ring {
+        self.ring.borrow().clone()
+    }
+
+    pub fn tail(&self) -> BlockSequence {
+        self.oldest_needed().sequence
+    }
+
+    /// The part of the ring that is not free for reuse.
+    pub fn used_bytes(&self) -> u64 {
+        self.ring.borrow().bytes_after(self.oldest_needed())
+    }
+
+    fn oldest_needed(&self) -> RingPlace {
+        let entries = self.entries.borrow();
+        entries
+            .front()
+            .map_or_else(|| self.ring.borrow().head(), |entry| entry.block)
+    }
+
+    /// The limit for the next block, before `store` adds the summaries.
+    pub fn block_bytes_max(&self) -> usize {
+        let reserved_bytes = self.summaries.borrow().reserved_bytes();
+        self.ring
+            .borrow()
+            .block_bytes_max()
+            .saturating_sub(reserved_bytes)
+    }
+
+    /// Whether the ring can take a block of any size. If not, the flusher runs again when that may have changed.
+    pub fn has_room(self: &Rc<Self>) -> bool {
+        let needs_header =
+            !self.ring.borrow().has_room() && self.ring.borrow().tail() != self.oldest_needed();
+        if needs_header && self.is_ready(HEADER) {
+            let _offline = self.store_header();
+        }
+        self.ring.borrow().has_room() && !self.is_preparing.get()
+    }
+
+    /// Returns whether the block is stored, so that its entries may be acknowledged. If not, the log directory is offline, or the flusher
+    /// runs again soon. Panics unless the ring has room.
+    pub fn store(self: &Rc<Self>, mut block: BlockBuilder, ends: &BlockEnds) -> bool {
+        let size_bytes = self
+            .summaries
+            .borrow()
+            .placed_bytes(&block, &self.ring.borrow());
+        let positions = self.ring.borrow().next_positions(size_bytes);
+        if !self.is_ready(positions.clone()) {
+            return false;
+        }
+        let place = self.ring.borrow().head();
+        let (head, _) = self
+            .summaries
+            .borrow_mut()
+            .place(&mut block, &mut self.ring.borrow_mut());
+        for (partition, end) in ends {
+            partition.on_buffered(head.sequence);
+            self.entries.borrow_mut().push_back(Entry {
+                block: place,
+                partition: partition.clone(),
+                end_bytes: end.bytes,
+            });
+        }
+        let metrics = self.context.metrics();
+        metrics.count(
+            Counter::AckBufferWriteBytes,
+            positions.end - positions.start,
+        );
+        if self
+            .store_bytes(positions, |out| block.encode_into(head, out))
+            .is_err()
+        {
+            return false;
+        }
+        self.ring.borrow_mut().on_written();
+        let is_stored = self.store_header().is_ok();
+        if !self.ring.borrow().has_room() {
+            metrics.count(Counter::AckBufferFull, 1);
+        }
+        is_stored
+    }
+
+    /// Frees the entries that are written, and requests the writes of those in the older half of the ring.
+    pub fn advance(&self) {
+        let (mut entries, ring) = (self.entries.borrow_mut(), self.ring.borrow());
+        let count_before = entries.len();
+        while entries.front().is_some_and(|entry| {
+            entry.partition.is_closed()
+                || entry.end_bytes <= entry.partition.replica().log().marks().written_bytes()
+                || Planted::AckBufferFreedEarly.is_here() && self.requested_count.get() > 0
+        }) {
+            entries.pop_front();
+            self.requested_count.update(|count| count.saturating_sub(1));
+        }
+        let gathering_bytes_max = ring.size_bytes() / 2;
+        while let Some(entry) = entries.get(self.requested_count.get())
+            && (ring.bytes_after(entry.block) > gathering_bytes_max
+                || entry.block.sequence < self.awaited_below.get())
+        {
+            if entry.partition.check_usable().is_ok() && !Planted::AckBufferFreedEarly.is_here() {
+                self.flush.write(&entry.partition, entry.end_bytes);
+            }
+            self.requested_count.update(|count| count + 1);
+        }
+        if entries.len() < count_before {
+            self.changes.notify();
+        }
+    }
+
+    /// Completes when no start can replay the blocks up to `last_block`, even after a power loss.
+    pub async fn void(
+        self: &Rc<Self>,
+        last_block: Option<BlockSequence>,
+    ) -> Result<(), WriteError> {
+        let Some(last_block) = last_block.filter(|_| !Planted::AckBufferNotVoided.is_here()) else {
+            return Ok(());
+        };
+        self.until_freed(BlockSequence(last_block.0 + 1)).await?;
+        let _lock = self.syncs.take().await;
+        if self.synced_tail.get() > last_block {
+            return Ok(());
+        }
+        self.until(|| self.is_ready(HEADER)).await?;
+        // Into both slots, because a power loss may tear the newer one.
+        self.store_header()?;
+        self.store_header()?;
+        let tail = self.tail();
+        let synced = self
+            .context
+            .disk_activity()
+            .sync(self.file.sync(HEADER))
+            .await;
+        synced.map_err(|error| self.fail(&error))?;
+        self.synced_tail.set(tail);
+        Ok(())
+    }
+
+    /// Completes when the journal or the segments have all bytes that are in the buffer now.
+    pub async fn drain(&self) -> Result<(), WriteError> {
+        let head = self.ring.borrow().head().sequence;
+        self.until_freed(head).await
+    }
+
+    async fn until_freed(&self, below: BlockSequence) -> Result<(), WriteError> {
+        self.awaited_below.update(|awaited| awaited.max(below));
+        self.queue.wake();
+        self.until(|| self.tail() >= below).await
+    }
+
+    async fn until(&self, condition: impl Fn() -> bool) -> Result<(), WriteError> {
+        loop {
+            let changed = self.changes.wait();
+            self.context.check_online()?;
+            if condition() {
+                return Ok(());
+            }
+            changed.await;
+        }
+    }
+
+    /// Wakes the tasks that wait for the buffer, because the log directory is offline.
+    pub fn on_offline(&self) {
+        self.changes.notify();
+    }
+
+    /// Whether the header and `positions` can be stored without a page fault. If not, they are prepared in the background.
+    fn is_ready(self: &Rc<Self>, positions: Range<u64>) -> bool {
+        if self.is_preparing.get() || self.context.check_online().is_err() {
+            return false;
+        }
+        if self.file.is_ready(HEADER) && self.file.is_ready(positions.clone()) {
+            return true;
+        }
+        self.is_preparing.set(true);
+        let ahead = positions.start
+            ..self
+                .ring
+                .borrow()
+                .size_bytes()
+                .min(positions.end + PREPARED_AHEAD_BYTES);
+        let buffer = self.clone();
+        executor::spawn_local(async move {
+            let prepared = async {
+                buffer.file.prepare(ahead).await?;
+                buffer.file.prepare(HEADER).await
+            };
+            if let Err(error) = buffer.context.disk_activity().sync(prepared).await {
+                buffer.fail(&error);
+            }
+            buffer.is_preparing.set(false);
+            buffer.queue.wake();
+            buffer.changes.notify();
+        })
+        .detach();
+        false
+    }
+
+    fn store_header(&self) -> Result<(), WriteError> {
+        let tail = self.oldest_needed();
+        let (position, mut bytes) = self.ring.borrow_mut().next_header(tail);
+        bytes.extend(self.summaries.borrow().for_header());
+        let positions = position.0..position.0 + bytes.len() as u64;
+        self.store_bytes(positions, |out| out.copy_from_slice(&bytes))?;
+        self.ring.borrow_mut().on_freed(tail);
+        Ok(())
+    }
+
+    fn store_bytes(
+        &self,
+        positions: Range<u64>,
+        fill: impl FnOnce(&mut [u8]),
+    ) -> Result<(), WriteError> {
+        let stored = self
+            .context
+            .disk_activity()
+            .store(|| self.file.store(positions, fill));
+        stored.map_err(|error| self.fail(&error))
+    }
+
+    /// Takes the log directory offline. The shard's next tick fails the acks that wait.
+    fn fail(&self, error: &dyn std::fmt::Display) -> WriteError {
+        let why = self.context.fail(error);
+        self.on_offline();
+        why
+    }
+}

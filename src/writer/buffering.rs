@@ -1,0 +1,149 @@
+//! Decides which new bytes are acknowledged from the ack buffer, and fills its blocks.
+//!
+//! ```text
+//! up to half a block (256 KiB)   one block for all partitions of this event-loop iteration
+//! more                           the ack waits for the segment write of the whole pages; only the rest goes to the buffer, afterwards
+//! ```
+
+use std::rc::Rc;
+
+use crate::ack_buffer::{AckBuffer, BlockEnds};
+use crate::buffer_flush::{BufferFlush, FLUSH_ALLOWANCE, is_late};
+use crate::context::WriterContext;
+use crate::list::PartitionList;
+use crate::partition::OpenPartition;
+use crate::partition::places::ListKind;
+use crate::queue::WriteQueue;
+use crate::syncer::Syncer;
+use crate::write_back::WriteBack;
+use corelog_base::model::internal_topic::is_internal;
+use corelog_storage::journal::block::{BlockBuilder, ENTRY_HEAD_BYTES};
+
+pub struct Buffering {
+    context: Rc<WriterContext>,
+    queue: Rc<WriteQueue>,
+    buffer: Rc<AckBuffer>,
+    flush: Rc<BufferFlush>,
+    write_back: Rc<WriteBack>,
+    syncer: Rc<Syncer>,
+    /// Partitions whose newest bytes wait for room in the buffer or for write-back memory, oldest first.
+    waiting: PartitionList,
+    entry_bytes_max: u64,
+}
+
+impl Buffering {
+    pub fn new(
+        context: &Rc<WriterContext>,
+        queue: &Rc<WriteQueue>,
+        (buffer, flush): (&Rc<AckBuffer>, &Rc<BufferFlush>),
+        write_back: &Rc<WriteBack>,
+        syncer: &Rc<Syncer>,
+    ) -> Self {
+        Self {
+            context: context.clone(),
+            queue: queue.clone(),
+            buffer: buffer.clone(),
+            flush: flush.clone(),
+            write_back: write_back.clone(),
+            syncer: syncer.clone(),
+            waiting: PartitionList::new(ListKind::Unbuffered),
+            entry_bytes_max: buffer.ring().block_bytes_max() as u64 / 2,
+        }
+    }
+
+    /// False if the partition's new bytes must be written before they are acknowledged, or are left to write caching.
+    pub fn applies_to(&self, partition: &OpenPartition) -> bool {
+        let (config, replica) = (partition.config(), partition.replica());
+        !(self.context.is_stopping()
+            || config.write_caching
+            || u128::from(config.flush_ms) <= FLUSH_ALLOWANCE.as_millis()
+            || is_internal(partition.topic().as_str())
+            // The leader must send catch-up data no faster than the disk scheduler admits its writes.
+            || partition.is_paced()
+            || replica.syncs_next_ack()
+            || replica.has_unwritten_transactions()
+            || replica.log().marks().has_cached_writes())
+    }
+
+    /// The partition has bytes that are not durable. The caller then starts its awaited writes.
+    pub fn add(&self, partition: &Rc<OpenPartition>) {
+        if self.entry_bytes(partition).is_some() {
+            self.waiting.add(partition);
+        } else {
+            // The completion of a write brings the partition back.
+            let mut replica = partition.replica_mut();
+            replica.log_mut().bypass_ack_buffer(self.entry_bytes_max);
+        }
+    }
+
+    /// `None` if the partition's new bytes do not fit into an entry.
+    fn entry_bytes(&self, partition: &OpenPartition) -> Option<u64> {
+        let entry_bytes = partition.replica().log().buffer_entry_bytes();
+        entry_bytes.filter(|bytes| *bytes <= self.entry_bytes_max)
+    }
+
+    /// Acknowledges the waiting partitions' bytes, as far as the buffer and the memory allow.
+    pub fn store_waiting(&self) {
+        self.buffer.advance();
+        while self.waiting.count() > 0 && self.buffer.has_room() && self.write_back.has_memory() {
+            let (block, ends) = self.next_block();
+            if ends.is_empty() && self.waiting.count() == 0 {
+                break;
+            }
+            if !self.buffer.store(block, &ends) {
+                for (partition, _) in &ends {
+                    self.waiting.add(partition);
+                }
+                break;
+            }
+            for (partition, end) in &ends {
+                partition.replica_mut().log_mut().on_buffered(*end);
+                self.flush.on_buffered(partition);
+            }
+            self.buffer.advance();
+            for (partition, _) in &ends {
+                self.syncer.advance(partition);
+            }
+        }
+    }
+
+    /// The block is empty if the summary of the previous block leaves no room for the first entry.
+    fn next_block(&self) -> (BlockBuilder, BlockEnds) {
+        let (mut block, mut ends) = (BlockBuilder::default(), BlockEnds::new());
+        let block_bytes_max = self.buffer.block_bytes_max();
+        while let Some(partition) = self.waiting.first() {
+            // The write that ends a late flush brings the partition back.
+            let is_wanted = partition.check_usable().is_ok()
+                && !partition.replica().log().is_all_durable()
+                && !is_late(&partition, || self.context.clock().monotonic());
+            if is_wanted {
+                match self
+                    .entry_bytes(&partition)
+                    .filter(|_| self.applies_to(&partition))
+                {
+                    None => self.queue.add(&partition),
+                    Some(bytes)
+                        if block.size_bytes() + ENTRY_HEAD_BYTES + bytes as usize
+                            > block_bytes_max =>
+                    {
+                        break;
+                    }
+                    Some(_) => {
+                        let end = partition
+                            .replica()
+                            .log()
+                            .add_to_buffer_block(&mut block, partition.id());
+                        ends.push((partition, end));
+                    }
+                }
+            }
+            self.waiting.pop();
+        }
+        (block, ends)
+    }
+
+    /// The partition is closed.
+    pub fn forget(&self, partition: &OpenPartition) {
+        self.flush.unschedule(partition);
+    }
+}

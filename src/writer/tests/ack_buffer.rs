@@ -1,0 +1,263 @@
+//! Tests of the ack buffer: what it acknowledges, how those bytes reach the disk, and what a start makes of its file.
+
+use std::path::Path;
+use std::time::Duration;
+
+use futures_lite::future;
+
+use super::fixture::{TestWriter, stored_offsets};
+use super::owner::TestPartition;
+use corelog_base::metrics::Counter;
+use corelog_base::model::limits::PAGE_BYTES;
+use corelog_base::model::{Offset, ShardId};
+use corelog_io::simulation::DiskFaults;
+use corelog_io::{executor, fs};
+use corelog_storage::journal::stored::StoredJournal;
+use corelog_storage::journal::{RingDamage, ack_buffers};
+
+const DATA: &str = "/data";
+
+fn synced(partition: &TestPartition) -> Offset {
+    partition.replica().log().marks().durable_synced().offset
+}
+
+fn written_bytes(test: &TestWriter) -> u64 {
+    test.metrics.counter(Counter::DiskWriteBytes)
+}
+
+#[test]
+fn small_batches_are_acknowledged_without_a_write_and_survive_a_kill() {
+    TestWriter::run_buffered(async |test| {
+        let partition = test.open("t", &[]);
+        for value_bytes in [10, 700, 16_000] {
+            test.produce(&partition, value_bytes).await.unwrap();
+        }
+        assert_eq!(
+            (written_bytes(&test), stored_offsets(&partition)),
+            (0, vec![])
+        );
+        let test = test.restart_after_kill().await;
+        assert_eq!(stored_offsets(&test.open("t", &[])), [0, 1, 2]);
+    });
+}
+
+#[test]
+fn busy_partitions_write_each_byte_once() {
+    TestWriter::run_buffered(async |test| {
+        let configs = [("segment.bytes", "100000000")];
+        let partitions = ["a", "b", "c", "d"].map(|name| test.open(name, &configs));
+        for _ in 0..300 {
+            for ack in partitions
+                .each_ref()
+                .map(|partition| test.produce(partition, 5_000))
+            {
+                ack.await.unwrap();
+            }
+        }
+        let log_bytes: u64 = partitions
+            .iter()
+            .map(|partition| partition.replica().log().size_bytes())
+            .sum();
+        assert_eq!(test.metrics.counter(Counter::JournalWrites), 0);
+        assert!((log_bytes * 9 / 10..=log_bytes).contains(&written_bytes(&test)));
+    });
+}
+
+#[test]
+fn a_large_batch_goes_to_its_segment_and_only_its_last_page_to_the_buffer() {
+    TestWriter::run_buffered(async |test| {
+        let partition = test.open("t", &[]);
+        test.produce(&partition, 300_000).await.unwrap();
+        assert_eq!(test.metrics.counter(Counter::JournalWrites), 0);
+        assert!(test.metrics.counter(Counter::AckBufferWriteBytes) <= 2 * PAGE_BYTES as u64);
+        let test = test.restart_after_kill().await;
+        assert_eq!(stored_offsets(&test.open("t", &[])), [0]);
+    });
+}
+
+#[test]
+fn within_flush_ms_a_trickle_is_synced_in_the_journal_and_more_in_its_segment() {
+    TestWriter::run_buffered(async |test| {
+        let (trickle, busy) = (test.open("a", &[]), test.open("b", &[]));
+        test.produce(&trickle, 100).await.unwrap();
+        test.produce(&busy, 30_000).await.unwrap();
+        test.tick_for(700).await;
+        assert_eq!(written_bytes(&test), 0);
+        test.tick_for(300).await;
+        assert_eq!([synced(&trickle), synced(&busy)], [Offset(1); 2]);
+        assert_eq!(
+            [stored_offsets(&trickle), stored_offsets(&busy)],
+            [vec![], vec![0]]
+        );
+    });
+}
+
+#[test]
+fn syncing_and_internal_topics_are_written_before_they_are_acknowledged() {
+    TestWriter::run_buffered(async |test| {
+        for (name, config) in [
+            ("a", ("flush.messages", "1")),
+            ("b", ("flush.ms", "200")),
+            ("__consumer_offsets", ("flush.ms", "1000")),
+        ] {
+            test.produce(&test.open(name, &[config]), 100)
+                .await
+                .unwrap();
+        }
+        assert_eq!(test.metrics.counter(Counter::AckBufferWriteBytes), 0);
+    });
+}
+
+#[test]
+fn flush_messages_and_a_requested_sync_cover_the_buffered_batches() {
+    TestWriter::run_buffered(async |test| {
+        let counted = test.open("a", &[("flush.messages", "3")]);
+        for _ in 0..3 {
+            test.produce(&counted, 100).await.unwrap();
+        }
+        assert_eq!(synced(&counted), Offset(3));
+        let requested = test.open("b", &[("flush.ms", &i64::MAX.to_string())]);
+        test.produce(&requested, 100).await.unwrap();
+        requested.writer.sync();
+        test.tick_for(200).await;
+        assert_eq!(synced(&requested), Offset(1));
+    });
+}
+
+#[test]
+fn a_shorter_flush_ms_applies_to_earlier_and_later_batches() {
+    TestWriter::run_buffered(async |test| {
+        let partition = test.open("t", &[("flush.ms", "3600000")]);
+        test.produce(&partition, 100).await.unwrap();
+        partition
+            .writer
+            .set_config(test.topic_config(&[("flush.ms", "1000")]));
+        for end in 1..=2 {
+            test.tick_for(1_100).await;
+            assert_eq!(synced(&partition), Offset(end));
+            test.produce(&partition, 100).await.unwrap();
+        }
+    });
+}
+
+#[test]
+fn at_flush_ms_a_segment_that_needs_a_sync_also_takes_a_small_rest() {
+    TestWriter::run_buffered(async |test| {
+        let partition = test.open("t", &[]);
+        test.produce(&partition, 300_000).await.unwrap();
+        test.produce(&partition, 100).await.unwrap();
+        test.tick_for(1_000).await;
+        assert_eq!(synced(&partition), Offset(2));
+        assert_eq!(test.metrics.counter(Counter::JournalWrites), 0);
+    });
+}
+
+#[test]
+fn enabling_write_caching_loses_no_batch_that_was_acknowledged_before() {
+    TestWriter::run_buffered(async |test| {
+        let (partition, other) = (test.open("a", &[]), test.open("b", &[]));
+        test.produce(&partition, 100).await.unwrap();
+        partition
+            .writer
+            .set_config(test.topic_config(&[("write.caching", "true")]));
+        for _ in 0..3 {
+            test.produce(&partition, 100).await.unwrap();
+            test.produce(&other, 100).await.unwrap();
+            test.pass(1).await;
+        }
+        let test = test.restart_after_kill().await;
+        assert_eq!(stored_offsets(&test.open("a", &[])).first(), Some(&0));
+    });
+}
+
+#[test]
+fn acks_wait_while_buffered_bytes_are_older_than_flush_ms() {
+    TestWriter::run_buffered(async |test| {
+        let partition = test.open("t", &[]);
+        test.produce(&partition, 30_000).await.unwrap();
+        test.disk.set_faults(DiskFaults {
+            hangs: true,
+            ..DiskFaults::default()
+        });
+        test.tick_for(1_100).await;
+        let mut ack = Box::pin(test.produce(&partition, 100));
+        test.tick_for(1_000).await;
+        assert!(future::poll_once(&mut ack).await.is_none());
+        test.disk.set_faults(DiskFaults::default());
+        assert_eq!(ack.await.unwrap(), Offset(1));
+    });
+}
+
+#[test]
+fn a_failed_store_is_not_acknowledged_and_a_failed_write_loses_no_buffered_batch() {
+    for failing in ["Store of", "Write of"] {
+        corelog_io::simulation::run_alone(async move |disk| {
+            let test = TestWriter::start(disk, TestWriter::ACK_BUFFER_BYTES).await;
+            let partition = test.open("t", &[]);
+            test.produce(&partition, 30_000).await.unwrap();
+            test.disk.set_faults(DiskFaults {
+                fails_in: Some((failing, 1.0)),
+                ..DiskFaults::default()
+            });
+            let _unanswered = Box::pin(test.produce(&partition, 100));
+            test.tick_for(1_000).await;
+            assert!(test.writer.context.log_dir().failure().is_some());
+            let acknowledged = partition.replica().high_watermark().offset;
+            assert_eq!(
+                acknowledged,
+                Offset(if failing == "Store of" { 1 } else { 2 })
+            );
+            test.disk.set_faults(DiskFaults::default());
+            let test = test.restart_after_kill().await;
+            assert!(stored_offsets(&test.open("t", &[])).len() as i64 >= acknowledged.0);
+        });
+    }
+}
+
+#[test]
+fn a_clean_stop_leaves_nothing_in_the_buffer() {
+    TestWriter::run_buffered(async |test| {
+        let partition = test.open("t", &[]);
+        test.produce(&partition, 100).await.unwrap();
+        test.writer.begin_stop();
+        test.writer.close_journal().await.unwrap();
+        assert_eq!(stored_offsets(&partition), [0]);
+        assert_eq!(
+            StoredJournal::read(Path::new(DATA))
+                .unwrap()
+                .waiting_count(),
+            0
+        );
+    });
+}
+
+#[test]
+fn a_stale_or_missing_buffer_is_a_loss() {
+    TestWriter::run_buffered(async |test| {
+        let (partition, path) = (
+            test.open("t", &[]),
+            ack_buffers::path(Path::new(DATA), ShardId(0)),
+        );
+        let damage = || {
+            let journal = StoredJournal::read(Path::new(DATA)).unwrap();
+            journal
+                .losses()
+                .iter()
+                .map(|loss| (loss.path.clone(), loss.damage))
+                .collect::<Vec<_>>()
+        };
+        test.produce(&partition, 30_000).await.unwrap();
+        let earlier = fs::read(&path).unwrap();
+        test.produce(&partition, 30_000).await.unwrap();
+        test.tick_for(100).await;
+        executor::sleep(Duration::from_millis(1_100)).await;
+        assert_eq!(damage(), []);
+        fs::File::create(&path)
+            .unwrap()
+            .write_all_at(&earlier, 0)
+            .unwrap();
+        assert!(matches!(&damage()[..], [(lost, RingDamage::Hole(_))] if *lost == path));
+        fs::remove_file(&path).unwrap();
+        assert_eq!(damage(), [(path.clone(), RingDamage::Missing)]);
+    });
+}

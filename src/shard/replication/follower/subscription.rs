@@ -82,19 +82,23 @@ fn process_of(leader: NodeId, context: &ShardContext) -> LeaderProcess {
     )
 }
 
-/// Whether the leader of `epoch` may have removed the marker of a transaction that is open in this log.
+/// Whether the leader of `epoch` may have removed a tombstone or a marker that records in this log need. Only a follower that is being
+/// rebuilt or added, or whose disk is back at an earlier state, ends below the offset that all replicas have compacted.
 ///
 /// A replica removes a marker once its own log has no batch of the transaction, while a replica that is less compacted may still have some.
-/// So a follower that was rebuilt from one leader up to the middle of a transaction cannot continue with another leader. Only a follower
-/// that is being rebuilt or added ends below the offset that all replicas have compacted.
-fn may_miss_marker(
+/// So a follower that was rebuilt from one leader up to the middle of a transaction cannot continue with another leader. And records from
+/// before this broker's start may be from a snapshot, so they can lack any number of tombstones.
+fn may_miss_tombstone_or_marker(
     partition: &HostedPartition,
     epoch: LeaderEpoch,
     context: &ShardContext,
 ) -> bool {
     let (replica, image) = (partition.replica(), context.newest_image());
-    partition.replication().copied_in() != Some(epoch)
-        && replica.producers().transactions().open_transactions().len() > 0
+    let copied_in = partition.replication().copied_in();
+    let has_open_transaction = replica.producers().transactions().open_transactions().len() > 0;
+    let has_earlier_records =
+        copied_in.is_none() && replica.log().base() < replica.log().end().offset;
+    (has_earlier_records || has_open_transaction && copied_in != Some(epoch))
         && image.partition(partition.id()).is_some_and(|state| {
             replica.log().end().offset < state.bounds.compacted_end()
                 && !state.counts_on(context.me(), Loss::Everything)
@@ -113,7 +117,7 @@ impl Subscription {
         partition.reset().on_subscribing();
         let end = partition.replica().log_end();
         let damaged_at = partition.health().damage().map(|damage| damage.from);
-        let starts_over = may_miss_marker(&partition, role.epoch(), context);
+        let starts_over = may_miss_tombstone_or_marker(&partition, role.epoch(), context);
         if damaged_at.is_none() && !starts_over {
             partition.replication().set_copied_in(role.epoch());
         }

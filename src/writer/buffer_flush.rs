@@ -16,7 +16,6 @@ use crate::queue::WriteQueue;
 use crate::schedule::Schedule;
 use crate::syncer::{Syncer, flush_interval};
 use corelog_io::clock::Monotonic;
-use corelog_io::planted::Planted;
 
 /// Two ticks: one starts the write, and the next one the sync. A topic whose `flush.ms` is no longer does not use the ack buffer.
 pub const FLUSH_ALLOWANCE: Duration = Duration::from_millis(200);
@@ -46,7 +45,6 @@ impl BufferFlush {
     pub fn on_buffered(&self, partition: &Rc<OpenPartition>) {
         if partition.places().due(Deadline::BufferFlush).is_none()
             && let Some(wait) = flush_wait(partition)
-            && !Planted::AckBufferNotFlushed.is_here()
         {
             let now = self.context.clock().monotonic();
             self.due

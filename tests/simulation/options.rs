@@ -187,8 +187,11 @@ fn name_of(planted: Planted) -> String {
     name
 }
 
+/// Few seeds expose a header that a truncation has left unsynced, so the writer's crash test plants that fault instead.
 pub fn all_planted() -> Vec<Planted> {
-    [&Planted::ALL[..], &Planted::LATER].concat()
+    let all = Planted::ALL.into_iter().chain(Planted::LATER);
+    all.filter(|it| *it != Planted::AckBufferNotVoided)
+        .collect()
 }
 
 impl FromStr for PlantedFault {

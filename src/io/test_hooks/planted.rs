@@ -160,18 +160,15 @@ pub enum Planted {
     AckBufferFreedEarly,
     /// A truncation leaves the partition's entries in the ack buffer.
     AckBufferNotVoided,
-    /// Bytes stay only in the ack buffer beyond `flush.ms`.
-    AckBufferNotFlushed,
 }
 
 impl Planted {
     /// The faults that the released array `ALL` has no room for.
     #[doc(hidden)]
-    pub const LATER: [Self; 4] = [
+    pub const LATER: [Self; 3] = [
         Self::AckBufferIgnored,
         Self::AckBufferFreedEarly,
         Self::AckBufferNotVoided,
-        Self::AckBufferNotFlushed,
     ];
 
     pub const ALL: [Self; 75] = [

@@ -103,7 +103,7 @@ async fn fetch_with_session(
     poll_ended: impl Future<Output = ()>,
 ) -> Result<Reply, response::ResponseError> {
     let now = context.shard.clock().monotonic();
-    let session = match context.fetch_session.begin(&request, id.version, now) {
+    let session = match context.fetch_session.begin(&request, id.version, now).await {
         Ok(session) => session,
         Err(error) => return refuse(id, error),
     };

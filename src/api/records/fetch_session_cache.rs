@@ -224,7 +224,7 @@ impl ConnectionSession {
     }
 
     /// Applies `request` to its session, and hands the session over until [`Self::park`]. `None` is a fetch without a session.
-    pub fn begin(
+    pub async fn begin(
         &self,
         request: &FetchRequest,
         version: i16,
@@ -349,6 +349,7 @@ fn epoch_after(epoch: i32) -> i32 {
 
 #[cfg(test)]
 mod tests {
+    use futures_lite::future::block_on;
     use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 
     use super::*;
@@ -381,7 +382,7 @@ mod tests {
             .with_session_id(id)
             .with_session_epoch(epoch);
         let now = Monotonic::default() + Duration::from_secs(now_s);
-        let Some(session) = connection.begin(&request, 13, now)? else {
+        let Some(session) = block_on(connection.begin(&request, 13, now))? else {
             return Ok(NO_SESSION_ID);
         };
         let id = session.id();

@@ -5,7 +5,7 @@ use std::path::Path;
 use crate::output::columns::{Column, Columns};
 use crate::output::plural::counted;
 use crate::probe::histogram::LatencySummary;
-use crate::results::report::{AuditOutcome, Loop, Report, StepReport, number};
+use crate::results::report::{AuditOutcome, Limit, Loop, Report, StepReport, number};
 
 /// Of a complete run that did not fail its audit. `brokers` is the answer of the sizing.
 pub fn text(report: &Report, brokers: &str, directory: &Path, columns: Columns) -> String {
@@ -19,6 +19,7 @@ pub fn text(report: &Report, brokers: &str, directory: &Path, columns: Columns) 
     let fastest = fastest(report.steps.iter());
     let rows = [
         ("Throughput", fastest.map(throughput)),
+        ("Limited by", report.limit.as_ref().map(Limit::to_string)),
         ("Latency", latency(&report.steps)),
         ("Broker CPU", fastest.and_then(cpu)),
         ("Audit", Some(audit(report))),

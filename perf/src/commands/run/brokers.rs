@@ -181,6 +181,8 @@ fn page_since(now: &MetricsSnapshot, before: &MetricsSnapshot) -> Option<CpuUse>
         rss_bytes: now.rss_bytes,
         disk_written_bytes: since(|it| it.disk_written_bytes),
         disk_read_bytes: since(|it| it.disk_read_bytes),
+        disk_write_wait_s: (now.disk_write_wait_s.zip(before.disk_write_wait_s))
+            .map(|(now_s, before_s)| now_s - before_s),
         network_received_bytes: since(|it| it.network_received_bytes),
         network_sent_bytes: since(|it| it.network_sent_bytes),
         replication_received_bytes: since(|it| it.replication_received_bytes),

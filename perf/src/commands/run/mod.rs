@@ -270,6 +270,7 @@ fn run(
         baseline_before,
         baseline_after,
         baseline_write,
+        limit: None,
         steps: measured.steps,
         search: measured.search,
         reads: measured.reads,
@@ -278,7 +279,7 @@ fn run(
             .unwrap_or_else(|| proof::not_run(arguments.audit)),
     };
     Ok(Finished {
-        report,
+        report: report.with_limits(),
         histograms: measured.histograms,
         directory: None,
     })

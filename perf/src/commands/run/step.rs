@@ -368,6 +368,7 @@ impl Run<'_> {
             backlog: course.backlog_report(),
             write_amplification: write_amplification(&cpu, acked_bytes),
             write_factor: None,
+            limit: None,
             busiest_partition_share: busiest_partition_share(&ledgers),
             cpu,
             network: NetworkReport {

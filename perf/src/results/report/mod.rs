@@ -26,6 +26,7 @@ pub use files::{
 };
 pub use groups::GroupsReport;
 pub use headline::Headline;
+pub use limit::{Limit, LimitKind};
 pub use search::{SearchReport, TryKind, TryReport};
 pub use stored::{Schema, StoredError, StoredReport};
 pub use summary::{number, text};
@@ -78,6 +79,8 @@ pub struct Report {
     pub audit: AuditReport,
     /// The figures to quote, each against this run's baseline.
     pub headline: Headline,
+    /// What limited the highest rate. `with_limits` fills it in, like those of the steps.
+    pub limit: Option<Limit>,
 }
 
 /// The load, under the OpenMessaging Benchmark's names where it has them.
@@ -217,6 +220,7 @@ pub struct StepReport {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backlog: Option<BacklogReport>,
     pub cpu: CpuReport,
+    pub limit: Option<Limit>,
     /// Bytes that all brokers together wrote to disks for each byte of payload that was acked, copies included; None if they do not tell.
     pub write_amplification: Option<f64>,
     /// With `--write-factor-dir`: bytes that the device wrote per replica and acked payload byte, warm-up and final sync included.

@@ -48,6 +48,7 @@ pub fn report() -> (Report, Vec<RawHistogram>) {
         baseline_write: None,
         headline: Headline::of(None, None, &steps, None, &[]),
         steps,
+        limit: None,
         search: None,
         reads: Vec::new(),
         audit: AuditReport {
@@ -60,7 +61,7 @@ pub fn report() -> (Report, Vec<RawHistogram>) {
             consumption: None,
         },
     };
-    (report, histograms.collect())
+    (report.with_limits(), histograms.collect())
 }
 
 /// The same as a search: the closed step, 20 MB/s that did not hold, 10 MB/s that did and is the only step left.
@@ -89,7 +90,7 @@ pub fn search_report() -> (Report, Vec<RawHistogram>) {
     histograms.truncate(1);
     report.headline = Headline::of(None, None, &report.steps, Some(&search), &[]);
     report.search = Some(search);
-    (report, histograms)
+    (report.with_limits(), histograms)
 }
 
 /// A worker whose clock is 1.5 ms ahead.
@@ -180,6 +181,7 @@ fn step(rate: Rate, latency: &LatencyHistogram) -> StepReport {
         },
         write_amplification: None,
         write_factor: None,
+        limit: None,
         busiest_partition_share: 1.0,
         network: NetworkReport::default(),
         outages: Vec::new(),

@@ -4,6 +4,7 @@ use std::fmt::Write;
 
 use serde::Serialize;
 
+use super::limit::{Limit, StepMeasurements};
 use super::{Loop, StepReport, number};
 use crate::input::quantity::Rate;
 use crate::output::columns::{Column, Columns};
@@ -55,6 +56,9 @@ pub struct TryReport {
     pub unsent_records: u64,
     pub generator_valid: bool,
     pub broker_cpu_s_per_gb: Option<f64>,
+    pub limit: Option<Limit>,
+    #[serde(skip)]
+    pub measurements: StepMeasurements,
 }
 
 impl TryReport {
@@ -78,6 +82,8 @@ impl TryReport {
             unsent_records: step.unsent_records,
             generator_valid: step.generator.valid,
             broker_cpu_s_per_gb: step.cpu.broker_cpu_s_per_gb,
+            limit: None,
+            measurements: StepMeasurements::of(step),
         }
     }
 

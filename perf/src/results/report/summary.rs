@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use super::headline::HeadlineRow;
-use super::{AuditOutcome, Loop, Report, StepReport, WorkloadReport};
+use super::{AuditOutcome, LimitKind, Loop, Report, StepReport, TryKind, WorkloadReport};
 use super::{backlog, groups, search, settings, workers};
 use crate::baseline::DiskOutcome;
 use crate::output::columns::{Column, Columns};
@@ -72,6 +72,7 @@ fn write_all(out: &mut String, report: &Report, columns: Columns) -> std::fmt::R
     if let Some(search) = &report.search {
         search::write(out, search, columns)?;
     }
+    write_limits(out, report)?;
     for step in &report.steps {
         write_remarks(out, step, columns)?;
     }
@@ -202,6 +203,30 @@ fn write_figures(out: &mut String, report: &Report, columns: Columns) -> std::fm
     }
     let laid_out = [Column::Name, Column::Figure, Column::Figure, Column::Prose];
     writeln!(out, "{}", columns.table(&laid_out, rows))
+}
+
+/// Of each step that did not just get the rate that it offered.
+fn write_limits(out: &mut String, report: &Report) -> std::fmt::Result {
+    let tries = report.search.iter().flat_map(|search| &search.tries);
+    let closed = tries.filter(|tried| tried.kind == TryKind::ClosedLoop);
+    let closed = closed.map(|tried| (tried.rate, tried.acked_mb_per_s, &tried.limit));
+    let steps = report.steps.iter();
+    let steps = steps.map(|step| (step.rate, step.acked_mb_per_s, &step.limit));
+    for (rate, mb_per_s, limit) in closed.chain(steps) {
+        let Some(limit) = limit
+            .as_ref()
+            .filter(|limit| limit.kind != LimitKind::Offer)
+        else {
+            continue;
+        };
+        let (reached, conclusion) = (number(mb_per_s), limit.conclusion());
+        writeln!(
+            out,
+            "At {rate}, the rate of {reached} MB/s was limited by {limit}. {conclusion}"
+        )?;
+        writeln!(out, "At {rate}, utilization: {}.", limit.usage_line())?;
+    }
+    Ok(())
 }
 
 /// Three significant digits are what such a measurement has.

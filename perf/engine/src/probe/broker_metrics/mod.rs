@@ -39,6 +39,7 @@ const DISK_READ: [Name; 4] = [
     Name::jmx("kafka_server_KafkaServer_Value", "linux-disk-read-bytes"),
     Name::jmx("kafka_server_kafkaserver_value", "linux-disk-read-bytes"),
 ];
+const DISK_WRITE_SECONDS: [Name; 1] = [Name::plain("corelog_disk_write_seconds_sum")];
 const NETWORK_RECEIVED: [Name; 2] = [
     Name::plain("corelog_request_bytes_total"),
     Name::plain("process_network_receive_bytes_total"),
@@ -102,6 +103,8 @@ pub struct MetricsSnapshot {
     pub rss_bytes: Option<u64>,
     pub disk_written_bytes: Option<u64>,
     pub disk_read_bytes: Option<u64>,
+    /// The durations of all disk writes together.
+    pub disk_write_wait_s: Option<f64>,
     pub network_received_bytes: Option<u64>,
     pub network_sent_bytes: Option<u64>,
     /// The part of `network_received_bytes` that is Produce requests.
@@ -214,6 +217,7 @@ fn read(page: &str) -> Option<MetricsSnapshot> {
         rss_bytes: bytes(&RSS_BYTES),
         disk_written_bytes: bytes(&DISK_WRITTEN),
         disk_read_bytes: bytes(&DISK_READ),
+        disk_write_wait_s: value(&DISK_WRITE_SECONDS),
         network_received_bytes: bytes(&NETWORK_RECEIVED),
         network_sent_bytes: bytes(&NETWORK_SENT),
         produce_received_bytes: bytes(&PRODUCE_RECEIVED),

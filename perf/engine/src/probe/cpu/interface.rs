@@ -17,6 +17,9 @@ pub struct InterfaceBytes {
     pub name: String,
     pub received_bytes: u64,
     pub sent_bytes: u64,
+    /// Absent for loopback and for most virtual interfaces.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub speed_mbit_per_s: Option<u64>,
 }
 
 impl Interface {
@@ -33,7 +36,11 @@ impl Interface {
 
     /// So far.
     pub fn bytes(&self) -> Option<InterfaceBytes> {
-        bytes_of(&self.0, &fs::read_to_string("/proc/net/dev").ok()?)
+        let speed = fs::read_to_string(format!("/sys/class/net/{}/speed", self.0));
+        Some(InterfaceBytes {
+            speed_mbit_per_s: speed.ok().and_then(|speed| speed.trim().parse().ok()),
+            ..bytes_of(&self.0, &fs::read_to_string("/proc/net/dev").ok()?)?
+        })
     }
 }
 
@@ -43,6 +50,7 @@ impl InterfaceBytes {
             name: self.name.clone(),
             received_bytes: self.received_bytes.saturating_sub(earlier.received_bytes),
             sent_bytes: self.sent_bytes.saturating_sub(earlier.sent_bytes),
+            speed_mbit_per_s: self.speed_mbit_per_s,
         }
     }
 }
@@ -71,6 +79,7 @@ fn bytes_of(name: &str, table: &str) -> Option<InterfaceBytes> {
         name: name.to_owned(),
         received_bytes: fields.next()?.parse().ok()?,
         sent_bytes: fields.nth(7)?.parse().ok()?,
+        speed_mbit_per_s: None,
     })
 }
 

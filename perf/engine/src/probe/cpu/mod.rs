@@ -2,13 +2,17 @@
 //!
 //! Owns: nothing; it reads. Must never know: what the time was spent for.
 
+mod control_group;
 mod find;
 mod interface;
 mod machine;
+mod volume;
 
+pub use control_group::WriteThrottle;
 pub use find::pid_listening_on;
 pub use interface::{Interface, InterfaceBytes};
 pub use machine::{MachineCpu, MachineShare};
+pub use volume::VolumeUse;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -16,6 +20,8 @@ use std::io;
 
 use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
+
+use self::control_group::ControlGroups;
 
 /// A process of this machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,6 +56,7 @@ struct CpuTime {
 struct ThreadCpu {
     name: String,
     time: CpuTime,
+    runnable_s: Option<f64>,
     voluntary_switches: u64,
     involuntary_switches: u64,
 }
@@ -66,6 +73,8 @@ pub struct CpuSnapshot {
     rss_bytes: u64,
     rss_peak_bytes: u64,
     disk: Option<DiskBytes>,
+    cpu_quota_cores: Option<f64>,
+    volumes: Vec<VolumeUse>,
 }
 
 /// What a process had moved from and to disks, the page cache's later writing included.
@@ -100,6 +109,9 @@ impl CpuSnapshot {
             let mut thread = parse_stat(&stat)?.thread;
             thread.voluntary_switches = number_after(&status, "voluntary_ctxt_switches:");
             thread.involuntary_switches = number_after(&status, "nonvoluntary_ctxt_switches:");
+            let schedstat = fs::read_to_string(task.path().join("schedstat")).unwrap_or_default();
+            let runnable_ns = schedstat.split(' ').nth(1);
+            thread.runnable_s = runnable_ns.and_then(|ns| Some(ns.parse::<f64>().ok()? / 1e9));
             threads.insert(tid, thread);
         }
         let status = fs::read_to_string(format!("{directory}/status"))?;
@@ -108,6 +120,7 @@ impl CpuSnapshot {
             written: number_after(&io, "write_bytes:"),
             read: number_after(&io, "read_bytes:"),
         });
+        let groups = ControlGroups::of(pid);
         Ok(Self {
             pid,
             process: process.thread.time,
@@ -116,6 +129,8 @@ impl CpuSnapshot {
             rss_bytes: number_after(&status, "VmRSS:") * 1024,
             rss_peak_bytes: number_after(&status, "VmHWM:") * 1024,
             disk: disk.ok(),
+            cpu_quota_cores: groups.cpu_quota_cores(),
+            volumes: VolumeUse::all_of(pid, &groups),
         })
     }
 
@@ -140,6 +155,9 @@ impl CpuSnapshot {
                 name: thread.name.clone(),
                 user_s: time(|time| time.user_s),
                 system_s: time(|time| time.system_s),
+                runnable_s: thread.runnable_s.map(|runnable_s| {
+                    runnable_s - before.and_then(|before| before.runnable_s).unwrap_or(0.0)
+                }),
                 voluntary_switches: thread
                     .voluntary_switches
                     .saturating_sub(before.map_or(0, |before| before.voluntary_switches)),
@@ -166,6 +184,11 @@ impl CpuSnapshot {
             rss_peak_bytes: Some(self.rss_peak_bytes),
             disk_written_bytes: disk_bytes(|disk| disk.written),
             disk_read_bytes: disk_bytes(|disk| disk.read),
+            disk_write_wait_s: None,
+            cpu_quota_cores: self.cpu_quota_cores,
+            volumes: (self.volumes.iter())
+                .filter_map(|volume| volume.since(&earlier.volumes))
+                .collect(),
             network_received_bytes: None,
             network_sent_bytes: None,
             replication_received_bytes: None,
@@ -194,6 +217,15 @@ pub struct CpuUse {
     pub rss_peak_bytes: Option<u64>,
     pub disk_written_bytes: Option<u64>,
     pub disk_read_bytes: Option<u64>,
+    /// The durations of all disk writes together, from a Corelog broker's metrics page. Absent in a sum, like the next two.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub disk_write_wait_s: Option<f64>,
+    /// The cgroup's limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cpu_quota_cores: Option<f64>,
+    /// The devices under a local broker's log directories.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub volumes: Vec<VolumeUse>,
     /// As the broker tells it.
     pub network_received_bytes: Option<u64>,
     pub network_sent_bytes: Option<u64>,
@@ -214,7 +246,8 @@ impl CpuUse {
     pub fn sum(mut parts: impl Iterator<Item = Self>) -> Option<Self> {
         let mut all = parts.next()?;
         for part in parts {
-            all.pid = None;
+            (all.pid, all.disk_write_wait_s, all.cpu_quota_cores) = (None, None, None);
+            all.volumes.clear();
             all.cpu_s += part.cpu_s;
             for (sum, more) in [
                 (&mut all.user_s, part.user_s),
@@ -253,6 +286,8 @@ pub struct ThreadUse {
     pub name: String,
     pub user_s: f64,
     pub system_s: f64,
+    /// Time that it waited for a core. None if the kernel has no scheduler statistics.
+    pub runnable_s: Option<f64>,
     pub voluntary_switches: u64,
     pub involuntary_switches: u64,
 }
@@ -299,6 +334,7 @@ fn parse_stat(stat: &str) -> io::Result<Stat> {
         thread: ThreadCpu {
             name: stat[open + 1..close].to_owned(),
             time,
+            runnable_s: None,
             voluntary_switches: 0,
             involuntary_switches: 0,
         },

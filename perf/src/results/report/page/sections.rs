@@ -12,7 +12,6 @@ use crate::output::plural::counted;
 use crate::probe::histogram::LatencySummary;
 use crate::results::report::groups;
 use crate::results::report::headline::HeadlineRow;
-use crate::results::report::limit::Limit;
 use crate::results::report::{
     AuditOutcome, BaselineLines, Loop, RawHistogram, Report, StepReport, TryReport, number,
     shown_config, text,
@@ -27,10 +26,6 @@ const WHOLE_SECOND_MIN: f64 = 0.95;
 
 /// In plain words: may this run be believed, what was reached, what held it back.
 pub fn summary(report: &Report) -> Markup {
-    let baselines: Vec<_> = [&report.baseline_before, &report.baseline_after]
-        .into_iter()
-        .flatten()
-        .collect();
     let audit = &report.audit;
     html! {
         @if !report.complete {
@@ -81,7 +76,7 @@ pub fn summary(report: &Report) -> Markup {
                     (number(latency.p999_ms)) " ms"
                 }
                 @if let Some(rate) = step.replay_mb_per_s { ", " (number(rate)) " MB/s of concurrent replay" }
-                "; " (Limit::of(step, &baselines)) "."
+                @if let Some(limit) = &step.limit { "; limited by " (limit) } "."
             }
         }
         p class="soft" {

@@ -1,0 +1,154 @@
+//! The limits that its control groups put on a process of this machine: a CPU quota, and the throttle of a block device.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+use super::Pid;
+
+/// Version 2 is mounted here, and version 1 has a directory for each controller.
+const MOUNT_POINT: &str = "/sys/fs/cgroup";
+
+/// None is unlimited.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WriteThrottle {
+    pub write_bytes_per_s_max: Option<u64>,
+    pub writes_per_s_max: Option<u64>,
+}
+
+pub(super) struct ControlGroups {
+    mount_point: PathBuf,
+    /// The text of `/proc/PID/cgroup`, with lines such as `3:cpu,cpuacct:/pod` and `0::/user.slice`.
+    membership: String,
+}
+
+impl ControlGroups {
+    pub(super) fn of(pid: Pid) -> Self {
+        Self {
+            mount_point: PathBuf::from(MOUNT_POINT),
+            membership: fs::read_to_string(format!("/proc/{}/cgroup", pid.0)).unwrap_or_default(),
+        }
+    }
+
+    /// The lowest quota of the group and its ancestors.
+    pub(super) fn cpu_quota_cores(&self) -> Option<f64> {
+        let cores = |quota_us: &str, period_us: &str| {
+            Some(number(quota_us)? as f64 / number(period_us)? as f64)
+        };
+        let v1 = self.directories("cpu").into_iter().filter_map(|group| {
+            let quota_us = read(&group, "cpu.cfs_quota_us");
+            cores(&quota_us, &read(&group, "cpu.cfs_period_us"))
+        });
+        let v2 = self.directories("").into_iter().filter_map(|group| {
+            let text = read(&group, "cpu.max");
+            let (quota_us, period_us) = text.split_once(' ')?;
+            cores(quota_us, period_us)
+        });
+        v1.chain(v2).reduce(f64::min)
+    }
+
+    /// `device` is `MAJOR:MINOR`. In version 1, a group does not inherit the throttles of its ancestors.
+    pub(super) fn write_throttle(&self, device: &str) -> WriteThrottle {
+        let line = |group: &Path, file: &str| {
+            let text = read(group, file);
+            let mut lines = text.lines().filter_map(|line| line.split_once(' '));
+            let (_, rest) = lines.find(|(number, _)| *number == device)?;
+            Some(rest.to_owned())
+        };
+        let lowest = |v1_file: &str, v2_key: &str| {
+            let own = self.directories("blkio").into_iter().next();
+            let v1 = own.and_then(|group| number(&line(&group, v1_file)?));
+            let v2 = self.directories("").into_iter().filter_map(|group| {
+                let limits = line(&group, "io.max")?;
+                number(
+                    limits
+                        .split(' ')
+                        .find_map(|limit| limit.strip_prefix(v2_key))?,
+                )
+            });
+            v2.chain(v1).min()
+        };
+        WriteThrottle {
+            write_bytes_per_s_max: lowest("blkio.throttle.write_bps_device", "wbps="),
+            writes_per_s_max: lowest("blkio.throttle.write_iops_device", "wiops="),
+        }
+    }
+
+    /// The group's directory, then those of its ancestors; a container sees only some of them. The empty controller is version 2.
+    fn directories(&self, controller: &str) -> Vec<PathBuf> {
+        let path = self.membership.lines().find_map(|line| {
+            let (controllers, path) = line.split_once(':')?.1.split_once(":/")?;
+            let mut names = controllers.split(',');
+            names.any(|name| name == controller).then_some(path)
+        });
+        let top = self.mount_point.join(controller);
+        let groups = path
+            .into_iter()
+            .flat_map(|path| Path::new(path).ancestors());
+        let directories = groups.map(|group| top.join(group));
+        directories.filter(|directory| directory.is_dir()).collect()
+    }
+}
+
+fn read(group: &Path, file: &str) -> String {
+    fs::read_to_string(group.join(file)).unwrap_or_default()
+}
+
+/// None for `max`, -1 and 0, which all mean unlimited.
+fn number(text: &str) -> Option<u64> {
+    text.trim().parse().ok().filter(|number| *number > 0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn limits(membership: &str, files: &[(&str, &str)]) -> (Option<f64>, WriteThrottle) {
+        let mount = tempfile::tempdir().unwrap();
+        for (file, text) in files {
+            let path = mount.path().join(file);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, text).unwrap();
+        }
+        let groups = ControlGroups {
+            mount_point: mount.path().to_owned(),
+            membership: membership.to_owned(),
+        };
+        (groups.cpu_quota_cores(), groups.write_throttle("7:1"))
+    }
+
+    #[test]
+    fn version_1_inherits_a_quota_but_no_throttle() {
+        let files = [
+            ("cpu/a/cpu.cfs_quota_us", "25000\n"),
+            ("cpu/a/cpu.cfs_period_us", "100000\n"),
+            ("cpu/a/b/cpu.cfs_quota_us", "-1\n"),
+            ("cpu/a/b/cpu.cfs_period_us", "100000\n"),
+            ("blkio/blkio.throttle.write_iops_device", "7:1 3000\n"),
+            (
+                "blkio/c/blkio.throttle.write_bps_device",
+                "7:10 5\n7:1 16\n",
+            ),
+        ];
+        let (cores, throttle) = limits("7:blkio:/c\n1:cpu,cpuacct:/a/b\n0::/\n", &files);
+        assert_eq!(cores, Some(0.25));
+        assert_eq!(throttle.write_bytes_per_s_max, Some(16));
+        assert_eq!(throttle.writes_per_s_max, None);
+    }
+
+    #[test]
+    fn version_2_has_the_lowest_limits_of_all_ancestors() {
+        let files = [
+            ("a/cpu.max", "150000 100000\n"),
+            ("a/b/cpu.max", "max 100000\n"),
+            ("a/io.max", "7:1 rbps=1 wbps=125 riops=max wiops=3000\n"),
+            ("a/b/io.max", "7:1 rbps=max wbps=250 riops=max wiops=max\n"),
+        ];
+        let (cores, throttle) = limits("0::/a/b\n", &files);
+        assert_eq!(cores, Some(1.5));
+        assert_eq!(throttle.write_bytes_per_s_max, Some(125));
+        assert_eq!(throttle.writes_per_s_max, Some(3000));
+        assert_eq!(limits("0::/\n", &files), (None, WriteThrottle::default()));
+    }
+}

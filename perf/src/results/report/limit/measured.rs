@@ -1,0 +1,250 @@
+//! The fields of a report's JSON that tell what limited a step. Older reports lack some, so every field has a default.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+
+use crate::probe::cpu::VolumeUse;
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct Run {
+    pub provenance: Provenance,
+    pub workload: Workload,
+    baseline_before: Option<Baseline>,
+    baseline_after: Option<Baseline>,
+    baseline_write: Option<Rate>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct Provenance {
+    pub broker: Cluster,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct Cluster {
+    pub is_remote: bool,
+    pub machines: Vec<BrokerMachine>,
+    pub processes: Vec<BrokerProcess>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct BrokerMachine {
+    pub cores: u32,
+    pub shards: u32,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct BrokerProcess {
+    pub pid: Option<u32>,
+    cores: String,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Workload {
+    pub topics: u32,
+    pub producers_per_topic: u32,
+    pub producer_config: BTreeMap<String, String>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Baseline {
+    disk: Disk,
+    network: Option<Loopback>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Disk {
+    measured: Option<MeasuredDisk>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct MeasuredDisk {
+    o_direct: bool,
+    sustained_write: Option<Rate>,
+    writes: Vec<Rate>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Loopback {
+    streams: Vec<Rate>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Rate {
+    mb_per_s: f64,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct Step {
+    pub seconds: f64,
+    pub offered_mb_per_s: Option<f64>,
+    pub acked_mb_per_s: f64,
+    pub wire_mb_per_s: f64,
+    pub produce_requests_per_s: f64,
+    pub unsent_records: u64,
+    pub generator: Option<Generator>,
+    pub errors: BTreeMap<String, u64>,
+    pub outages: Vec<IgnoredAny>,
+    pub cpu: Cpu,
+    pub network: Network,
+    pub workers: Vec<Worker>,
+    pub timeline: Vec<Second>,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct Generator {
+    pub valid: bool,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct Cpu {
+    broker: Option<Process>,
+    brokers: Vec<Process>,
+    pub client: Option<Process>,
+    pub machine: Machine,
+}
+
+#[derive(Clone, Copy, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct Machine {
+    pub busy: f64,
+    pub others: f64,
+    pub steal: f64,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct Process {
+    in_sum: bool,
+    /// None for a metrics page.
+    pub pid: Option<u32>,
+    /// None for a broker that was not measured.
+    pub cpu_s: Option<f64>,
+    pub cpu_quota_cores: Option<f64>,
+    pub disk_written_bytes: Option<f64>,
+    pub disk_write_wait_s: Option<f64>,
+    pub volumes: Vec<VolumeUse>,
+    pub threads: Vec<Thread>,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct Thread {
+    pub name: String,
+    user_s: f64,
+    system_s: f64,
+    pub runnable_s: Option<f64>,
+    pub voluntary_switches: u64,
+    pub involuntary_switches: u64,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct Network {
+    pub interface: Option<Interface>,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct Interface {
+    pub name: String,
+    pub sent_bytes: f64,
+    pub received_bytes: f64,
+    pub speed_mbit_per_s: Option<f64>,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct Worker {
+    pub address: String,
+    pub cpu: Option<Process>,
+    pub machine: Machine,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct Second {
+    pub requests_in_flight: f64,
+}
+
+impl Run {
+    /// The sustained write rate of the broker's disk, or else its best burst. Without O_DIRECT, a baseline measured the page cache.
+    pub fn disk_mb_per_s(&self) -> Option<f64> {
+        if self.provenance.broker.is_remote {
+            return None;
+        }
+        let disks = || {
+            let disks = self
+                .baselines()
+                .flat_map(|baseline| &baseline.disk.measured);
+            disks.filter(|disk| disk.o_direct)
+        };
+        let sustained = disks().flat_map(|disk| &disk.sustained_write);
+        let sustained = sustained.chain(&self.baseline_write);
+        mean(sustained.map(|write| write.mb_per_s))
+            .or_else(|| mean(disks().filter_map(|disk| best(&disk.writes))))
+    }
+
+    pub fn loopback_mb_per_s(&self) -> Option<f64> {
+        let networks = self.baselines().flat_map(|baseline| &baseline.network);
+        mean(networks.filter_map(|network| best(&network.streams)))
+    }
+
+    fn baselines(&self) -> impl Iterator<Item = &Baseline> {
+        self.baseline_before.iter().chain(&self.baseline_after)
+    }
+}
+
+impl BrokerProcess {
+    /// Counts a list such as `0-3,8`.
+    pub fn core_count(&self) -> Option<u32> {
+        let count = |range: &str| {
+            let (first, last) = range.split_once('-').unwrap_or((range, range));
+            let (first, last): (u16, u16) = (first.parse().ok()?, last.parse().ok()?);
+            Some(u32::from(last.checked_sub(first)?) + 1)
+        };
+        let mut ranges = self.cores.split(',');
+        ranges.try_fold(0, |sum: u32, range| sum.checked_add(count(range)?))
+    }
+}
+
+impl Cpu {
+    /// Each measured broker once. The oldest reports have only their sum.
+    pub fn brokers(&self) -> Vec<&Process> {
+        if self.brokers.is_empty() {
+            return self.broker.iter().collect();
+        }
+        let is_measured = |broker: &&Process| broker.in_sum && broker.cpu_s.is_some();
+        self.brokers.iter().filter(is_measured).collect()
+    }
+}
+
+impl Thread {
+    pub fn cpu_s(&self) -> f64 {
+        self.user_s + self.system_s
+    }
+}
+
+pub fn mean(values: impl Iterator<Item = f64>) -> Option<f64> {
+    let (sum, count) = values.fold((0.0, 0.0), |(sum, count), value| (sum + value, count + 1.0));
+    (count > 0.0).then(|| sum / count)
+}
+
+fn best(rates: &[Rate]) -> Option<f64> {
+    rates.iter().map(|rate| rate.mb_per_s).reduce(f64::max)
+}

@@ -1,0 +1,350 @@
+//! Decides what limited a step. The first rule that applies wins, so the rules are ordered by the strength of their evidence: a
+//! hard limit that was reached is the limit even on a busy machine, but a baseline that was measured beside other work is not.
+
+use super::measured::{Process, Run, Step, Thread, mean};
+use super::usage::{Resource, Usage, is_disk_shared, percent};
+use super::{Limit, LimitKind};
+use crate::output::plural::counted;
+
+/// A step that acknowledges this share of the offered rate kept up.
+const OFFER_MET: f64 = 0.99;
+
+/// So did a step that sent every record and ended this little behind: the edges of a short window explain the gap.
+const EDGE_SHARE_MAX: f64 = 0.1;
+const EDGE_S_MAX: f64 = 1.0;
+
+/// A smaller share of all cores can be the kernel's own work for the load.
+const OTHERS_MIN: f64 = 0.2;
+
+/// A thread that waits for a core this share of the time is slowed by it.
+const WAITING_MIN: f64 = 0.2;
+
+/// A thread that runs or waits for a core this share of the time needs a core of its own.
+const NEEDS_CORE: f64 = 0.9;
+
+/// A smaller difference between the writes of a device and of its brokers can be the file system's journal.
+const OTHER_WRITES_MB_PER_S_MIN: f64 = 20.0;
+
+/// With less in flight to a broker, the time of a round trip sets the rate, and a disk is busy without being saturated.
+const WINDOW_REQUESTS_MIN: f64 = 3.0;
+const WINDOW_BYTES_MIN: f64 = 2e6;
+
+/// The requests in flight are sampled once a second, so a full window of one request often shows none.
+const WINDOW_FULL: f64 = 0.3;
+
+/// No round trip on one machine takes this long, so such a request waited in the broker.
+const QUEUED_S_MIN: f64 = 0.1;
+
+/// With this many writes in progress per shard on average, writes queue at the disk.
+const WRITES_IN_PROGRESS_MIN: f64 = 2.0;
+
+type Finding = Option<(LimitKind, String)>;
+
+struct Evidence<'a> {
+    run: &'a Run,
+    step: &'a Step,
+    usage: &'a [Usage],
+}
+
+pub fn limit(run: &Run, step: &Step) -> Limit {
+    let usage = Usage::all(run, step);
+    let evidence = Evidence {
+        run,
+        step,
+        usage: &usage,
+    };
+    let (kind, evidence) = evidence
+        .offer()
+        .or_else(|| evidence.saturated(Resource::BrokerQuota, LimitKind::BrokerCpu))
+        .or_else(|| evidence.saturated(Resource::BrokerCores, LimitKind::BrokerCpu))
+        .or_else(|| evidence.saturated(Resource::BrokerThread, LimitKind::BrokerCpu))
+        .or_else(|| evidence.other_writers())
+        .or_else(|| evidence.disk(Resource::DiskThrottle))
+        .or_else(|| evidence.saturated(Resource::GeneratorThread, LimitKind::Generator))
+        .or_else(|| evidence.waiting_for_others())
+        .or_else(|| evidence.disk(Resource::DiskBandwidth))
+        .or_else(|| evidence.shared_quota())
+        .or_else(|| evidence.queue_in_broker())
+        .or_else(|| evidence.too_few_cores())
+        .or_else(|| evidence.saturated(Resource::Network, LimitKind::Network))
+        .or_else(|| evidence.failures())
+        .or_else(|| evidence.small_window())
+        .or_else(|| evidence.disk(Resource::DiskTime))
+        .or_else(|| evidence.queue_at_remote_disk())
+        .or_else(|| evidence.late_generator())
+        .unwrap_or_else(|| (LimitKind::Unknown, evidence.nothing_saturated()));
+    Limit::new(kind, evidence, usage)
+}
+
+impl Evidence<'_> {
+    fn usage_of(&self, resource: Resource) -> Option<&Usage> {
+        self.usage.iter().find(|used| used.resource == resource)
+    }
+
+    fn saturated(&self, resource: Resource, kind: LimitKind) -> Finding {
+        let used = self.usage_of(resource).filter(|used| used.is_saturated())?;
+        Some((kind, used.evidence.clone()))
+    }
+
+    fn disk(&self, resource: Resource) -> Finding {
+        let kind = match is_disk_shared(self.step) {
+            Some(false) => LimitKind::Disk,
+            Some(true) | None => LimitKind::SharedDisk,
+        };
+        self.saturated(resource, kind)
+    }
+
+    fn offer(&self) -> Finding {
+        let step = self.step;
+        let share = step.acked_mb_per_s / step.offered_mb_per_s?;
+        let gap = 1.0 - share;
+        let is_edge =
+            step.unsent_records == 0 && gap <= EDGE_SHARE_MAX && gap * step.seconds <= EDGE_S_MAX;
+        let evidence = "the broker kept up with the load".to_owned();
+        (share >= OFFER_MET || is_edge).then_some((LimitKind::Offer, evidence))
+    }
+
+    /// Of the brokers and the load generator on this machine.
+    fn processes(&self) -> impl Iterator<Item = &Process> {
+        let brokers = self.step.cpu.brokers().into_iter();
+        let local = brokers.filter(|_| !self.run.provenance.broker.is_remote);
+        local.chain(&self.step.cpu.client)
+    }
+
+    /// The thread with the highest `share` of the step's time.
+    fn thread_by(&self, seconds: impl Fn(&Thread) -> Option<f64>) -> Option<(&Thread, f64)> {
+        let threads = self.processes().flat_map(|process| &process.threads);
+        threads
+            .filter_map(|thread| Some((thread, seconds(thread)? / self.step.seconds)))
+            .max_by(|one, other| one.1.total_cmp(&other.1))
+    }
+
+    fn others(&self) -> Option<String> {
+        let machine = self.step.cpu.machine;
+        // A worker on this machine is among its other processes.
+        let others = if self.step.workers.is_empty() {
+            machine.others
+        } else {
+            0.0
+        };
+        (others + machine.steal >= OTHERS_MIN).then(|| {
+            format!(
+                "other processes used {} of this machine's CPU and other virtual machines {}",
+                percent(others),
+                percent(machine.steal)
+            )
+        })
+    }
+
+    fn waiting_for_others(&self) -> Finding {
+        let others = self.others()?;
+        let (thread, share) = self.thread_by(|thread| thread.runnable_s)?;
+        let (name, waited) = (&thread.name, percent(share));
+        let evidence = format!("{others}; thread {name} waited for a core {waited} of the time");
+        (share >= WAITING_MIN).then_some((LimitKind::OtherProcesses, evidence))
+    }
+
+    fn other_writers(&self) -> Finding {
+        let disk = [Resource::DiskThrottle, Resource::DiskTime];
+        let (_, busy) = disk.into_iter().find_map(|resource| self.disk(resource))?;
+        let brokers = self.step.cpu.brokers();
+        let mut volumes: Vec<_> = brokers.iter().flat_map(|broker| &broker.volumes).collect();
+        volumes.sort_by_key(|volume| &volume.device);
+        volumes.dedup_by_key(|volume| &volume.device);
+        let all_bytes: f64 = volumes
+            .iter()
+            .map(|volume| volume.written_bytes as f64)
+            .sum();
+        let own_bytes = brokers.iter().map(|broker| broker.disk_written_bytes);
+        let own_bytes: f64 = own_bytes.sum::<Option<f64>>()?;
+        let other_mb_per_s = (all_bytes - own_bytes) / 1e6 / self.step.seconds;
+        let evidence =
+            format!("{busy}, and other processes wrote {other_mb_per_s:.0} MB/s of that");
+        (all_bytes >= 1.5 * own_bytes && other_mb_per_s >= OTHER_WRITES_MB_PER_S_MIN)
+            .then_some((LimitKind::OtherProcesses, evidence))
+    }
+
+    /// The load generator has a quota of its own, or is in one container with the brokers.
+    fn shared_quota(&self) -> Finding {
+        let quota = self.step.cpu.client.as_ref()?.cpu_quota_cores?;
+        let members = self.processes();
+        let members = members.filter(|process| process.cpu_quota_cores == Some(quota));
+        let cpu_s: Vec<f64> = members.filter_map(|process| process.cpu_s).collect();
+        let cores = cpu_s.iter().sum::<f64>() / self.step.seconds;
+        let (kind, who) = match cpu_s.len() {
+            1 => (LimitKind::Generator, "corelog-perf"),
+            _ => (LimitKind::SharedCores, "they"),
+        };
+        let evidence = format!("{who} used {cores:.2} cores of a cgroup quota of {quota:.2}");
+        (cores >= NEEDS_CORE * quota).then_some((kind, evidence))
+    }
+
+    /// For a local broker whose disk was not measured at all.
+    fn queue_in_broker(&self) -> Finding {
+        let disk = [Resource::DiskBandwidth, Resource::DiskTime];
+        let brokers = self.step.cpu.brokers();
+        let busiest_threads: Vec<&Thread> = brokers
+            .iter()
+            .filter_map(|broker| broker.threads.first())
+            .collect();
+        // A thread that lacks a core is preempted more often than it sleeps.
+        let is_starved = |thread: &&Thread| match thread.runnable_s {
+            Some(runnable_s) => runnable_s >= WAITING_MIN * self.step.seconds,
+            None => thread.involuntary_switches > thread.voluntary_switches,
+        };
+        let (in_flight, window) = (self.requests_in_flight()?, self.window_requests()?);
+        // Little's law.
+        let request_s = in_flight / self.step.produce_requests_per_s;
+        let is_queue = disk
+            .iter()
+            .all(|resource| self.usage_of(*resource).is_none())
+            && !busiest_threads.is_empty()
+            && !busiest_threads.iter().any(is_starved)
+            && self.failures().is_none()
+            && window >= WINDOW_REQUESTS_MIN
+            && request_s.is_finite()
+            && request_s >= QUEUED_S_MIN;
+        let evidence = format!(
+            "{in_flight:.0} requests were in flight and each took {:.0} ms, while the broker's threads mostly slept; the disk was not measured",
+            request_s * 1e3
+        );
+        is_queue.then_some((LimitKind::BrokerQueue, evidence))
+    }
+
+    fn too_few_cores(&self) -> Finding {
+        let full = self.saturated(Resource::MachineCpu, LimitKind::SharedCores);
+        let wanted_s = |thread: &Thread| Some(thread.cpu_s() + thread.runnable_s?);
+        let starved = self
+            .thread_by(wanted_s)
+            .filter(|(_, share)| *share >= NEEDS_CORE);
+        let starved = starved.map(|(thread, share)| {
+            let ran = thread.cpu_s() / self.step.seconds;
+            let (name, ran, waited) = (&thread.name, percent(ran), percent(share - ran));
+            format!("thread {name} ran {ran} of the time and waited for a core {waited}")
+        });
+        let is_stolen = self.step.cpu.machine.steal >= OTHERS_MIN;
+        let shortage = full.map(|(_, evidence)| evidence).or(starved);
+        if let Some(others) = self.others().filter(|_| is_stolen || shortage.is_some()) {
+            return Some((LimitKind::OtherProcesses, others));
+        }
+        let shortage = shortage?;
+        if self.run.provenance.broker.is_remote {
+            return Some((LimitKind::Generator, shortage));
+        }
+        let brokers = self.step.cpu.brokers();
+        let brokers_s: f64 = brokers.iter().filter_map(|broker| broker.cpu_s).sum();
+        let generator_s = self
+            .step
+            .cpu
+            .client
+            .as_ref()
+            .and_then(|client| client.cpu_s);
+        let split = generator_s
+            .filter(|_| !brokers.is_empty())
+            .map(|generator_s| {
+                format!(
+                    "; {} used {:.2} cores and the generator {:.2}",
+                    counted(brokers.len(), "broker"),
+                    brokers_s / self.step.seconds,
+                    generator_s / self.step.seconds
+                )
+            });
+        Some((
+            LimitKind::SharedCores,
+            shortage + &split.unwrap_or_default(),
+        ))
+    }
+
+    fn failures(&self) -> Finding {
+        let failed = self
+            .step
+            .errors
+            .values()
+            .fold(0, |sum: u64, count| sum.saturating_add(*count));
+        let outages = self.step.outages.len();
+        let evidence = format!(
+            "{} and {}",
+            counted(failed, "failed record"),
+            counted(outages, "outage")
+        );
+        (failed > 0 || outages > 0).then_some((LimitKind::Failures, evidence))
+    }
+
+    /// On average, to all brokers. The last sample is taken after the load.
+    fn requests_in_flight(&self) -> Option<f64> {
+        let (_, seconds) = self.step.timeline.split_last()?;
+        mean(seconds.iter().map(|second| second.requests_in_flight))
+    }
+
+    /// How many requests all producers together may have in flight to one broker.
+    fn window_requests(&self) -> Option<f64> {
+        let load = &self.run.workload;
+        let each = load
+            .producer_config
+            .get("max.in.flight.requests.per.connection")?;
+        Some(
+            each.parse::<f64>().ok()?
+                * f64::from(load.producers_per_topic)
+                * f64::from(load.topics),
+        )
+    }
+
+    fn small_window(&self) -> Finding {
+        let requests = self.window_requests()?;
+        let bytes = requests * self.step.wire_mb_per_s * 1e6 / self.step.produce_requests_per_s;
+        let is_small = requests < WINDOW_REQUESTS_MIN || bytes < WINDOW_BYTES_MIN;
+        let is_full = self.requests_in_flight()? >= WINDOW_FULL * requests;
+        let evidence = format!(
+            "the producers waited for responses with at most {} ({:.0} kB) in flight per broker",
+            counted(requests as u64, "request"),
+            bytes / 1e3
+        );
+        (is_small && is_full && bytes.is_finite()).then_some((LimitKind::InFlight, evidence))
+    }
+
+    /// Corelog's metrics page has the total time of its writes, which gives their mean number in progress.
+    fn queue_at_remote_disk(&self) -> Finding {
+        let brokers = self.step.cpu.brokers().into_iter();
+        let waits_s = brokers.filter_map(|broker| broker.disk_write_wait_s);
+        let in_progress = waits_s.reduce(f64::max)? / self.step.seconds;
+        let machines = self.run.provenance.broker.machines.iter();
+        let shards = machines.map(|machine| machine.shards).max()?;
+        let evidence = format!(
+            "a broker with {} had {in_progress:.1} disk writes in progress on average",
+            counted(shards, "shard")
+        );
+        (in_progress >= WRITES_IN_PROGRESS_MIN * f64::from(shards))
+            .then_some((LimitKind::Disk, evidence))
+    }
+
+    fn late_generator(&self) -> Finding {
+        let is_late = !self.step.generator.as_ref()?.valid;
+        is_late.then(|| (LimitKind::Generator, "it sent its requests late".to_owned()))
+    }
+
+    fn nothing_saturated(&self) -> String {
+        let has = |resources: &[Resource]| {
+            resources
+                .iter()
+                .any(|resource| self.usage_of(*resource).is_some())
+        };
+        let has_write_waits = self
+            .step
+            .cpu
+            .brokers()
+            .iter()
+            .any(|broker| broker.disk_write_wait_s.is_some());
+        let missing = match (
+            has(&[Resource::BrokerCores, Resource::BrokerThread]),
+            has(&[Resource::DiskBandwidth, Resource::DiskTime]) || has_write_waits,
+        ) {
+            (true, true) => "",
+            (true, false) => "; the broker's disk was not measured",
+            (false, true) => "; the broker's CPU was not measured",
+            (false, false) => {
+                "; the broker's CPU and disk were not measured (see --broker-metrics)"
+            }
+        };
+        format!("no measured resource was saturated{missing}")
+    }
+}

@@ -1,0 +1,239 @@
+use serde_json::{Value, json};
+
+use super::LimitKind::{self, *};
+use super::{Limit, measured};
+use crate::results::report::sample;
+
+/// Ten seconds at 100 MB/s, with five requests of 1 MB in flight, on four cores and a disk of 500 MB/s. Nothing is saturated.
+fn idle() -> Value {
+    let thread =
+        |name| json!({"name": name, "user_s": 2.0, "runnable_s": 0.1, "voluntary_switches": 9});
+    json!({
+        "provenance": {"broker": {"processes": [{"pid": 7, "cores": "0-2,5"}]}},
+        "workload": {"topics": 1, "producersPerTopic": 1, "producerConfig": {"max.in.flight.requests.per.connection": "5"}},
+        "baseline_before": {"disk": {"measured": {"o_direct": true, "sustained_write": {"mb_per_s": 500.0}}}},
+        "steps": [{
+            "seconds": 10.0, "acked_mb_per_s": 100.0, "wire_mb_per_s": 100.0, "produce_requests_per_s": 100.0,
+            "timeline": [{"requests_in_flight": 5}, {"requests_in_flight": 0}],
+            "network": {"interface": {"name": "eth0", "sent_bytes": 1e9}},
+            "cpu": {
+                "machine": {"busy": 0.1},
+                "client": {"cpu_s": 2.0, "threads": [thread("producer-0")]},
+                "brokers": [{
+                    "in_sum": true, "pid": 7, "cpu_s": 2.0, "disk_written_bytes": 1e9, "threads": [thread("shard-0")],
+                    "volumes": [{"device": "vda", "written_bytes": 1_000_000_000, "writes": 30_000, "busy_s": 2.0}],
+                }],
+            },
+        }],
+    })
+}
+
+type Change<'a> = (&'a str, Value);
+
+/// A path starts at the step, or at the report if it starts with `/`.
+fn changed(changes: &[Change<'_>]) -> Value {
+    let mut report = idle();
+    for (path, value) in changes {
+        let path = path.replace("BROKER", "cpu/brokers/0");
+        let path = path
+            .strip_prefix('/')
+            .map_or(format!("steps/0/{path}"), str::to_owned);
+        let field = path
+            .split('/')
+            .fold(&mut report, |parent, key| match key.parse::<usize>() {
+                Ok(index) => &mut parent[index],
+                Err(_) => &mut parent[key],
+            });
+        *field = value.clone();
+    }
+    report
+}
+
+#[track_caller]
+fn assert_limit(changes: &[Change<'_>], kind: LimitKind, evidence: &str) {
+    let limit = Limit::of_run(&changed(changes)).unwrap();
+    assert_eq!(limit.kind, kind, "{limit}");
+    assert!(limit.evidence.contains(evidence), "{limit}");
+    let is_brokers = matches!(kind, BrokerCpu | Disk | BrokerQueue);
+    assert_eq!(limit.saturates_broker(), is_brokers);
+}
+
+fn busy_machine() -> Change<'static> {
+    ("cpu/machine", json!({"busy": 0.99, "others": 0.9}))
+}
+
+fn one_in_flight() -> Change<'static> {
+    let path = "/workload/producerConfig/max.in.flight.requests.per.connection";
+    (path, json!("1"))
+}
+
+#[test]
+fn a_rate_without_a_saturated_resource_is_not_the_brokers_limit() {
+    assert_limit(&[], Unknown, "no measured resource");
+    assert_limit(&[("cpu/brokers", json!([]))], Unknown, "--broker-metrics");
+}
+
+#[test]
+fn only_a_rate_that_was_met_is_limited_by_the_offer() {
+    let offered = |rate: f64| ("offered_mb_per_s", json!(rate));
+    assert_limit(&[offered(100.0), busy_machine()], Offer, "kept up");
+    assert_limit(&[offered(105.0)], Offer, "kept up");
+    assert_limit(&[offered(105.0), ("unsent_records", json!(1))], Unknown, "");
+    assert_limit(&[offered(105.0), ("seconds", json!(600.0))], Unknown, "");
+}
+
+#[test]
+fn the_brokers_cpu_is_its_cores_its_busiest_thread_or_its_quota() {
+    assert_limit(
+        &[("BROKER/cpu_s", json!(38.0))],
+        BrokerCpu,
+        "3.80 of its 4 cores",
+    );
+    assert_limit(
+        &[("BROKER/threads/0/user_s", json!(9.5))],
+        BrokerCpu,
+        "shard-0",
+    );
+    let quota = ("BROKER/cpu_quota_cores", json!(0.2));
+    let waits = ("BROKER/threads/0/runnable_s", json!(8.0));
+    assert_limit(&[quota, waits, busy_machine()], BrokerCpu, "quota of 0.20");
+}
+
+#[test]
+fn a_remote_broker_is_judged_by_its_metrics_page() {
+    let remote = |cpu_s: f64, wait_s: f64| {
+        let page = json!({"in_sum": true, "cpu_s": cpu_s, "disk_written_bytes": 5e9, "disk_write_wait_s": wait_s});
+        let cluster = json!({"is_remote": true, "machines": [{"cores": 8, "shards": 2}]});
+        [("BROKER", page), ("/provenance/broker", cluster)]
+    };
+    assert_limit(&remote(19.0, 1.0), BrokerCpu, "of its 2 cores");
+    assert_limit(&remote(5.0, 90.0), Disk, "9.0 disk writes");
+    // The baseline measured another machine's disk.
+    assert_limit(&remote(5.0, 1.0), Unknown, "");
+}
+
+#[test]
+fn the_disk_is_judged_by_the_bytes_that_were_written() {
+    let written = ("BROKER/disk_written_bytes", json!(4.6e9));
+    assert_limit(std::slice::from_ref(&written), Disk, "460 MB/s");
+    let page_cache = ("/baseline_before/disk/measured/o_direct", json!(false));
+    assert_limit(&[written, page_cache], Unknown, "");
+    assert_limit(&[("BROKER/volumes/0/busy_s", json!(9.6))], Disk, "96 %");
+}
+
+#[test]
+fn a_throttle_that_is_reached_is_the_limit_even_on_a_busy_machine() {
+    let bytes = ("BROKER/volumes/0/write_bytes_per_s_max", json!(105_000_000));
+    assert_limit(&[bytes, busy_machine()], Disk, "105 MB/s");
+    let writes = ("BROKER/volumes/0/writes_per_s_max", json!(3000));
+    assert_limit(&[writes], Disk, "3000 IOPS");
+}
+
+#[test]
+fn brokers_that_fill_one_disk_together_are_not_saturated() {
+    let brokers = |devices: [&str; 3]| {
+        let broker = |device| {
+            let mut broker = idle()["steps"][0]["cpu"]["brokers"][0].take();
+            broker["disk_written_bytes"] = json!(1.6e9);
+            broker["volumes"][0]["device"] = json!(device);
+            broker
+        };
+        [("cpu/brokers", json!(devices.map(broker)))]
+    };
+    assert_limit(&brokers(["a", "a", "a"]), SharedDisk, "3 brokers wrote 480");
+    assert_limit(&brokers(["a", "b", "c"]), Unknown, "");
+}
+
+#[test]
+fn a_small_window_is_the_limit_even_if_it_keeps_the_disk_busy() {
+    let busy_disk = ("BROKER/volumes/0/busy_s", json!(9.6));
+    assert_limit(
+        &[one_in_flight(), busy_disk],
+        InFlight,
+        "1 request (1000 kB)",
+    );
+    let small = ("produce_requests_per_s", json!(6250.0));
+    assert_limit(&[small], InFlight, "5 requests (80 kB)");
+}
+
+#[test]
+fn other_work_on_the_machine_is_not_blamed_on_the_broker() {
+    assert_limit(&[busy_machine()], OtherProcesses, "90 %");
+    assert_limit(&[("cpu/machine/steal", json!(0.3))], OtherProcesses, "30 %");
+    // The other processes also slowed the baseline.
+    let written = ("BROKER/disk_written_bytes", json!(4.6e9));
+    let waits = ("BROKER/threads/0/runnable_s", json!(5.0));
+    assert_limit(&[busy_machine(), written, waits], OtherProcesses, "50 %");
+    let device =
+        json!({"device": "vda", "written_bytes": 4_000_000_000_u64, "writes": 1, "busy_s": 10.0});
+    assert_limit(&[("BROKER/volumes/0", device)], OtherProcesses, "300 MB/s");
+}
+
+#[test]
+fn the_generator_its_cores_and_its_network_are_told_apart() {
+    let thread = ("cpu/client/threads/0/user_s", json!(9.5));
+    assert_limit(&[thread], Generator, "producer-0");
+    let full = ("cpu/machine/busy", json!(0.95));
+    assert_limit(std::slice::from_ref(&full), SharedCores, "generator 0.20");
+    let remote = ("/provenance/broker/is_remote", json!(true));
+    assert_limit(&[full, remote], Generator, "95 %");
+    let waits = ("BROKER/threads/0/runnable_s", json!(7.5));
+    assert_limit(&[waits], SharedCores, "waited for a core 75 %");
+    let container = ["BROKER/cpu_quota_cores", "cpu/client/cpu_quota_cores"];
+    assert_limit(
+        &container.map(|path| (path, json!(0.4))),
+        SharedCores,
+        "quota",
+    );
+    let link = ("network/interface/speed_mbit_per_s", json!(850));
+    assert_limit(&[link], Network, "eth0");
+}
+
+/// The clusters in `results/2026-12-29-sizing` have no baseline, and ran on a busy machine.
+#[test]
+fn an_old_report_without_a_baseline_shows_saturation_by_its_queue() {
+    let old = |preempted: u64, more: Change<'static>| {
+        let thread =
+            json!({"user_s": 0.3, "voluntary_switches": 2569, "involuntary_switches": preempted});
+        [
+            ("/baseline_before", Value::Null),
+            ("BROKER/volumes", json!([])),
+            ("BROKER/threads/0", thread),
+            ("produce_requests_per_s", json!(10.0)),
+            busy_machine(),
+            more,
+        ]
+    };
+    assert_limit(&old(833, busy_machine()), BrokerQueue, "500 ms");
+    assert_limit(&old(9000, busy_machine()), OtherProcesses, "");
+    assert_limit(&old(833, one_in_flight()), OtherProcesses, "");
+}
+
+#[test]
+fn a_stall_is_not_saturation() {
+    assert_limit(&[("outages", json!([{}]))], Failures, "1 outage");
+}
+
+#[test]
+fn a_run_has_the_limit_of_its_highest_rate() {
+    let mut report = changed(&[("BROKER/cpu_s", json!(38.0))]);
+    let other = json!({"seconds": 10.0, "offered_mb_per_s": 102.0, "acked_mb_per_s": 102.0});
+    report["steps"].as_array_mut().unwrap().push(other);
+    assert_eq!(Limit::of_run(&report).unwrap().kind, BrokerCpu);
+    report["steps"][1]["acked_mb_per_s"] = json!(200.0);
+    assert_eq!(Limit::of_run(&report).unwrap().kind, Offer);
+    assert_eq!(Limit::of_run(&json!({"steps": []})), None);
+}
+
+#[test]
+fn a_stored_report_has_the_limit_that_its_run_showed() {
+    for (report, _) in [sample::report(), sample::search_report()] {
+        let stored = serde_json::to_value(&report).unwrap();
+        // A field that changed its type would silently turn every limit into an unknown one.
+        serde_json::from_value::<measured::Run>(stored.clone()).unwrap();
+        serde_json::from_value::<measured::Step>(stored["steps"][0].clone()).unwrap();
+        assert_eq!(stored["limit"]["kind"], "unknown");
+        assert_eq!(stored["limit"]["saturates_broker"], false);
+        assert_eq!(Limit::of_run(&stored), report.limit);
+    }
+}

@@ -1,0 +1,280 @@
+//! How full each resource was during a step. Of several brokers, threads or devices, the fullest one counts.
+
+use serde::{Deserialize, Serialize};
+
+use super::measured::{Process, Run, Step, Thread};
+use crate::output::plural::counted;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Resource {
+    BrokerQuota,
+    BrokerCores,
+    BrokerThread,
+    DiskThrottle,
+    DiskBandwidth,
+    DiskTime,
+    Network,
+    GeneratorThread,
+    MachineCpu,
+}
+
+impl Resource {
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::BrokerQuota => "broker's CPU quota",
+            Self::BrokerCores => "broker's cores",
+            Self::BrokerThread => "busiest broker thread",
+            Self::DiskThrottle => "volume throttle",
+            Self::DiskBandwidth => "disk bandwidth",
+            Self::DiskTime => "disk busy time",
+            Self::Network => "network",
+            Self::GeneratorThread => "busiest generator thread",
+            Self::MachineCpu => "all cores",
+        }
+    }
+
+    /// The share from which the resource counts as saturated. A broker does not quite reach the rate of a sequential benchmark,
+    /// and a throttle loses some of each period.
+    fn saturated_share(self) -> f64 {
+        match self {
+            Self::BrokerQuota | Self::DiskThrottle | Self::DiskBandwidth | Self::Network => 0.85,
+            Self::BrokerCores
+            | Self::BrokerThread
+            | Self::DiskTime
+            | Self::GeneratorThread
+            | Self::MachineCpu => 0.9,
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Usage {
+    pub resource: Resource,
+    /// 1 is all of it. A baseline can be exceeded.
+    pub share: f64,
+    /// The measurement, as a clause for a reader.
+    pub evidence: String,
+}
+
+impl Usage {
+    /// One entry for each resource that was measured.
+    pub(super) fn all(run: &Run, step: &Step) -> Vec<Self> {
+        let candidates = [
+            broker_quota(step),
+            broker_cores(run, step),
+            broker_threads(step),
+            disk_throttles(step),
+            disk_bandwidth(run, step),
+            disk_times(step),
+            network(run, step).into_iter().collect(),
+            generator_threads(step),
+            machine_cpu(run, step),
+        ];
+        let fullest = |candidates: Vec<Self>| {
+            let measured = candidates.into_iter().filter(|used| used.share.is_finite());
+            measured.max_by(|one, other| one.share.total_cmp(&other.share))
+        };
+        candidates.into_iter().filter_map(fullest).collect()
+    }
+
+    pub(super) fn is_saturated(&self) -> bool {
+        self.share >= self.resource.saturated_share()
+    }
+}
+
+pub fn percent(share: f64) -> String {
+    format!("{:.0} %", share * 100.0)
+}
+
+fn usage(resource: Resource, share: f64, evidence: String) -> Usage {
+    Usage {
+        resource,
+        share,
+        evidence,
+    }
+}
+
+fn the_broker(step: &Step) -> &'static str {
+    if step.cpu.brokers().len() > 1 {
+        "the busiest broker"
+    } else {
+        "the broker"
+    }
+}
+
+fn broker_quota(step: &Step) -> Vec<Usage> {
+    let of = |broker: &Process| {
+        let (cores, quota) = (broker.cpu_s? / step.seconds, broker.cpu_quota_cores?);
+        let who = the_broker(step);
+        let evidence = format!("{who} used {cores:.2} cores of a cgroup quota of {quota:.2}");
+        Some(usage(Resource::BrokerQuota, cores / quota, evidence))
+    };
+    step.cpu.brokers().into_iter().filter_map(of).collect()
+}
+
+fn broker_cores(run: &Run, step: &Step) -> Vec<Usage> {
+    let (cluster, brokers) = (&run.provenance.broker, step.cpu.brokers());
+    let pages: Vec<_> = brokers
+        .iter()
+        .filter(|broker| broker.pid.is_none())
+        .collect();
+    // Both lists have the order of `--broker-metrics`. A shard uses one core at most.
+    let machines = cluster.machines.iter();
+    let of_pages = pages
+        .iter()
+        .zip(machines.filter(|_| pages.len() == cluster.machines.len()))
+        .map(|(broker, machine)| (**broker, machine.cores.min(machine.shards)));
+    let of_processes = brokers.iter().filter_map(|broker| {
+        let mut processes = cluster.processes.iter();
+        let process =
+            processes.find(|process| broker.pid.is_some() && process.pid == broker.pid)?;
+        Some((*broker, process.core_count()?))
+    });
+    let of = |(broker, available): (&Process, u32)| {
+        let (cores, who) = (broker.cpu_s? / step.seconds, the_broker(step));
+        let evidence = format!(
+            "{who} used {cores:.2} of its {}",
+            counted(available, "core")
+        );
+        let share = cores / f64::from(available);
+        Some(usage(Resource::BrokerCores, share, evidence))
+    };
+    of_processes.chain(of_pages).filter_map(of).collect()
+}
+
+fn thread(resource: Resource, owner: &str, thread: &Thread, step: &Step) -> Usage {
+    let (name, share) = (&thread.name, thread.cpu_s() / step.seconds);
+    let evidence = format!("thread {name} of {owner} was {} busy", percent(share));
+    usage(resource, share, evidence)
+}
+
+fn broker_threads(step: &Step) -> Vec<Usage> {
+    let brokers = step.cpu.brokers().into_iter();
+    brokers
+        .flat_map(|broker| &broker.threads)
+        .map(|used| thread(Resource::BrokerThread, the_broker(step), used, step))
+        .collect()
+}
+
+fn generator_threads(step: &Step) -> Vec<Usage> {
+    let here = ("corelog-perf".to_owned(), &step.cpu.client);
+    let workers = step.workers.iter();
+    let workers = workers.map(|worker| (format!("worker {}", worker.address), &worker.cpu));
+    let mut all = Vec::new();
+    for (owner, process) in workers.chain([here]) {
+        let threads = process.iter().flat_map(|process| &process.threads);
+        all.extend(threads.map(|used| thread(Resource::GeneratorThread, &owner, used, step)));
+    }
+    all
+}
+
+fn disk_throttles(step: &Step) -> Vec<Usage> {
+    let mut all = Vec::new();
+    for volume in step.cpu.brokers().iter().flat_map(|broker| &broker.volumes) {
+        let (device, throttle) = (&volume.device, volume.throttle);
+        let limits = [
+            (
+                volume.written_bytes,
+                throttle.write_bytes_per_s_max,
+                1e6,
+                "MB/s",
+            ),
+            (volume.writes, throttle.writes_per_s_max, 1.0, "IOPS"),
+        ];
+        for (count, limit, per_unit, unit) in limits {
+            let Some(limit) = limit else { continue };
+            let (rate, limit) = (
+                count as f64 / step.seconds / per_unit,
+                limit as f64 / per_unit,
+            );
+            let evidence =
+                format!("{device} wrote at {rate:.0} {unit} and is throttled to {limit:.0} {unit}");
+            all.push(usage(Resource::DiskThrottle, rate / limit, evidence));
+        }
+    }
+    all
+}
+
+/// Whether several brokers write to one device. None if their devices were not measured.
+pub(super) fn is_disk_shared(step: &Step) -> Option<bool> {
+    let brokers = step.cpu.brokers();
+    let volumes = brokers.iter().flat_map(|broker| &broker.volumes);
+    let mut devices: Vec<&str> = volumes.map(|volume| volume.device.as_str()).collect();
+    devices.sort_unstable();
+    let is_shared = devices.windows(2).any(|pair| pair[0] == pair[1]);
+    (!devices.is_empty() || brokers.len() == 1).then_some(is_shared)
+}
+
+/// The bytes that the brokers really wrote, so with replicas, journal and padding. The baseline measured one device.
+fn disk_bandwidth(run: &Run, step: &Step) -> Vec<Usage> {
+    let Some(baseline) = run.disk_mb_per_s() else {
+        return Vec::new();
+    };
+    let of = |who: &str, mb_per_s: f64| {
+        let evidence = format!(
+            "{who} wrote {mb_per_s:.0} MB/s to a disk that writes {baseline:.0} MB/s without a broker"
+        );
+        usage(Resource::DiskBandwidth, mb_per_s / baseline, evidence)
+    };
+    let brokers = step.cpu.brokers();
+    let each = brokers.iter().filter_map(|broker| {
+        let devices = broker.volumes.len().max(1) as f64;
+        Some(broker.disk_written_bytes? / 1e6 / step.seconds / devices)
+    });
+    let each: Vec<f64> = each.collect();
+    if each.len() > 1 && is_disk_shared(step) != Some(false) {
+        return vec![of(&counted(each.len(), "broker"), each.iter().sum())];
+    }
+    let each = each.into_iter();
+    each.map(|mb_per_s| of(the_broker(step), mb_per_s))
+        .collect()
+}
+
+fn disk_times(step: &Step) -> Vec<Usage> {
+    let volumes = step.cpu.brokers().into_iter();
+    let volumes = volumes.flat_map(|broker| &broker.volumes);
+    volumes
+        .map(|volume| {
+            let share = volume.busy_s / step.seconds;
+            let evidence = format!(
+                "{} was busy {} of the time, writing {:.0} MB/s in {:.0} writes/s",
+                volume.device,
+                percent(share),
+                volume.written_bytes as f64 / 1e6 / step.seconds,
+                volume.writes as f64 / step.seconds
+            );
+            usage(Resource::DiskTime, share, evidence)
+        })
+        .collect()
+}
+
+fn network(run: &Run, step: &Step) -> Option<Usage> {
+    let interface = step.network.interface.as_ref()?;
+    let mb_per_s = interface.sent_bytes.max(interface.received_bytes) / 1e6 / step.seconds;
+    let (capacity, source) = match interface.speed_mbit_per_s {
+        Some(speed) => (speed / 8.0, "its link speed"),
+        None if interface.name == "lo" => (run.loopback_mb_per_s()?, "its baseline"),
+        None => return None,
+    };
+    let name = &interface.name;
+    let evidence =
+        format!("interface {name} carried {mb_per_s:.0} MB/s, and {source} is {capacity:.0} MB/s");
+    Some(usage(Resource::Network, mb_per_s / capacity, evidence))
+}
+
+fn machine_cpu(run: &Run, step: &Step) -> Vec<Usage> {
+    let workers = step.workers.iter();
+    let workers = workers.map(|worker| (format!("worker {}", worker.address), worker.machine));
+    // With workers and remote brokers, this machine carries no load.
+    let has_load = step.workers.is_empty() || !run.provenance.broker.is_remote;
+    let here = has_load.then(|| ("this machine".to_owned(), step.cpu.machine));
+    workers
+        .chain(here)
+        .map(|(name, machine)| {
+            let share = machine.busy + machine.steal;
+            let evidence = format!("the cores of {name} were {} busy", percent(share));
+            usage(Resource::MachineCpu, share, evidence)
+        })
+        .collect()
+}

@@ -6,6 +6,8 @@ use maud::{Markup, PreEscaped, html};
 use plotters::coord::ranged1d::{AsRangedCoord, Ranged, ValueFormatter};
 use plotters::prelude::*;
 
+use super::series::Series;
+
 /// Narrow enough that its text can still be read on a phone.
 const SIZE: (u32, u32) = (480, 300);
 const FONT: (&str, u32) = ("sans-serif", 14);
@@ -126,6 +128,25 @@ pub fn figure(caption: &str, svg: &str, names: &[&str]) -> Markup {
                         i style=(format!("background: rgb({}, {}, {})", colour.0, colour.1, colour.2)) {}
                         (name)
                     }
+                }
+            }
+        }
+    }
+}
+
+/// A chart with its caption and its key.
+pub fn keyed_figure<'a>(
+    caption: &str,
+    svg: &str,
+    key: impl IntoIterator<Item = &'a Series>,
+) -> Markup {
+    html! {
+        figure {
+            h3 { (caption) }
+            (PreEscaped(svg))
+            figcaption {
+                @for series in key {
+                    span class="key" { i style={ "background: " (series.css_colour()) } {} (series.name) }
                 }
             }
         }

@@ -4,7 +4,9 @@
 //! Owns: the style, the frame, and the parts that several pages have. Must never know: what a page is about. Runs on: the main
 //! thread, after everything was measured.
 
+pub mod bars;
 pub mod charts;
+pub mod series;
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
@@ -29,6 +31,19 @@ pub fn page(heading: &str, body: &Markup) -> String {
         }
     };
     page.into_string()
+}
+
+/// What a page opens with. One chart follows it.
+pub fn answer(sentence: &str) -> Markup {
+    html! { p class="answer" { (sentence) } }
+}
+
+/// What a page ends with.
+pub fn command_lines(lines: impl IntoIterator<Item = String>) -> Markup {
+    html! {
+        h2 { "Command lines" }
+        @for line in lines { pre class="command" { (line) } }
+    }
 }
 
 /// One figure with its name, and below what there is to say about it.

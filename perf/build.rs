@@ -3,8 +3,10 @@
 #[path = "../packaging/source_commit.rs"]
 mod source_commit;
 
+const SOURCES: [&str; 4] = ["perf/src", "perf/engine", "perf/sizing", "src/client"];
+
 fn main() {
-    source_commit::emit("..".as_ref(), &["perf/src", "perf/engine", "src/client"]);
+    source_commit::emit("..".as_ref(), &SOURCES);
     for (name, from) in [
         ("PROFILE", "PROFILE"),
         ("TARGET", "TARGET"),

@@ -3,6 +3,8 @@
 
 #[path = "architecture/build_commit.rs"]
 mod build_commit;
+#[path = "architecture/import_cycles.rs"]
+mod import_cycles;
 #[path = "architecture/one_world.rs"]
 mod one_world;
 #[path = "architecture/perf_layers.rs"]
@@ -58,7 +60,13 @@ fn rust_files() -> Vec<String> {
         }
     }
     let mut found = Vec::new();
-    for folder in ["src", "perf/src", "perf/engine/src", "tests"] {
+    for folder in [
+        "src",
+        "perf/src",
+        "perf/engine/src",
+        "perf/sizing/src",
+        "tests",
+    ] {
         walk(&root().join(folder), &mut found);
     }
     found.sort();
@@ -89,6 +97,22 @@ fn every_file_keeps_the_rules() {
         }));
     }
     assert_none(&violations);
+}
+
+#[test]
+fn the_files_of_sizing_form_no_import_cycle() {
+    for folder in ["perf/sizing/src/", "perf/src/commands/sizing/"] {
+        let paths = rust_files()
+            .into_iter()
+            .filter(|path| path.starts_with(folder));
+        let files: Vec<_> = paths.map(|path| (read(&path), path)).collect();
+        let sources: Vec<_> = files
+            .iter()
+            .map(|(text, path)| Source { path, text })
+            .collect();
+        assert!(!sources.is_empty(), "{folder} has no files");
+        assert_eq!(import_cycles::find(&sources), None, "in {folder}");
+    }
 }
 
 #[test]

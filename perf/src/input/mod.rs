@@ -2,7 +2,6 @@
 
 pub mod bootstrap;
 pub mod settings_file;
-pub mod spelling;
 pub mod text_file;
 
-pub use corelog_perf_engine::input::{interrupt, quantity, replay_from};
+pub use corelog_perf_engine::input::{interrupt, quantity, replay_from, spelling};

@@ -3,4 +3,5 @@
 pub mod interrupt;
 pub mod quantity;
 pub mod replay_from;
+pub mod spelling;
 mod units;

@@ -1,8 +1,8 @@
 //! Brokers against ingest, drawn as SVG.
 
 use plotters::prelude::*;
+use corelog_sizing::notation;
 
-use super::notation;
 use crate::output::page::charts::{COLOURS, GRID};
 
 /// Small on purpose: scaled down to a phone its text stays readable.

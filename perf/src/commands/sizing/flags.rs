@@ -4,16 +4,22 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, value_parser};
+use corelog_sizing::broker_capacity::BrokerCapacity;
+use corelog_sizing::cpu::UnitCosts;
+use corelog_sizing::defaults::{
+    CACHED_S, CONSUMER_BYTES_PER_S, COPIES, CORES, DISK_BYTES_PER_S, FETCH_NS_PER_GB, IN_THE_BYTES,
+    LEAD_NS_PER_GB, MEMORY_BYTES, MESSAGE_BYTES, NIC_BYTES_PER_S, PARTITION_MEMORY_BYTES,
+    PARTITIONS_PER_BROKER, RACKS, REQUEST_BYTES, RETENTION_S, SEGMENT_BYTES, UTILISATION_MAX,
+};
+use corelog_sizing::demand::{Demand, INGEST_BYTES_PER_S_MAX, partitions_for};
+use corelog_sizing::machines::{Field, Machine, TrafficPrice, traffic_price};
+use corelog_sizing::measured::Measured;
+use corelog_sizing::source::{Source, Sourced};
 
-use super::broker_capacity::{BrokerCapacity, UnitCosts};
-use super::demand::{Demand, INGEST_BYTES_PER_S_MAX, TIME_S_MAX, partitions_for};
-use super::machines::{MachinesError, TrafficPrice, traffic_price};
-use super::measured::{Measured, MeasuredError};
-use super::source::{Source, Sourced};
-use super::tiering::TieringArgs;
+use super::error::SizeError;
+use super::flag_values::seconds;
+use super::tiering_flags::TieringArgs;
 use crate::input::quantity::{self, Bytes, Percent, QuantityError, Rate};
-
-pub const UTILISATION_MAX: Percent = Percent { hundredths: 7_000 };
 
 /// Below this value, `--headroom` was probably meant as the share that stays free.
 const HEADROOM_DOUBTFUL_MAX: Percent = Percent { hundredths: 5_000 };
@@ -241,77 +247,6 @@ fn ingest(text: &str) -> Result<Ingest, String> {
     }
 }
 
-/// What cannot be sized.
-#[derive(Debug, thiserror::Error)]
-pub enum SizeError {
-    #[error("--{flag} is required: {what}; `corelog-perf size --help` lists all flags")]
-    Missing {
-        flag: &'static str,
-        what: &'static str,
-    },
-    #[error(
-        "set {flags}: the --from report measured a remote broker, and describes only the load generator's machine. A run with \
-         --broker-metrics records a Corelog broker's cores, memory and disk size"
-    )]
-    RemoteBroker { flags: String },
-    #[error("--{flag} must be at least 1s")]
-    Zero { flag: &'static str },
-    #[error("--{flag} is too large: the maximum is {most}")]
-    TooLarge {
-        flag: &'static str,
-        most: &'static str,
-    },
-    #[error("--topic-ingest must not exceed --ingest, which is the total of all topics")]
-    TopicAboveIngest,
-    #[error(
-        "--cold-readers {cold} must not exceed --readers {readers}, which includes the cold readers"
-    )]
-    ColdAboveReaders { cold: u64, readers: u64 },
-    #[error(
-        "--local-retention must not exceed --retention, which applies to the disks and the bucket together"
-    )]
-    LocalAboveRetention,
-    #[error("--remote-readers must not exceed --cold-readers, which includes them")]
-    RemoteAboveCold,
-    #[error("--message-size must not exceed --segment-bytes")]
-    MessageAboveSegment,
-    #[error(
-        "--partitions {got} is too few: --topic-ingest, --peak-factor and --consumer-rate require {needed}"
-    )]
-    TooFewPartitions { got: u64, needed: u64 },
-    #[error(
-        "--replication-factor {copies} must not exceed --brokers {brokers}: each replica needs its own broker"
-    )]
-    CopiesAboveBrokers { copies: u64, brokers: u64 },
-    #[error(transparent)]
-    Measured(#[from] MeasuredError),
-    #[error(transparent)]
-    Machines(#[from] MachinesError),
-}
-
-/// Assumed until said or measured: broker hardware of the middle, and costs of the order that brokers without
-/// replication were measured at with large batches. A follower writes as a leader does and sends as to a reader.
-pub const DISK_BYTES_PER_S: u64 = 500_000_000;
-pub const NIC_BYTES_PER_S: u64 = 1_000_000_000;
-const CORES: u64 = 16;
-const MEMORY_BYTES: u64 = 64_000_000_000;
-const PARTITIONS_PER_BROKER: u64 = 4_000;
-/// One chunk of half of it that fills, and one on its way to the disk.
-const PARTITION_MEMORY_BYTES: u64 = 1_000_000;
-pub const LEAD_NS_PER_GB: u64 = 1_200_000_000;
-pub const FETCH_NS_PER_GB: u64 = 500_000_000;
-/// What is not measured apart is in the costs of bytes.
-const IN_THE_BYTES: u64 = 0;
-
-const MESSAGE_BYTES: u64 = 1_000;
-pub const REQUEST_BYTES: u64 = 1_000_000;
-const COPIES: u64 = 3;
-const RACKS: u64 = 3;
-const RETENTION_S: u64 = 7 * 86_400;
-const CONSUMER_BYTES_PER_S: u64 = 50_000_000;
-const SEGMENT_BYTES: u64 = 1_000_000_000;
-const CACHED_S: u64 = 10;
-
 impl DemandArgs {
     /// Fills in what is assumed and refuses what contradicts itself. With `has_brokers`, the ingest may be left open.
     pub fn demand(&self, has_brokers: bool) -> Result<Demand, SizeError> {
@@ -400,18 +335,21 @@ impl DemandArgs {
     }
 }
 
-pub fn seconds(flag: &'static str, time: Option<Duration>) -> Result<Option<u64>, SizeError> {
-    match time.map(|time| time.as_secs()) {
-        Some(0) => Err(SizeError::Zero { flag }),
-        Some(seconds) if seconds > TIME_S_MAX => Err(SizeError::TooLarge {
-            flag,
-            most: "100 years",
-        }),
-        seconds => Ok(seconds),
-    }
-}
-
 impl BrokerArgs {
+    /// The values of a machine list replace the flags, which fill its gaps.
+    pub fn with_machine(&self, machine: &Machine) -> Self {
+        let listed = |field| machine.resources.get(&field).copied();
+        Self {
+            cores: listed(Field::Cores).or(self.cores),
+            memory: listed(Field::Memory).map(Bytes).or(self.memory),
+            disk_space: listed(Field::DiskSpace).map(Bytes).or(self.disk_space),
+            disk_rate: listed(Field::DiskRate).or(self.disk_rate),
+            disk_iops: listed(Field::DiskIops).or(self.disk_iops),
+            nic: listed(Field::Nic).or(self.nic),
+            ..self.clone()
+        }
+    }
+
     /// A flag comes before a report, a report before what is assumed.
     pub fn capacity(
         &self,

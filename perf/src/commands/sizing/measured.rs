@@ -1,18 +1,20 @@
 //! What reports of runs tell about a broker: what its disk writes, and what producing and reading cost it.
 
-use std::io;
 use std::path::PathBuf;
 
-use super::flags::{FETCH_NS_PER_GB, LEAD_NS_PER_GB};
-use super::notation;
+use corelog_sizing::defaults::{FETCH_NS_PER_GB, LEAD_NS_PER_GB};
+use corelog_sizing::measured::Measured;
+use corelog_sizing::notation;
+use corelog_sizing::source::{Reports, Source, Sourced};
+
+use super::error::MeasuredError;
 use super::provenance::{Machine, Provenance};
 use super::run_report::{RunLimit, RunReport};
-use super::source::{Reports, Source, Sourced};
 use super::unit_cost_report::{Costs, Segment, UnitCostReport, segment_of};
 use crate::commands::unit_costs::{CopyCost, WriteFactor};
 use crate::input::quantity::Bytes;
 use crate::output::plural::counted;
-use crate::results::report::{Schema, StoredError, StoredReport};
+use crate::results::report::{Schema, StoredReport};
 
 /// What must be the same in all reports of one kind, or they did not measure the same thing.
 const SAME_IN_ALL: [&str; 10] = [
@@ -39,82 +41,6 @@ const SAME_IN_BOTH: [&str; 4] = [
     SAME_IN_ALL[9],
 ];
 
-#[derive(Debug, thiserror::Error)]
-pub enum MeasuredError {
-    #[error("--from {path}: {source}")]
-    Io { path: PathBuf, source: io::Error },
-    #[error("--from {path}: the directory contains no report")]
-    NoReport { path: PathBuf },
-    #[error("--from {0}")]
-    Report(#[from] StoredError),
-    #[error(
-        "--from: {first} and {second} measured different set-ups: {what} is {of_first} in the first and {of_second} in the second"
-    )]
-    Different {
-        first: PathBuf,
-        second: PathBuf,
-        what: &'static str,
-        of_first: String,
-        of_second: String,
-    },
-    #[error("--from {path}: the report has no data for sizing: {missing}")]
-    Nothing { path: PathBuf, missing: String },
-    #[error(
-        "--from {archive}: cannot read the reports in it; unpack it in its directory: {source}"
-    )]
-    Archive { archive: PathBuf, source: io::Error },
-    #[error(
-        "--from {path}: a versus report measured two brokers, so it must be the only --from; name one side's run directories instead"
-    )]
-    VersusNotAlone { path: PathBuf },
-    #[error("--case {case}: {path} has no such case; its cases are {known}")]
-    NoSuchCase {
-        path: PathBuf,
-        case: String,
-        known: String,
-    },
-    #[error("--case needs a versus report in --from")]
-    CaseWithoutSeries,
-}
-
-/// What was found. Each value is the median of the reports that have it.
-#[derive(Clone, Debug, Default)]
-pub struct Measured {
-    pub disk_bytes_per_s: Option<Sourced<u64>>,
-    /// Only if a run shows that reads do not share `disk_bytes_per_s`.
-    pub disk_read_bytes_per_s: Option<Sourced<u64>>,
-    /// What a saturated broker stored.
-    pub stored_bytes_per_s_max: Option<Sourced<u64>>,
-    /// What one broker stored, and the size of the requests, while `lead_ns_per_gb` was measured.
-    pub cost_bytes_per_s: Option<u64>,
-    pub cost_request_bytes: Option<u64>,
-    pub lead_ns_per_gb: Option<Sourced<u64>>,
-    pub fetch_ns_per_gb: Option<Sourced<u64>>,
-    pub send_ns_per_gb: Option<Sourced<u64>>,
-    pub follow_ns_per_gb: Option<Sourced<u64>>,
-    pub written_bytes_per_mb: Option<Sourced<u64>>,
-    pub wire_bytes_per_mb: Option<Sourced<u64>>,
-    pub cold_ns_per_gb: Option<Sourced<u64>>,
-    pub tls_ns_per_gb: Option<Sourced<u64>>,
-    /// Whether the reports' clients used TLS, so that their costs include it.
-    pub includes_tls: bool,
-    pub request_ns: Option<Sourced<u64>>,
-    pub fetch_request_ns: Option<Sourced<u64>>,
-    pub partition_ns_per_s: Option<Sourced<u64>>,
-    pub partition_memory_bytes: Option<Sourced<u64>>,
-    /// Of the broker's machine.
-    pub cores: Option<Sourced<u64>>,
-    pub memory_bytes: Option<Sourced<u64>>,
-    pub disk_bytes: Option<Sourced<u64>>,
-    pub is_remote: bool,
-    /// Whether the broker was not Corelog.
-    pub is_other_product: bool,
-    /// Doubts that can change the count.
-    pub warnings: Vec<String>,
-    /// What the reports do not tell, and why.
-    pub remarks: Vec<String>,
-}
-
 const TLS_INCLUDED: &str =
     "The reports were measured over TLS, so the measured costs include it. Assumed costs do not.";
 
@@ -127,192 +53,191 @@ const LATENCIES_UNUSED: &str = "The load generator lagged in a run. That makes i
 const MACHINE_SHARED: &str =
     "The measured brokers shared one machine. A broker with a machine of its own may carry more.";
 
-impl Measured {
-    /// `request_bytes` is the size of the planned Produce requests, on which some costs depend. `batch_bytes` selects the write factor.
-    pub fn of(
-        stored: &[StoredReport],
-        request_bytes: u64,
-        batch_bytes: Option<u64>,
-    ) -> Result<Self, MeasuredError> {
-        let reports = Reported::of(stored)?;
-        let mut measured = unit_costs(&reports.units, request_bytes);
-        if let Some(first) = stored.first() {
-            measured.add_throughput(&reports.runs);
-            measured.add_run_costs(&reports.runs);
-            measured.add_machine(&reports);
-            let missing = measured.missing();
-            if measured.disk_bytes_per_s.is_none()
-                && measured.lead_ns_per_gb.is_none()
-                && measured.fetch_ns_per_gb.is_none()
-            {
-                return Err(MeasuredError::Nothing {
-                    path: first.path().to_owned(),
-                    missing: missing.join(" "),
-                });
-            }
-            measured.remarks.extend(missing);
-        }
-        if stored.iter().any(|report| report.why_late().is_some()) {
-            measured.remarks.push(LATENCIES_UNUSED.to_owned());
-        }
-        if let Some(batch_bytes) = batch_bytes {
-            measured.select_write_factor(&reports, batch_bytes);
-        } else if measured.written_bytes_per_mb.is_none() {
-            let what = "disk writes per replica in a run";
-            measured.written_bytes_per_mb =
-                median(&reports.runs, what, 1e6, RunReport::written_per_byte);
-        }
-        Ok(measured)
-    }
-
-    fn add_throughput(&mut self, runs: &[(PathBuf, RunReport)]) {
-        let what = "the disk baseline, or a saturated broker's writes if they were higher";
-        self.disk_bytes_per_s = median(runs, what, 1e6, RunReport::disk_mb_per_s);
-        let what = "replay from disk beside writes at the disk's full rate";
-        self.disk_read_bytes_per_s = median(runs, what, 1e6, RunReport::disk_read_mb_per_s);
-        let what = "what a saturated broker stored";
-        self.stored_bytes_per_s_max = median(runs, what, 1e6, RunReport::reached_mb_per_s);
-        let highest = runs
-            .iter()
-            .filter_map(|(_, run)| run.stored_mb_per_s())
-            .reduce(f64::max);
-        let Some(highest) = highest else {
-            return;
-        };
-        let highest = notation::bytes_per_s(highest * 1e6);
-        if self.stored_bytes_per_s_max.is_some() {
-            if runs
-                .iter()
-                .any(|(_, run)| run.provenance.has_shared_machine())
-            {
-                self.warnings.push(MACHINE_SHARED.to_owned());
-            }
-        } else if runs
-            .iter()
-            .any(|(_, run)| run.limit() == RunLimit::Generator)
+/// `request_bytes` is the size of the planned Produce requests, on which some costs depend. `batch_bytes` selects the write factor.
+pub fn read(
+    stored: &[StoredReport],
+    request_bytes: u64,
+    batch_bytes: Option<u64>,
+) -> Result<Measured, MeasuredError> {
+    let reports = Reported::of(stored)?;
+    let mut measured = unit_costs(&reports.units, request_bytes);
+    if let Some(first) = stored.first() {
+        add_throughput(&mut measured, &reports.runs);
+        add_run_costs(&mut measured, &reports.runs);
+        add_machine(&mut measured, &reports);
+        let missing = missing(&measured);
+        if measured.disk_bytes_per_s.is_none()
+            && measured.lead_ns_per_gb.is_none()
+            && measured.fetch_ns_per_gb.is_none()
         {
-            self.warnings.push(format!(
-                "The load generator was the limit at {highest} per broker, so the plan may go above that rate. Measure with more producers."
-            ));
-        } else {
-            self.warnings.push(format!(
-                "The load generator offered only {highest} per broker, so the plan may go above that rate. Measure with --rate max."
-            ));
+            return Err(MeasuredError::Nothing {
+                path: first.path().to_owned(),
+                missing: missing.join(" "),
+            });
         }
+        measured.remarks.extend(missing);
     }
-
-    /// Fills in the CPU costs that no report of unit costs has.
-    fn add_run_costs(&mut self, runs: &[(PathBuf, RunReport)]) {
-        if self.lead_ns_per_gb.is_some() {
-            return;
-        }
-        let rate = median(runs, "", 1e6, RunReport::stored_mb_per_s);
-        self.cost_bytes_per_s = rate.map(|rate| rate.value);
-        let size = median(runs, "", 1.0, RunReport::request_bytes);
-        self.cost_request_bytes = size.map(|size| size.value);
-        let rate = notation::bytes_per_s(self.cost_bytes_per_s.unwrap_or(0) as f64);
-        let what = format!("broker CPU for produce at {rate}");
-        self.lead_ns_per_gb = median(runs, &what, 1e9, RunReport::lead_s_per_gb);
-        let what = "broker CPU for fetches from memory";
-        self.fetch_ns_per_gb = median(runs, what, 1e9, RunReport::fetch_s_per_gb);
-        if self.lead_ns_per_gb.is_some() {
-            return;
-        }
-        // The runs measured only the sum of several costs, which is divided in the ratio of the assumed ones.
-        let what = format!("an assumed part of the brokers' whole CPU at {rate}");
-        let part = |assumed_ns: u64| {
-            median(runs, &what, 1e9, |run| {
-                Some(run.cost_scale()? * assumed_ns as f64 / 1e9)
-            })
-        };
-        self.lead_ns_per_gb = part(LEAD_NS_PER_GB);
-        self.fetch_ns_per_gb = part(FETCH_NS_PER_GB).or(self.fetch_ns_per_gb.take());
-        if runs.iter().all(|(_, run)| run.is_replicated()) {
-            self.follow_ns_per_gb = part(LEAD_NS_PER_GB);
-            self.send_ns_per_gb = part(FETCH_NS_PER_GB);
-        }
+    if stored.iter().any(|report| report.why_late().is_some()) {
+        measured.remarks.push(LATENCIES_UNUSED.to_owned());
     }
+    if let Some(batch_bytes) = batch_bytes {
+        select_write_factor(&mut measured, &reports, batch_bytes);
+    } else if measured.written_bytes_per_mb.is_none() {
+        let what = "disk writes per replica in a run";
+        measured.written_bytes_per_mb =
+            median(&reports.runs, what, 1e6, RunReport::written_per_byte);
+    }
+    Ok(measured)
+}
 
-    fn add_machine(&mut self, reports: &Reported) {
-        let of_runs = reports
-            .runs
+fn add_throughput(measured: &mut Measured, runs: &[(PathBuf, RunReport)]) {
+    let what = "the disk baseline, or a saturated broker's writes if they were higher";
+    measured.disk_bytes_per_s = median(runs, what, 1e6, RunReport::disk_mb_per_s);
+    let what = "replay from disk beside writes at the disk's full rate";
+    measured.disk_read_bytes_per_s = median(runs, what, 1e6, RunReport::disk_read_mb_per_s);
+    let what = "what a saturated broker stored";
+    measured.stored_bytes_per_s_max = median(runs, what, 1e6, RunReport::reached_mb_per_s);
+    let highest = runs
+        .iter()
+        .filter_map(|(_, run)| run.stored_mb_per_s())
+        .reduce(f64::max);
+    let Some(highest) = highest else {
+        return;
+    };
+    let highest = notation::bytes_per_s(highest * 1e6);
+    if measured.stored_bytes_per_s_max.is_some() {
+        if runs
             .iter()
-            .map(|(path, run)| (path.clone(), &run.provenance));
-        let of_units = reports
+            .any(|(_, run)| run.provenance.has_shared_machine())
+        {
+            measured.warnings.push(MACHINE_SHARED.to_owned());
+        }
+    } else if runs
+        .iter()
+        .any(|(_, run)| run.limit() == RunLimit::Generator)
+    {
+        measured.warnings.push(format!(
+            "The load generator was the limit at {highest} per broker, so the plan may go above that rate. Measure with more producers."
+        ));
+    } else {
+        measured.warnings.push(format!(
+            "The load generator offered only {highest} per broker, so the plan may go above that rate. Measure with --rate max."
+        ));
+    }
+}
+
+/// Fills in the CPU costs that no report of unit costs has.
+fn add_run_costs(measured: &mut Measured, runs: &[(PathBuf, RunReport)]) {
+    if measured.lead_ns_per_gb.is_some() {
+        return;
+    }
+    let rate = median(runs, "", 1e6, RunReport::stored_mb_per_s);
+    measured.cost_bytes_per_s = rate.map(|rate| rate.value);
+    let size = median(runs, "", 1.0, RunReport::request_bytes);
+    measured.cost_request_bytes = size.map(|size| size.value);
+    let rate = notation::bytes_per_s(measured.cost_bytes_per_s.unwrap_or(0) as f64);
+    let what = format!("broker CPU for produce at {rate}");
+    measured.lead_ns_per_gb = median(runs, &what, 1e9, RunReport::lead_s_per_gb);
+    let what = "broker CPU for fetches from memory";
+    measured.fetch_ns_per_gb = median(runs, what, 1e9, RunReport::fetch_s_per_gb);
+    if measured.lead_ns_per_gb.is_some() {
+        return;
+    }
+    // The runs measured only the sum of several costs, which is divided in the ratio of the assumed ones.
+    let what = format!("an assumed part of the brokers' whole CPU at {rate}");
+    let part = |assumed_ns: u64| {
+        median(runs, &what, 1e9, |run| {
+            Some(run.cost_scale()? * assumed_ns as f64 / 1e9)
+        })
+    };
+    measured.lead_ns_per_gb = part(LEAD_NS_PER_GB);
+    measured.fetch_ns_per_gb = part(FETCH_NS_PER_GB).or(measured.fetch_ns_per_gb.take());
+    if runs.iter().all(|(_, run)| run.is_replicated()) {
+        measured.follow_ns_per_gb = part(LEAD_NS_PER_GB);
+        measured.send_ns_per_gb = part(FETCH_NS_PER_GB);
+    }
+}
+
+fn add_machine(measured: &mut Measured, reports: &Reported) {
+    let of_runs = reports
+        .runs
+        .iter()
+        .map(|(path, run)| (path.clone(), &run.provenance));
+    let of_units = reports
+        .units
+        .iter()
+        .map(|(path, units)| (path.clone(), &units.provenance));
+    let all: Vec<(PathBuf, &Provenance)> = of_runs.chain(of_units).collect();
+    let amount = |what: &str, of: fn(Machine) -> Option<u64>| {
+        median(&all, what, 1.0, |provenance| {
+            Some(of(provenance.broker_machine()?)? as f64)
+        })
+    };
+    measured.cores = amount("the broker's cores", |machine| Some(machine.cores));
+    measured.memory_bytes = amount("the broker's memory", |machine| Some(machine.memory_bytes));
+    measured.disk_bytes = amount("the broker's file system", |machine| machine.disk_bytes);
+    let any = |holds: fn(&Provenance) -> bool| all.iter().any(|(_, of)| holds(of));
+    measured.is_remote = any(Provenance::is_remote);
+    measured.is_other_product = any(Provenance::is_other_product);
+    measured.includes_tls = any(Provenance::uses_tls);
+    if measured.includes_tls {
+        measured.remarks.push(TLS_INCLUDED.to_owned());
+    }
+}
+
+/// One sentence for each main figure that the reports lack.
+fn missing(measured: &Measured) -> Vec<String> {
+    let figures = [
+        (
+            &measured.disk_bytes_per_s,
+            "the disk's write rate (no O_DIRECT disk baseline)",
+        ),
+        (
+            &measured.lead_ns_per_gb,
+            "c_lead (the broker's CPU was not measured, or it includes a backlog or a replay)",
+        ),
+        (
+            &measured.fetch_ns_per_gb,
+            "c_fetch (no read of the newest records)",
+        ),
+    ];
+    let lacking = figures.iter().filter(|(figure, _)| figure.is_none());
+    lacking
+        .map(|(_, what)| format!("The reports do not contain {what}."))
+        .collect()
+}
+
+/// Takes the factor from the tables of `unit-costs` reports, or else from `run` reports. Without either, the factor is unchanged.
+fn select_write_factor(measured: &mut Measured, reports: &Reported, batch_bytes: u64) {
+    let row = |report: &UnitCostReport| WriteFactor::at(&report.write_factors, batch_bytes);
+    if let Some(first) = reports.units.iter().find_map(|(_, report)| row(report)) {
+        let what = format!(
+            "disk writes with batches of {} on {}",
+            Bytes(first.batch_bytes),
+            counted(first.partitions, "partition")
+        );
+        measured.written_bytes_per_mb = median(&reports.units, &what, 1e6, |report| {
+            row(report).map(|row| row.written_per_byte)
+        });
+        let mut rows = reports
             .units
             .iter()
-            .map(|(path, units)| (path.clone(), &units.provenance));
-        let all: Vec<(PathBuf, &Provenance)> = of_runs.chain(of_units).collect();
-        let amount = |what: &str, of: fn(Machine) -> Option<u64>| {
-            median(&all, what, 1.0, |provenance| {
-                Some(of(provenance.broker_machine()?)? as f64)
-            })
-        };
-        self.cores = amount("the broker's cores", |machine| Some(machine.cores));
-        self.memory_bytes = amount("the broker's memory", |machine| Some(machine.memory_bytes));
-        self.disk_bytes = amount("the broker's file system", |machine| machine.disk_bytes);
-        let any = |holds: fn(&Provenance) -> bool| all.iter().any(|(_, of)| holds(of));
-        self.is_remote = any(Provenance::is_remote);
-        self.is_other_product = any(Provenance::is_other_product);
-        self.includes_tls = any(Provenance::uses_tls);
-        if self.includes_tls {
-            self.remarks.push(TLS_INCLUDED.to_owned());
+            .flat_map(|(_, report)| &report.write_factors);
+        if rows.all(|row| row.batch_bytes > batch_bytes) {
+            measured.warnings.push(format!(
+                "The write factor may be too low: --batch-bytes is below the smallest measured batch size, {}.",
+                Bytes(first.batch_bytes)
+            ));
         }
+        return;
     }
-
-    /// One sentence for each main figure that the reports lack.
-    fn missing(&self) -> Vec<String> {
-        let figures = [
-            (
-                &self.disk_bytes_per_s,
-                "the disk's write rate (no O_DIRECT disk baseline)",
-            ),
-            (
-                &self.lead_ns_per_gb,
-                "c_lead (the broker's CPU was not measured, or it includes a backlog or a replay)",
-            ),
-            (
-                &self.fetch_ns_per_gb,
-                "c_fetch (no read of the newest records)",
-            ),
-        ];
-        let lacking = figures.iter().filter(|(figure, _)| figure.is_none());
-        lacking
-            .map(|(_, what)| format!("The reports do not contain {what}."))
-            .collect()
-    }
-
-    /// Takes the factor from the tables of `unit-costs` reports, or else from `run` reports. Without either, the factor is unchanged.
-    fn select_write_factor(&mut self, reports: &Reported, batch_bytes: u64) {
-        let row = |report: &UnitCostReport| WriteFactor::at(&report.write_factors, batch_bytes);
-        if let Some(first) = reports.units.iter().find_map(|(_, report)| row(report)) {
-            let what = format!(
-                "disk writes with batches of {} on {}",
-                Bytes(first.batch_bytes),
-                counted(first.partitions, "partition")
-            );
-            self.written_bytes_per_mb = median(&reports.units, &what, 1e6, |report| {
-                row(report).map(|row| row.written_per_byte)
-            });
-            let mut rows = reports
-                .units
-                .iter()
-                .flat_map(|(_, report)| &report.write_factors);
-            if rows.all(|row| row.batch_bytes > batch_bytes) {
-                self.warnings.push(format!(
-                    "The write factor may be too low: --batch-bytes is below the smallest measured batch size, {}.",
-                    Bytes(first.batch_bytes)
-                ));
-            }
-            return;
-        }
-        let what = "disk writes per replica in a run, plus an upper bound for the write-back after its end";
-        match median(&reports.runs, what, 1e6, |run| {
-            run.write_factor(batch_bytes)
-        }) {
-            Some(factor) => self.written_bytes_per_mb = Some(factor),
-            None => self.warnings.push(BATCH_SIZE_IGNORED.to_owned()),
-        }
+    let what =
+        "disk writes per replica in a run, plus an upper bound for the write-back after its end";
+    match median(&reports.runs, what, 1e6, |run| {
+        run.write_factor(batch_bytes)
+    }) {
+        Some(factor) => measured.written_bytes_per_mb = Some(factor),
+        None => measured.warnings.push(BATCH_SIZE_IGNORED.to_owned()),
     }
 }
 

@@ -1,85 +1,51 @@
-//! Sizing: how many brokers a load needs, and what a given cluster can carry.
+//! `corelog-perf size`: turns flags and reports into the inputs of `corelog-sizing`, and shows its answer.
 //!
-//! Owns: the arithmetic of the estimate, the reading of run reports for it, and its text, JSON and page. Must never
-//! know: how a run measures. Every result is computed from inputs that carry their source, and from the controller's placement.
+//! Owns: the flags, the reading of reports, and the text, JSON and page. Must never know: how a run measures, or how a broker count is
+//! calculated.
 
-mod broker_capacity;
-mod capacity;
 mod chart;
-mod constraint;
-mod cross_rack;
-mod demand;
-mod disk_operations;
-mod estimate;
+mod error;
+mod flag_values;
 mod flags;
-mod machines;
 mod measured;
-mod notation;
+mod outcome;
 mod page;
-mod plan;
 mod print;
 mod provenance;
-mod remedy;
+mod ranking_text;
 mod report_files;
 mod run_report;
-mod source;
-mod spread;
 mod summary;
 #[cfg(test)]
 mod tests;
-mod tiering;
+mod tiering_flags;
 mod unit_cost_report;
-mod walkthrough;
-mod warnings;
 
 use std::path::{Path, PathBuf};
 
-use serde::Serialize;
+use corelog_sizing::defaults::UTILISATION_MAX;
+use corelog_sizing::estimate::Estimate;
+use corelog_sizing::machines::{MachineList, MachinesError, Ranking};
+use corelog_sizing::walkthrough::{self, Walkthrough};
 
-pub use self::flags::{SizeArgs, SizeError};
+pub use self::error::SizeError;
+pub use self::flags::SizeArgs;
+pub use self::outcome::Sizing;
 
-use self::estimate::Estimate;
-use self::flags::{BrokerArgs, UTILISATION_MAX, check_copies};
-use self::machines::{MachineList, Ranking};
-use self::measured::Measured;
+use self::flags::{BrokerArgs, check_copies};
+use self::outcome::{Side, Sides};
 use self::report_files::Found;
 use self::summary::Summary;
-use self::tiering::TieringArgs;
-use self::walkthrough::Walkthrough;
+use self::tiering_flags::TieringArgs;
 use crate::input::quantity::Percent;
+use crate::input::text_file;
 use crate::output::columns::Columns;
 use crate::results::report::StoredReport;
-
-/// What `size` answers.
-#[derive(Clone, Debug, Serialize)]
-#[serde(untagged)]
-pub enum Sizing {
-    Estimate(Box<Estimate>),
-    Walkthrough(Box<Walkthrough>),
-    Sides(Sides),
-    Machines(Box<Ranking>),
-}
-
-/// The same question, answered for each side of a `versus` report.
-#[derive(Clone, Debug, Serialize)]
-pub struct Sides {
-    pub schema: &'static str,
-    pub schema_version: u32,
-    pub case: String,
-    pub other_cases: Vec<String>,
-    pub sides: Vec<Side>,
-}
-
-#[derive(Clone, Debug, Serialize)]
-pub struct Side {
-    pub name: String,
-    pub sizing: Sizing,
-}
 
 impl Sizing {
     /// The count, the deciding resource and the warnings, in at most 15 lines.
     pub fn short_text(&self, columns: Columns) -> String {
-        self.summary().text(columns)
+        Summary::of(self).text(columns)
     }
 
     /// Of the reference estimate: the broker counts and the first warnings, one on each line.
@@ -95,7 +61,7 @@ impl Sizing {
         let derivation = match self {
             Self::Estimate(estimate) => print::estimate(estimate, columns),
             Self::Walkthrough(walkthrough) => print::walkthrough(walkthrough, columns),
-            Self::Machines(ranking) => ranking.text(columns),
+            Self::Machines(ranking) => ranking_text::text(ranking, columns),
             Self::Sides(sides) => {
                 let of_side =
                     |side: &Side| format!("== {} ==\n{}", side.name, side.sizing.text(columns));
@@ -110,15 +76,6 @@ impl Sizing {
     pub fn html(&self) -> String {
         page::of(self)
     }
-
-    fn summary(&self) -> Summary {
-        match self {
-            Self::Estimate(estimate) => Summary::of_estimate(estimate),
-            Self::Walkthrough(walkthrough) => Summary::of_walkthrough(walkthrough),
-            Self::Sides(sides) => Summary::of_sides(sides),
-            Self::Machines(ranking) => ranking.summary(),
-        }
-    }
 }
 
 /// Sizes what the flags describe.
@@ -126,7 +83,7 @@ pub fn size(arguments: &SizeArgs) -> Result<Sizing, SizeError> {
     let mut list = arguments
         .machines
         .as_deref()
-        .map(MachineList::read)
+        .map(read_machines)
         .transpose()?;
     if let (Some(list), Some(price)) = (&mut list, arguments.cross_rack_price) {
         list.fill_in(price)?;
@@ -136,9 +93,17 @@ pub fn size(arguments: &SizeArgs) -> Result<Sizing, SizeError> {
             return reference(reports, arguments.utilisation_max(), &arguments.tiering);
         }
         if let Some(list) = &list {
-            let ranking = Ranking::of(list, arguments, |machine| {
-                estimate(arguments, machine, reports)
-            })?;
+            let ranking =
+                Ranking::of(list, arguments.utilisation_max(), |machine| match estimate(
+                    arguments,
+                    &arguments.broker.with_machine(machine),
+                    reports,
+                ) {
+                    Err(SizeError::Missing {
+                        flag: "disk-space", ..
+                    }) => Ok(None),
+                    estimate => estimate.map(Some),
+                })?;
             return Ok(Sizing::Machines(Box::new(ranking)));
         }
         let estimate = estimate(arguments, &arguments.broker, reports)?;
@@ -151,6 +116,12 @@ pub fn reference_from(report: &Path) -> Result<Sizing, SizeError> {
     for_each_side(&[report.to_owned()], None, |reports| {
         reference(reports, UTILISATION_MAX, &TieringArgs::default())
     })
+}
+
+fn read_machines(path: &Path) -> Result<MachineList, MachinesError> {
+    let file = path.display().to_string();
+    let text = text_file::read(path).map_err(|error| MachinesError(format!("{file}: {error}")))?;
+    MachineList::parse(&file, &text)
 }
 
 fn for_each_side(
@@ -194,7 +165,7 @@ fn estimate(
         .as_ref()
         .filter(|_| machine.write_factor.is_none())
         .map(|size| size.value);
-    let mut measured = Measured::of(reports, demand.sized_request_bytes(), batch_bytes)?;
+    let mut measured = measured::read(reports, demand.sized_request_bytes(), batch_bytes)?;
     let broker = machine.capacity(&measured, &demand)?;
     if broker.cost.tls_ns_per_gb.is_some() {
         let remark = "TLS adds I*(1 + 2*(R-1) + F)*c_tls to the CPU formula.";
@@ -221,8 +192,10 @@ fn reference(
     utilisation_max: Percent,
     tiering: &TieringArgs,
 ) -> Result<Sizing, SizeError> {
-    let tiering = walkthrough::tiering(tiering)?;
-    let measured = Measured::of(reports, walkthrough::demand(1).sized_request_bytes(), None)?;
+    let load = walkthrough::demand(walkthrough::DAY_S);
+    let tiering = tiering.tiering(&load, Some(walkthrough::LOCAL_RETENTION_S))?;
+    let tiering = tiering.expect("the local retention has a default");
+    let measured = measured::read(reports, load.sized_request_bytes(), None)?;
     let costs = BrokerArgs::default().unit_costs(&measured);
     let with_costs = (!reports.is_empty()).then_some((&measured, &costs));
     let walkthrough = Walkthrough::of(utilisation_max, &tiering, with_costs);

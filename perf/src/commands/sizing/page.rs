@@ -1,16 +1,20 @@
 //! A sizing as a page.
 
+use corelog_sizing::constraint::{BrokerCounts, Constraint};
+use corelog_sizing::estimate::Estimate;
+use corelog_sizing::line::Line;
+use corelog_sizing::machines::Ranking;
+use corelog_sizing::notation::{bytes_per_s, count};
+use corelog_sizing::walkthrough::{self, Part, Walkthrough};
 use maud::{Markup, html};
 
-use super::Sizing;
 use super::chart::{self, Curve};
-use super::constraint::{BrokerCounts, Constraint};
-use super::estimate::Estimate;
-use super::notation::{bytes_per_s, count};
+use super::outcome::Sizing;
 use super::print::{
     Row, SYMBOLS, broker_rows, consequence_rows, count_rows, demand_rows, utilisations,
 };
-use super::walkthrough::{self, Line, Part, Walkthrough};
+use super::ranking_text::{self, UNSUITABLE, breakdown, cost_heading, money};
+use super::summary::Summary;
 use crate::input::quantity::Percent;
 use crate::output::page::{charts, page, remarks, row};
 use crate::output::plural::counted;
@@ -28,7 +32,7 @@ pub fn of(sizing: &Sizing) -> String {
             }
         }
         Sizing::Walkthrough(_) => "The reference estimate".to_owned(),
-        Sizing::Machines(ranking) => ranking.heading(),
+        Sizing::Machines(ranking) => ranking_text::heading(ranking),
         Sizing::Sides(sides) => {
             let names: Vec<&str> = sides.sides.iter().map(|side| side.name.as_str()).collect();
             format!("Sizing for {}", names.join(" and "))
@@ -38,11 +42,11 @@ pub fn of(sizing: &Sizing) -> String {
 }
 
 fn body(sizing: &Sizing) -> Markup {
-    let summary = sizing.summary();
+    let summary = Summary::of(sizing);
     let derivation = match sizing {
         Sizing::Estimate(sized) => estimate(sized),
         Sizing::Walkthrough(reference) => walkthrough(reference),
-        Sizing::Machines(ranking) => ranking.html(),
+        Sizing::Machines(ranking) => machines(ranking),
         Sizing::Sides(sides) => html! {
             @for side in &sides.sides { h1 { (side.name) } (body(&side.sizing)) }
         },
@@ -97,6 +101,21 @@ fn walkthrough(walkthrough: &Walkthrough) -> Markup {
             (lines("CPU", &measured.cpu))
             (lines("With tiered storage and measured inputs", &measured.tiered))
         }
+    }
+}
+
+fn machines(ranking: &Ranking) -> Markup {
+    let unsuitable: Vec<String> = ranking
+        .unsuitable
+        .iter()
+        .map(|machine| format!("{}: {}", machine.name, machine.reason))
+        .collect();
+    html! {
+        @if !ranking.ranked.is_empty() { h2 { (cost_heading(ranking)) } }
+        @for ranked in &ranking.ranked {
+            (row(&ranked.name, &money(ranking, ranked.cost_per_month.total), &breakdown(ranking, ranked)))
+        }
+        @if !unsuitable.is_empty() { h2 { (UNSUITABLE) } (remarks(&unsuitable)) }
     }
 }
 

@@ -2,11 +2,13 @@
 
 use std::fmt::{self, Write};
 
-use super::constraint::ConstraintReport;
-use super::estimate::Estimate;
-use super::notation::{bytes, bytes_per_s, cost, count, cpu_us, number, seconds, share};
-use super::source::{Source, Sourced};
-use super::walkthrough::{Line, Part, Walkthrough};
+use corelog_sizing::constraint::ConstraintReport;
+use corelog_sizing::estimate::Estimate;
+use corelog_sizing::line::Line;
+use corelog_sizing::notation::{bytes, bytes_per_s, cost, count, cpu_us, number, seconds, share};
+use corelog_sizing::source::{Source, Sourced};
+use corelog_sizing::walkthrough::{Part, Walkthrough};
+
 use crate::output::columns::{Column, Columns};
 use crate::output::plural::counted;
 

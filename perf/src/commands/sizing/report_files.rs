@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 
 use serde::Deserialize;
 
-use super::measured::MeasuredError;
+use super::error::MeasuredError;
 use super::unit_cost_report;
 use crate::results::report::{Schema, StoredReport};
 

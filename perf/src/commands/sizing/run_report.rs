@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use corelog_sizing::defaults::{FETCH_NS_PER_GB, LEAD_NS_PER_GB};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
-use super::flags::{FETCH_NS_PER_GB, LEAD_NS_PER_GB};
 use super::provenance::Provenance;
 
 /// Corelog writes a partition's journaled batches to its segment when this much has accumulated.

@@ -1,12 +1,15 @@
 //! The short answer that comes before the derivation, in the text and on the page.
 
-use super::capacity::{Capacity, Carried};
-use super::constraint::Resource;
-use super::estimate::Estimate;
-use super::notation::{bytes, bytes_per_s, count, number, seconds, share};
-use super::source::Source;
-use super::walkthrough::{Part, Walkthrough};
-use super::{Sides, Sizing};
+use corelog_sizing::capacity::{Capacity, Carried};
+use corelog_sizing::estimate::Estimate;
+use corelog_sizing::machines::Ranking;
+use corelog_sizing::notation::{bytes, bytes_per_s, count, number, seconds, share};
+use corelog_sizing::resource::Resource;
+use corelog_sizing::source::Source;
+use corelog_sizing::walkthrough::{Part, Walkthrough};
+
+use super::outcome::{Sides, Sizing};
+use super::ranking_text::{heading, money};
 use crate::output::columns::Columns;
 use crate::output::plural::counted;
 
@@ -39,7 +42,37 @@ impl Summary {
         text
     }
 
-    pub fn of_estimate(estimate: &Estimate) -> Self {
+    pub fn of(sizing: &Sizing) -> Self {
+        match sizing {
+            Sizing::Estimate(estimate) => Self::of_estimate(estimate),
+            Sizing::Walkthrough(walkthrough) => Self::of_walkthrough(walkthrough),
+            Sizing::Sides(sides) => Self::of_sides(sides),
+            Sizing::Machines(ranking) => Self::of_ranking(ranking),
+        }
+    }
+
+    fn of_ranking(ranking: &Ranking) -> Self {
+        let mut summary = Self {
+            headline: format!("{}.", heading(ranking)),
+            details: Vec::new(),
+            warnings: ranking.warnings.clone(),
+        };
+        if let Some(cheapest) = ranking.ranked.first() {
+            summary.headline = format!(
+                "{}: {} per month.",
+                heading(ranking),
+                money(ranking, cheapest.cost_per_month.total)
+            );
+            let cluster = Self::of_estimate(&cheapest.estimate);
+            summary.details = [vec![cluster.headline], cluster.details].concat();
+        }
+        summary
+            .details
+            .extend(ranking.title.iter().map(|title| format!("List: {title}")));
+        summary
+    }
+
+    fn of_estimate(estimate: &Estimate) -> Self {
         let answer = &estimate.answer;
         let mut details = Vec::new();
         if !answer.remedies.is_empty() {
@@ -66,7 +99,7 @@ impl Summary {
         }
     }
 
-    pub fn of_walkthrough(walkthrough: &Walkthrough) -> Self {
+    fn of_walkthrough(walkthrough: &Walkthrough) -> Self {
         let line = |name: &str, part: &Part| {
             format!(
                 "{name} {} per broker: {} at 100 %, and {} at {} with one broker lost.",
@@ -91,11 +124,11 @@ impl Summary {
         }
     }
 
-    pub fn of_sides(sides: &Sides) -> Self {
+    fn of_sides(sides: &Sides) -> Self {
         let mut details = Vec::new();
         let mut warnings = Vec::new();
         for side in &sides.sides {
-            let summary = side.sizing.summary();
+            let summary = Self::of(&side.sizing);
             let mut line = format!("{}: {}", side.name, summary.headline);
             if let Sizing::Estimate(estimate) = &side.sizing {
                 line = format!("{line} {}", deciding(estimate));

@@ -1,6 +1,7 @@
 //! A plan can run, or the answer says why none exists and what to change. The answer comes first.
 
-use super::super::constraint::Resource;
+use corelog_sizing::resource::Resource;
+
 use super::{constraint, estimate_of, parse, sized, warns, words};
 use crate::output::columns::Columns;
 

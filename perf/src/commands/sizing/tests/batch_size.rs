@@ -2,12 +2,12 @@
 
 use std::fs;
 
+use corelog_sizing::estimate::Estimate;
+use corelog_sizing::resource::Resource;
+use corelog_sizing::source::Source;
 use serde_json::{Value, json};
 
 use super::super::Sizing;
-use super::super::constraint::Resource;
-use super::super::estimate::Estimate;
-use super::super::source::Source;
 use super::{estimate, parse};
 use crate::output::columns::Columns;
 

@@ -1,7 +1,8 @@
 //! What `--brokers N` can carry.
 
-use super::super::capacity::Capacity;
-use super::super::constraint::Resource;
+use corelog_sizing::capacity::Capacity;
+use corelog_sizing::resource::Resource;
+
 use super::{estimate_of, sized, words};
 
 fn capacity(line: &str) -> Capacity {

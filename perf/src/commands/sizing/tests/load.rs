@@ -1,7 +1,9 @@
 //! Loads other than the text's.
 
-use super::super::constraint::{BrokerCounts, Resource};
-use super::super::source::Source;
+use corelog_sizing::constraint::BrokerCounts;
+use corelog_sizing::resource::Resource;
+use corelog_sizing::source::Source;
+
 use super::{constraint, estimate, sized};
 
 /// The text's load as flags.

@@ -1,13 +1,14 @@
 //! The ranking of machine types by monthly cost.
 
+use corelog_sizing::machines::Ranking;
+
 use super::super::Sizing;
-use super::super::machines::Ranking;
 use super::{estimate, parse, sized};
 use crate::output::columns::Columns;
 
 const LOAD: [&str; 4] = ["--ingest", "100MB/s", "--retention", "3d"];
 
-fn sized_list(text: &str, flags: &[&str]) -> Sizing {
+fn sized_list<Text: AsRef<[u8]>>(text: Text, flags: &[&str]) -> Sizing {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, text).unwrap();
     sized(
@@ -118,5 +119,23 @@ fn a_traffic_price_needs_its_unit_and_a_list() {
             parse(&flags.split(' ').collect::<Vec<_>>()).is_err(),
             "{flags}"
         );
+    }
+}
+
+#[test]
+fn a_file_in_utf16_or_windows_1252_loads() {
+    let text = "name,disk_space,price_per_month\nbig,20TB,€1277.5\n";
+    let with_mark = format!("\u{feff}{text}");
+    let utf16 = with_mark.encode_utf16().flat_map(u16::to_le_bytes);
+    let windows = text.chars().map(|c| u8::try_from(c).unwrap_or(0x80));
+    let expected = serde_json::to_value(sized_list(text, &[])).unwrap();
+    assert_eq!(expected["currency"], "€");
+    for bytes in [
+        utf16.collect(),
+        windows.collect(),
+        with_mark.clone().into_bytes(),
+    ] {
+        let sizing = sized_list::<Vec<u8>>(bytes, &[]);
+        assert_eq!(serde_json::to_value(sizing).unwrap(), expected);
     }
 }

@@ -18,10 +18,11 @@ mod versus;
 mod walkthrough;
 
 use clap::Parser;
+use corelog_sizing::constraint::ConstraintReport;
+use corelog_sizing::estimate::Estimate;
+use corelog_sizing::resource::Resource;
+use corelog_sizing::walkthrough::Walkthrough;
 
-use super::constraint::{ConstraintReport, Resource};
-use super::estimate::Estimate;
-use super::walkthrough::Walkthrough;
 use super::{SizeArgs, SizeError, Sizing, size};
 use crate::cli::{Cli, Command};
 

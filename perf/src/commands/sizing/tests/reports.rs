@@ -3,9 +3,9 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use corelog_sizing::source::Source;
 use serde_json::{Value, json};
 
-use super::super::source::Source;
 use super::{estimate, sized, walkthrough};
 
 /// What sizing reads of a report, and what must be the same in all: a disk of 800 MB/s, 2 CPU-s/GB of producing

@@ -1,9 +1,9 @@
 //! A plan stays within what the measured broker reached, on the broker's own machine.
 
+use corelog_sizing::estimate::Estimate;
+use corelog_sizing::resource::Resource;
 use serde_json::{Value, json};
 
-use super::super::constraint::Resource;
-use super::super::estimate::Estimate;
 use super::super::{SizeError, Sizing};
 use super::reports::{report, write};
 use super::{constraint, sized, warns, words};

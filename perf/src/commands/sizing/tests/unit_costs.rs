@@ -3,10 +3,10 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use corelog_sizing::resource::Resource;
+use corelog_sizing::source::Source;
 use serde_json::{Value, json};
 
-use super::super::constraint::Resource;
-use super::super::source::Source;
 use super::{estimate, sized, walkthrough};
 
 const LOAD: [&str; 4] = ["--ingest", "1GB/s", "--disk-space", "350TB"];

@@ -1,7 +1,8 @@
 //! Every number of the text, and every number that follows from it.
 
-use super::super::constraint::BrokerCounts;
-use super::super::walkthrough::Line;
+use corelog_sizing::constraint::BrokerCounts;
+use corelog_sizing::line::Line;
+
 use super::{sized, walkthrough};
 
 fn line(what: &str) -> Line {

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::super::notation::{bytes, bytes_per_s, number, seconds};
+use crate::notation::{bytes, bytes_per_s, number, seconds};
 
 /// One number, how it comes about, and what it means.
 #[derive(Clone, Debug, PartialEq, Serialize)]

@@ -4,11 +4,12 @@ use std::rc::Rc;
 
 use serde::Serialize;
 
-use super::broker_capacity::BrokerCapacity;
-use super::constraint::{Constraint, Resource};
-use super::demand::{Demand, INGEST_BYTES_PER_S_MAX, TIME_S_MAX};
-use super::plan::{Planner, Target, highest};
-use super::spread::Spread;
+use crate::broker_capacity::BrokerCapacity;
+use crate::constraint::Constraint;
+use crate::demand::{Demand, INGEST_BYTES_PER_S_MAX, TIME_S_MAX};
+use crate::plan::{Planner, Target, highest};
+use crate::resource::Resource;
+use crate::spread::Spread;
 
 /// More partitions spread more reliably, so they may cost this much of the highest ingest.
 const INGEST_TOLERANCE: f64 = 0.001;

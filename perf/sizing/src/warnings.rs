@@ -1,13 +1,17 @@
 //! What a reader must know before acting on an estimate.
 
-use super::broker_capacity::CPU_UNITS_PER_CORE;
-use super::constraint::{Constraint, Resource};
-use super::estimate::Estimate;
-use super::measured::Measured;
-use super::notation::{bytes, bytes_per_s, count, number, seconds, share};
-use super::source::{Source, Sourced};
-use super::spread::Spread;
-use crate::output::plural::counted;
+use corelog_perf_engine::input::quantity::Percent;
+use corelog_perf_engine::plural::counted;
+
+use crate::broker_capacity::BrokerCapacity;
+use crate::constraint::Constraint;
+use crate::cpu::CPU_UNITS_PER_CORE;
+use crate::demand::Demand;
+use crate::measured::Measured;
+use crate::notation::{bytes, bytes_per_s, count, number, seconds, share};
+use crate::resource::Resource;
+use crate::source::{Source, Sourced};
+use crate::spread::Spread;
 
 /// A cost that is used further than this from where it was measured gets a warning.
 const EXTRAPOLATION_MAX: f64 = 10.0;
@@ -17,20 +21,21 @@ const UNEVEN: f64 = 0.1;
 
 /// About the measured inputs, the most important first.
 pub fn of_inputs(
-    estimate: &Estimate,
-    constraints: &[Constraint],
+    demand: &Demand,
+    broker: &BrokerCapacity,
+    spread: &Spread,
+    utilisation_max: Percent,
     measured: &Measured,
 ) -> Vec<String> {
     let mut warnings = Vec::new();
-    let (demand, broker) = (&estimate.demand, &estimate.broker);
     if matches!(broker.cost.lead_ns_per_gb.source, Source::Report(_)) {
         // Inflated costs add brokers, which would hide the extrapolation. So the count that the other resources need is used.
-        let brokers = constraints
+        let brokers = Constraint::all(demand, broker)
             .iter()
             .filter(|constraint| constraint.resource != Resource::Cpu)
-            .map(|constraint| constraint.brokers(estimate.headroom_percent))
+            .map(|constraint| constraint.brokers(utilisation_max))
             .fold(demand.copies.value, u64::max)
-            .min(estimate.chosen_brokers.value);
+            .min(spread.shape.brokers);
         let stored = demand.peak_bytes_per_s() as f64 * demand.copies.value as f64;
         warnings.extend(extrapolated_rate(measured, stored / brokers as f64));
         warnings.extend(extrapolated_size(measured, demand.sized_request_bytes()));
@@ -81,9 +86,14 @@ fn extrapolated_size(measured: &Measured, request_bytes: u64) -> Option<String> 
     })
 }
 
-/// About the cluster itself.
-pub fn of_cluster(estimate: &Estimate, spread: &Spread) -> Vec<String> {
-    let (demand, shape) = (&estimate.demand, spread.shape);
+/// About the cluster itself. `lag_seconds` is what the cache holds at the peak.
+pub fn of_cluster(
+    demand: &Demand,
+    broker: &BrokerCapacity,
+    spread: &Spread,
+    lag_seconds: f64,
+) -> Vec<String> {
+    let shape = spread.shape;
     let mut warnings = Vec::new();
     if shape.replication_factor == 1 {
         warnings
@@ -103,14 +113,13 @@ pub fn of_cluster(estimate: &Estimate, spread: &Spread) -> Vec<String> {
             count(needed)
         ));
     }
-    let leader_cores = estimate.broker.cost.leader_cpu(demand) as f64 / CPU_UNITS_PER_CORE as f64;
+    let leader_cores = broker.cost.leader_cpu(demand) as f64 / CPU_UNITS_PER_CORE as f64;
     if leader_cores > shape.partitions as f64 {
         warnings.push(format!(
             "One core serves a partition, but the leaders of {partitions} need {} cores. Use more partitions.",
             number(leader_cores)
         ));
     }
-    let lag_seconds = estimate.cache.lag_seconds_max_at_peak;
     if lag_seconds.round() < demand.cached_s.value.min(demand.retention_s.value) as f64 {
         warnings.push(format!(
             "The default cache holds at most {} of the peak load, less than the {} of --cached. Add memory, or raise log.tail.cache.bytes.",

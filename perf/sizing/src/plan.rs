@@ -4,12 +4,14 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use super::broker_capacity::BrokerCapacity;
-use super::constraint::{Constraint, Resource};
-use super::demand::Demand;
-use super::source::Source;
-use super::spread::{BROKERS_MAX, Failure, Shape, Spread};
-use crate::input::quantity::Percent;
+use corelog_perf_engine::input::quantity::Percent;
+
+use crate::broker_capacity::BrokerCapacity;
+use crate::constraint::Constraint;
+use crate::demand::Demand;
+use crate::resource::Resource;
+use crate::source::Source;
+use crate::spread::{BROKERS_MAX, Failure, Shape, Spread};
 
 /// The default of `log.dirs.high.watermark`, above which a broker rejects produce requests.
 const DISK_USAGE_MAX: f64 = 0.95;

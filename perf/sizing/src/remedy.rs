@@ -1,13 +1,15 @@
 //! Why no cluster can carry a load, and which changes would make one possible.
 
-use super::capacity::Capacity;
-use super::constraint::{Constraint, Resource};
-use super::demand::Demand;
-use super::notation::{bytes, count};
-use super::plan::{Planner, Target};
-use super::source::Source;
-use super::spread::{BROKERS_MAX, Failure, INTERNAL_PARTITIONS, PARTITIONS_MAX, Shape, Spread};
-use crate::output::plural::counted;
+use corelog_perf_engine::plural::counted;
+
+use crate::capacity::Capacity;
+use crate::constraint::Constraint;
+use crate::demand::Demand;
+use crate::notation::{bytes, count};
+use crate::plan::{Planner, Target};
+use crate::resource::Resource;
+use crate::source::Source;
+use crate::spread::{BROKERS_MAX, Failure, INTERNAL_PARTITIONS, PARTITIONS_MAX, Shape, Spread};
 
 /// A higher utilization limit is not worth suggesting.
 const SUGGESTED_PERCENT_MAX: f64 = 90.0;

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use corelog_perf_engine::input::spelling::did_you_mean;
+
 use super::field::{Field, Header};
 use super::number::{self, DecimalMark};
 use super::price::{PriceUnit, TrafficPrice};
 use super::sheet::{Cell, Place, Problem, Sheet};
 use super::{csv_sheet, yaml_sheet};
-use crate::input::spelling::did_you_mean;
-use crate::input::text_file;
 
 /// Each machine takes a sizing of its own. A longer list is refused.
 const MACHINES_MAX: usize = 2_000;
@@ -23,7 +23,7 @@ const SUMMARY_LABELS: [&str; 5] = ["total", "totals", "grand total", "sum", "ave
 /// The message names the file and, if possible, the line and the column.
 #[derive(Debug, thiserror::Error)]
 #[error("--machines {0}")]
-pub struct MachinesError(String);
+pub struct MachinesError(pub String);
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Machine {
@@ -48,14 +48,7 @@ pub struct MachineList {
 }
 
 impl MachineList {
-    pub fn read(path: &Path) -> Result<Self, MachinesError> {
-        let file = path.display().to_string();
-        match text_file::read(path) {
-            Ok(text) => Self::parse(&file, &text),
-            Err(error) => Err(MachinesError(format!("{file}: {error}"))),
-        }
-    }
-
+    /// `file` is the name for messages, whose extension also selects the format.
     pub fn parse(file: &str, text: &str) -> Result<Self, MachinesError> {
         let text = text.replace("\r\n", "\n").replace('\r', "\n");
         sheet(file, &text).and_then(Self::of).map_err(|problem| {

@@ -4,41 +4,29 @@
 //! Only the inputs are constants here. Every result is computed.
 
 mod in_the_text;
+mod inputs;
 mod left_out;
-mod line;
 mod tiered;
 
 use serde::Serialize;
 
-pub use self::line::Line;
+pub use self::inputs::{DAY_S, demand, writes};
+pub use self::tiered::LOCAL_RETENTION_S;
 
-use super::broker_capacity::UnitCosts;
-use super::constraint::{BrokerCounts, Constraint, Resource};
-use super::demand::Demand;
-use super::flags::{DISK_BYTES_PER_S, NIC_BYTES_PER_S, REQUEST_BYTES, SizeError};
-use super::measured::Measured;
-use super::notation::bytes_per_s;
-use super::source::{Source, Sourced};
-use super::spread::BROKERS_MAX;
-use super::tiering::{Tiering, TieringArgs};
-use super::warnings::extrapolated_rate;
-use crate::input::quantity::Percent;
+use self::inputs::{COPIES, MESSAGE_BYTES, MESSAGES_PER_S, ROUNDED_DAY_S};
+use crate::constraint::BrokerCounts;
+use crate::cpu::UnitCosts;
+use crate::defaults::DISK_BYTES_PER_S;
+use crate::line::Line;
+use crate::measured::Measured;
+use crate::source::{Source, Sourced};
+use crate::spread::BROKERS_MAX;
+use crate::tiering::Tiering;
+use crate::warnings::extrapolated_rate;
+use corelog_perf_engine::input::quantity::Percent;
 
 pub const SCHEMA: &str = "corelog-perf-walkthrough";
 pub const SCHEMA_VERSION: u32 = 1;
-
-/// What the text is given.
-const MESSAGES_PER_S: u64 = 1_000_000;
-const MESSAGE_BYTES: u64 = 1_000;
-const RETENTION_DAYS: u64 = 7;
-const COPIES: u64 = 3;
-const SEGMENT_BYTES: u64 = 1_000_000_000;
-/// Its busiest topic, and what one consumer server processes.
-const TOPIC_BYTES_PER_S: u64 = 500_000_000;
-const CONSUMER_BYTES_PER_S: u64 = 50_000_000;
-/// A day for a quick estimate, and a day.
-const ROUNDED_DAY_S: u64 = 100_000;
-const DAY_S: u64 = 86_400;
 
 #[derive(Clone, Debug, Serialize)]
 pub struct Walkthrough {
@@ -93,35 +81,6 @@ impl Walkthrough {
     }
 }
 
-/// The text's load, with days of this length.
-pub fn demand(day_s: u64) -> Demand {
-    Demand {
-        ingest_bytes_per_s: Sourced::text(MESSAGES_PER_S * MESSAGE_BYTES),
-        message_bytes: Sourced::text(MESSAGE_BYTES),
-        peak_factor: Sourced::text(1.0),
-        compression_ratio: Sourced::text(1.0),
-        copies: Sourced::text(COPIES),
-        racks: Sourced::new(COPIES, Source::Default),
-        retention_s: Sourced::text(RETENTION_DAYS * day_s),
-        reader_groups: Sourced::text(1),
-        cold_reader_groups: Sourced::text(0),
-        request_bytes: Sourced::new(REQUEST_BYTES, Source::Default),
-        batch_bytes: None,
-        topic_ingest_bytes_per_s: Sourced::text(TOPIC_BYTES_PER_S),
-        consumer_bytes_per_s: Sourced::text(CONSUMER_BYTES_PER_S),
-        partitions: Sourced::text(TOPIC_BYTES_PER_S.div_ceil(CONSUMER_BYTES_PER_S)),
-        segment_bytes: Sourced::text(SEGMENT_BYTES),
-        cached_s: Sourced::text(1),
-        tiering: None,
-    }
-}
-
-/// The flags' tiered storage for the text's load.
-pub fn tiering(flags: &TieringArgs) -> Result<Tiering, SizeError> {
-    let tiering = flags.tiering(&demand(DAY_S), Some(tiered::LOCAL_RETENTION_S))?;
-    Ok(tiering.expect("the local retention has a default"))
-}
-
 impl Part {
     fn warnings_from(&self, measured: &Measured) -> Vec<String> {
         let mut warnings = Vec::new();
@@ -156,23 +115,5 @@ impl Part {
             disk_bytes_per_s,
             brokers,
         }
-    }
-}
-
-/// What a broker writes comes in over its network first: the slower of the two limits it.
-pub fn writes(demand: &Demand, disk_bytes_per_s: u64) -> Constraint {
-    if disk_bytes_per_s <= NIC_BYTES_PER_S {
-        Constraint::of_all_replicas(Resource::DiskBandwidth, demand, disk_bytes_per_s)
-    } else {
-        Constraint::of_all_replicas(Resource::NetworkIn, demand, NIC_BYTES_PER_S)
-    }
-}
-
-/// How much of it one broker takes in.
-fn limit(writes: &Constraint) -> String {
-    let rate = bytes_per_s(writes.broker_has as f64);
-    match writes.resource {
-        Resource::NetworkIn => format!("{rate} (the network, which is slower than the disk)"),
-        _ => rate,
     }
 }

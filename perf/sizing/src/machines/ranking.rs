@@ -1,18 +1,17 @@
 //! The cluster that each machine type needs, and its monthly cost.
 
+use corelog_perf_engine::input::quantity::Percent;
+use corelog_perf_engine::plural::counted;
 use serde::Serialize;
 
-use super::super::constraint::Resource;
-use super::super::estimate::Estimate;
-use super::super::flags::{BrokerArgs, SizeArgs, SizeError};
-use super::super::notation::{bytes, count};
-use super::super::source::Source;
-use super::super::tiering::Tiering;
 use super::field::Field;
 use super::list::{Machine, MachineList};
-use super::price::{HOURS_PER_MONTH, SECONDS_PER_MONTH};
-use crate::input::quantity::{Bytes, Percent};
-use crate::output::plural::counted;
+use crate::defaults::{HOURS_PER_MONTH, SECONDS_PER_MONTH};
+use crate::estimate::Estimate;
+use crate::notation::{bytes, count};
+use crate::resource::Resource;
+use crate::source::Source;
+use crate::tiering::Tiering;
 
 #[derive(Clone, Debug, Serialize)]
 pub struct Ranking {
@@ -68,19 +67,19 @@ pub struct Unsuitable {
 }
 
 impl Ranking {
-    /// `estimate` sizes the load of `arguments` on one kind of broker.
-    pub fn of(
+    /// `estimate` sizes the load on one machine type. It gives None if the disk size is unknown.
+    pub fn of<Error>(
         list: &MachineList,
-        arguments: &SizeArgs,
-        estimate: impl Fn(&BrokerArgs) -> Result<Estimate, SizeError>,
-    ) -> Result<Self, SizeError> {
+        utilisation_max: Percent,
+        estimate: impl Fn(&Machine) -> Result<Option<Estimate>, Error>,
+    ) -> Result<Self, Error> {
         let mut ranking = Self {
             schema: "corelog-perf-sizing-machines",
             schema_version: 1,
             title: list.title.clone(),
             currency: list.currency,
             hours_per_month: HOURS_PER_MONTH,
-            max_utilization_percent: arguments.utilisation_max(),
+            max_utilization_percent: utilisation_max,
             ranked: Vec::new(),
             unsuitable: Vec::new(),
             warnings: list.warnings.clone(),
@@ -88,22 +87,14 @@ impl Ranking {
         let mut incomplete = Vec::new();
         for machine in &list.machines {
             let name = machine.name.clone();
-            let estimate = match estimate(&broker_flags(machine, &arguments.broker)) {
-                Err(SizeError::Missing {
-                    flag: "disk-space", ..
-                }) => {
-                    let reason =
-                        "Its disk size is unknown: fill in disk_space, or set --disk-space."
-                            .to_owned();
-                    let remedies = Vec::new();
-                    ranking.unsuitable.push(Unsuitable {
-                        name,
-                        reason,
-                        remedies,
-                    });
-                    continue;
-                }
-                estimate => estimate?,
+            let Some(estimate) = estimate(machine)? else {
+                let reason = "Its disk size is unknown: fill in disk_space, or set --disk-space.";
+                ranking.unsuitable.push(Unsuitable {
+                    name,
+                    reason: reason.to_owned(),
+                    remedies: Vec::new(),
+                });
+                continue;
             };
             incomplete.extend(assumed(&estimate).map(|field| (field, name.clone())));
             match estimate.answer.brokers {
@@ -194,20 +185,6 @@ impl Ranked {
             cross_rack_bytes_per_month: cross_rack_bytes,
             estimate,
         }
-    }
-}
-
-/// The list's values replace the flags, which fill its gaps.
-fn broker_flags(machine: &Machine, flags: &BrokerArgs) -> BrokerArgs {
-    let listed = |field| machine.resources.get(&field).copied();
-    BrokerArgs {
-        cores: listed(Field::Cores).or(flags.cores),
-        memory: listed(Field::Memory).map(Bytes).or(flags.memory),
-        disk_space: listed(Field::DiskSpace).map(Bytes).or(flags.disk_space),
-        disk_rate: listed(Field::DiskRate).or(flags.disk_rate),
-        disk_iops: listed(Field::DiskIops).or(flags.disk_iops),
-        nic: listed(Field::Nic).or(flags.nic),
-        ..flags.clone()
     }
 }
 

@@ -2,15 +2,17 @@
 
 use std::cmp::Ordering;
 
-use super::super::broker_capacity::{CPU_UNITS_PER_CORE, UnitCosts};
-use super::super::constraint::{BrokerCounts, Constraint, Resource};
-use super::super::demand::Demand;
-use super::super::estimate::Refill;
-use super::super::notation::{bytes, bytes_per_s, count, number};
-use super::super::source::Sourced;
-use super::line::Line;
-use super::{COPIES, DAY_S, RETENTION_DAYS, ROUNDED_DAY_S, demand, limit};
-use crate::input::quantity::Percent;
+use corelog_perf_engine::input::quantity::Percent;
+
+use super::inputs::{COPIES, DAY_S, RETENTION_DAYS, ROUNDED_DAY_S, demand, limit};
+use crate::constraint::{BrokerCounts, Constraint};
+use crate::cpu::{CPU_UNITS_PER_CORE, UnitCosts};
+use crate::demand::Demand;
+use crate::estimate::Refill;
+use crate::line::Line;
+use crate::notation::{bytes, bytes_per_s, count, number};
+use crate::resource::Resource;
+use crate::source::Sourced;
 
 pub fn lines(
     rounded: &Demand,

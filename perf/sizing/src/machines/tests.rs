@@ -61,28 +61,6 @@ fn a_monthly_price_in_dollars_may_have_a_thousands_separator() {
 }
 
 #[test]
-fn a_file_in_utf16_or_windows_1252_loads() {
-    let text = PLAIN.replace("1277.5", "€1277.5");
-    let utf16: Vec<u8> = format!("\u{feff}{text}")
-        .encode_utf16()
-        .flat_map(u16::to_le_bytes)
-        .collect();
-    let windows = text
-        .chars()
-        .map(|c| u8::try_from(c).unwrap_or(0x80))
-        .collect();
-    for bytes in [utf16, windows, format!("\u{feff}{text}").into_bytes()] {
-        let file = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(&file, bytes).unwrap();
-        let list = MachineList::read(file.path()).unwrap();
-        assert_eq!(
-            (list.machines, list.currency),
-            (vec![expected()], Some("€"))
-        );
-    }
-}
-
-#[test]
 fn yaml_may_be_a_list_or_a_mapping_by_name() {
     let keys = "cores: 16, memory: 64GiB, diskSpace: 7.5TB, disk-rate: 1200MB/s, nic_gbps: 12.5, pricePerHour: 1.75";
     for text in [

@@ -1,8 +1,9 @@
 //! The columns of a machine list, and the headers that name them. A header may end in a unit, as in `Memory (GiB)` or `nic_gbps`.
 
+use corelog_perf_engine::input::quantity::{self, QuantityError};
+use corelog_perf_engine::input::spelling::nearest;
+
 use super::price::{PriceUnit, words};
-use crate::input::quantity::{self, QuantityError};
-use crate::input::spelling::nearest;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Field {

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::demand::Demand;
+use crate::demand::Demand;
 
 /// Average rates after compression. Brokers, producers and consumers are assumed to be spread evenly over the racks.
 #[derive(Clone, Debug, PartialEq, Serialize)]

@@ -2,8 +2,8 @@
 
 use serde::Serialize;
 
-use super::source::{Source, Sourced};
-use super::tiering::Tiering;
+use crate::source::{Source, Sourced};
+use crate::tiering::Tiering;
 
 pub const INGEST_BYTES_PER_S_MAX: u64 = 1_000_000_000_000_000;
 pub const TIME_S_MAX: u64 = 100 * 365 * 86_400;

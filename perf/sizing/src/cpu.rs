@@ -1,56 +1,9 @@
-//! What one broker gives, and what the load costs it.
+//! The CPU that a load takes: the unit costs, and the formula that adds them up.
 
 use serde::Serialize;
 
-use super::constraint::Resource;
-use super::demand::Demand;
-use super::source::{Source, Sourced};
-
-#[derive(Clone, Debug, Serialize)]
-pub struct BrokerCapacity {
-    /// Sequential writes.
-    pub disk_bytes_per_s: Sourced<u64>,
-    /// None: reads share `disk_bytes_per_s`.
-    pub disk_read_bytes_per_s: Option<Sourced<u64>>,
-    /// None: unlimited.
-    pub disk_iops: Option<Sourced<u64>>,
-    /// None only if `--brokers` asks for the highest ingest.
-    pub disk_bytes: Option<Sourced<u64>>,
-    /// The most that a broker was seen to store, as leader and follower together.
-    pub stored_bytes_per_s_max: Option<Sourced<u64>>,
-    /// One way; a network card does it both ways at once.
-    pub nic_bytes_per_s: Sourced<u64>,
-    pub cores: Sourced<u64>,
-    pub memory_bytes: Sourced<u64>,
-    /// Copies of partitions, led and followed.
-    pub partitions_max: Sourced<u64>,
-    /// What one copy of a partition holds in memory.
-    pub partition_memory_bytes: Sourced<u64>,
-    /// What a copy writes for each MB taken in.
-    pub written_bytes_per_mb: Sourced<u64>,
-    /// What goes to a follower for each.
-    pub wire_bytes_per_mb: Sourced<u64>,
-    pub cost: UnitCosts,
-}
-
-impl BrokerCapacity {
-    /// Where the amount of `resource` comes from.
-    pub fn source_of(&self, resource: Resource) -> Option<&Source> {
-        let amount = match resource {
-            Resource::DiskBandwidth => &self.disk_bytes_per_s,
-            Resource::DiskSpace => self.disk_bytes.as_ref()?,
-            Resource::NetworkIn | Resource::NetworkOut => &self.nic_bytes_per_s,
-            Resource::Cpu => &self.cores,
-            Resource::Partitions => &self.partitions_max,
-            Resource::Memory => &self.memory_bytes,
-            Resource::DiskReads => self.disk_read_bytes_per_s.as_ref()?,
-            Resource::DiskIops => self.disk_iops.as_ref()?,
-            Resource::BrokerThroughput => self.stored_bytes_per_s_max.as_ref()?,
-            Resource::Copies => return None,
-        };
-        Some(&amount.source)
-    }
-}
+use crate::demand::Demand;
+use crate::source::Sourced;
 
 /// CPU time of a broker in nanoseconds: 10^9 are one CPU-second.
 #[derive(Clone, Debug, Serialize)]

@@ -1,16 +1,17 @@
 //! The calculation of the reference estimate.
 
-use super::super::constraint::{BrokerCounts, Constraint};
-use super::super::demand::Demand;
-use super::super::estimate::{ConsumerGroup, DATABASE_WRITES_PER_S, DatabaseModel};
-use super::super::flags::NIC_BYTES_PER_S;
-use super::super::notation::{bytes, bytes_per_s, count, number, share};
-use super::line::Line;
-use super::{
+use corelog_perf_engine::input::quantity::Percent;
+
+use super::inputs::{
     CONSUMER_BYTES_PER_S, COPIES, DAY_S, MESSAGE_BYTES, MESSAGES_PER_S, RETENTION_DAYS,
     ROUNDED_DAY_S, SEGMENT_BYTES, TOPIC_BYTES_PER_S, limit,
 };
-use crate::input::quantity::Percent;
+use crate::constraint::{BrokerCounts, Constraint};
+use crate::defaults::NIC_BYTES_PER_S;
+use crate::demand::Demand;
+use crate::estimate::{ConsumerGroup, DATABASE_WRITES_PER_S, DatabaseModel};
+use crate::line::Line;
+use crate::notation::{bytes, bytes_per_s, count, number, share};
 
 pub fn lines(
     rounded: &Demand,

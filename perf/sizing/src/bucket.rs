@@ -1,17 +1,11 @@
-//! Tiered storage: its flags, and the size, requests and cost of the bucket.
+//! The size, requests and cost of the bucket of tiered storage.
 
-use std::time::Duration;
-
-use clap::{Args, value_parser};
 use serde::Serialize;
 
-use super::demand::Demand;
-use super::flags::{SizeError, seconds};
-use super::machines::SECONDS_PER_MONTH;
-use super::notation::{self, bytes, bytes_per_s, count};
-use super::source::{Source, Sourced};
-use super::walkthrough::Line;
-use crate::input::quantity;
+use crate::defaults::SECONDS_PER_MONTH;
+use crate::demand::Demand;
+use crate::line::Line;
+use crate::notation::{self, bytes, bytes_per_s, count};
 
 /// What a broker uploads or downloads with one request. `src/tiering/README.md` and `src/shard/remote/README.md` have the rules.
 const UPLOAD_PART_BYTES: f64 = (8 << 20) as f64;
@@ -22,95 +16,6 @@ const PUTS_PER_SEGMENT: f64 = 3.0;
 
 /// The start, the marker and the end of an upload that has several parts.
 const PUTS_PER_MULTIPART_UPLOAD: f64 = 3.0;
-
-/// Assumed prices, of the order of a large cloud's standard class in US dollars.
-const PRICE_PER_GB_MONTH: f64 = 0.023;
-const PRICE_PER_1000_PUTS: f64 = 0.005;
-const PRICE_PER_1000_GETS: f64 = 0.0004;
-
-#[derive(Args, Default)]
-#[command(next_help_heading = "Tiered storage")]
-pub struct TieringArgs {
-    /// Keep records this long on the brokers' disks, and for the whole --retention in a bucket [default: no tiered storage; 6h with
-    /// --reference]
-    #[arg(long, value_name = "TIME", value_parser = quantity::duration, allow_hyphen_values = true)]
-    pub local_retention: Option<Duration>,
-    /// How many of the --cold-readers lag so far behind that they read from the bucket [default: 0]
-    #[arg(long, value_name = "COUNT", conflicts_with = "walkthrough", value_parser = value_parser!(u64).range(0..=10_000), allow_hyphen_values = true)]
-    pub remote_readers: Option<u64>,
-    /// Price of a GB in the bucket for a month [default: 0.023]
-    #[arg(long, value_name = "PRICE", value_parser = price, allow_hyphen_values = true)]
-    pub bucket_price: Option<f64>,
-    /// Price of 1,000 PUT requests [default: 0.005]
-    #[arg(long, value_name = "PRICE", value_parser = price, allow_hyphen_values = true)]
-    pub put_price: Option<f64>,
-    /// Price of 1,000 GET requests [default: 0.0004]
-    #[arg(long, value_name = "PRICE", value_parser = price, allow_hyphen_values = true)]
-    pub get_price: Option<f64>,
-}
-
-fn price(text: &str) -> Result<f64, String> {
-    let price = text.parse().ok();
-    price
-        .filter(|price| (0.0..=1e9).contains(price))
-        .ok_or_else(|| format!("'{text}' is not a price; use a number such as 0.023"))
-}
-
-#[derive(Clone, Debug, Serialize)]
-pub struct Tiering {
-    pub local_retention_s: Sourced<u64>,
-    /// Of the groups that do not keep up, how many read from the bucket.
-    pub remote_reader_groups: Sourced<u64>,
-    pub price_per_gb_month: Sourced<f64>,
-    pub price_per_1000_puts: Sourced<f64>,
-    pub price_per_1000_gets: Sourced<f64>,
-}
-
-impl TieringArgs {
-    /// `None` if neither the flag nor `default_s` gives a local retention.
-    pub fn tiering(
-        &self,
-        demand: &Demand,
-        default_s: Option<u64>,
-    ) -> Result<Option<Tiering>, SizeError> {
-        let flag_s = seconds("local-retention", self.local_retention)?;
-        let Some(local_s) = flag_s.or(default_s) else {
-            let prices = [self.bucket_price, self.put_price, self.get_price];
-            if self.remote_readers.is_some() || prices.iter().any(Option::is_some) {
-                return Err(SizeError::Missing {
-                    flag: "local-retention",
-                    what: "the other flags of tiered storage need it, such as 6h",
-                });
-            }
-            return Ok(None);
-        };
-        if local_s > demand.retention_s.value {
-            return Err(SizeError::LocalAboveRetention);
-        }
-        let remote_reader_groups = Sourced::flag_or(self.remote_readers, 0);
-        if remote_reader_groups.value > demand.cold_reader_groups.value {
-            return Err(SizeError::RemoteAboveCold);
-        }
-        Ok(Some(Tiering {
-            local_retention_s: Sourced::flag_or(flag_s, local_s),
-            remote_reader_groups,
-            price_per_gb_month: Sourced::flag_or(self.bucket_price, PRICE_PER_GB_MONTH),
-            price_per_1000_puts: Sourced::flag_or(self.put_price, PRICE_PER_1000_PUTS),
-            price_per_1000_gets: Sourced::flag_or(self.get_price, PRICE_PER_1000_GETS),
-        }))
-    }
-}
-
-impl Tiering {
-    pub fn has_default_price(&self) -> bool {
-        let prices = [
-            &self.price_per_gb_month,
-            &self.price_per_1000_puts,
-            &self.price_per_1000_gets,
-        ];
-        prices.iter().any(|price| price.source == Source::Default)
-    }
-}
 
 /// The bucket once the retention has passed. It holds each record once, whatever the replication factor.
 #[derive(Clone, Debug, PartialEq, Serialize)]

@@ -2,23 +2,24 @@
 
 use std::rc::Rc;
 
+use corelog_perf_engine::input::quantity::Percent;
+use corelog_perf_engine::plural::counted;
 use serde::Serialize;
 
-use super::broker_capacity::BrokerCapacity;
-use super::capacity::{self, Capacity};
-use super::constraint::{BrokerCounts, Constraint, ConstraintReport, Resource};
-use super::cross_rack::CrossRack;
-use super::demand::Demand;
-use super::measured::Measured;
-use super::notation;
-use super::plan::{Planner, Target};
-use super::remedy::{Obstacle, with_more_partitions};
-use super::source::{Source, Sourced};
-use super::spread::{BROKERS_MAX, Failure, Spread};
-use super::tiering::Bucket;
-use super::warnings;
-use crate::input::quantity::Percent;
-use crate::output::plural::counted;
+use crate::broker_capacity::BrokerCapacity;
+use crate::bucket::Bucket;
+use crate::capacity::{self, Capacity};
+use crate::constraint::{BrokerCounts, Constraint, ConstraintReport};
+use crate::cross_rack::CrossRack;
+use crate::demand::Demand;
+use crate::measured::Measured;
+use crate::notation;
+use crate::plan::{Planner, Target};
+use crate::remedy::{Obstacle, with_more_partitions};
+use crate::resource::Resource;
+use crate::source::{Source, Sourced};
+use crate::spread::{BROKERS_MAX, Failure, Spread};
+use crate::warnings;
 
 pub const SCHEMA: &str = "corelog-perf-sizing";
 pub const SCHEMA_VERSION: u32 = 1;
@@ -265,7 +266,7 @@ impl Estimate {
             demand,
             broker,
         };
-        estimate.add_remarks(&constraints, &spread, measured);
+        estimate.add_remarks(&spread, measured);
         estimate
     }
 
@@ -273,9 +274,12 @@ impl Estimate {
         self.cross_rack.racks > 1 && self.demand.copies.value > 1
     }
 
-    fn add_remarks(&mut self, constraints: &[Constraint], spread: &Spread, measured: &Measured) {
-        let mut found = warnings::of_inputs(self, constraints, measured);
-        found.extend(warnings::of_cluster(self, spread));
+    fn add_remarks(&mut self, spread: &Spread, measured: &Measured) {
+        let (demand, broker) = (&self.demand, &self.broker);
+        let mut found =
+            warnings::of_inputs(demand, broker, spread, self.headroom_percent, measured);
+        let lag_seconds = self.cache.lag_seconds_max_at_peak;
+        found.extend(warnings::of_cluster(demand, broker, spread, lag_seconds));
         let mut minor = measured.remarks.clone();
         // A recommended count already allows for the fullest broker. A given count could carry more.
         match self.capacity {

@@ -2,7 +2,7 @@
 //!
 //! The result errs on the high side: a busy broker merges the journal writes of several requests.
 
-use super::demand::Demand;
+use crate::demand::Demand;
 
 /// Cloud volumes count a larger read or write as several operations.
 const OPERATION_BYTES_MAX: u64 = 256 * 1024;

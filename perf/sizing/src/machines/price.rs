@@ -1,11 +1,9 @@
 //! The unit of a price: its currency, its period and the amount of data that it buys.
 
-use super::number::{self, DecimalMark};
-use crate::input::quantity;
+use corelog_perf_engine::input::quantity;
 
-/// A twelfth of a year, as cloud providers bill it.
-pub const HOURS_PER_MONTH: f64 = 730.0;
-pub const SECONDS_PER_MONTH: f64 = HOURS_PER_MONTH * 3600.0;
+use super::number::{self, DecimalMark};
+use crate::defaults::HOURS_PER_MONTH;
 
 const CURRENCY_SIGNS: [(&str, &[&str]); 5] = [
     ("$", &["usd", "us", "dollar", "dollars"]),

@@ -1,12 +1,13 @@
 //! The reference estimate with tiered storage.
 
-use super::super::constraint::Constraint;
-use super::super::demand::Demand;
-use super::super::estimate::Refill;
-use super::super::notation::{bytes, bytes_per_s, count, seconds};
-use super::super::tiering::{Bucket, Tiering};
-use super::line::Line;
-use super::{CONSUMER_BYTES_PER_S, COPIES, DAY_S, demand, limit};
+use super::inputs::{CONSUMER_BYTES_PER_S, COPIES, DAY_S, demand, limit};
+use crate::bucket::Bucket;
+use crate::constraint::Constraint;
+use crate::demand::Demand;
+use crate::estimate::Refill;
+use crate::line::Line;
+use crate::notation::{bytes, bytes_per_s, count, seconds};
+use crate::tiering::Tiering;
 
 /// Without `--local-retention`.
 pub const LOCAL_RETENTION_S: u64 = 6 * 3_600;

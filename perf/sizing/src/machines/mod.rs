@@ -5,15 +5,15 @@
 mod csv_sheet;
 mod field;
 mod list;
-#[cfg(test)]
-mod list_tests;
 mod number;
 mod price;
 mod ranking;
 mod sheet;
-mod show;
+#[cfg(test)]
+mod tests;
 mod yaml_sheet;
 
-pub use self::list::{MachineList, MachinesError};
-pub use self::price::{SECONDS_PER_MONTH, TrafficPrice, traffic_price};
-pub use self::ranking::Ranking;
+pub use self::field::Field;
+pub use self::list::{Machine, MachineList, MachinesError};
+pub use self::price::{TrafficPrice, traffic_price};
+pub use self::ranking::{Cost, Ranked, Ranking, Unsuitable};

@@ -1,0 +1,37 @@
+//! What is assumed unless a flag or a report says otherwise.
+
+use corelog_perf_engine::input::quantity::Percent;
+
+pub const UTILISATION_MAX: Percent = Percent { hundredths: 7_000 };
+
+pub const DISK_BYTES_PER_S: u64 = 500_000_000;
+pub const NIC_BYTES_PER_S: u64 = 1_000_000_000;
+pub const CORES: u64 = 16;
+pub const MEMORY_BYTES: u64 = 64_000_000_000;
+pub const PARTITIONS_PER_BROKER: u64 = 4_000;
+/// One chunk of half of it that fills, and one on its way to the disk.
+pub const PARTITION_MEMORY_BYTES: u64 = 1_000_000;
+/// Of the order that brokers without replication were measured at with large batches. A follower writes as a leader does, and a leader
+/// sends to it as to a consumer.
+pub const LEAD_NS_PER_GB: u64 = 1_200_000_000;
+pub const FETCH_NS_PER_GB: u64 = 500_000_000;
+/// What is not measured apart is in the costs of bytes.
+pub const IN_THE_BYTES: u64 = 0;
+
+pub const MESSAGE_BYTES: u64 = 1_000;
+pub const REQUEST_BYTES: u64 = 1_000_000;
+pub const COPIES: u64 = 3;
+pub const RACKS: u64 = 3;
+pub const RETENTION_S: u64 = 7 * 86_400;
+pub const CONSUMER_BYTES_PER_S: u64 = 50_000_000;
+pub const SEGMENT_BYTES: u64 = 1_000_000_000;
+pub const CACHED_S: u64 = 10;
+
+/// Assumed prices, of the order of a large cloud's standard class in US dollars.
+pub const PRICE_PER_GB_MONTH: f64 = 0.023;
+pub const PRICE_PER_1000_PUTS: f64 = 0.005;
+pub const PRICE_PER_1000_GETS: f64 = 0.0004;
+
+/// A twelfth of a year, as cloud providers bill it.
+pub const HOURS_PER_MONTH: f64 = 730.0;
+pub const SECONDS_PER_MONTH: f64 = HOURS_PER_MONTH * 3600.0;

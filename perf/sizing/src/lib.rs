@@ -1,0 +1,32 @@
+//! The sizing model: how many brokers a load needs, and what a given cluster can carry. Start at [`estimate::Estimate::of`].
+//!
+//! Owns: every broker count that `corelog-perf` shows. Each is computed from inputs that carry their source, and from the controller's
+//! own placement.
+//! Must never know: flags, the format of reports, or how a result is shown.
+//! Runs on: the calling thread. The crate is plain data and pure functions.
+//! After a crash: nothing here survives.
+
+#![forbid(unsafe_code)]
+
+pub mod broker_capacity;
+pub mod bucket;
+pub mod capacity;
+pub mod constraint;
+pub mod cpu;
+pub mod cross_rack;
+pub mod defaults;
+pub mod demand;
+mod disk_operations;
+pub mod estimate;
+pub mod line;
+pub mod machines;
+pub mod measured;
+pub mod notation;
+mod plan;
+mod remedy;
+pub mod resource;
+pub mod source;
+mod spread;
+pub mod tiering;
+pub mod walkthrough;
+mod warnings;

@@ -1,0 +1,118 @@
+//! The resources that can limit a cluster, with their names, flags and units.
+
+use corelog_perf_engine::plural::counted;
+use serde::Serialize;
+
+use crate::cpu::CPU_UNITS_PER_CORE;
+use crate::notation;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Resource {
+    DiskBandwidth,
+    DiskSpace,
+    NetworkIn,
+    NetworkOut,
+    Cpu,
+    Partitions,
+    Memory,
+    /// Only if reads have a limit of their own.
+    DiskReads,
+    DiskIops,
+    /// The rate that a saturated broker reached, whatever limited it.
+    BrokerThroughput,
+    /// Each copy of a partition is on a broker of its own.
+    Copies,
+}
+
+impl Resource {
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::DiskBandwidth => "disk bandwidth",
+            Self::DiskSpace => "disk space",
+            Self::NetworkIn => "network in",
+            Self::NetworkOut => "network out",
+            Self::Cpu => "CPU",
+            Self::Partitions => "partitions",
+            Self::Memory => "memory",
+            Self::DiskReads => "disk reads",
+            Self::DiskIops => "disk IOPS",
+            Self::BrokerThroughput => "broker throughput",
+            Self::Copies => "replication factor",
+        }
+    }
+
+    /// For I ingest, R copies, F reader groups of which C read from disk, Q Produce requests, T retention, P partitions; of the cluster, which n brokers share.
+    pub fn formula(self) -> &'static str {
+        match self {
+            Self::DiskBandwidth => "I*R*write factor, + I*C unless reads have their own limit",
+            Self::NetworkIn => "I*(1 + (R-1)*wire factor)",
+            Self::DiskSpace => "I*R*T + P*R*segment, I on average",
+            Self::NetworkOut => "I*(F + (R-1)*wire factor)",
+            Self::Cpu => {
+                "I*(c_lead + (R-1)*(c_send + c_follow) + F*c_fetch) + Q*(c_request + F*c_fetch_request) + P*R*c_partition"
+            }
+            Self::Partitions => "P*R",
+            Self::Memory => "P*R*bytes + I*R*cached",
+            Self::DiskReads => "I*C",
+            Self::DiskIops => "R*(journal writes + segment writes) + I*C/256 KiB",
+            Self::BrokerThroughput => "I*R",
+            Self::Copies => "R",
+        }
+    }
+
+    /// The flag that sets the amount.
+    pub fn flag(self) -> &'static str {
+        match self {
+            Self::DiskBandwidth => "--disk-rate",
+            Self::DiskSpace => "--disk-space",
+            Self::NetworkIn | Self::NetworkOut => "--nic",
+            Self::Cpu => "--cores",
+            Self::Partitions => "--partitions-per-broker",
+            Self::Memory => "--memory",
+            Self::DiskReads => "--disk-read-rate",
+            Self::DiskIops => "--disk-iops",
+            Self::BrokerThroughput => "--broker-rate",
+            Self::Copies => "--replication-factor",
+        }
+    }
+
+    /// The flag with a round value of at least `amount`, as it is typed.
+    pub fn flag_with(self, amount: f64) -> String {
+        let value = match self {
+            Self::Cpu => notation::number(notation::rounded_up(amount / CPU_UNITS_PER_CORE as f64)),
+            _ => self.amount(notation::rounded_up(amount)),
+        };
+        let value = value.replace("bytes", "B").replace([' ', ','], "");
+        format!("{} {value}", self.flag())
+    }
+
+    /// An amount in this resource's own unit, as people write it.
+    pub fn amount(self, amount: f64) -> String {
+        match self {
+            Self::DiskBandwidth
+            | Self::NetworkIn
+            | Self::NetworkOut
+            | Self::DiskReads
+            | Self::BrokerThroughput => notation::bytes_per_s(amount),
+            Self::DiskSpace | Self::Memory => notation::bytes(amount),
+            Self::Cpu => counted(notation::number(amount / CPU_UNITS_PER_CORE as f64), "core"),
+            Self::Partitions | Self::DiskIops | Self::Copies => notation::number(amount),
+        }
+    }
+
+    pub fn unit(self) -> &'static str {
+        match self {
+            Self::DiskBandwidth
+            | Self::NetworkIn
+            | Self::NetworkOut
+            | Self::DiskReads
+            | Self::BrokerThroughput => "bytes_per_s",
+            Self::DiskSpace | Self::Memory => "bytes",
+            Self::Cpu => "cores",
+            Self::Partitions => "partition_copies",
+            Self::DiskIops => "operations_per_s",
+            Self::Copies => "brokers",
+        }
+    }
+}

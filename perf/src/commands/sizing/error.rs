@@ -1,0 +1,94 @@
+//! Why a load cannot be sized.
+
+use std::io;
+use std::path::PathBuf;
+
+use corelog_sizing::machines::MachinesError;
+
+use crate::results::report::StoredError;
+
+/// What cannot be sized.
+#[derive(Debug, thiserror::Error)]
+pub enum SizeError {
+    #[error("--{flag} is required: {what}; `corelog-perf size --help` lists all flags")]
+    Missing {
+        flag: &'static str,
+        what: &'static str,
+    },
+    #[error(
+        "set {flags}: the --from report measured a remote broker, and describes only the load generator's machine. A run with \
+         --broker-metrics records a Corelog broker's cores, memory and disk size"
+    )]
+    RemoteBroker { flags: String },
+    #[error("--{flag} must be at least 1s")]
+    Zero { flag: &'static str },
+    #[error("--{flag} is too large: the maximum is {most}")]
+    TooLarge {
+        flag: &'static str,
+        most: &'static str,
+    },
+    #[error("--topic-ingest must not exceed --ingest, which is the total of all topics")]
+    TopicAboveIngest,
+    #[error(
+        "--cold-readers {cold} must not exceed --readers {readers}, which includes the cold readers"
+    )]
+    ColdAboveReaders { cold: u64, readers: u64 },
+    #[error(
+        "--local-retention must not exceed --retention, which applies to the disks and the bucket together"
+    )]
+    LocalAboveRetention,
+    #[error("--remote-readers must not exceed --cold-readers, which includes them")]
+    RemoteAboveCold,
+    #[error("--message-size must not exceed --segment-bytes")]
+    MessageAboveSegment,
+    #[error(
+        "--partitions {got} is too few: --topic-ingest, --peak-factor and --consumer-rate require {needed}"
+    )]
+    TooFewPartitions { got: u64, needed: u64 },
+    #[error(
+        "--replication-factor {copies} must not exceed --brokers {brokers}: each replica needs its own broker"
+    )]
+    CopiesAboveBrokers { copies: u64, brokers: u64 },
+    #[error(transparent)]
+    Measured(#[from] MeasuredError),
+    #[error(transparent)]
+    Machines(#[from] MachinesError),
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum MeasuredError {
+    #[error("--from {path}: {source}")]
+    Io { path: PathBuf, source: io::Error },
+    #[error("--from {path}: the directory contains no report")]
+    NoReport { path: PathBuf },
+    #[error("--from {0}")]
+    Report(#[from] StoredError),
+    #[error(
+        "--from: {first} and {second} measured different set-ups: {what} is {of_first} in the first and {of_second} in the second"
+    )]
+    Different {
+        first: PathBuf,
+        second: PathBuf,
+        what: &'static str,
+        of_first: String,
+        of_second: String,
+    },
+    #[error("--from {path}: the report has no data for sizing: {missing}")]
+    Nothing { path: PathBuf, missing: String },
+    #[error(
+        "--from {archive}: cannot read the reports in it; unpack it in its directory: {source}"
+    )]
+    Archive { archive: PathBuf, source: io::Error },
+    #[error(
+        "--from {path}: a versus report measured two brokers, so it must be the only --from; name one side's run directories instead"
+    )]
+    VersusNotAlone { path: PathBuf },
+    #[error("--case {case}: {path} has no such case; its cases are {known}")]
+    NoSuchCase {
+        path: PathBuf,
+        case: String,
+        known: String,
+    },
+    #[error("--case needs a versus report in --from")]
+    CaseWithoutSeries,
+}

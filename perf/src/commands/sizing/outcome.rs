@@ -1,0 +1,31 @@
+//! What `size` answers.
+
+use corelog_sizing::estimate::Estimate;
+use corelog_sizing::machines::Ranking;
+use corelog_sizing::walkthrough::Walkthrough;
+use serde::Serialize;
+
+#[derive(Clone, Debug, Serialize)]
+#[serde(untagged)]
+pub enum Sizing {
+    Estimate(Box<Estimate>),
+    Walkthrough(Box<Walkthrough>),
+    Sides(Sides),
+    Machines(Box<Ranking>),
+}
+
+/// The same question, answered for each side of a `versus` report.
+#[derive(Clone, Debug, Serialize)]
+pub struct Sides {
+    pub schema: &'static str,
+    pub schema_version: u32,
+    pub case: String,
+    pub other_cases: Vec<String>,
+    pub sides: Vec<Side>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub struct Side {
+    pub name: String,
+    pub sizing: Sizing,
+}

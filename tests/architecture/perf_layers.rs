@@ -19,9 +19,12 @@ const PERF_LAYERS: &[(&str, &str)] = &[
     ),
     (
         "load",
-        "record payload keys schedule load_stage live producer audit consumer crew ledger_part timeline committer",
+        "range_set record size_mix payload keys schedule load_stage live producer audit consumer crew ledger_part timeline committer",
     ),
-    ("setup", "offer workload driver run_flags plan"),
+    (
+        "setup",
+        "offer workload driver run_flags command_config plan",
+    ),
     ("baseline", ""),
     ("results", "outage ramp report search compare"),
     (

@@ -121,6 +121,7 @@ fn order(load: NullLoad<'_>, broker: &BrokerAddress, how_long: Duration) -> Load
         members: Vec::new(),
         has_backlog: false,
         replays: Vec::new(),
+        scan: Default::default(),
         window: Window {
             start_ns: 0,
             end_ns,
@@ -131,6 +132,7 @@ fn order(load: NullLoad<'_>, broker: &BrokerAddress, how_long: Duration) -> Load
         linger: plan.linger,
         in_flight_max: plan.in_flight_max,
         message_bytes: plan.message_bytes,
+        size_mix: plan.size_mix.clone(),
         batch_bytes_max: plan.batch_bytes_max,
         request_bytes_max: plan.request_bytes_max,
         keys: plan.keys,

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::load::crew::TopicLedger;
 use crate::load::producer::ledger::{Acked, InDoubt, Ledger, StreamLedger};
+use crate::load::producer::offset_sums::OffsetSums;
 use crate::load::record::ProducerNumber;
 
 /// A part as JSON is smaller than this.
@@ -21,6 +22,7 @@ pub struct LedgerPart {
     partition: usize,
     partition_count: usize,
     sent_count: u64,
+    offset_sums: OffsetSums,
     acked: Vec<AckedStep>,
     /// First sequence and the one behind the last.
     refused: Vec<(u64, u64)>,
@@ -49,6 +51,7 @@ pub fn parts(of: &TopicLedger) -> Box<dyn Iterator<Item = LedgerPart> + '_> {
             partition,
             partition_count: ledger.streams.len(),
             sent_count: stream.sent_count,
+            offset_sums: stream.offset_sums().clone(),
             acked: Vec::new(),
             refused: Vec::new(),
             in_doubt: Vec::new(),
@@ -160,6 +163,7 @@ impl LedgerParts {
             .get_mut(part.partition)
             .ok_or_else(|| damaged("too many partitions"))?;
         stream.sent_count = part.sent_count;
+        stream.set_offset_sums(part.offset_sums);
         let mut end = End::default();
         if let Some(last) = stream.acked().last() {
             end.move_behind(last);
@@ -235,12 +239,16 @@ mod tests {
     #[test]
     fn a_ledger_in_parts_over_the_wire_is_the_same_ledger() {
         for seed in 0..20 {
-            let batches = if seed == 0 {
-                3 * ENTRIES_PER_PART_MAX
-            } else {
-                500
-            };
-            let sent = ledger(seed, batches);
+            let mut sent = ledger(seed, 500);
+            if seed == 0 {
+                for entry in 0..2 * ENTRIES_PER_PART_MAX as u64 {
+                    sent.ledger.streams[2].append_acked(Acked {
+                        first_sequence: entry * 3,
+                        record_count: 2,
+                        base_offset: (entry % 3 > 0).then_some(entry as i64 * 7),
+                    });
+                }
+            }
             let mut received = LedgerParts::default();
             let mut count = 0;
             for part in parts(&sent) {

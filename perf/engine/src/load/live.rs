@@ -29,6 +29,8 @@ pub struct Live {
     pub failed_records: AtomicU64,
     pub consumed_records: AtomicU64,
     pub consumed_bytes: AtomicU64,
+    /// Offsets that were deleted before a consumer reached them.
+    pub missed_records: AtomicU64,
     /// Answers to consumers' Fetch requests, empty ones included.
     pub fetches: AtomicU64,
     /// By the consumers that replay the log beside the others; bytes are those of whole batches.
@@ -188,6 +190,7 @@ impl Live {
             failed_records: self.failed_records.load(Relaxed),
             consumed_records: self.consumed_records.load(Relaxed),
             consumed_bytes: self.consumed_bytes.load(Relaxed),
+            missed_records: self.missed_records.load(Relaxed),
             fetches: self.fetches.load(Relaxed),
             replayed_records: self.replayed_records.load(Relaxed),
             replayed_bytes: self.replayed_bytes.load(Relaxed),
@@ -214,6 +217,7 @@ pub struct Totals {
     pub failed_records: u64,
     pub consumed_records: u64,
     pub consumed_bytes: u64,
+    pub missed_records: u64,
     pub fetches: u64,
     pub replayed_records: u64,
     pub replayed_bytes: u64,
@@ -221,6 +225,11 @@ pub struct Totals {
 }
 
 impl Totals {
+    /// The records that consumers no longer have to read.
+    pub fn passed_records(&self) -> u64 {
+        self.consumed_records + self.missed_records
+    }
+
     /// Those of two crews are one load's.
     pub fn add(&mut self, other: &Self) {
         // Whole, so that no counter is left out.
@@ -236,6 +245,7 @@ impl Totals {
             failed_records,
             consumed_records,
             consumed_bytes,
+            missed_records,
             fetches,
             replayed_records,
             replayed_bytes,
@@ -252,6 +262,7 @@ impl Totals {
         self.failed_records += failed_records;
         self.consumed_records += consumed_records;
         self.consumed_bytes += consumed_bytes;
+        self.missed_records += missed_records;
         self.fetches += fetches;
         self.replayed_records += replayed_records;
         self.replayed_bytes += replayed_bytes;

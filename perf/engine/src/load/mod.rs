@@ -10,6 +10,8 @@ pub mod live;
 pub mod load_stage;
 pub mod payload;
 pub mod producer;
+pub mod range_set;
 pub mod record;
 pub mod schedule;
+pub mod size_mix;
 pub mod timeline;

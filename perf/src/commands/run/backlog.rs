@@ -90,7 +90,7 @@ impl BacklogWatch {
 
     /// What is not read yet, over all subscriptions.
     pub fn unread_records(&self, totals: &Totals) -> u64 {
-        (totals.acked_records * self.readings).saturating_sub(totals.consumed_records)
+        (totals.acked_records * self.readings).saturating_sub(totals.passed_records())
     }
 
     /// The stage to enter, if it is time for another.

@@ -242,7 +242,7 @@ impl Watch {
         let totals =
             |of: fn(&Totals) -> u64| -> u64 { self.catching_up.iter().flatten().map(of).sum() };
         self.is_stopped
-            || totals(|it| it.consumed_records) >= totals(|it| it.acked_records) * readings
+            || totals(Totals::passed_records) >= totals(|it| it.acked_records) * readings
             || Instant::now() >= until
     }
 }

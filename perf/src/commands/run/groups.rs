@@ -34,6 +34,7 @@ impl Run<'_> {
                     bootstrap: BrokerAddress(self.cluster.bootstrap().to_owned()),
                     limits: self.plan.fetch,
                     settings,
+                    is_scanned: subscription == 0,
                 }));
             }
         }

@@ -18,6 +18,7 @@ mod meter;
 mod proof;
 mod reads;
 mod replay;
+mod scanning;
 mod search;
 mod seconds;
 mod step;
@@ -36,6 +37,7 @@ use std::time::Duration;
 use self::brokers::Brokers;
 use self::crews::Crews;
 use self::proof::Loss;
+use self::scanning::Scanning;
 use self::step::StepPlan;
 use self::topics::Stretch;
 use crate::baseline::null_load::NullLoad;
@@ -78,6 +80,7 @@ struct Run<'a> {
     groups: BTreeSet<String>,
     /// Of the groups of all steps so far.
     consumption: Option<Consumption>,
+    scanning: Scanning,
     brokers: Brokers,
     progress: Progress,
     interrupt: Interrupt,
@@ -135,7 +138,7 @@ pub fn run_unwritten(arguments: &RunArgs, interrupt: &Interrupt) -> Result<Finis
     let plan = arguments.plan()?;
     let _security = SecurityScope::enter(plan.security.clone());
     brokers::check(arguments)?;
-    let payloads = PayloadPool::open(&plan.payload, plan.message_bytes)?;
+    let payloads = PayloadPool::open(&plan.payload, plan.largest_message_bytes())?;
     run(arguments, plan, payloads, interrupt.clone())
 }
 
@@ -153,11 +156,8 @@ fn run(
     } else {
         Progress::new()
     };
-    if !plan.not_applied.is_empty() {
-        let names = plan.not_applied.join(", ");
-        progress.note(&format!(
-            "warning: corelog-perf does not apply these settings of the driver file: {names}"
-        ));
+    for line in plan.notices() {
+        progress.note(&line);
     }
     progress.phase("connecting", None);
     let crews = Crews::open(&plan.workers, clock, arguments.embedding.worker_group)?;
@@ -200,8 +200,16 @@ fn run(
         false => topics::create(&cluster, &names, &plan)?,
     };
     broker.topic_settings = cluster.topic_settings(&names[0]).ok();
+    for line in topics::warnings(
+        &plan,
+        created.len() < names.len(),
+        broker.topic_settings.as_ref(),
+    ) {
+        progress.note(&line);
+    }
 
     let mut run = Run {
+        scanning: Scanning::new(&cluster, &topics, &plan, arguments.audit),
         arguments,
         plan,
         id,
@@ -462,6 +470,7 @@ fn workload_report(run: &Run, broker: &Broker) -> WorkloadReport {
         partitions_per_topic: run.topics[0].leaders.len() as u32,
         replication_factor: plan.replication,
         message_size: plan.message_bytes,
+        message_size_distribution: plan.size_mix.clone(),
         payload: plan.payload.to_string(),
         key_distributor: plan.keys.distributor,
         key_count: (plan.keys.distributor != KeyDistributor::NoKey).then_some(plan.keys.count),
@@ -483,6 +492,8 @@ fn workload_report(run: &Run, broker: &Broker) -> WorkloadReport {
         replay_from: plan.replay.map(|replay| replay.from),
         replay_once: plan.replay.map(|replay| replay.once),
         driver: plan.driver.clone(),
+        command_properties: plan.command_properties.clone(),
+        ignored_settings: plan.ignored_lines(),
         producer_config: plan.producer_config(),
         consumer_config: plan.consumer_config(),
         topic_config: plan.topic_settings.iter().cloned().collect(),

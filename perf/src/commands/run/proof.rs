@@ -9,7 +9,7 @@ use super::Run;
 use super::topics::Stretch;
 use crate::commands::worker::WorkerError;
 use crate::kafka::client::error::ClientError;
-use crate::load::audit::{AuditFindings, PartitionAudit};
+use crate::load::audit::{AuditFindings, History, PartitionAudit, Retention};
 use crate::load::consumer::{plans, verify};
 use crate::load::live::Live;
 use crate::load::record::ProducerNumber;
@@ -49,6 +49,8 @@ pub fn not_run(mode: AuditArg) -> AuditReport {
         failure: None,
         findings: None,
         consumption: None,
+        retention: None,
+        verified_during_load_by: None,
     }
 }
 
@@ -85,7 +87,13 @@ impl Run<'_> {
     pub(super) fn prove(&mut self, stretches: &[Stretch], loss: Option<&Loss>) -> AuditReport {
         let records_acked: u64 = stretches.iter().map(Stretch::acked_count).sum();
         let advanced: i64 = stretches.iter().map(Stretch::offsets_advanced).sum();
+        if self.arguments.audit == AuditArg::Full {
+            self.scanning.describe_again(&self.cluster, &self.topics);
+        }
+        let retention = self.scanning.retention.iter().flatten().copied();
         let mut report = AuditReport {
+            retention: retention.reduce(Retention::or),
+            verified_during_load_by: self.scanning.verifier,
             records_acked,
             offsets_advanced: Some(advanced),
             ..not_run(self.arguments.audit)
@@ -122,6 +130,11 @@ impl Run<'_> {
                 }
             },
         }
+        let is_all_deleted = records_acked > 0 && report.unverified_count() == records_acked;
+        if is_all_deleted && report.outcome == AuditOutcome::Passed {
+            report.outcome = AuditOutcome::Incomplete;
+            report.failure = Some("the broker deleted every record before it was verified".into());
+        }
         if let (Some(loss), AuditOutcome::Passed) = (loss, report.outcome) {
             report.outcome = AuditOutcome::Incomplete;
             let producers = loss.producers.len();
@@ -155,23 +168,31 @@ impl Run<'_> {
         let none_lost = BTreeSet::new();
         let lost = loss.map_or(&none_lost, |loss| &loss.producers);
         let live = Arc::new(Live::default());
-        let (id, message_bytes) = (self.id, self.plan.message_bytes as u64);
+        let (id, clock, scanning) = (self.id, self.clock, &self.scanning);
+        let message_bytes = self.plan.message_bytes as u64;
+        let history = |topic: usize| History {
+            retention: scanning.retention[topic],
+            scans: &scanning.scans[topic],
+            started_unix_ms: clock.origin_unix_ns() / 1_000_000,
+            message_bytes,
+        };
         let stall_max = self
             .plan
             .transactions
             .map(|plan| plan.timeout + ABORT_DELAY_MAX);
         let mut stalled_for = None;
+        let (reader_count, fetch) = (self.readers(), self.plan.fetch);
         let results: Vec<_> = thread::scope(|scope| {
             let mut readers = Vec::new();
-            let plans = stretches.iter().flat_map(|stretch| {
+            let plans = stretches.iter().enumerate().flat_map(|(topic, stretch)| {
                 let ranges = stretch.ranges();
-                plans(&stretch.topic, self.readers(), &ranges, self.plan.fetch)
+                plans(&stretch.topic, reader_count, &ranges, fetch)
                     .into_iter()
-                    .map(|plan| (&stretch.ledgers[..], plan))
+                    .map(move |plan| (&stretch.ledgers[..], history(topic), plan))
             });
-            for (number, (ledgers, plan)) in plans.enumerate() {
+            for (number, (ledgers, history, plan)) in plans.enumerate() {
                 let live = Arc::clone(&live);
-                let body = move || verify(plan, id, message_bytes, ledgers, lost, &live);
+                let body = move || verify(plan, id, history, ledgers, lost, clock, &live);
                 let thread = thread::Builder::new()
                     .name(format!("audit-{number}"))
                     .spawn_scoped(scope, body);

@@ -119,6 +119,7 @@ impl Run<'_> {
             let acked_records = streams.map(|stream| stream.acked_count()).sum();
             outcome.report.write_factor = self.write_factor(before_bytes, acked_records);
         }
+        self.scan_rest(&starts);
         Ok(outcome)
     }
 
@@ -143,7 +144,7 @@ impl Run<'_> {
             Some(Extent::Time(plan.warmup + plan.duration)),
         );
         let message_bytes = self.plan.message_bytes as u64;
-        let timeline = Timeline::new(schedules, message_bytes);
+        let timeline = Timeline::new(schedules, self.plan.mean_message_bytes());
         let backlog = self.plan.backlog.map(|backlog| {
             BacklogWatch::new(backlog, message_bytes, readings, plan.warmup, plan.duration)
         });
@@ -181,6 +182,7 @@ impl Run<'_> {
             members: self.plan.groups.map_or_else(Vec::new, |settings| {
                 self.members(settings, plan.number, starts)
             }),
+            scan: self.scan_plan(starts),
             has_backlog: self.plan.backlog.is_some(),
             replays: self
                 .plan
@@ -194,12 +196,13 @@ impl Run<'_> {
             linger: self.plan.linger,
             in_flight_max: self.plan.in_flight_max,
             message_bytes: self.plan.message_bytes,
+            size_mix: self.plan.size_mix.clone(),
             batch_bytes_max: self.plan.batch_bytes_max,
             request_bytes_max: self.plan.request_bytes_max,
             keys: self.plan.keys,
             payloads: self.payloads.clone().cut_to(
                 plain_batch_bytes_max(self.plan.batch_bytes_max, self.plan.compression),
-                self.plan.message_bytes,
+                self.plan.largest_message_bytes(),
             ),
             compression: self.plan.compression,
         })
@@ -218,8 +221,12 @@ impl Run<'_> {
         let mut tails = Vec::new();
         for (topic, starts) in self.topics.iter().zip(starts_at) {
             let ranges: Vec<_> = starts.iter().map(|offset| (*offset, i64::MAX)).collect();
-            for _subscription in 0..self.plan.subscriptions {
-                tails.extend(plans(topic, self.plan.consumers, &ranges, self.plan.fetch));
+            for subscription in 0..self.plan.subscriptions {
+                let plans = plans(topic, self.plan.consumers, &ranges, self.plan.fetch);
+                tails.extend(plans.into_iter().map(|plan| ReadPlan {
+                    is_scanned: subscription == 0,
+                    ..plan
+                }));
             }
         }
         tails
@@ -243,7 +250,7 @@ impl Run<'_> {
         let records_per_second = match rate {
             Rate::Max => return Schedule::Closed { end_ns },
             Rate::Records(count) => count as f64,
-            Rate::Bytes(bytes) => bytes as f64 / self.plan.message_bytes as f64,
+            Rate::Bytes(bytes) => bytes as f64 / self.plan.mean_message_bytes(),
             Rate::PercentOfMax(_) => unreachable!("a share of the max has become a rate"),
         } / producers;
         let turn_ns = (f64::from(producer) / producers * 1e9 / records_per_second) as u64;
@@ -301,7 +308,10 @@ impl Run<'_> {
             unsent_records,
             transactions,
             ledgers,
+            missed_records,
+            scans,
         } = harvest;
+        self.keep_scans(scans);
         let of_groups = self.plan.groups.map(|_| {
             // What a lost worker's members were handed is not known.
             let consumption = match lost {
@@ -319,7 +329,7 @@ impl Run<'_> {
         let per_s = |after: u64, before: u64| (after - before) as f64 / seconds.max(1e-9);
         let offered_mb_per_s = match rate {
             Rate::Bytes(bytes) => Some(bytes as f64 / 1e6),
-            Rate::Records(count) => Some(count as f64 * self.plan.message_bytes as f64 / 1e6),
+            Rate::Records(count) => Some(count as f64 * self.plan.mean_message_bytes() / 1e6),
             Rate::Max | Rate::PercentOfMax(_) => None,
         };
         let mut cpu = meter_after.since(&meter_before, acked_bytes);
@@ -356,6 +366,7 @@ impl Run<'_> {
             generator: advised(with_workers(generator, &workers), &cpu.machine),
             errors,
             consumer_errors,
+            consumer_missed_records: missed_records,
             consumer_retries: in_all(&course.timeline.seconds).consumer_retries,
             resent,
             unsent_records,

@@ -197,6 +197,7 @@ impl Link {
             start_ns: offset.theirs_ns(start_ns),
         })?;
         let mut ledgers = LedgerParts::default();
+        let mut scans = Vec::new();
         loop {
             // Its signs of life are watched by the thread that reads.
             match self
@@ -214,7 +215,9 @@ impl Link {
                         source,
                     })?
                 }
+                FromWorker::Scan(scan) => scans.push(*scan),
                 FromWorker::Ended(mut ended) => {
+                    ended.load.scans = scans;
                     ended.load.ledgers = ledgers.into_ledgers();
                     return Ok(*ended);
                 }

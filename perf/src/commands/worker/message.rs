@@ -7,13 +7,14 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::load::audit::Scan;
 use crate::load::crew::{CrewNews, LoadOrder, LoadYield};
 use crate::load::ledger_part::LedgerPart;
 use crate::load::load_stage::LoadStage;
 use crate::probe::cpu::{CpuUse, MachineShare};
 use crate::results::report::provenance::{Machine, Tool};
 
-pub const PROTOCOL_VERSION: u32 = 8;
+pub const PROTOCOL_VERSION: u32 = 9;
 
 /// Which build this is. Only the same builds work together, for records and figures mean the same only to them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -109,13 +110,14 @@ pub enum FromWorker {
     },
     News(CrewNews),
     Ledger(LedgerPart),
-    /// All threads have ended, and all ledgers were sent.
+    Scan(Box<Scan>),
+    /// All threads have ended, and all ledgers and scans were sent.
     Ended(Box<Ended>),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Ended {
-    /// Without its ledgers.
+    /// Without its ledgers and scans.
     pub load: LoadYield,
     /// None where the process could not be read.
     pub cpu: Option<CpuUse>,

@@ -238,10 +238,13 @@ fn work(crew: Crew, start_ns: u64, writer: &FrameWriter, name: &str, has_ended: 
         ),
     );
     let ledgers = std::mem::take(&mut load.ledgers);
+    let scans = std::mem::take(&mut load.scans).into_iter();
     let sent = ledgers
         .iter()
         .flat_map(parts)
-        .try_for_each(|part| writer.write(&FromWorker::Ledger(part)))
+        .map(FromWorker::Ledger)
+        .chain(scans.map(|scan| FromWorker::Scan(Box::new(scan))))
+        .try_for_each(|message| writer.write(&message))
         .and_then(|()| {
             let (cpu, machine) = closed.since(&opened);
             writer.write(&FromWorker::Ended(Box::new(Ended { load, cpu, machine })))

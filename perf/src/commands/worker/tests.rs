@@ -59,6 +59,7 @@ fn order(leaders: &[&str]) -> LoadOrder {
         members: Vec::new(),
         has_backlog: false,
         replays: Vec::new(),
+        scan: Default::default(),
         window: Window {
             start_ns: 0,
             end_ns: END_NS,
@@ -69,6 +70,7 @@ fn order(leaders: &[&str]) -> LoadOrder {
         linger: Duration::from_millis(10),
         in_flight_max: 1,
         message_bytes: 100,
+        size_mix: None,
         batch_bytes_max: 100_000,
         request_bytes_max: 1_000_000,
         keys: KeyPlan {

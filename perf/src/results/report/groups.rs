@@ -92,9 +92,14 @@ pub fn sentence(it: &Consumption) -> String {
         repeated,
         unread,
         skipped,
+        deleted,
         ..
     } = it;
     match (skipped, unread) {
+        (0, unread) if *deleted > 0 => format!(
+            "Consumption: the broker deleted {deleted} of {records} records before the groups reached them; {unread} were not reached \
+             in time, and {repeated} arrived more than once"
+        ),
         (0, 0) => format!(
             "Consumption: the groups received all {records} records, {repeated} of them more than once"
         ),

@@ -3,6 +3,7 @@
 
 mod backlog;
 mod baseline_lines;
+mod deletion;
 mod files;
 mod groups;
 mod headline;
@@ -20,6 +21,7 @@ mod workers;
 mod workloads;
 
 pub use baseline_lines::BaselineLines;
+pub use deletion::Verifier;
 pub use files::{
     OccupiedError, RawHistogram, WriteError, check_free, default_directory, make_directory,
     read_text, write_directory, write_files, write_json, write_text,
@@ -41,10 +43,11 @@ use crate::baseline::Baseline;
 use crate::baseline::sustained::SustainedWrite;
 use crate::input::quantity::Rate;
 use crate::input::replay_from::ReplayFrom;
-use crate::load::audit::AuditFindings;
+use crate::load::audit::{AuditFindings, Retention};
 use crate::load::consumer::group::Consumption;
 use crate::load::keys::KeyDistributor;
 use crate::load::load_stage::LoadStage;
+use crate::load::size_mix::SizeMix;
 use crate::load::timeline::Second;
 use crate::probe::cpu::{CpuUse, InterfaceBytes, MachineShare};
 use crate::probe::histogram::LatencySummary;
@@ -92,7 +95,10 @@ pub struct WorkloadReport {
     pub topics: u32,
     pub partitions_per_topic: u32,
     pub replication_factor: u16,
+    /// With a distribution, its rounded mean.
     pub message_size: usize,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub message_size_distribution: Option<SizeMix>,
     pub payload: String,
     pub key_distributor: KeyDistributor,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -127,6 +133,12 @@ pub struct WorkloadReport {
     /// Absent where no driver file was given.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub driver: Option<String>,
+    /// What the run applied of `--command-config` and `--command-property`. `rerun` applies them again.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub command_properties: BTreeMap<String, String>,
+    /// The warnings and notes about settings of the user's files that the run did not follow.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub ignored_settings: Vec<String>,
     pub producer_config: BTreeMap<String, String>,
     pub consumer_config: BTreeMap<String, String>,
     pub topic_config: BTreeMap<String, String>,
@@ -203,6 +215,8 @@ pub struct StepReport {
     /// Records that failed, by Kafka's name of the error or what else happened, warm-up included.
     pub errors: BTreeMap<String, u64>,
     pub consumer_errors: BTreeMap<String, u64>,
+    /// Offsets that the broker deleted before a consumer reached them, over all subscriptions.
+    pub consumer_missed_records: u64,
     /// Requests that consumers repeated while a leader or coordinator moved.
     pub consumer_retries: BTreeMap<String, u64>,
     /// Records that were sent again, by the reason.
@@ -386,7 +400,7 @@ pub struct ReplaySecond {
     pub mb_per_s: f64,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, serde::Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum AuditOutcome {
     Passed,
@@ -411,4 +425,9 @@ pub struct AuditReport {
     /// Whether each subscription's group was handed every record, over all steps; absent without groups, or if it is not known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub consumption: Option<Consumption>,
+    /// The lowest limits of the run's topics. Only of a full audit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retention: Option<Retention>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub verified_during_load_by: Option<Verifier>,
 }

@@ -59,6 +59,8 @@ pub fn report() -> (Report, Vec<RawHistogram>) {
             failure: None,
             findings: None,
             consumption: None,
+            retention: None,
+            verified_during_load_by: None,
         },
     };
     (report.with_limits(), histograms.collect())
@@ -163,6 +165,7 @@ fn step(rate: Rate, latency: &LatencyHistogram) -> StepReport {
         },
         errors: BTreeMap::new(),
         consumer_errors: BTreeMap::new(),
+        consumer_missed_records: 0,
         consumer_retries: BTreeMap::new(),
         resent: BTreeMap::new(),
         unsent_records: 0,
@@ -199,6 +202,9 @@ fn workload(rates: &[Rate]) -> WorkloadReport {
         partitions_per_topic: 1,
         replication_factor: 1,
         message_size: 1024,
+        message_size_distribution: None,
+        command_properties: Default::default(),
+        ignored_settings: Vec::new(),
         payload: "half random, half zero".to_owned(),
         key_distributor: KeyDistributor::NoKey,
         key_count: None,

@@ -115,6 +115,9 @@ fn write_all(out: &mut String, report: &Report, columns: Columns) -> std::fmt::R
         )?;
     }
     write_audit(out, report)?;
+    for remark in report.audit.deletion_remarks() {
+        writeln!(out, "{remark}")?;
+    }
     groups::write_consumption(out, report)
 }
 
@@ -355,6 +358,13 @@ fn write_remarks(out: &mut String, step: &StepReport, columns: Columns) -> std::
             counted(count, "time")
         )?;
     }
+    if step.consumer_missed_records > 0 {
+        writeln!(
+            out,
+            "At {rate}: consumers fell behind the log start and missed {}. Their rate and latency, and a backlog's drain time, leave these out.",
+            counted(step.consumer_missed_records, "record")
+        )?;
+    }
     for (reason, count) in &step.consumer_retries {
         writeln!(
             out,
@@ -411,12 +421,23 @@ fn write_audit(out: &mut String, report: &Report) -> std::fmt::Result {
             writeln!(out, "Audit: not run; nothing was produced.")
         }
         (AuditOutcome::NotRun, _) => writeln!(out, "Audit: not run; data loss was not checked."),
-        (AuditOutcome::Incomplete, Some(findings)) => writeln!(
+        (AuditOutcome::Incomplete, Some(findings)) if findings.records_of_lost_producers > 0 => writeln!(
             out,
             "Audit: NOT COMPLETE ({}); {} of the {} records read back came from lost producers and could not be checked.",
             audit.failure.as_deref().unwrap_or("interrupted"),
             findings.records_of_lost_producers,
             findings.records_read
+        ),
+        (AuditOutcome::Incomplete, Some(_)) => writeln!(
+            out,
+            "Audit: NOT COMPLETE ({}).",
+            audit.failure.as_deref().unwrap_or("interrupted")
+        ),
+        (AuditOutcome::Passed, Some(findings)) if audit.unverified_count() > 0 => writeln!(
+            out,
+            "Audit: passed in part. {} acknowledged, {} read back: none of these duplicated, reordered or corrupted, and no loss found.",
+            counted(findings.records_acked, "record"),
+            findings.records_verified
         ),
         (AuditOutcome::Incomplete, None) => {
             writeln!(

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::atomicity::TransactionsInDoubt;
 
 /// How many anomalies are shown in full; all are counted.
 pub(super) const FINDINGS_SHOWN_MAX: usize = 10;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Anomaly {
     Lost,
@@ -20,9 +20,11 @@ pub enum Anomaly {
     RefusedButPresent,
     OffsetHole,
     TornTransaction,
+    /// The log starts later than retention explains.
+    DeletedEarly,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Finding {
     pub anomaly: Anomaly,
     pub topic: String,
@@ -33,12 +35,60 @@ pub struct Finding {
     pub detail: String,
 }
 
+/// The anomalies of one partition.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Anomalies {
+    record_counts: BTreeMap<Anomaly, u64>,
+    first: Vec<Finding>,
+}
+
+impl Anomalies {
+    pub fn is_empty(&self) -> bool {
+        self.record_counts.is_empty()
+    }
+
+    pub fn add(&mut self, record_count: u64, finding: Finding) {
+        *self.record_counts.entry(finding.anomaly).or_default() += record_count;
+        self.show(&finding);
+    }
+
+    /// Of a reader of other offsets.
+    pub fn merge(&mut self, other: &Self) {
+        self.combine(other, |ours, theirs| ours + theirs);
+    }
+
+    /// Of a reader that may have seen the same records.
+    pub fn merge_overlapping(&mut self, other: &Self) {
+        self.combine(other, u64::max);
+    }
+
+    fn combine(&mut self, other: &Self, total: fn(u64, u64) -> u64) {
+        for (anomaly, count) in &other.record_counts {
+            let ours = self.record_counts.entry(*anomaly).or_default();
+            *ours = total(*ours, *count);
+        }
+        other.first.iter().for_each(|finding| self.show(finding));
+    }
+
+    fn show(&mut self, finding: &Finding) {
+        if self.first.len() < FINDINGS_SHOWN_MAX && !self.first.contains(finding) {
+            self.first.push(finding.clone());
+        }
+    }
+}
+
 /// What the audit found, of one partition or of all.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct AuditFindings {
     pub records_sent: u64,
     pub records_acked: u64,
     pub records_read: u64,
+    /// Acknowledged and read intact. Every other acknowledged record is lost or in `records_deleted_unverified`.
+    pub records_verified: u64,
+    /// Those of them that were no longer in the log after the load.
+    pub records_verified_before_deletion: u64,
+    /// Acknowledged, and deleted before any reader reached them.
+    pub records_deleted_unverified: u64,
     /// Records by anomaly; empty if all is well.
     pub anomalies: BTreeMap<Anomaly, u64>,
     /// Allowed: the ack was lost, the record was not.
@@ -59,16 +109,26 @@ impl AuditFindings {
         self.records_sent += other.records_sent;
         self.records_acked += other.records_acked;
         self.records_read += other.records_read;
+        self.records_verified += other.records_verified;
+        self.records_verified_before_deletion += other.records_verified_before_deletion;
+        self.records_deleted_unverified += other.records_deleted_unverified;
         self.records_unacked_but_present += other.records_unacked_but_present;
         self.records_foreign += other.records_foreign;
         self.records_of_lost_producers += other.records_of_lost_producers;
-        for (anomaly, count) in other.anomalies {
+        self.add_all(Anomalies {
+            record_counts: other.anomalies,
+            first: other.first_findings,
+        });
+        self.add_in_doubt(other.transactions_in_doubt);
+    }
+
+    pub(super) fn add_all(&mut self, anomalies: Anomalies) {
+        for (anomaly, count) in anomalies.record_counts {
             *self.anomalies.entry(anomaly).or_default() += count;
         }
         let room = FINDINGS_SHOWN_MAX - self.first_findings.len();
         self.first_findings
-            .extend(other.first_findings.into_iter().take(room));
-        self.add_in_doubt(other.transactions_in_doubt);
+            .extend(anomalies.first.into_iter().take(room));
     }
 
     pub(super) fn add_in_doubt(&mut self, transactions: TransactionsInDoubt) {
@@ -88,7 +148,7 @@ impl AuditFindings {
         }
     }
 
-    pub(super) fn add(&mut self, record_count: u64, finding: Finding) {
+    fn add(&mut self, record_count: u64, finding: Finding) {
         *self.anomalies.entry(finding.anomaly).or_default() += record_count;
         if self.first_findings.len() < FINDINGS_SHOWN_MAX {
             self.first_findings.push(finding);

@@ -9,12 +9,22 @@
 //! A committed record counts as acked and an aborted record as refused. A transaction whose commit failed must be visible wholly or
 //! not at all, which is checked as the findings of its partitions are merged.
 //!
+//! Where the broker may delete records before they are read back, readers also make a [`Scan`] during the load. A record that was deleted
+//! before any reader reached it is neither verified nor lost.
+//!
 //! Owns: what is an anomaly. Must never know: how records came here. Runs on: the thread of whoever reads a partition back.
 
 mod atomicity;
 mod findings;
 mod partition;
+mod retention;
+mod scan;
 mod stream;
+#[cfg(test)]
+mod tests;
+mod verdict;
 
 pub use findings::{Anomaly, AuditFindings};
-pub use partition::PartitionAudit;
+pub use partition::{History, PartitionAudit};
+pub use retention::Retention;
+pub use scan::Scan;

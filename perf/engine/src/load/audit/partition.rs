@@ -1,232 +1,187 @@
 //! One partition's log against what the producers were told of it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use super::atomicity::{Part, TransactionsInDoubt};
-use super::findings::{Anomaly, AuditFindings, Finding};
-use super::stream::StreamAudit;
+use super::findings::{Anomaly, AuditFindings};
+use super::retention::Retention;
+use super::scan::Scan;
+use super::verdict::Verdict;
 use crate::kafka::client::batches::Batch;
-use crate::load::producer::ledger::{InDoubt, Ledger};
-use crate::load::record::{ProducerNumber, RunId, Stamp, StampError};
+use crate::load::producer::ledger::{Ledger, StreamLedger};
+use crate::load::record::{ProducerNumber, RunId};
 
-/// The audit of one partition, fed with its batches in offset order.
+/// What the run knows about deletions in a topic.
+#[derive(Clone, Copy)]
+pub struct History<'a> {
+    /// None: the broker does not describe the topic, so every deletion passes.
+    pub retention: Option<Retention>,
+    /// Made during the load, of any partition of the topic.
+    pub scans: &'a [Scan],
+    /// No record of the run is older.
+    pub started_unix_ms: i64,
+    pub message_bytes: u64,
+}
+
+/// The audit of one partition after the load, fed with its batches in offset order up to the log end.
 pub struct PartitionAudit<'a> {
-    run: RunId,
-    topic: &'a str,
-    partition: usize,
-    streams: BTreeMap<ProducerNumber, StreamAudit<'a>>,
-    lost: BTreeSet<ProducerNumber>,
-    next_offset: i64,
-    findings: AuditFindings,
+    /// Sorted by producer.
+    ledgers: Vec<(ProducerNumber, &'a StreamLedger)>,
+    lost_producers: BTreeSet<ProducerNumber>,
+    read_back: Scan,
+    during_load: Vec<&'a Scan>,
+    history: Option<History<'a>>,
+    /// Set if the log start has passed records of the run.
+    log_start: Option<i64>,
+    /// From the log start on.
+    retained_bytes: u64,
 }
 
 impl<'a> PartitionAudit<'a> {
-    /// `ledgers`: those of all producers of the topic; `first_offset`: where the reading begins.
+    /// `ledgers`: those of all producers of the topic; `first_offset`: the log end before the run.
     pub fn new(
         run: RunId,
-        topic: &'a str,
+        topic: &str,
         partition: usize,
         ledgers: &'a [Ledger],
         first_offset: i64,
     ) -> Self {
-        let stream = |ledger: &'a Ledger| {
-            (
-                ledger.producer,
-                StreamAudit::new(&ledger.streams[partition]),
-            )
-        };
-        let streams: BTreeMap<_, _> = ledgers.iter().map(stream).collect();
-        let findings = AuditFindings {
-            records_sent: streams
-                .values()
-                .map(|stream| stream.ledger().sent_count)
-                .sum(),
-            records_acked: streams
-                .values()
-                .map(|stream| stream.ledger().acked_count())
-                .sum(),
-            ..AuditFindings::default()
-        };
+        let stream = |ledger: &'a Ledger| (ledger.producer, &ledger.streams[partition]);
+        let mut ledgers: Vec<_> = ledgers.iter().map(stream).collect();
+        ledgers.sort_by_key(|(producer, _)| *producer);
         Self {
-            run,
-            topic,
-            partition,
-            streams,
-            lost: BTreeSet::new(),
-            next_offset: first_offset,
-            findings,
+            ledgers,
+            lost_producers: BTreeSet::new(),
+            read_back: Scan::new(run, topic, partition, first_offset, false),
+            during_load: Vec::new(),
+            history: None,
+            log_start: None,
+            retained_bytes: 0,
         }
     }
 
     /// Of these producers it is not known what they sent and were told.
     pub fn without(mut self, lost: &BTreeSet<ProducerNumber>) -> Self {
-        self.lost = lost.clone();
+        self.lost_producers = lost.clone();
+        self
+    }
+
+    pub fn with_history(mut self, history: History<'a>) -> Self {
+        let is_ours = |scan: &&Scan| scan.partition == self.read_back.partition;
+        self.during_load = history.scans.iter().filter(is_ours).collect();
+        self.read_back.is_compacted = history.retention.is_some_and(|rules| rules.is_compacted);
+        self.history = Some(history);
         self
     }
 
     /// The partition could not be read any further.
     pub fn unreadable(&mut self, detail: String) {
-        self.anomaly(Anomaly::Corrupted, 1, Some(self.next_offset), detail);
+        let offset = Some(self.read_back.next_offset());
+        self.read_back
+            .anomaly(Anomaly::Corrupted, 1, offset, detail);
     }
 
     /// The offsets before `offset` hold markers and aborted records.
     pub fn skip_to(&mut self, offset: i64) {
-        self.next_offset = offset;
+        self.read_back.skip_to(offset);
+    }
+
+    /// The log now starts at `log_start`, which the reader had not reached.
+    pub fn deleted_before(&mut self, log_start: i64) {
+        self.read_back.resume_at(log_start);
+        (self.log_start, self.retained_bytes) = (Some(log_start), 0);
+    }
+
+    /// Counts the size of batches in the log, hidden ones included.
+    pub fn add_stored_bytes(&mut self, bytes: u64) {
+        self.retained_bytes += bytes;
     }
 
     pub fn batch(&mut self, batch: &Batch) {
-        if let Err(error) = batch.check() {
-            self.anomaly(
-                Anomaly::Corrupted,
-                batch.record_count.max(1) as u64,
-                Some(batch.base_offset),
-                error.to_string(),
-            );
-            self.next_offset = batch.next_offset();
-            return;
-        }
-        if batch.is_control() {
-            self.next_offset = batch.next_offset();
-            return;
-        }
-        if let Err(error) = batch.records(|offset, value| self.record(offset, value)) {
-            self.anomaly(
-                Anomaly::Corrupted,
-                1,
-                Some(batch.base_offset),
-                error.to_string(),
-            );
-            self.next_offset = batch.next_offset();
-        }
-    }
-
-    fn record(&mut self, offset: i64, value: &[u8]) {
-        self.findings.records_read += 1;
-        if offset != self.next_offset {
-            let missing = offset.abs_diff(self.next_offset);
-            self.anomaly(
-                Anomaly::OffsetHole,
-                missing,
-                Some(offset),
-                format!("found offset {offset}, expected {}", self.next_offset),
-            );
-        }
-        self.next_offset = offset + 1;
-        match Stamp::decode_checked(value) {
-            Ok(stamp) if stamp.run == self.run => self.stamped(offset, stamp),
-            Ok(_) | Err(StampError::Foreign) => self.findings.records_foreign += 1,
-            Err(error @ StampError::Checksum) => {
-                self.anomaly(Anomaly::Corrupted, 1, Some(offset), error.to_string())
+        let mut moved = Vec::new();
+        let ledgers = &self.ledgers;
+        self.read_back.batch(batch, |offset, stamp, _| {
+            let promised = ledger_of(ledgers, stamp.producer)
+                .and_then(|ledger| ledger.acked_with(stamp.sequence)?.offset_of(stamp.sequence));
+            if let Some(promised) = promised.filter(|promised| *promised != offset) {
+                moved.push((offset, stamp, promised));
             }
+        });
+        for (offset, stamp, promised) in moved {
+            let (sequence, producer) = (stamp.sequence, stamp.producer.0);
+            let detail =
+                format!("record {sequence} of producer {producer} was acked at offset {promised}");
+            self.read_back
+                .anomaly(Anomaly::AckOffsetDiffers, 1, Some(offset), detail);
         }
     }
 
-    fn stamped(
-        &mut self,
-        offset: i64,
-        Stamp {
-            producer, sequence, ..
-        }: Stamp,
-    ) {
-        if self.lost.contains(&producer) {
-            self.findings.records_of_lost_producers += 1;
+    /// Fails the audit if the log starts later than retention explains at `now_unix_ms`. Call it after the last batch.
+    pub fn check_log_start(&mut self, now_unix_ms: i64) {
+        let (Some(log_start), Some(history)) = (self.log_start, self.history) else {
             return;
-        }
-        let name = format!("record {sequence} of producer {}", producer.0);
-        let Some(stream) = self
-            .streams
-            .get_mut(&producer)
-            .filter(|stream| sequence < stream.ledger().sent_count)
-        else {
-            return self.anomaly(
-                Anomaly::Corrupted,
-                1,
-                Some(offset),
-                format!("{name} was never sent to this partition"),
-            );
         };
-        let place = stream.place(sequence);
-        let ledger = stream.ledger();
-        if let Some(anomaly) = place {
-            return self.anomaly(anomaly, 1, Some(offset), name);
+        // Compaction can empty the oldest segments at any time.
+        let Some(retention) = history.retention.filter(|rules| !rules.is_compacted) else {
+            return;
+        };
+        // Another producer may have filled the log after the run's last record.
+        let is_shared = self.scans().any(|scan| scan.records_foreign > 0);
+        if retention.explains_size(self.retained_bytes) || is_shared && retention.bytes.is_some() {
+            return;
         }
-        match ledger.acked_with(sequence) {
-            Some(acked) => match acked.offset_of(sequence) {
-                Some(promised) if promised != offset => {
-                    self.anomaly(
-                        Anomaly::AckOffsetDiffers,
-                        1,
-                        Some(offset),
-                        format!("{name} was acked at offset {promised}"),
-                    );
-                }
-                _ => {}
-            },
-            None if ledger.was_refused(sequence) => {
-                self.anomaly(
-                    Anomaly::RefusedButPresent,
-                    1,
-                    Some(offset),
-                    format!("{name} was rejected by the broker, or its transaction was aborted"),
-                );
-            }
-            None => self.findings.records_unacked_but_present += 1,
-        }
+        let run_start = (self.read_back.offsets.start, history.started_unix_ms);
+        let samples = self.scans().flat_map(|scan| &scan.timestamps);
+        let young = samples
+            .chain([&run_start])
+            .filter(|(_, unix_ms)| !retention.explains_age(now_unix_ms - unix_ms));
+        let first_young = young.map(|(offset, _)| *offset).min();
+        let Some(first_young) = first_young.filter(|offset| *offset < log_start) else {
+            return;
+        };
+        let by_size = retention.bytes.map_or(u64::MAX, |limit| {
+            (limit - self.retained_bytes).div_ceil(history.message_bytes)
+        });
+        let detail = format!(
+            "the log starts here and has {} bytes, which {retention} do not explain: \
+             either a client called DeleteRecords, or the broker lost its oldest segments",
+            self.retained_bytes
+        );
+        let record_count = by_size.min(log_start.abs_diff(first_young));
+        self.read_back
+            .anomaly(Anomaly::DeletedEarly, record_count, Some(log_start), detail);
     }
 
     /// All batches up to the end of the partition have been given.
-    pub fn finish(mut self) -> AuditFindings {
-        for (producer, stream) in std::mem::take(&mut self.streams) {
-            for InDoubt {
-                transaction,
-                sequences,
-            } in stream.ledger().in_doubt()
-            {
-                let visible_count = stream.read_count(sequences);
-                self.findings.add_in_doubt(TransactionsInDoubt::of(Part {
-                    topic: self.topic.to_owned(),
-                    partition: self.partition,
-                    producer,
-                    transaction: *transaction,
-                    visible_count,
-                    missing_count: sequences.end.saturating_sub(sequences.start) - visible_count,
-                }));
-            }
-            for range in stream.lost() {
-                let detail = format!(
-                    "records {} to {} of producer {} were acked but are missing",
-                    range.start,
-                    range.end - 1,
-                    producer.0
-                );
-                self.anomaly(Anomaly::Lost, range.end - range.start, None, detail);
-            }
+    pub fn finish(self) -> AuditFindings {
+        let mut verdict = Verdict::new(&self.during_load, &self.read_back);
+        let found = self.scans().flat_map(|scan| scan.streams.keys().copied());
+        let senders = self.ledgers.iter().map(|(producer, _)| *producer);
+        let nothing_sent = StreamLedger::default();
+        for producer in found.chain(senders).collect::<BTreeSet<_>>() {
+            let ledger = ledger_of(&self.ledgers, producer).unwrap_or(&nothing_sent);
+            let is_known = !self.lost_producers.contains(&producer);
+            verdict.judge(producer, is_known.then_some(ledger));
         }
-        self.findings
+        verdict.into_findings()
     }
 
-    fn anomaly(
-        &mut self,
-        anomaly: Anomaly,
-        record_count: u64,
-        offset: Option<i64>,
-        detail: String,
-    ) {
-        self.findings.add(
-            record_count,
-            Finding {
-                anomaly,
-                topic: self.topic.to_owned(),
-                partition: self.partition,
-                offset,
-                detail,
-            },
-        );
+    fn scans(&self) -> impl Iterator<Item = &Scan> {
+        self.during_load.iter().copied().chain([&self.read_back])
     }
+}
+
+fn ledger_of<'a>(
+    ledgers: &[(ProducerNumber, &'a StreamLedger)],
+    producer: ProducerNumber,
+) -> Option<&'a StreamLedger> {
+    let place = ledgers.binary_search_by_key(&producer, |(producer, _)| *producer);
+    Some(ledgers[place.ok()?].1)
 }
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use super::*;
     use crate::kafka::client::batches::whole_batches;
     use crate::load::audit::findings::FINDINGS_SHOWN_MAX;

@@ -1,90 +1,58 @@
-//! One producer's records in one partition, and which of them were read.
+//! One producer's records in one partition, as one reader found them.
 
-use std::collections::BTreeMap;
-use std::ops::Range;
+use serde::{Deserialize, Serialize};
 
 use super::findings::Anomaly;
-use crate::load::producer::ledger::StreamLedger;
+use crate::load::producer::offset_sums::OffsetSums;
+use crate::load::range_set::RangeSet;
 
-pub struct StreamAudit<'a> {
-    ledger: &'a StreamLedger,
-    /// The lowest sequence that no record so far has reached.
-    next_sequence: u64,
-    /// What was jumped over below it, as disjoint ranges by their start.
-    missing: BTreeMap<u64, u64>,
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct StreamScan {
+    pub read: RangeSet<u64>,
+    pub offset_sums: OffsetSums,
+    /// The sequences between two records that had no unread offset between them.
+    skipped: RangeSet<u64>,
+    /// Of the record with the highest sequence.
+    last_offset: Option<i64>,
 }
 
-impl<'a> StreamAudit<'a> {
-    pub fn new(ledger: &'a StreamLedger) -> Self {
-        Self {
-            ledger,
-            next_sequence: 0,
-            missing: BTreeMap::new(),
-        }
-    }
-
-    pub fn ledger(&self) -> &'a StreamLedger {
-        self.ledger
-    }
-
-    /// Notes that `sequence` was read; says what is wrong with its place among its producer's records.
-    pub fn place(&mut self, sequence: u64) -> Option<Anomaly> {
-        if sequence >= self.next_sequence {
-            if sequence > self.next_sequence {
-                self.missing.insert(self.next_sequence, sequence);
+impl StreamScan {
+    /// Notes that `sequence` was read, and returns what is wrong with its order. `unread_end` follows the last offset that was not read.
+    pub fn place(
+        &mut self,
+        sequence: u64,
+        offset: i64,
+        unread_end: Option<i64>,
+    ) -> Option<Anomaly> {
+        let next_sequence = self.read.end().unwrap_or(0);
+        let record = sequence..sequence.saturating_add(1);
+        if sequence < next_sequence {
+            if self.read.contains(sequence) {
+                return Some(Anomaly::Duplicated);
             }
-            self.next_sequence = sequence + 1;
-            return None;
+            self.read.insert(record);
+            return Some(Anomaly::Reordered);
         }
-        let gap = self
-            .missing
-            .range(..=sequence)
-            .next_back()
-            .map(|(&start, &end)| start..end);
-        match gap.filter(|gap| gap.contains(&sequence)) {
-            None => Some(Anomaly::Duplicated),
-            Some(Range { start, end }) => {
-                self.missing.remove(&start);
-                if start < sequence {
-                    self.missing.insert(start, sequence);
-                }
-                if sequence + 1 < end {
-                    self.missing.insert(sequence + 1, end);
-                }
-                Some(Anomaly::Reordered)
-            }
+        if unread_end <= self.last_offset {
+            self.skipped.insert(next_sequence..sequence);
         }
+        self.read.insert(record.clone());
+        self.offset_sums.add(record, offset);
+        self.last_offset = Some(offset);
+        None
     }
 
-    /// How many of these sequences were read.
-    pub fn read_count(&self, sequences: &Range<u64>) -> u64 {
-        let overlap = |start: u64, end: u64| {
-            end.min(sequences.end)
-                .saturating_sub(start.max(sequences.start))
-        };
-        let gaps = self.missing.range(..sequences.end).rev();
-        let missing = gaps
-            .map(|(&start, &end)| overlap(start, end))
-            .take_while(|count| *count > 0);
-        overlap(0, self.next_sequence) - missing.sum::<u64>()
+    /// The sequences that would have been read if the log had them.
+    pub fn absent(&self) -> RangeSet<u64> {
+        self.skipped.without(&self.read)
     }
 
-    /// Acked sequences that were never read.
-    pub fn lost(mut self) -> Vec<Range<u64>> {
-        if self.next_sequence < self.ledger.sent_count {
-            self.missing
-                .insert(self.next_sequence, self.ledger.sent_count);
+    /// The sequences after the last record, unless they may be at unread offsets. Only for a reader that reached the log end.
+    pub fn absent_at_end(&self, unread_end: Option<i64>) -> RangeSet<u64> {
+        if unread_end <= self.last_offset {
+            RangeSet::from(self.read.end().unwrap_or(0)..u64::MAX)
+        } else {
+            RangeSet::default()
         }
-        let overlap = |(&start, &end): (&u64, &u64)| {
-            let first = self
-                .ledger
-                .acked()
-                .partition_point(|acked| acked.sequences().end <= start);
-            self.ledger.acked()[first..]
-                .iter()
-                .take_while(move |acked| acked.first_sequence < end)
-                .map(move |acked| acked.first_sequence.max(start)..acked.sequences().end.min(end))
-        };
-        self.missing.iter().flat_map(overlap).collect()
     }
 }

@@ -10,12 +10,14 @@ mod passes;
 mod reader;
 mod replay;
 mod retries;
+mod scans;
 mod tail;
 mod verify;
 
 pub use passes::{ConsumerRank, PassesPlan, PassesResult, passes};
 pub use reader::{Position, ReadPlan};
 pub use replay::{ReplayResult, replay};
+pub use scans::{ScanPlan, ScannedTopic, Scans};
 pub use tail::{Assigned, Begun, Following, TailResult, tail};
 pub use verify::verify;
 
@@ -53,6 +55,7 @@ pub fn plans(
                     brokers: topic.brokers.clone(),
                     positions,
                     limits,
+                    is_scanned: false,
                 });
             }
         }

@@ -174,6 +174,7 @@ fn pass(
             brokers: Vec::new(),
             positions: Vec::new(),
             limits: plan.limits,
+            is_scanned: false,
         })?),
     };
     let positions = positions(reader, plan, clock)?;

@@ -10,7 +10,7 @@ use super::isolation::Hidden;
 use crate::kafka::client::batches::whole_batches;
 use crate::kafka::client::cluster::{BrokerAddress, Topic};
 use crate::kafka::client::connection::{Connection, Traffic};
-use crate::kafka::client::error::ClientError;
+use crate::kafka::client::error::{ClientError, ErrorCode};
 use crate::kafka::client::fetch::{FETCH_VERSION, FetchLimits, partitions, session_id};
 use crate::kafka::client::fetch_session::FetchSession;
 use crate::kafka::client::offsets::{OffsetAt, list_offsets};
@@ -33,9 +33,18 @@ pub struct ReadPlan {
     pub brokers: Vec<BrokerAddress>,
     pub positions: Vec<Position>,
     pub limits: FetchLimits,
+    /// The reader verifies the records for the audit, if the topic is verified during the load.
+    pub is_scanned: bool,
 }
 
 impl ReadPlan {
+    pub fn scanned(self) -> Self {
+        Self {
+            is_scanned: true,
+            ..self
+        }
+    }
+
     /// One plan for each broker that leads some of its partitions now.
     pub fn as_led_now(&self) -> Vec<Self> {
         let leaders =
@@ -63,6 +72,10 @@ pub struct Fetched<'a> {
     /// From where the consumer stood to where it stands now; some may be gone.
     pub offsets: Range<i64>,
     pub records: &'a [u8],
+    /// The size of the batches in the log, hidden ones included.
+    pub stored_bytes: usize,
+    /// The offsets were deleted before the reader reached them, and end at the log start.
+    pub is_deleted: bool,
 }
 
 /// Where the records of one partition lie in an answer.
@@ -70,6 +83,7 @@ struct Place {
     partition: usize,
     offsets: Range<i64>,
     bytes: Range<usize>,
+    stored_bytes: usize,
 }
 
 pub struct Reader {
@@ -139,7 +153,8 @@ impl Reader {
         self.plan.positions = positions;
     }
 
-    /// Takes one answer and hands out its records. False: every partition is at its end.
+    /// Takes one answer and hands out its records. A partition that fell behind the log start continues there. False: every partition
+    /// is at its end.
     pub fn step(&mut self, mut each: impl FnMut(Fetched)) -> Result<bool, ClientError> {
         if self.asked.is_none() {
             self.ask()?;
@@ -149,20 +164,53 @@ impl Reader {
         };
         let mut buffer = mem::take(&mut self.buffer);
         let size_bytes = self.connection.receive(&mut buffer)?;
-        let mut fetched = Vec::new();
+        let (mut fetched, mut deleted) = (Vec::new(), Vec::new());
         // If either fails, what has arrived is still handed out.
         let asked = self
             .take_answer(&buffer[..size_bytes], correlation_id, &mut fetched)
+            .and_then(|out_of_range| self.move_to_log_start(&out_of_range, &mut deleted))
             .and_then(|()| self.ask());
         for place in fetched {
             each(Fetched {
                 partition: place.partition,
                 offsets: place.offsets,
                 records: &buffer[place.bytes],
+                stored_bytes: place.stored_bytes,
+                is_deleted: false,
             });
         }
+        deleted.into_iter().for_each(each);
         self.buffer = buffer;
         asked.map(|()| true)
+    }
+
+    /// Like `auto.offset.reset=earliest`, but a position after the log end stays an error: the log was truncated.
+    fn move_to_log_start(
+        &mut self,
+        out_of_range: &[usize],
+        deleted: &mut Vec<Fetched<'static>>,
+    ) -> Result<(), ClientError> {
+        if out_of_range.is_empty() {
+            return Ok(());
+        }
+        let starts = self.offsets(out_of_range, OffsetAt::Earliest)?;
+        for position in &mut self.plan.positions {
+            let start = starts.get(&position.partition).copied().flatten();
+            if let Some(start) = start.filter(|start| *start > position.next_offset) {
+                deleted.push(Fetched {
+                    partition: position.partition,
+                    offsets: mem::replace(&mut position.next_offset, start)..start,
+                    records: &[],
+                    stored_bytes: 0,
+                    is_deleted: true,
+                });
+            }
+        }
+        if deleted.len() < out_of_range.len() {
+            let code = ErrorCode::OFFSET_OUT_OF_RANGE;
+            self.connection.refuse_error(ApiKey::Fetch, code.0, None)?;
+        }
+        Ok(())
     }
 
     fn ask(&mut self) -> Result<(), ClientError> {
@@ -183,13 +231,15 @@ impl Reader {
         Ok(())
     }
 
-    /// Moves the positions on and notes, for each partition that has records, where they lie in the answer.
+    /// Moves the positions on and notes, for each partition that has records, where they lie in the answer. Returns the partitions
+    /// whose position is out of range.
     fn take_answer(
         &mut self,
         answer: &[u8],
         correlation_id: i32,
         fetched: &mut Vec<Place>,
-    ) -> Result<(), ClientError> {
+    ) -> Result<Vec<usize>, ClientError> {
+        let mut out_of_range = Vec::new();
         let mut refused = None;
         let mut unreadable = None;
         let is_read_committed = self.plan.limits.is_read_committed;
@@ -204,6 +254,10 @@ impl Reader {
             let Some(&Some(place)) = places.get(part.partition as usize) else {
                 return;
             };
+            if part.error == ErrorCode::OFFSET_OUT_OF_RANGE {
+                out_of_range.push(part.partition as usize);
+                return;
+            }
             if !part.error.is_ok() {
                 refused = Some(part.error);
                 return;
@@ -226,11 +280,13 @@ impl Reader {
                     Some(last) if last.bytes.is_empty() == is_hidden => {
                         last.offsets.end = position.next_offset;
                         last.bytes.end += shown_end - start;
+                        last.stored_bytes += batch.size_bytes();
                     }
                     _ => fetched.push(Place {
                         partition: position.partition,
                         offsets: offset..position.next_offset,
                         bytes: start..shown_end,
+                        stored_bytes: batch.size_bytes(),
                     }),
                 }
             }
@@ -256,7 +312,7 @@ impl Reader {
         }
         match unreadable {
             Some(reason) => Err(self.connection.protocol(reason)),
-            None => Ok(()),
+            None => Ok(out_of_range),
         }
     }
 }

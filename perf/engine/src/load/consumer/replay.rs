@@ -15,10 +15,11 @@ pub struct ReplayResult {
     pub passes: u64,
 }
 
-/// Reads until `until_ns`, or until the end if that comes first and `repeat` is off.
+/// Reads until `until_ns`, or until the end if that comes first and `repeat` is off. Without `message_bytes` the records have
+/// mixed sizes, and are parsed to count their bytes.
 pub fn replay(
     plan: ReadPlan,
-    message_bytes: u64,
+    message_bytes: Option<u64>,
     repeat: bool,
     until_ns: u64,
     clock: Clock,
@@ -27,24 +28,33 @@ pub fn replay(
     let start = plan.positions.clone();
     let mut reader = Reader::open(plan)?;
     let mut result = ReplayResult::default();
+    let mut records_before_pass = 0;
     while clock.now_ns() < until_ns && !live.is_stopped() {
-        let mut records = 0;
+        let (mut records, mut value_bytes) = (0, 0);
         let more = reader.step(|fetched| {
-            records += whole_batches(fetched.records)
-                .map(|batch| batch.record_count.max(0) as u64)
-                .sum::<u64>();
+            for batch in whole_batches(fetched.records) {
+                let record_count = batch.record_count.max(0) as u64;
+                records += record_count;
+                match message_bytes {
+                    Some(bytes) => value_bytes += record_count * bytes,
+                    // The audit reports a batch that cannot be parsed.
+                    None => _ = batch.records(|_, value| value_bytes += value.len() as u64),
+                }
+            }
         });
         live.moved(reader.take_traffic());
         let more = more?;
         Live::add(&live.consumed_records, records);
-        Live::add(&live.consumed_bytes, records * message_bytes);
+        Live::add(&live.consumed_bytes, value_bytes);
         result.records += records;
         result.fetches += u64::from(more);
         if !more {
             result.passes += 1;
-            if !repeat {
+            // After an empty pass, retention has deleted the whole range.
+            if !repeat || result.records == records_before_pass {
                 break;
             }
+            records_before_pass = result.records;
             reader.rewind(start.clone());
         }
     }

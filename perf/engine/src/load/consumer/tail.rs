@@ -8,8 +8,9 @@ use std::time::Duration;
 
 use super::reader::{Fetched, ReadPlan, Reader};
 use super::retries::{RETRY_DELAY, RetryStreak};
+use super::scans::Scans;
 use crate::kafka::client::batches::whole_batches;
-use crate::kafka::client::error::ClientError;
+use crate::kafka::client::error::{ClientError, ErrorCode};
 use crate::kafka::client::failure::Failure;
 use crate::load::live::Live;
 use crate::load::load_stage::LoadStage;
@@ -21,15 +22,18 @@ use crate::probe::histogram::LatencyHistogram;
 /// How often a consumer that pauses looks whether it may go on.
 const PAUSE_TICK: Duration = Duration::from_millis(10);
 
+const BEHIND_LOG_START: &str =
+    "OFFSET_OUT_OF_RANGE: the broker deleted records before they were consumed";
+
 /// What all consumers of a load step have in common.
 #[derive(Clone)]
 pub struct Following {
     pub run: RunId,
-    pub message_bytes: u64,
     pub clock: Clock,
     pub live: Arc<Live>,
     /// Set when the load begins; consumers may be there before.
     pub begun: Arc<OnceLock<Begun>>,
+    pub scans: Arc<Scans>,
 }
 
 /// When the load began, and what of it is measured, on the crew's clock.
@@ -44,6 +48,8 @@ pub trait Handover: Sync {
     /// Of what is to be handed out from `first` on, the first that no consumer of the subscription had before.
     fn first_new(&self, partition: usize, first: i64) -> i64;
     fn handed(&self, partition: usize, offsets: Range<i64>);
+    /// The broker deleted these offsets before the consumer reached them.
+    fn missed(&self, partition: usize, offsets: Range<i64>);
 }
 
 /// A consumer that has its partitions alone, for as long as it is there.
@@ -55,6 +61,8 @@ impl Handover for Assigned {
     }
 
     fn handed(&self, _partition: usize, _offsets: Range<i64>) {}
+
+    fn missed(&self, _partition: usize, _offsets: Range<i64>) {}
 }
 
 pub struct TailResult {
@@ -63,8 +71,8 @@ pub struct TailResult {
     pub errors: BTreeMap<String, u64>,
 }
 
-/// Reads until `is_over`. A broker that goes away is asked again until it is back or another one leads; partitions that part get a thread for
-/// each leader. While a backlog is built it has no connection, so that none goes idle for too long.
+/// Reads until `is_over` or the plan's end. A broker that goes away is asked again until it is back or another one leads; partitions that
+/// part get a thread for each leader. While a backlog is built it has no connection, so that none goes idle for too long.
 pub fn tail(
     mut plan: ReadPlan,
     following: &Following,
@@ -74,6 +82,7 @@ pub fn tail(
     let live = &following.live;
     let mut result = TailResult::new();
     let mut streak = RetryStreak::default();
+    let scanned_topic = plan.is_scanned.then(|| plan.topic.clone());
     while !is_over() {
         if live.stage() == LoadStage::Building {
             sleep(PAUSE_TICK);
@@ -81,8 +90,14 @@ pub fn tail(
         }
         let read = Reader::open(plan.clone()).and_then(|mut reader| {
             let mut step = Ok(true);
-            while step.is_ok() && !is_over() && live.stage() != LoadStage::Building {
-                step = reader.step(|fetched| result.take(fetched, following, handover));
+            while matches!(step, Ok(true)) && !is_over() && live.stage() != LoadStage::Building {
+                step = reader.step(|fetched| {
+                    if fetched.is_deleted {
+                        result.miss(fetched, live, handover);
+                    } else {
+                        result.take(fetched, scanned_topic.as_deref(), following, handover);
+                    }
+                });
                 if step.is_ok() {
                     streak.end();
                 }
@@ -92,16 +107,23 @@ pub fn tail(
             plan.positions = reader.positions().to_vec();
             step
         });
-        let Err(error) = read else { continue };
+        let error = match read {
+            Ok(true) => continue,
+            Ok(false) => break,
+            Err(error) => error,
+        };
         result.back_off(&error, &mut streak, live);
         match <[_; 1]>::try_from(plan.as_led_now()) {
             Ok([only]) => plan = only,
-            Err(parts) => thread::scope(|scope| {
-                let read = |part| scope.spawn(|| tail(part, following, handover, is_over));
-                for reader in parts.into_iter().map(read).collect::<Vec<_>>() {
-                    result.merge(reader.join().expect("no reader panics"));
-                }
-            }),
+            Err(parts) => {
+                thread::scope(|scope| {
+                    let read = |part| scope.spawn(|| tail(part, following, handover, is_over));
+                    for reader in parts.into_iter().map(read).collect::<Vec<_>>() {
+                        result.merge(reader.join().expect("no reader panics"));
+                    }
+                });
+                break;
+            }
         }
     }
     result
@@ -121,13 +143,32 @@ impl TailResult {
         }
     }
 
-    fn take(&mut self, fetched: Fetched, following: &Following, handover: &impl Handover) {
+    fn miss(&mut self, deleted: Fetched, live: &Live, handover: &impl Handover) {
+        let first_new = handover.first_new(deleted.partition, deleted.offsets.start);
+        if first_new < deleted.offsets.end {
+            Live::add(
+                &live.missed_records,
+                deleted.offsets.end.abs_diff(first_new),
+            );
+            live.consumer_failed(Failure::Code(ErrorCode::OFFSET_OUT_OF_RANGE));
+            *self.errors.entry(BEHIND_LOG_START.to_owned()).or_default() += 1;
+        }
+        handover.missed(deleted.partition, deleted.offsets);
+    }
+
+    fn take(
+        &mut self,
+        fetched: Fetched,
+        scanned_topic: Option<&str>,
+        following: &Following,
+        handover: &impl Handover,
+    ) {
         let Following {
             run,
-            message_bytes,
             clock,
             live,
             begun,
+            scans,
         } = following;
         let now_unix_ns = clock.unix_ns(clock.now_ns());
         let is_measured = |intended_unix_ns| {
@@ -135,22 +176,36 @@ impl TailResult {
             begun.get().is_some_and(|it| it.window.contains(at_ns))
         };
         let first_new = handover.first_new(fetched.partition, fetched.offsets.start);
-        let mut records = 0;
-        for batch in whole_batches(fetched.records) {
-            let _ = batch.records(|offset, value| match Stamp::decode(value) {
-                Ok(stamp) if stamp.run == *run && offset >= first_new => {
-                    records += 1;
-                    if is_measured(stamp.intended_unix_ns) {
-                        let latency_ns = (now_unix_ns - stamp.intended_unix_ns).max(0);
-                        self.end_to_end.record_ns(latency_ns as u64);
-                    }
+        let (mut records, mut value_bytes) = (0, 0);
+        let mut consume = |offset: i64, stamp: Stamp, record_bytes: usize| {
+            if stamp.run == *run && offset >= first_new {
+                records += 1;
+                value_bytes += record_bytes as u64;
+                if is_measured(stamp.intended_unix_ns) {
+                    let latency_ns = (now_unix_ns - stamp.intended_unix_ns).max(0);
+                    self.end_to_end.record_ns(latency_ns as u64);
                 }
-                _ => {}
-            });
+            }
+        };
+        if let Some(mut scan) = scanned_topic.and_then(|topic| scans.lock(topic, fetched.partition))
+        {
+            scan.resume_at(fetched.offsets.start);
+            if fetched.records.is_empty() {
+                scan.skip_to(fetched.offsets.end);
+            }
+            whole_batches(fetched.records).for_each(|batch| scan.batch(&batch, &mut consume));
+        } else {
+            for batch in whole_batches(fetched.records) {
+                let _ = batch.records(|offset, value| {
+                    if let Ok(stamp) = Stamp::decode(value) {
+                        consume(offset, stamp, value.len());
+                    }
+                });
+            }
         }
         handover.handed(fetched.partition, fetched.offsets);
         Live::add(&live.consumed_records, records);
-        Live::add(&live.consumed_bytes, records * message_bytes);
+        Live::add(&live.consumed_bytes, value_bytes);
     }
 
     /// Of the same consumer at another time, or from another broker.

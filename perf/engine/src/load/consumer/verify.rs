@@ -7,18 +7,20 @@ use kafka_protocol::ResponseError;
 use super::reader::{ReadPlan, Reader};
 use crate::kafka::client::batches::whole_batches;
 use crate::kafka::client::error::ClientError;
-use crate::load::audit::{AuditFindings, PartitionAudit};
+use crate::load::audit::{AuditFindings, History, PartitionAudit};
 use crate::load::live::Live;
 use crate::load::producer::ledger::Ledger;
 use crate::load::record::{ProducerNumber, RunId};
+use crate::probe::clock::Clock;
 
 /// Audits the partitions of `plan`, each from its position to its end; of `lost` producers there are no ledgers. None: stopped before the end.
 pub fn verify(
     plan: ReadPlan,
     run: RunId,
-    message_bytes: u64,
+    history: History,
     ledgers: &[Ledger],
     lost: &BTreeSet<ProducerNumber>,
+    clock: Clock,
     live: &Live,
 ) -> Result<Option<AuditFindings>, ClientError> {
     let topic = plan.topic.clone();
@@ -35,7 +37,8 @@ pub fn verify(
                     ledgers,
                     position.next_offset,
                 )
-                .without(lost),
+                .without(lost)
+                .with_history(history),
             )
         })
         .collect();
@@ -48,9 +51,14 @@ pub fn verify(
             let Some(audit) = audits.get_mut(&fetched.partition) else {
                 return;
             };
+            audit.add_stored_bytes(fetched.stored_bytes as u64);
             if fetched.records.is_empty() {
-                audit.skip_to(fetched.offsets.end);
-                // Markers and aborted records are progress too.
+                if fetched.is_deleted {
+                    audit.deleted_before(fetched.offsets.end);
+                } else {
+                    audit.skip_to(fetched.offsets.end);
+                }
+                // Markers, aborted records and deleted records are progress too.
                 let hidden_count = fetched.offsets.end.abs_diff(fetched.offsets.start);
                 Live::add(&live.consumed_records, hidden_count);
             }
@@ -59,13 +67,19 @@ pub fn verify(
                 Live::add(&live.consumed_records, batch.record_count.max(0) as u64);
                 Live::add(
                     &live.consumed_bytes,
-                    batch.record_count.max(0) as u64 * message_bytes,
+                    batch.record_count.max(0) as u64 * history.message_bytes,
                 );
             }
         });
         match step {
             Ok(true) => {}
-            Ok(false) => break,
+            Ok(false) => {
+                let now_unix_ms = clock.unix_ns(clock.now_ns()) / 1_000_000;
+                for audit in audits.values_mut() {
+                    audit.check_log_start(now_unix_ms);
+                }
+                break;
+            }
             // A leader that has moved says nothing about the log.
             Err(error @ ClientError::Refused { code, .. })
                 if code.0 == ResponseError::NotLeaderOrFollower.code() =>

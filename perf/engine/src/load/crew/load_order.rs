@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::kafka::client::cluster::Topic;
 use crate::kafka::compression::Compression;
 use crate::load::consumer::group::MemberPlan;
-use crate::load::consumer::{PassesPlan, ReadPlan};
+use crate::load::consumer::{PassesPlan, ReadPlan, ScanPlan};
 use crate::load::keys::KeyPlan;
 use crate::load::payload::PayloadPool;
 use crate::load::producer::Window;
@@ -17,6 +17,7 @@ use crate::load::producer::retry::RetryPolicy;
 use crate::load::producer::transactions::TransactionPlan;
 use crate::load::record::{ProducerNumber, RunId};
 use crate::load::schedule::Schedule;
+use crate::load::size_mix::SizeMix;
 
 /// The part of one load step that one crew takes on. All instants in it count from the load's start, which is
 /// agreed on when every crew is connected.
@@ -31,6 +32,7 @@ pub struct LoadOrder {
     pub members: Vec<MemberPlan>,
     /// Consumers that read what is there over and over until the producers are done.
     pub replays: Vec<PassesPlan>,
+    pub scan: ScanPlan,
     pub window: Window,
     /// The window then ends some time after a backlog is drained, and its end above is only the latest.
     pub has_backlog: bool,
@@ -42,7 +44,9 @@ pub struct LoadOrder {
     pub linger: Duration,
     /// Requests under way from one producer to one broker.
     pub in_flight_max: usize,
+    /// With a `size_mix`, its mean.
     pub message_bytes: usize,
+    pub size_mix: Option<SizeMix>,
     pub batch_bytes_max: usize,
     pub request_bytes_max: usize,
     pub keys: KeyPlan,
@@ -62,6 +66,10 @@ impl LoadOrder {
                 consumers: part(&self.consumers, crew, crews),
                 members: part(&self.members, crew, crews),
                 replays: part(&self.replays, crew, crews),
+                scan: ScanPlan {
+                    topics: self.scan.topics.clone(),
+                    readers: part(&self.scan.readers, crew, crews),
+                },
                 ..self.clone()
             })
             .collect()

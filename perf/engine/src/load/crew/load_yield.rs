@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use crate::load::audit::Scan;
 use crate::load::consumer::group::{Handed, MemberResult};
 use crate::load::consumer::{PassesResult, TailResult};
 use crate::load::live::Totals;
@@ -23,6 +24,8 @@ pub struct LoadYield {
     pub end_to_end: LatencyHistogram,
     pub errors: BTreeMap<String, u64>,
     pub consumer_errors: BTreeMap<String, u64>,
+    /// Offsets that were deleted before a consumer reached them.
+    pub missed_records: u64,
     /// By name.
     pub groups: BTreeMap<String, GroupYield>,
     pub replay_passes: u64,
@@ -33,6 +36,9 @@ pub struct LoadYield {
     /// Too large to go with the rest.
     #[serde(skip)]
     pub ledgers: Vec<TopicLedger>,
+    /// Sent one by one, like the ledgers.
+    #[serde(skip)]
+    pub scans: Vec<Scan>,
 }
 
 /// The counters at the edges of the measured window, and when that was, counted from the load's start.
@@ -77,7 +83,11 @@ impl LoadYield {
         consumed: Consumed,
         replayed: &[PassesResult],
     ) -> Self {
-        let Consumed { tails, members } = consumed;
+        let Consumed {
+            tails,
+            members,
+            missed_records,
+        } = consumed;
         let consumed = || {
             tails
                 .iter()
@@ -90,6 +100,8 @@ impl LoadYield {
         };
         Self {
             measured,
+            missed_records,
+            scans: Vec::new(),
             latency: merged(&mut produced.iter().map(|producer| &producer.latency)),
             lag: merged(&mut produced.iter().map(|producer| &producer.lag)),
             send_delay: merged(&mut produced.iter().map(|producer| &producer.send_delay)),
@@ -138,7 +150,9 @@ impl LoadYield {
         self.resent = sum([&self.resent, &other.resent].into_iter());
         self.unsent_records += other.unsent_records;
         self.transactions = self.transactions.merged_with(&other.transactions);
+        self.missed_records += other.missed_records;
         self.ledgers.extend(other.ledgers);
+        self.scans.extend(other.scans);
         self
     }
 }
@@ -147,6 +161,7 @@ impl LoadYield {
 pub struct Consumed {
     pub tails: Vec<TailResult>,
     pub members: Vec<MemberResult>,
+    pub missed_records: u64,
 }
 
 impl GroupYield {

@@ -22,7 +22,9 @@ use serde::{Deserialize, Serialize};
 use crate::kafka::client::cluster::Topic;
 use crate::kafka::client::error::ClientError;
 use crate::load::consumer::group::Members;
-use crate::load::consumer::{Assigned, Begun, Following, PassesResult, TailResult, passes, tail};
+use crate::load::consumer::{
+    Assigned, Begun, Following, PassesResult, ReadPlan, Scans, TailResult, passes, tail,
+};
 use crate::load::keys::Keys;
 use crate::load::live::{Live, Totals};
 use crate::load::load_stage::LoadStage;
@@ -109,6 +111,7 @@ impl Crew {
                 linger: order.linger,
                 in_flight_max: order.in_flight_max,
                 message_bytes: order.message_bytes,
+                size_mix: order.size_mix.clone(),
                 batch_bytes_max: order.batch_bytes_max,
                 request_bytes_max: order.request_bytes_max,
                 keys: keys.clone(),
@@ -124,10 +127,10 @@ impl Crew {
             .collect::<Result<_, _>>()?;
         let following = Following {
             run: order.run,
-            message_bytes: order.message_bytes as u64,
             clock,
             live: Arc::clone(&control.live),
             begun: Arc::new(OnceLock::new()),
+            scans: Arc::new(Scans::new(order.run, &order.scan.topics)),
         };
         let members = Members::gather(std::mem::take(&mut order.members), following.clone())?;
         Ok(Self {
@@ -158,17 +161,23 @@ impl Crew {
             start_ns,
             window: order.window.later_by(start_ns),
         });
-        let consumers: Vec<JoinHandle<TailResult>> = order
-            .consumers
-            .into_iter()
-            .enumerate()
-            .map(|(consumer, plan)| {
+        let follow = |name: &str, plans: Vec<ReadPlan>, following: &Following| {
+            let start = |(number, plan)| {
                 let (following, released) = (following.clone(), Arc::clone(&released));
-                spawn(format!("consumer-{consumer}"), move || {
+                spawn(format!("{name}-{number}"), move || {
                     tail(plan, &following, &Assigned, &|| released.load(Relaxed))
                 })
-            })
-            .collect();
+            };
+            let threads = plans.into_iter().enumerate().map(start);
+            threads.collect::<Vec<JoinHandle<TailResult>>>()
+        };
+        let consumers = follow("consumer", order.consumers, &following);
+        let unmeasured = Following {
+            live: Arc::default(),
+            begun: Arc::default(),
+            ..following.clone()
+        };
+        let audit_readers = follow("audit", order.scan.readers, &unmeasured);
         let producers: Vec<JoinHandle<ProducerResult>> = producers
             .into_iter()
             .enumerate()
@@ -213,8 +222,13 @@ impl Crew {
         let consumed = Consumed {
             tails: join(consumers),
             members: members.leave(),
+            missed_records: live.totals().missed_records,
         };
-        LoadYield::of(measured, &topics, produced, consumed, &replayed)
+        join(audit_readers);
+        LoadYield {
+            scans: following.scans.started(),
+            ..LoadYield::of(measured, &topics, produced, consumed, &replayed)
+        }
     }
 }
 

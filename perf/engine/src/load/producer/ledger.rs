@@ -4,15 +4,21 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
+use super::offset_sums::OffsetSums;
 use super::span::BatchSpan;
 use crate::load::record::ProducerNumber;
+
+/// A producer keeps the offsets of its latest acks, between this many and twice as many over all partitions. Of older acks it keeps the
+/// sequences and an [`OffsetSums`].
+const ACK_OFFSETS_KEPT: usize = 32_768;
+const ACK_OFFSETS_KEPT_PER_PARTITION_MIN: usize = 32;
 
 /// The broker confirmed these records and said where they lie.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Acked {
     pub first_sequence: u64,
     pub record_count: u64,
-    /// None where the ack carried no offset, as that of a repeated batch may.
+    /// None where the ack carried no offset, as that of a repeated batch may, and where the ledger has dropped the offset.
     pub base_offset: Option<i64>,
 }
 
@@ -47,6 +53,7 @@ pub struct StreamLedger {
     /// Sequences 0 up to here were sent.
     pub sent_count: u64,
     acked: Vec<Acked>,
+    offset_sums: OffsetSums,
     refused: Vec<Range<u64>>,
     in_doubt: Vec<InDoubt>,
 }
@@ -61,7 +68,15 @@ impl StreamLedger {
         self.acked.iter().map(|acked| acked.record_count).sum()
     }
 
-    /// How many records were acknowledged at `offset` or after it.
+    pub fn offset_sums(&self) -> &OffsetSums {
+        &self.offset_sums
+    }
+
+    pub fn set_offset_sums(&mut self, sums: OffsetSums) {
+        self.offset_sums = sums;
+    }
+
+    /// How many records of the latest acks were acknowledged at `offset` or after it.
     pub fn acked_count_from(&self, offset: i64) -> u64 {
         let count = |acked: &Acked| {
             let before_count = (offset - acked.base_offset?).max(0) as u64;
@@ -100,10 +115,6 @@ impl StreamLedger {
         }
     }
 
-    pub fn was_refused(&self, sequence: u64) -> bool {
-        self.refused.iter().any(|range| range.contains(&sequence))
-    }
-
     pub fn acked_with(&self, sequence: u64) -> Option<&Acked> {
         let behind = self
             .acked
@@ -111,6 +122,22 @@ impl StreamLedger {
         self.acked[..behind]
             .last()
             .filter(|acked| acked.sequences().contains(&sequence))
+    }
+
+    /// Without offsets, consecutive acks become one entry.
+    fn drop_old_offsets(&mut self, kept_count: usize) {
+        let first = self.acked.len().checked_sub(2 * kept_count);
+        let Some(first) = first.filter(|first| self.acked[*first].base_offset.is_some()) else {
+            return;
+        };
+        let latest = self.acked.split_off(first + kept_count);
+        for acked in self.acked.split_off(first) {
+            self.add_acked(Acked {
+                base_offset: None,
+                ..acked
+            });
+        }
+        self.acked.extend(latest);
     }
 
     fn add_acked(&mut self, acked: Acked) {
@@ -156,7 +183,13 @@ impl Ledger {
             record_count: u64::from(span.record_count),
             base_offset,
         };
-        self.streams[span.partition].add_acked(acked);
+        let kept_count = ACK_OFFSETS_KEPT / self.streams.len();
+        let stream = &mut self.streams[span.partition];
+        if let Some(base_offset) = base_offset {
+            stream.offset_sums.add(acked.sequences(), base_offset);
+        }
+        stream.add_acked(acked);
+        stream.drop_old_offsets(kept_count.max(ACK_OFFSETS_KEPT_PER_PARTITION_MIN));
     }
 
     /// `spans` are all batches of one transaction whose outcome is unknown.
@@ -251,7 +284,20 @@ mod tests {
     fn refused_records_are_known() {
         let mut ledger = Ledger::new(ProducerNumber(0), 1);
         ledger.refuse(&span(5, 5));
-        assert!(ledger.streams[0].was_refused(9));
-        assert!(!ledger.streams[0].was_refused(10));
+        ledger.refuse(&span(10, 2));
+        ledger.refuse(&span(20, 1));
+        assert_eq!(ledger.streams[0].refused(), [5..12, 20..21]);
+    }
+
+    #[test]
+    fn a_ledger_stops_growing_although_other_producers_write_between_its_batches() {
+        let mut ledger = Ledger::new(ProducerNumber(0), 16);
+        for batch in 0..100_000 {
+            ledger.ack(&span(batch * 10, 10), Some(batch as i64 * 25));
+            assert!(ledger.streams[0].acked().len() <= 2 * ACK_OFFSETS_KEPT / 16 + 1);
+        }
+        let stream = &ledger.streams[0];
+        assert_eq!(stream.acked_count(), 1_000_000);
+        assert_eq!(stream.acked_count_from(99_000 * 25), 10_000);
     }
 }

@@ -6,12 +6,15 @@
 
 mod accumulator;
 pub mod batch;
+mod batch_limit;
 mod encoder;
 pub mod frame;
 mod keyed;
 mod latencies;
 pub mod ledger;
 mod link;
+mod mixed_batch;
+pub mod offset_sums;
 mod outcome;
 mod path;
 mod plan;
@@ -41,6 +44,7 @@ use self::frame::{
     ProduceFrame,
 };
 use self::link::Link;
+use self::mixed_batch::MixedBatches;
 use self::outcome::{Fate, Outcomes};
 use self::path::Path;
 use self::retry::REQUEST_TIMEOUT_DEFAULT;
@@ -107,14 +111,20 @@ impl Producer {
                 &plan.payloads,
             )
         };
-        let encoder = BatchEncoder::new(template_of, plan.batch_bytes_max, plan.compression);
+        let (batch_bytes, codec) = (plan.batch_bytes_max, plan.compression);
+        let encoder = match &plan.size_mix {
+            Some(mix) => {
+                BatchEncoder::of_mixed_sizes(MixedBatches::new(&plan, mix), batch_bytes, codec)
+            }
+            None => BatchEncoder::new(template_of, batch_bytes, codec),
+        };
         let accumulator = plan.keys.as_ref().map(|keys| {
             let seed = u64::from(plan.run.0) << 32 | u64::from(plan.number.0);
             Accumulator::new(
                 keys,
                 seed,
                 plan.topic.leaders.len(),
-                encoder.record_count_max(),
+                encoder.limit(),
                 plan.linger,
             )
         });
@@ -268,19 +278,17 @@ impl Producer {
             let lag_ns = now_ns.saturating_sub(due_ns.max(*free_since_ns));
             self.lag.record_ns(lag_ns);
         }
-        let mut sent_records = 0;
+        let (mut sent_records, mut sent_bytes) = (0, 0);
         for span in &spans {
             sent_records += u64::from(span.record_count);
+            sent_bytes += self.outcomes.value_sizes.total_bytes(span);
             span.each_intended(&self.plan.schedule, |intended_ns, record_count| {
                 self.send_delay
                     .record_many_ns(now_ns.saturating_sub(intended_ns), record_count);
             });
         }
         Live::add(&self.live.sent_records, sent_records);
-        Live::add(
-            &self.live.sent_bytes,
-            sent_records * self.plan.message_bytes as u64,
-        );
+        Live::add(&self.live.sent_bytes, sent_bytes);
         self.enter_transaction(&spans, now_ns);
         if self.outcomes.has_failed_transaction() {
             // A batch for a partition that was not added would leave a hanging transaction on a broker that does not verify it.

@@ -47,6 +47,10 @@ pub fn summary(report: &Report) -> Markup {
             }
         }
         @match audit.outcome {
+            AuditOutcome::Passed if audit.unverified_count() > 0 => p {
+                "Audit passed in part: " (audit.records_acked - audit.unverified_count()) " of " (audit.records_acked)
+                " acknowledged records were read back, and no loss was found."
+            },
             AuditOutcome::Passed if audit.findings.is_some() => p {
                 "Audit passed: " (audit.records_acked)
                 " records acknowledged and read back; none lost, duplicated, reordered or corrupted."
@@ -62,6 +66,7 @@ pub fn summary(report: &Report) -> Markup {
             AuditOutcome::Incomplete => p class="bad" { "The audit did not finish: data loss was not checked." },
             AuditOutcome::Failed => p class="bad" { "The audit failed: see the text report at the end of this page." },
         }
+        @for remark in audit.deletion_remarks() { p { (remark) } }
         @if let Some(consumption) = &audit.consumption {
             p class=[(consumption.skipped > 0).then_some("bad")] { (groups::sentence(consumption)) "." }
         }

@@ -45,6 +45,19 @@ impl Desk {
         }
     }
 
+    fn advance(
+        &self,
+        partition: usize,
+        offsets: Range<i64>,
+        note: fn(&mut Handed, usize, Range<i64>),
+    ) {
+        self.seen.0[partition].fetch_max(offsets.end, Relaxed);
+        let mut handed = self.handed.lock().expect("no reader panics");
+        self.next[partition].store(offsets.end, Relaxed);
+        note(&mut handed, partition, offsets);
+        self.moved.notify_one();
+    }
+
     pub fn into_handed(self) -> Handed {
         self.handed.into_inner().expect("no reader panics")
     }
@@ -56,10 +69,10 @@ impl Handover for Desk {
     }
 
     fn handed(&self, partition: usize, offsets: Range<i64>) {
-        self.seen.0[partition].fetch_max(offsets.end, Relaxed);
-        let mut handed = self.handed.lock().expect("no reader panics");
-        self.next[partition].store(offsets.end, Relaxed);
-        handed.add(partition, offsets);
-        self.moved.notify_one();
+        self.advance(partition, offsets, Handed::add);
+    }
+
+    fn missed(&self, partition: usize, offsets: Range<i64>) {
+        self.advance(partition, offsets, Handed::add_deleted);
     }
 }

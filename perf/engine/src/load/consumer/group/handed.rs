@@ -5,12 +5,19 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
+use crate::load::range_set::RangeSet;
+
 /// How many skipped stretches are shown; all are counted.
 const SKIPPED_SHOWN_MAX: usize = 10;
 
-/// Of each partition the stretches of offsets, in the order in which they were handed out.
+/// The offsets that members got past, by partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Handed(BTreeMap<usize, Vec<(i64, i64)>>);
+pub struct Handed {
+    /// In the order in which they were handed out.
+    received: BTreeMap<usize, Vec<(i64, i64)>>,
+    /// Below the log start when a member asked for them.
+    deleted: BTreeMap<usize, RangeSet<i64>>,
+}
 
 /// What became of the offsets from the load's begin to the log's end, in one partition or in all.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -21,6 +28,8 @@ pub struct Consumption {
     pub repeated: u64,
     /// Behind the last that was handed out: the consumers did not get that far in time.
     pub unread: u64,
+    /// Deleted by the broker before any member reached them.
+    pub deleted: u64,
     /// Before one that was handed out, and handed to nobody. Forbidden.
     pub skipped: u64,
     /// The first of these, in words.
@@ -30,17 +39,28 @@ pub struct Consumption {
 impl Handed {
     /// What directly follows the stretch before belongs to it.
     pub fn add(&mut self, partition: usize, offsets: Range<i64>) {
-        let stretches = self.0.entry(partition).or_default();
+        let stretches = self.received.entry(partition).or_default();
         match stretches.last_mut() {
             Some((_, end)) if *end == offsets.start => *end = offsets.end,
             _ => stretches.push((offsets.start, offsets.end)),
         }
     }
 
+    pub fn add_deleted(&mut self, partition: usize, offsets: Range<i64>) {
+        self.deleted.entry(partition).or_default().insert(offsets);
+    }
+
     /// By another member of the same group.
     pub fn merge(&mut self, other: Self) {
-        for (partition, stretches) in other.0 {
-            self.0.entry(partition).or_default().extend(stretches);
+        for (partition, offsets) in other.deleted {
+            let deleted = self.deleted.entry(partition).or_default();
+            *deleted = deleted.union(&offsets);
+        }
+        for (partition, stretches) in other.received {
+            self.received
+                .entry(partition)
+                .or_default()
+                .extend(stretches);
         }
     }
 
@@ -48,20 +68,21 @@ impl Handed {
     pub fn consumption(&self, group: &str, ranges: &[(i64, i64)]) -> Consumption {
         let mut all = Consumption::default();
         for (partition, &(start, end)) in ranges.iter().enumerate() {
-            let mut stretches = self.0.get(&partition).cloned().unwrap_or_default();
+            let mut stretches = self.received.get(&partition).cloned().unwrap_or_default();
             stretches.sort_unstable();
             let mut next = start;
-            let mut skipped = Vec::new();
+            let mut gaps = RangeSet::default();
             for (from, to) in stretches {
-                if from > next {
-                    skipped.push(next..from);
-                }
+                gaps.insert(next..from);
                 all.repeated += (to.min(next) - from).max(0) as u64;
                 next = next.max(to);
             }
             all.records += (end - start).max(0) as u64;
-            all.unread += (end - next).max(0) as u64;
-            for stretch in skipped {
+            let deleted = self.deleted.get(&partition).cloned().unwrap_or_default();
+            let rest = RangeSet::from(next..end);
+            all.unread += rest.without(&deleted).count();
+            all.deleted += gaps.union(&rest).intersection(&deleted).count();
+            for stretch in gaps.without(&deleted).ranges() {
                 all.skipped += (stretch.end - stretch.start) as u64;
                 if all.first_skipped.len() < SKIPPED_SHOWN_MAX {
                     all.first_skipped.push(format!(
@@ -81,6 +102,7 @@ impl Consumption {
         self.records += other.records;
         self.repeated += other.repeated;
         self.unread += other.unread;
+        self.deleted += other.deleted;
         self.skipped += other.skipped;
         let room = SKIPPED_SHOWN_MAX - self.first_skipped.len();
         self.first_skipped
@@ -134,6 +156,18 @@ mod tests {
         let all = handed(&[(0, 5..50)]);
         let consumption = all.consumption("g", &[(0, 60), (7, 9)]);
         assert_eq!(counts(&consumption), (62, 0, 12, 5));
+    }
+
+    #[test]
+    fn offsets_below_the_log_start_are_deleted_and_only_the_rest_of_a_gap_is_skipped() {
+        let mut all = handed(&[(0, 0..50)]);
+        let mut next_owner = handed(&[(0, 73..80)]);
+        next_owner.add_deleted(0, 40..70);
+        next_owner.add_deleted(0, 80..90);
+        all.merge(next_owner);
+        let consumption = all.consumption("g", &[(0, 100)]);
+        assert_eq!(counts(&consumption), (100, 0, 10, 3));
+        assert_eq!(consumption.deleted, 30);
     }
 
     #[test]

@@ -252,6 +252,7 @@ impl Member {
                     brokers: topic.brokers.clone(),
                     positions,
                     limits: self.plan.limits,
+                    is_scanned: self.plan.is_scanned,
                 });
             }
         }

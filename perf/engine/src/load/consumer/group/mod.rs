@@ -69,6 +69,8 @@ pub struct MemberPlan {
     pub bootstrap: BrokerAddress,
     pub limits: FetchLimits,
     pub settings: GroupSettings,
+    /// The member verifies the records for the audit, if the topic is verified during the load.
+    pub is_scanned: bool,
 }
 
 /// What the members of one crew know of each other.

@@ -70,6 +70,7 @@ fn members(coordinator: &FakeCoordinator, count: u32, settings: GroupSettings) -
             request_timeout: None,
         },
         settings,
+        is_scanned: false,
     };
     (0..count).map(plan).collect()
 }
@@ -96,10 +97,10 @@ fn consume(
     let clock = Clock::start();
     let following = Following {
         run: RUN,
-        message_bytes: 64,
         clock,
         live: Arc::clone(&live),
         begun: Arc::default(),
+        scans: Arc::default(),
     };
     let plans = members(coordinator, 3, settings);
     let members = Members::gather(plans, following).expect("they come together");
@@ -186,10 +187,10 @@ fn a_broker_without_groups_is_told_before_the_load() {
     plans[0].bootstrap = BrokerAddress(broker.address);
     let following = Following {
         run: RUN,
-        message_bytes: 64,
         clock: Clock::start(),
         live: Arc::default(),
         begun: Arc::default(),
+        scans: Arc::default(),
     };
     let error = Members::gather(plans, following).err().expect("refused");
     assert!(error.to_string().contains("FindCoordinator"), "{error}");

@@ -1,0 +1,200 @@
+//! Verifies records during the load if the broker may delete them before the audit reads them back.
+
+use std::sync::Arc;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use super::Run;
+use crate::input::quantity::Rate;
+use crate::kafka::client::cluster::{Cluster, Settings, Topic};
+use crate::kafka::client::fetch::FetchLimits;
+use crate::load::audit::{Retention, Scan};
+use crate::load::consumer::{
+    Assigned, Following, ReadPlan, ScanPlan, ScannedTopic, Scans, plans, tail,
+};
+use crate::results::report::Verifier;
+use crate::setup::plan::LoadPlan;
+use crate::setup::run_flags::AuditArg;
+
+/// Assumed for a step whose rate is not known in advance.
+const BYTES_PER_S_MAX: f64 = 10e9;
+
+/// Assumed for a search or a backlog, whose duration is not known in advance.
+const OPEN_ENDED_DURATION: Duration = Duration::from_secs(24 * 3600);
+
+/// For connecting, draining and the read phases.
+const OVERHEAD_DURATION: Duration = Duration::from_secs(600);
+
+/// More than the key, the record header and a batch header.
+const RECORD_OVERHEAD_BYTES: f64 = 200.0;
+
+/// The extra reader measures no latency, so it spares the broker with larger fetches.
+const READER_FETCH_BYTES_MIN: i32 = 256 * 1024;
+const READER_FETCH_WAIT_MS_MAX: i32 = 20;
+
+/// After a step, a reader that gets nothing for this long leaves the rest to the read-back.
+const STALL_MAX: Duration = Duration::from_secs(5);
+
+const TICK: Duration = Duration::from_millis(20);
+
+/// What the audit learns about deletions before and during the load.
+pub struct Scanning {
+    /// By topic. None: the broker does not describe the topic.
+    pub retention: Vec<Option<Retention>>,
+    /// None: retention is not expected to reach the run's records.
+    pub verifier: Option<Verifier>,
+    /// By topic, of all steps so far.
+    pub scans: Vec<Vec<Scan>>,
+}
+
+impl Scanning {
+    pub fn new(cluster: &Cluster, topics: &[Arc<Topic>], plan: &LoadPlan, mode: AuditArg) -> Self {
+        let describe = |topic: &Arc<Topic>| match mode {
+            AuditArg::Full => retention_of(cluster, topic),
+            AuditArg::Watermark | AuditArg::Off => None,
+        };
+        let retention: Vec<_> = topics.iter().map(describe).collect();
+        let requested = plan.topic_settings.iter().cloned();
+        let requested: Settings = requested.map(|(name, value)| (name, Some(value))).collect();
+        let (bytes, time) = extent(plan);
+        let may_delete = retention.iter().any(|described| {
+            let rules = described.unwrap_or_else(|| Retention::of(&requested));
+            rules.may_delete(bytes, time)
+        });
+        let verifier = if plan.consumers > 0 && plan.subscriptions > 0 {
+            Verifier::Consumers
+        } else {
+            Verifier::ExtraReader
+        };
+        Self {
+            retention,
+            verifier: (mode == AuditArg::Full && may_delete).then_some(verifier),
+            scans: topics.iter().map(|_| Vec::new()).collect(),
+        }
+    }
+
+    /// Allows for configs that changed during the run.
+    pub fn describe_again(&mut self, cluster: &Cluster, topics: &[Arc<Topic>]) {
+        for (rules, topic) in self.retention.iter_mut().zip(topics) {
+            let now = retention_of(cluster, topic);
+            *rules = rules.iter().copied().chain(now).reduce(Retention::or);
+        }
+    }
+}
+
+fn retention_of(cluster: &Cluster, topic: &Topic) -> Option<Retention> {
+    let settings = cluster.topic_settings(&topic.name).ok()?;
+    settings
+        .contains_key("retention.ms")
+        .then(|| Retention::of(&settings))
+}
+
+/// Upper limits of what one partition receives, and of the time until the audit has read it back.
+fn extent(plan: &LoadPlan) -> (u64, Duration) {
+    if plan.backlog.is_some() || plan.offer.search().is_some() {
+        return (u64::MAX, OPEN_ENDED_DURATION);
+    }
+    let message_bytes = plan.mean_message_bytes();
+    let record_bytes = message_bytes + RECORD_OVERHEAD_BYTES;
+    let bytes_per_s = |rate: &Rate| match *rate {
+        Rate::Bytes(bytes) => bytes as f64 / message_bytes * record_bytes,
+        Rate::Records(count) => count as f64 * record_bytes,
+        Rate::Max | Rate::PercentOfMax(_) => BYTES_PER_S_MAX,
+    };
+    let (rates, step) = (plan.offer.rates(), plan.warmup + plan.duration);
+    let bytes = rates.iter().map(bytes_per_s).sum::<f64>() * step.as_secs_f64();
+    // Reading back may take as long as the load.
+    let time = step.saturating_mul(2 * rates.len() as u32);
+    (bytes as u64, time.saturating_add(OVERHEAD_DURATION))
+}
+
+impl Run<'_> {
+    /// For a step that begins at `starts`.
+    pub(super) fn scan_plan(&self, starts: &[Vec<i64>]) -> ScanPlan {
+        let mut plan = ScanPlan {
+            topics: self.scanned_topics(),
+            readers: Vec::new(),
+        };
+        if self.scanning.verifier == Some(Verifier::ExtraReader) {
+            let limits = FetchLimits {
+                response_bytes_min: READER_FETCH_BYTES_MIN,
+                wait_ms_max: READER_FETCH_WAIT_MS_MAX,
+                ..self.plan.fetch
+            };
+            for (topic, starts) in self.topics.iter().zip(starts) {
+                let ranges: Vec<_> = starts.iter().map(|start| (*start, i64::MAX)).collect();
+                let readers = plans(topic, 1, &ranges, limits).into_iter();
+                plan.readers.extend(readers.map(ReadPlan::scanned));
+            }
+        }
+        plan
+    }
+
+    fn scanned_topics(&self) -> Vec<ScannedTopic> {
+        let topics = self.topics.iter().zip(&self.scanning.retention);
+        topics
+            .filter(|_| self.scanning.verifier.is_some())
+            .map(|(topic, retention)| ScannedTopic {
+                name: topic.name.clone(),
+                partition_count: topic.leaders.len(),
+                is_compacted: retention.is_some_and(|rules| rules.is_compacted),
+            })
+            .collect()
+    }
+
+    pub(super) fn keep_scans(&mut self, scans: Vec<Scan>) {
+        for scan in scans {
+            if let Some(place) = self.topics.iter().position(|of| of.name == scan.topic()) {
+                self.scanning.scans[place].push(scan);
+            }
+        }
+    }
+
+    /// Verifies what the readers of the step that began at `starts` did not reach, before the next step displaces it.
+    pub(super) fn scan_rest(&mut self, starts: &[Vec<i64>]) {
+        if self.scanning.verifier.is_none() || self.interrupt.is_asked() {
+            return;
+        }
+        // The read-back reports a broker that stays away.
+        let Ok(ends) = self.end_offsets() else {
+            return;
+        };
+        let mut rests = Vec::new();
+        for (place, topic) in self.topics.iter().enumerate() {
+            let offsets = starts[place].iter().zip(&ends[place]);
+            let mut ranges: Vec<_> = offsets.map(|(start, end)| (*start, *end)).collect();
+            for scan in &self.scanning.scans[place] {
+                if let Some((start, _)) = ranges.get_mut(scan.partition()) {
+                    *start = scan.next_offset().max(*start);
+                }
+            }
+            rests.extend(plans(topic, self.readers(), &ranges, self.plan.fetch));
+        }
+        let following = Following {
+            run: self.id,
+            clock: self.clock,
+            live: Arc::default(),
+            begun: Arc::default(),
+            scans: Arc::new(Scans::new(self.id, &self.scanned_topics())),
+        };
+        let live = &following.live;
+        thread::scope(|scope| {
+            let read = |plan: ReadPlan| {
+                scope.spawn(|| tail(plan.scanned(), &following, &Assigned, &|| live.is_stopped()))
+            };
+            let readers: Vec<_> = rests.into_iter().map(read).collect();
+            let (mut read_before, mut advanced_at) = (0, Instant::now());
+            while !readers.iter().all(|reader| reader.is_finished()) {
+                thread::sleep(TICK);
+                let read = live.totals().passed_records();
+                if read > read_before {
+                    (read_before, advanced_at) = (read, Instant::now());
+                }
+                if self.interrupt.is_asked() || advanced_at.elapsed() > STALL_MAX {
+                    live.stop();
+                }
+            }
+        });
+        self.keep_scans(following.scans.started());
+    }
+}

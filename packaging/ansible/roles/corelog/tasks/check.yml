@@ -1,4 +1,9 @@
 # These tasks leave nothing on the hosts. With any_errors_fatal, a failure on one host ends the run for all.
+# --limit skips the play that checks the inventory.
+- ansible.builtin.import_tasks: names.yml
+  when: ansible_limit is defined
+  run_once: true
+
 - name: Check the variables
   ansible.builtin.fail:
     msg: "{{ problems }}"

@@ -1,3 +1,5 @@
+- ansible.builtin.import_tasks: names.yml
+
 - name: Check the groups, racks and node ids
   ansible.builtin.fail:
     msg: "{{ problems }}"

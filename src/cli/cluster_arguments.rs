@@ -11,7 +11,9 @@ use corelog_client::bootstrap::with_default_port;
 use corelog_client::cluster::Cluster;
 use corelog_client::connection::ClientOptions;
 use corelog_client::error::ClientError;
-use corelog_client::security::{Security, SecurityArguments, SecurityConfigError, SecurityFailure};
+use corelog_client::security::{
+    Security, SecurityArguments, SecurityConfigError, SecurityFailure, unused_warning,
+};
 use corelog_client::wait::Wait;
 use corelog_metadata::health::ConnectionFlags;
 
@@ -117,11 +119,15 @@ impl ClusterArguments {
         if let Some(loaded) = self.loaded.get() {
             return Ok(loaded.clone());
         }
-        let properties = self.security.properties(BTreeMap::new())?;
+        let mut properties = self.security.properties(BTreeMap::new())?;
+        let servers = properties.remove("bootstrap.servers");
+        let file = self.security.command_config.as_deref();
+        if let Some(warning) = file.and_then(|file| unused_warning(file, &properties)) {
+            tell(&warning);
+        }
         let security = Security::from_properties(&properties)?;
         let brokers = if self.bootstrap.is_empty() {
-            let servers = properties.get("bootstrap.servers");
-            let servers = servers.map_or(BOOTSTRAP_DEFAULT, String::as_str);
+            let servers = servers.as_deref().unwrap_or(BOOTSTRAP_DEFAULT);
             servers.split(',').map(with_default_port).collect()
         } else {
             self.bootstrap

@@ -13,7 +13,8 @@ and bidirectional overrides as escapes. Only `corelog consume` without --json pr
 Suggested commands: a command in a remedy or an error message repeats your -b, TLS and SASL flags, quoted for a POSIX shell. It never contains a \
 password or a token. Words in capitals are placeholders.
 
-Client properties: flags override the file in --command-config. The file may set bootstrap.servers, security.protocol and sasl.mechanism, and these \
+Client properties: flags override the file in --command-config. A warning names the properties that a command does not apply. \
+The file may set bootstrap.servers, security.protocol and sasl.mechanism, and these \
 properties of the Java client (first line) or of librdkafka (second line):
   Trusted CAs
     ssl.truststore.location, .password, .certificates

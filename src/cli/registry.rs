@@ -71,7 +71,7 @@ impl RegistryFlag {
         timeout: Duration,
     ) -> Result<Registry, ClientError> {
         let security = flags
-            .load()
+            .load_and_warn(super::tell)
             .map_err(|error| SecurityFailure::from(error).at(""))?;
         Ok(self.open(&security, timeout))
     }

@@ -12,6 +12,7 @@ use super::Security;
 use super::error::SecurityConfigError;
 use super::login::TOKEN_URL;
 use super::properties::{Properties, is_security_property};
+use super::unused::unused_warning;
 
 const HEADING: &str = "TLS and SASL";
 const PASSWORD_VARIABLE: &str = "CORELOG_SASL_PASSWORD";
@@ -85,6 +86,16 @@ impl SecurityArguments {
 
     pub fn load(&self) -> Result<Security, SecurityConfigError> {
         Security::from_properties(&self.properties(BTreeMap::new())?)
+    }
+
+    /// As `load`, for a command that uses the file only to connect. `warn` gets a message if the file has other properties.
+    pub fn load_and_warn(&self, warn: impl FnOnce(&str)) -> Result<Security, SecurityConfigError> {
+        let properties = self.properties(BTreeMap::new())?;
+        let file = self.command_config.as_deref();
+        if let Some(warning) = file.and_then(|file| unused_warning(file, &properties)) {
+            warn(&warning);
+        }
+        Security::from_properties(&properties)
     }
 
     /// `entries`, overridden by the properties file and then by the flags.

@@ -13,6 +13,7 @@ mod properties;
 #[cfg(test)]
 mod tests;
 mod token;
+mod unused;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -32,6 +33,7 @@ pub use flags::read_properties;
 pub(super) use login::Login;
 use properties::Properties;
 pub use properties::is_security_property;
+pub use unused::{unused_properties, unused_warning};
 
 /// The TLS configuration and the credentials for all connections to a cluster. The default is plaintext without a login.
 #[derive(Clone, Default)]

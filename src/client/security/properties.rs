@@ -82,6 +82,11 @@ pub fn is_security_property(name: &str) -> bool {
     name.starts_with("ssl.") || name.starts_with("sasl.") || READ.contains(&name)
 }
 
+/// Whether a connection that has TLS and SASL uses this property.
+pub(super) fn is_read(name: &str) -> bool {
+    READ.contains(&name)
+}
+
 pub(super) struct Properties<'a>(&'a BTreeMap<String, String>);
 
 impl<'a> Properties<'a> {

@@ -52,6 +52,8 @@ def test_reproduce_lists_every_problem_and_changes_nothing(perf, cluster, folder
     said = run(perf, "reproduce", *flags(cluster, (1, 2)), "--workers", worker, "--rate", "9000GB/s", "--out", out, code=2)
     for problem in (worker, "broker 3 at", "topic reproduce-logs exists", "broker 1 has", "GB are needed"):
         assert problem in said
+    said = run(perf, "reproduce", *flags(cluster), "--full-load-from", folder, "--out", out, code=2)
+    assert f"--full-load-from {folder}: " in said
     assert "the cluster has 3, but 2" in run(perf, "unit-costs", *flags(cluster, (1, 2)), code=2)
     assert topics(cluster) == before and not out.exists()
 

@@ -17,6 +17,8 @@ pub enum ReproduceError {
     Security(#[from] SecurityConfigError),
     #[error("--unit-costs {}: {reason}", path.display())]
     UnitCosts { path: PathBuf, reason: String },
+    #[error("--full-load-from {}: {reason}", path.display())]
+    FullLoadFrom { path: PathBuf, reason: String },
     #[error("the run cannot start, and nothing was changed:\n  {}", .0.join("\n  "))]
     NotReady(Vec<String>),
     #[error(transparent)]

@@ -3,17 +3,29 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 use corelog_client::security::SecurityArguments;
 
 use crate::input::{bootstrap, quantity};
 use crate::probe::broker_metrics::MetricsUrl;
 use crate::results::report::provenance::{HIDDEN, without_secret};
+use crate::setup::run_flags::RunArgs;
 
 const RATE_BYTES_PER_S_MIN: u64 = 1_000_000;
 const DURATION_MIN: Duration = Duration::from_secs(20);
+const FULL_LOAD_DURATION_MIN: Duration = Duration::from_secs(5);
 const DURATION_MAX: Duration = Duration::from_secs(24 * 3600);
 const TOPIC_PREFIX_BYTES_MAX: usize = 200;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum FullLoadArg {
+    /// Run only the load at --rate
+    No,
+    /// Run the full load first
+    Yes,
+    /// Skip the unit costs, the load at --rate and the kills
+    Only,
+}
 
 #[derive(Args)]
 pub struct ReproduceArgs {
@@ -38,6 +50,16 @@ pub struct ReproduceArgs {
     /// minutes
     #[arg(long, default_value = "3m", value_parser = duration)]
     pub duration: Duration,
+    /// Whether to give each broker the load that one of six has at 1 GB/s, whatever --rate is: 500 MB/s in total on three brokers.
+    /// It runs with large batches and with those of a default Java producer. Falling short of that rate is reported, but is no failure
+    #[arg(long, default_value = "no")]
+    pub full_load: FullLoadArg,
+    /// Measurement time of each of the two full-load runs, 5s to 24h
+    #[arg(long, default_value = "30s", value_name = "DURATION", value_parser = full_load_duration)]
+    pub full_load_duration: Duration,
+    /// Include the full-load runs of this earlier report of 'corelog-perf reproduce', which may be of another cluster
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["full_load", "full_load_duration"])]
+    pub full_load_from: Option<PathBuf>,
     /// Use this JSON report of 'corelog-perf unit-costs' on the same cluster instead of measuring the costs
     #[arg(long, value_name = "FILE")]
     pub unit_costs: Option<PathBuf>,
@@ -48,7 +70,7 @@ pub struct ReproduceArgs {
     /// Shell command that starts killed brokers again, with the same placeholders. It also runs after a failure or Ctrl-C
     #[arg(long, value_name = "COMMAND", requires = "kill_command")]
     pub restart_command: Option<String>,
-    /// Prefix of the topics clicks, orders and logs, which must not exist and are deleted afterwards
+    /// Prefix of the topics clicks, orders, logs, full-load-large and full-load-java, which must not exist and are deleted afterwards
     #[arg(long, default_value = "reproduce-", value_name = "TEXT", value_parser = topic_prefix)]
     pub topic_prefix: String,
     /// Only check the brokers, admin endpoints, workers, disk space and topic names
@@ -63,6 +85,21 @@ pub struct ReproduceArgs {
 }
 
 impl ReproduceArgs {
+    pub fn checks_prediction(&self) -> bool {
+        self.full_load != FullLoadArg::Only
+    }
+
+    /// Completes the command line of a `corelog-perf run` with the cluster, the workers and the credentials.
+    pub fn run_arguments(&self, mut argv: Vec<String>) -> Result<RunArgs, String> {
+        argv.push(format!("--bootstrap={}", self.bootstrap));
+        let workers = self.workers.iter();
+        argv.extend(workers.map(|worker| format!("--workers={worker}")));
+        argv.extend(self.security.words());
+        let arguments = RunArgs::from_argv(argv).map_err(|error| error.to_string())?;
+        arguments.plan().map_err(|error| error.to_string())?;
+        Ok(arguments)
+    }
+
     /// The shell commands are hidden whole, because they can hold a secret in any form.
     pub fn argv_without_secrets(&self) -> Vec<String> {
         let is_command_flag = |word: &str| matches!(word, "--kill-command" | "--restart-command");
@@ -89,9 +126,18 @@ fn rate(text: &str) -> Result<u64, String> {
 }
 
 fn duration(text: &str) -> Result<Duration, String> {
+    duration_from(DURATION_MIN, text)
+}
+
+fn full_load_duration(text: &str) -> Result<Duration, String> {
+    duration_from(FULL_LOAD_DURATION_MIN, text)
+}
+
+fn duration_from(shortest: Duration, text: &str) -> Result<Duration, String> {
     let duration = quantity::duration(text).map_err(|error| error.to_string())?;
-    if !(DURATION_MIN..=DURATION_MAX).contains(&duration) {
-        return Err("the duration must be between 20s and 24h".to_owned());
+    if !(shortest..=DURATION_MAX).contains(&duration) {
+        let seconds = shortest.as_secs();
+        return Err(format!("the duration must be between {seconds}s and 24h"));
     }
     Ok(duration)
 }

@@ -88,16 +88,5 @@ pub fn arguments(
          --warmup=0s --batch-bytes={BATCH_BYTES} --request-bytes={BATCH_BYTES} --linger-ms=10000 --read-duration=0s --baseline-seconds=0s",
         producers.min(partitions)
     );
-    let mut argv: Vec<_> = fixed.split(' ').map(str::to_owned).collect();
-    argv.push(format!("--bootstrap={}", flags.bootstrap));
-    argv.extend(
-        flags
-            .workers
-            .iter()
-            .map(|worker| format!("--workers={worker}")),
-    );
-    argv.extend(flags.security.words());
-    let arguments = RunArgs::from_argv(argv).map_err(|error| error.to_string())?;
-    arguments.plan().map_err(|error| error.to_string())?;
-    Ok(arguments)
+    flags.run_arguments(fixed.split(' ').map(str::to_owned).collect())
 }

@@ -1,25 +1,30 @@
 //! `corelog-perf reproduce`: the reference estimate's load on an existing cluster, with each broker's use predicted and measured.
+//! It has two parts: the full-load runs, and the prediction check, which is one continuous load at `--rate` during which brokers are killed.
 //!
 //! Owns: the order of the steps, the topics that it creates, the prediction and the report. Must never know: how to reach a broker's
 //! host; it kills and restarts brokers only through the caller's commands. Runs on: the main thread, and a thread for each topic's run.
 //! After a crash: its topics remain, and killed brokers stay down.
 
+mod checks;
 mod costs;
 mod error;
 mod faults;
 mod flags;
+mod full_load;
 mod loads;
 mod meter;
 mod plan;
 mod prediction;
 mod render;
 mod report;
+mod section;
 mod sections;
 mod sizings;
 mod steps;
 mod survey;
 #[cfg(test)]
 mod tests;
+mod units;
 mod verdict;
 
 use std::path::PathBuf;
@@ -29,6 +34,7 @@ pub use self::render::terminal_text;
 
 use self::costs::UnitCosts;
 use self::error::ReproduceError;
+use self::full_load::earlier::Earlier;
 use self::report::ReproduceReport;
 use self::steps::Steps;
 use self::survey::Survey;
@@ -52,7 +58,16 @@ pub fn run(
         .as_deref()
         .map(UnitCosts::read)
         .transpose()?;
-    let _security = SecurityScope::enter(flags.security.load()?);
+    let earlier_full_load = flags
+        .full_load_from
+        .as_deref()
+        .map(Earlier::read)
+        .transpose()?;
+    let _security = SecurityScope::enter(
+        flags
+            .security
+            .load_and_warn(|warning| eprintln!("{warning}"))?,
+    );
     let survey = Survey::take(flags).map_err(ReproduceError::NotReady)?;
     if flags.check {
         println!("The cluster is ready: {} brokers.", survey.brokers.len());
@@ -60,8 +75,13 @@ pub fn run(
         return Ok(None);
     }
     make_directory(&directory)?;
-    let mut report = Steps::new(flags, &survey, &directory, interrupt).run(earlier_costs);
-    verdict::judge(&mut report);
+    let earlier_full_load = earlier_full_load
+        .map(|earlier| earlier.copy_to(&directory))
+        .transpose()?;
+    let steps = Steps::new(flags, &survey, &directory, interrupt);
+    let mut report = steps.run(earlier_costs, earlier_full_load);
+    checks::judge(&mut report);
+    report.verdict = verdict::of(&report);
     let text = render::text(&report, Columns::OF_A_FILE);
     write_files(&report, &text, &render::page(&report), &directory)?;
     Ok(Some((report, directory)))

@@ -3,20 +3,29 @@
 use serde::Serialize;
 
 pub const REFERENCE_BYTES_PER_S: f64 = 1e9;
+pub const REFERENCE_BROKERS: f64 = 6.0;
+/// What each of them writes to its disk, receives, and sends to followers and one consumer.
+pub const REFERENCE_BROKER_BYTES_PER_S: f64 = 500e6;
 pub const REPLICATION_FACTOR: u16 = 3;
 pub const MESSAGE_BYTES: u64 = 1000;
 pub const BATCH_BYTES: u64 = 128 << 10;
 
 /// Gives each broker twelve replicas.
-const LEADERS_PER_BROKER: u32 = 4;
+pub const LEADERS_PER_BROKER: u32 = 4;
 const CLICKS_PARTITIONS: u32 = 10;
 
 /// A producer is one thread, so a faster topic gets several.
-const PRODUCER_BYTES_PER_S_MAX: f64 = 100e6;
+pub const PRODUCER_BYTES_PER_S_MAX: f64 = 100e6;
 
 /// Disk space per payload byte of a replica, with framing, indexes and a margin.
 pub const DISK_BYTES_PER_BYTE: f64 = 1.1;
 
+/// The produce rate at which each of these brokers has the load of one in the reference estimate.
+pub fn full_bytes_per_s(brokers: usize) -> f64 {
+    REFERENCE_BYTES_PER_S * brokers as f64 / REFERENCE_BROKERS
+}
+
+/// Of the prediction check.
 #[derive(Clone, Debug, Serialize)]
 pub struct Plan {
     pub bytes_per_s: f64,
@@ -81,6 +90,10 @@ impl Plan {
     /// Of all replicas.
     pub fn disk_bytes_per_s(&self) -> f64 {
         DISK_BYTES_PER_BYTE * f64::from(REPLICATION_FACTOR) * self.bytes_per_s
+    }
+
+    pub fn disk_bytes(&self) -> f64 {
+        self.disk_bytes_per_s() * self.seconds
     }
 
     /// The relative error of a partition's measured rate if the window holds one batch more or less from each producer.

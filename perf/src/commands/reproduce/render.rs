@@ -1,22 +1,19 @@
-//! The report as text and as a page.
+//! The report as text and as a page. Both open with the verdict and end with the command lines.
 
 use maud::{Markup, html};
 
-use super::report::{ReproduceReport, Window};
-use super::sections::{MISSED, Section, sections, setting, show};
-use super::verdict::{METRICS, Metric};
+use super::checks::{METRICS, Metric, Unit};
+use super::full_load;
+use super::plan::REFERENCE_BROKER_BYTES_PER_S;
+use super::report::{BrokerLoads, Phase, ReproduceReport, Verdict, Window};
+use super::section::{MISSED, Section};
+use super::sections::{self, show};
+use super::units::rate;
 use crate::output::columns::{Column, Columns};
-use crate::output::page::{self, charts};
+use crate::output::page;
+use crate::output::page::bars::{Prediction, predicted_against_measured};
 
-const TITLE: &str = "The reference estimate, predicted and measured";
-
-/// In pixels of a chart.
-const LABEL_WIDTH: usize = 80;
-const BAR_WIDTH_MAX: f64 = 300.0;
-const BAR_HEIGHT: usize = 15;
-const BROKER_HEIGHT: usize = 2 * BAR_HEIGHT + 8;
-
-/// Said only if there are no failures.
+/// Said only if the prediction check ran, and nothing failed.
 fn success(report: &ReproduceReport) -> Option<String> {
     let cpu = if report.doubts.is_empty() {
         ", and so does its CPU use"
@@ -24,12 +21,39 @@ fn success(report: &ReproduceReport) -> Option<String> {
         ""
     };
     let text = format!(
-        "The cluster kept up and lost no records. Every broker's byte rates match the prediction{cpu}."
+        "In the prediction check, the cluster kept up and lost no records. Every broker's byte rates match the prediction{cpu}."
     );
-    report.failures.is_empty().then_some(text)
+    (report.checks_prediction && report.failures.is_empty()).then_some(text)
 }
 
-fn verdicts(report: &ReproduceReport, columns: Columns) -> String {
+fn lists(verdict: &Verdict) -> impl Iterator<Item = (&'static str, &Vec<String>)> {
+    let lists = [
+        ("Measured", &verdict.measured),
+        ("Extrapolated", &verdict.extrapolated),
+        ("Not measured", &verdict.not_measured),
+    ];
+    lists.into_iter().filter(|(_, items)| !items.is_empty())
+}
+
+fn all_sections(report: &ReproduceReport) -> impl Iterator<Item = Section<'_>> {
+    let of_full_load = report.full_load.iter();
+    let of_full_load = of_full_load.flat_map(full_load::sections::sections);
+    let mut all: Vec<Section<'_>> = of_full_load.collect();
+    all.extend(sections::sections(report));
+    all.into_iter()
+}
+
+fn command_lines(report: &ReproduceReport) -> impl Iterator<Item = String> {
+    let runs = report.full_load.iter().flat_map(|load| &load.runs);
+    let lines = std::iter::once(&report.provenance.argv).chain(runs.map(|run| &run.argv));
+    lines.map(|argv| argv.join(" "))
+}
+
+fn answer(verdict: &Verdict, columns: Columns) -> String {
+    format!("{}\n{}", verdict.question, columns.fit(&verdict.summary))
+}
+
+fn findings(report: &ReproduceReport, columns: Columns) -> String {
     let success = success(report);
     let lines = success
         .iter()
@@ -40,14 +64,15 @@ fn verdicts(report: &ReproduceReport, columns: Columns) -> String {
 }
 
 pub fn text(report: &ReproduceReport, columns: Columns) -> String {
-    let mut parts = vec![
-        format!("{TITLE}\n"),
-        verdicts(report, columns),
-        columns.fit(&setting(report)),
-    ];
+    let mut parts = vec![answer(&report.verdict, columns)];
+    for (title, items) in lists(&report.verdict) {
+        let items = items.iter().map(|item| columns.fit(&format!("- {item}")));
+        parts.push(format!("{title}\n{}", items.collect::<String>()));
+    }
+    parts.push(findings(report, columns));
     for Section {
         title, text, rows, ..
-    } in sections(report)
+    } in all_sections(report)
     {
         let mut layout = vec![Column::Figure; rows[0].len()];
         layout[0] = Column::Name;
@@ -57,22 +82,34 @@ pub fn text(report: &ReproduceReport, columns: Columns) -> String {
             columns.table(&layout, rows)
         ));
     }
+    let lines = command_lines(report).map(|line| columns.fit(&line));
+    parts.push(format!("Command lines\n{}", lines.collect::<String>()));
     parts.join("\n")
 }
 
-/// Repeats the verdicts at the end, where a terminal still shows them.
+/// Repeats the answer and the findings at the end, where a terminal still shows them.
 pub fn terminal_text(report: &ReproduceReport, columns: Columns) -> String {
-    format!("{}\n{}", text(report, columns), verdicts(report, columns))
+    format!(
+        "{}\n{}{}",
+        text(report, columns),
+        answer(&report.verdict, columns),
+        findings(report, columns)
+    )
 }
 
 pub fn page(report: &ReproduceReport) -> String {
     let body = html! {
-        @if let Some(text) = success(report) { p { b { (text) } } }
+        (page::answer(&report.verdict.summary))
         @for failure in &report.failures { p class="bad" { (failure) } }
+        (opening_chart(report))
+        @for (title, items) in lists(&report.verdict) {
+            h2 { (title) }
+            ul { @for item in items { li { (item) } } }
+        }
+        @if let Some(text) = success(report) { p { (text) } }
         (page::remarks(&report.not_run))
         (page::remarks(&report.doubts))
-        p class="soft" { (setting(report)) }
-        @for section in sections(report) {
+        @for section in all_sections(report) {
             h2 { (section.title) }
             p { (section.text) }
             @if let Some(window) = section.window {
@@ -85,31 +122,58 @@ pub fn page(report: &ReproduceReport) -> String {
                 }
             } }
         }
+        (page::command_lines(command_lines(report)))
     };
-    page::page(TITLE, &body)
+    page::page(report.verdict.question, &body)
 }
 
-/// Two horizontal bars for each broker, predicted above measured, on an axis that starts at zero.
-fn chart(metric: &Metric, window: &Window) -> Markup {
-    let values = metric.values(window);
-    let longest = values
-        .iter()
-        .flatten()
-        .copied()
-        .fold(f64::MIN_POSITIVE, f64::max);
-    let height = values.len() * BROKER_HEIGHT;
-    let svg = html! {
-        svg width="480" height=(height) viewBox=(format!("0 0 480 {height}")) font-size="13" {
-            @for (row, (node, pair)) in window.predicted.keys().zip(&values).enumerate() {
-                text y=(row * BROKER_HEIGHT + BAR_HEIGHT + 4) { "broker " (node) }
-                @for (side, value) in pair.iter().enumerate() {
-                    @let (top, colour) = (row * BROKER_HEIGHT + side * BAR_HEIGHT, charts::COLOURS[side]);
-                    @let width = (BAR_WIDTH_MAX * value / longest) as usize;
-                    rect x=(LABEL_WIDTH) y=(top) width=(width) height=(BAR_HEIGHT - 1) fill=(format!("rgb({}, {}, {})", colour.0, colour.1, colour.2)) {}
-                    text x=(LABEL_WIDTH + width + 4) y=(top + BAR_HEIGHT - 3) { (show(metric, *value)) }
-                }
-            }
+/// The busiest broker in the full-load runs, or else in the prediction check.
+fn opening_chart(report: &ReproduceReport) -> Markup {
+    if let Some(full_load) = &report.full_load {
+        let rows = full_load.runs.iter().flat_map(|run| {
+            let rates = [
+                ("disk writes", run.broker.disk_writes),
+                ("network in", run.broker.network_in),
+                ("network out", run.broker.network_out),
+            ];
+            rates.map(|(name, measured)| Prediction {
+                label: format!("{name}, {}", run.batches.name()),
+                predicted: REFERENCE_BROKER_BYTES_PER_S,
+                measured,
+            })
+        });
+        let caption = "One broker: predicted for one of six at 1 GB/s, and measured";
+        return predicted_against_measured(caption, &rows.collect::<Vec<_>>(), rate);
+    }
+    let Some(window) = report.stretches.get(&Phase::AllRunning) else {
+        return html! {};
+    };
+    let row = |metric: &Metric| {
+        let highest = |loads: &BrokerLoads| loads.values().map(metric.read).fold(0.0, f64::max);
+        Prediction {
+            label: metric.name.to_owned(),
+            predicted: highest(&window.predicted),
+            measured: highest(&window.measured),
         }
     };
-    charts::figure(metric.name, &svg.into_string(), &["predicted", "measured"])
+    let rates = METRICS
+        .iter()
+        .filter(|metric| metric.unit == Unit::BytesPerS);
+    let caption = format!(
+        "The busiest of {} brokers at {}",
+        report.plan.brokers,
+        rate(report.plan.bytes_per_s)
+    );
+    predicted_against_measured(&caption, &rates.map(row).collect::<Vec<_>>(), rate)
+}
+
+fn chart(metric: &Metric, window: &Window) -> Markup {
+    let brokers = window.predicted.keys().zip(metric.values(window));
+    let rows = brokers.map(|(node, [predicted, measured])| Prediction {
+        label: format!("broker {node}"),
+        predicted,
+        measured,
+    });
+    let rows: Vec<_> = rows.collect();
+    predicted_against_measured(metric.name, &rows, |value| show(metric, value))
 }

@@ -6,6 +6,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::costs::UnitCosts;
+use super::full_load::report::FullLoad;
 use super::plan::Plan;
 use crate::probe::histogram::LatencySummary;
 use crate::results::report::provenance::{BrokerMachine, Machine, Tool, unix_ms_now};
@@ -22,6 +23,7 @@ pub const MEASURED_DISK: &str = "this machine's disk";
 pub struct ReproduceReport {
     pub schema: &'static str,
     pub schema_version: u32,
+    pub verdict: Verdict,
     /// Bytes and records are the same on any machine, so a miss is a failure.
     pub failures: Vec<String>,
     /// CPU use and catch-up rates vary between runs, so a miss is only a warning.
@@ -30,6 +32,9 @@ pub struct ReproduceReport {
     /// Why the run stopped early.
     pub partial: Option<String>,
     pub provenance: Provenance,
+    pub full_load: Option<FullLoad>,
+    /// False with `--full-load only`, which does not use `plan`.
+    pub checks_prediction: bool,
     pub plan: Plan,
     pub brokers: Vec<BrokerMachine>,
     pub shares_disk: bool,
@@ -44,6 +49,37 @@ pub struct ReproduceReport {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub refill: Option<CatchUp>,
     pub loads: BTreeMap<&'static str, TopicLoad>,
+}
+
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Verdict {
+    pub question: &'static str,
+    pub answer: Answer,
+    /// The answer as sentences.
+    pub summary: String,
+    pub measured: Vec<String>,
+    pub extrapolated: Vec<String>,
+    pub not_measured: Vec<String>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Answer {
+    /// Six brokers carried 1 GB/s.
+    #[serde(rename = "yes")]
+    Measured,
+    /// Each broker of a cluster of another size carried the load that one of six has.
+    #[serde(rename = "yes_extrapolated")]
+    Extrapolated,
+    /// Only with some batch sizes.
+    Partly,
+    /// The full load was offered, and not carried. Faster machines may carry it.
+    NotReached,
+    /// The full load was not offered.
+    NotTested,
+    AuditFailed,
+    #[default]
+    Incomplete,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -131,6 +167,7 @@ impl ReproduceReport {
         Self {
             schema: SCHEMA,
             schema_version: SCHEMA_VERSION,
+            verdict: Verdict::default(),
             failures: Vec::new(),
             doubts: Vec::new(),
             not_run: Vec::new(),
@@ -141,6 +178,8 @@ impl ReproduceReport {
                 tool: Tool::this(),
                 machine: Machine::this(),
             },
+            full_load: None,
+            checks_prediction: true,
             plan,
             brokers: Vec::new(),
             shares_disk: false,

@@ -1,53 +1,26 @@
-//! The report's sections, each a paragraph and a table, for both the text and the page.
+//! The report's sections about the prediction check and the brokers.
 
 use serde_json::Value;
 
+use super::checks::{METRICS, Metric, Unit, difference};
 use super::costs::UnitCosts;
-use super::plan::{BATCH_BYTES, MESSAGE_BYTES, REPLICATION_FACTOR};
+use super::plan::{
+    BATCH_BYTES, MESSAGE_BYTES, REFERENCE_BROKER_BYTES_PER_S, REFERENCE_BROKERS, REPLICATION_FACTOR,
+};
 use super::report::{
     BrokerLoad, BrokerLoads, CatchUp, Phase, REFERENCE_DISK, ReproduceReport, Window,
 };
-use super::sizings::REFERENCE_DISK_BYTES_PER_S;
-use super::verdict::{METRICS, Metric, Unit, difference};
+use super::section::{MISSED, Section};
+use super::units::{amount, audit_outcome, bytes, rate};
 use crate::output::plural::counted;
 use crate::probe::histogram::LatencySummary;
-use crate::results::report::{AuditOutcome, number};
-
-/// Ends a cell whose difference exceeds its limit.
-pub const MISSED: &str = " MISSED";
 
 /// Round numbers of the reference estimate.
 const REFERENCE_DAY_S: f64 = 100_000.0;
 const REFERENCE_DAYS: f64 = 7.0;
-const REFERENCE_BROKERS: f64 = 6.0;
 const DATABASE_WRITES_PER_S: f64 = 5000.0;
 
-pub struct Section<'a> {
-    pub title: &'static str,
-    pub text: String,
-    /// The first row is the heading.
-    pub rows: Vec<Vec<String>>,
-    /// What the page draws charts of.
-    pub window: Option<&'a Window>,
-}
-
-impl Section<'_> {
-    fn new(title: &'static str, text: impl Into<String>, heading: &[&str]) -> Self {
-        Self {
-            title,
-            text: text.into(),
-            rows: vec![heading.iter().map(|cell| (*cell).to_owned()).collect()],
-            window: None,
-        }
-    }
-
-    fn row(&mut self, name: impl Into<String>, cells: impl IntoIterator<Item = String>) {
-        self.rows
-            .push(std::iter::once(name.into()).chain(cells).collect());
-    }
-}
-
-pub fn setting(report: &ReproduceReport) -> String {
+fn setting(report: &ReproduceReport) -> String {
     let plan = &report.plan;
     let placement = if report.shares_disk {
         " All brokers share one machine and one disk."
@@ -56,13 +29,12 @@ pub fn setting(report: &ReproduceReport) -> String {
     };
     format!(
         "Scale 1/{}: {} in 1 KB messages for at least {:.0} s, {} brokers, replication factor {REPLICATION_FACTOR}, acks=all, {} KiB \
-         batches, each record consumed once.{placement} Command: {}",
+         batches, each record consumed once.{placement}",
         amount(plan.scale()),
         rate(plan.bytes_per_s),
         plan.seconds,
         plan.brokers,
         BATCH_BYTES >> 10,
-        report.provenance.argv.join(" ")
     )
 }
 
@@ -84,26 +56,27 @@ pub fn sections(report: &ReproduceReport) -> Vec<Section<'_>> {
     if !report.sizings.is_empty() {
         sections.push(sizings(report));
     }
+    sections.extend(
+        report
+            .refill
+            .map(|refill| catch_up(refill, report.shares_disk)),
+    );
+    sections.push(machines(report));
     sections.extend(report.costs.as_ref().map(unit_costs));
     for (phase, window) in &report.stretches {
         sections.push(of_phase(report, *phase, window));
         if *phase == Phase::BrokerKilled {
             sections.extend(all_running.map(|before| shares(before, window)));
-            sections.extend(
-                report
-                    .refill
-                    .map(|refill| catch_up(refill, report.shares_disk)),
-            );
         }
     }
-    sections.push(machines(report));
     sections
 }
 
 fn throughput(report: &ReproduceReport) -> Section<'static> {
     let has_lost_rack = report.stretches.contains_key(&Phase::RackKilled);
     let text = format!(
-        "One continuous load ran through all phases below. Afterwards{} every record was read back and checked against its ack. Rates are in MB/s.",
+        "{} One continuous load ran through all phases below. Afterwards{} every record was read back and checked against its ack. Rates are in MB/s.",
+        setting(report),
         if has_lost_rack {
             ", with the rack still down,"
         } else {
@@ -113,7 +86,7 @@ fn throughput(report: &ReproduceReport) -> Section<'static> {
     let heading = [
         "topic", "offered", "acked", "consumed", "records", "retried", "failed", "audit",
     ];
-    let mut section = Section::new("Throughput and audit", text, &heading);
+    let mut section = Section::new("Prediction check: throughput and audit", text, &heading);
     for (topic, load) in &report.loads {
         let rates = [
             load.offered_mb_per_s,
@@ -126,11 +99,7 @@ fn throughput(report: &ReproduceReport) -> Section<'static> {
             load.resent.values().sum(),
             load.failed_records(),
         ];
-        let audit = match load.audit.outcome {
-            AuditOutcome::Passed => "passed",
-            AuditOutcome::Failed => "failed",
-            AuditOutcome::NotRun | AuditOutcome::Incomplete => "incomplete",
-        };
+        let audit = audit_outcome(load.audit.outcome);
         section.row(
             *topic,
             rates
@@ -239,7 +208,7 @@ fn estimate_lines(
         (
             "brokers",
             "brokers at 500 MB/s each",
-            written / REFERENCE_DISK_BYTES_PER_S,
+            written / REFERENCE_BROKER_BYTES_PER_S,
         ),
         (
             "counted as a database",
@@ -341,7 +310,10 @@ fn sizings(report: &ReproduceReport) -> Section<'static> {
     let mut section = Section::new("Brokers needed at full scale", text, &heading);
     section.row(
         "reference estimate",
-        [rate(REFERENCE_DISK_BYTES_PER_S), amount(REFERENCE_BROKERS)],
+        [
+            rate(REFERENCE_BROKER_BYTES_PER_S),
+            amount(REFERENCE_BROKERS),
+        ],
     );
     let cell = |value: &Value, show: fn(f64) -> String| {
         value.as_f64().map_or_else(|| "-".to_owned(), show)
@@ -546,26 +518,4 @@ pub fn show(metric: &Metric, value: f64) -> String {
     } else {
         amount(value)
     }
-}
-
-/// Three digits, without trailing zeros.
-fn amount(value: f64) -> String {
-    let text = number(value);
-    if text.contains('.') {
-        text.trim_end_matches('0').trim_end_matches('.').to_owned()
-    } else {
-        text
-    }
-}
-
-fn bytes(value: f64) -> String {
-    let mut units = [(1e12, "TB"), (1e9, "GB")].into_iter();
-    let (size, unit) = units
-        .find(|(size, _)| value >= *size)
-        .unwrap_or((1e6, "MB"));
-    format!("{} {unit}", amount(value / size))
-}
-
-fn rate(bytes_per_s: f64) -> String {
-    format!("{}/s", bytes(bytes_per_s))
 }

@@ -1,13 +1,13 @@
 //! Calls `corelog-perf size` through its flags and its JSON, for the reference estimate and for the brokers needed at full scale.
 
 use clap::Parser;
+use serde::Deserialize;
 use serde_json::Value;
 
 use super::costs::UnitCosts;
-use super::plan::BATCH_BYTES;
+use super::full_load::report::BrokerCounts;
+use super::plan::{BATCH_BYTES, REFERENCE_BROKER_BYTES_PER_S};
 use crate::commands::sizing::{self, SizeArgs};
-
-pub const REFERENCE_DISK_BYTES_PER_S: f64 = 500e6;
 
 #[derive(Parser)]
 struct CommandLine {
@@ -48,6 +48,17 @@ pub fn at_full_scale(costs: &UnitCosts, disk_bytes_per_s: f64) -> Result<Value, 
     ];
     words.extend(factors.map(|(name, factor)| format!("--{name}-factor={:.4}", factor.max(1.0))));
     size(words)
+}
+
+/// For 1 GB/s on the reference disks. Every other resource is ample, so that only the disks' bandwidth decides.
+pub fn broker_counts(write_factor: f64) -> Result<BrokerCounts, String> {
+    let words = format!(
+        "--ingest=1Mmsg/s --message-size=1KB --disk-rate={REFERENCE_BROKER_BYTES_PER_S:.0}B/s --write-factor={:.4} --racks=1 \
+         --retention=1h --disk-space=350TB --nic=10GB/s --cores=64",
+        write_factor.max(1.0)
+    );
+    let sizing = size(words.split(' ').map(str::to_owned).collect())?;
+    BrokerCounts::deserialize(&sizing["brokers"]).map_err(|error| error.to_string())
 }
 
 fn size(words: Vec<String>) -> Result<Value, String> {

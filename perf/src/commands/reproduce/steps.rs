@@ -8,14 +8,16 @@ use super::costs::UnitCosts;
 use super::error::StepError;
 use super::faults::Faults;
 use super::flags::ReproduceArgs;
+use super::full_load::report::FullLoad;
+use super::full_load::runs::Runs;
 use super::loads::Loads;
 use super::meter::Meter;
-use super::plan::{DISK_BYTES_PER_BYTE, REPLICATION_FACTOR};
+use super::plan::{DISK_BYTES_PER_BYTE, REFERENCE_BROKER_BYTES_PER_S, REPLICATION_FACTOR};
 use super::prediction::{Leaders, Prediction};
 use super::report::{
     CatchUp, MEASURED_DISK, Phase, REFERENCE_DISK, ReproduceReport, TopicLoad, Window,
 };
-use super::sizings::{self, REFERENCE_DISK_BYTES_PER_S};
+use super::sizings;
 use super::survey::Survey;
 use crate::input::interrupt::Interrupt;
 use crate::kafka::client::connection::security;
@@ -66,6 +68,7 @@ impl<'a> Steps<'a> {
             .map(|broker| broker.machine.clone())
             .collect();
         report.shares_disk = survey.shares_disk;
+        report.checks_prediction = flags.checks_prediction();
         report.not_run.clone_from(&survey.not_run);
         Self {
             flags,
@@ -79,10 +82,13 @@ impl<'a> Steps<'a> {
         }
     }
 
-    pub fn run(mut self, earlier_costs: Option<UnitCosts>) -> ReproduceReport {
-        let measured = self
-            .predict(earlier_costs)
-            .and_then(|prediction| self.run_phases(&prediction));
+    pub fn run(
+        mut self,
+        earlier_costs: Option<UnitCosts>,
+        earlier_full_load: Option<FullLoad>,
+    ) -> ReproduceReport {
+        self.report.full_load = earlier_full_load;
+        let measured = self.run_parts(earlier_costs);
         // A killed rack is still down, so the audit reads only the remaining replicas.
         let audited = self.audit();
         let errors = [measured, audited].into_iter().filter_map(Result::err);
@@ -94,6 +100,24 @@ impl<'a> Steps<'a> {
         }
         self.clean_up();
         self.report
+    }
+
+    fn run_parts(&mut self, earlier_costs: Option<UnitCosts>) -> Result<(), StepError> {
+        if let Some(plan) = &self.survey.full_load {
+            let runs = Runs {
+                flags: self.flags,
+                survey: self.survey,
+                plan,
+                directory: self.directory,
+                interrupt: self.interrupt,
+            };
+            runs.run(&mut self.report)?;
+        }
+        if self.flags.checks_prediction() {
+            let prediction = self.predict(earlier_costs)?;
+            self.run_phases(&prediction)?;
+        }
+        Ok(())
     }
 
     fn predict(&mut self, earlier_costs: Option<UnitCosts>) -> Result<Prediction<'a>, StepError> {
@@ -142,7 +166,7 @@ impl<'a> Steps<'a> {
         self.report.text = sizings::reference_lines()?;
         let measured = prediction.disk_bytes_per_s(self.survey.shares_disk);
         for (name, disk_bytes_per_s) in [
-            (REFERENCE_DISK, REFERENCE_DISK_BYTES_PER_S),
+            (REFERENCE_DISK, REFERENCE_BROKER_BYTES_PER_S),
             (MEASURED_DISK, measured),
         ] {
             let sizing = sizings::at_full_scale(&prediction.costs, disk_bytes_per_s)?;

@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use super::flags::ReproduceArgs;
+use super::flags::{FullLoadArg, ReproduceArgs};
+use super::full_load::plan::{Batches, FullLoadPlan, RETENTION_CHECK};
 use super::loads;
 use super::plan::{Plan, REPLICATION_FACTOR};
 use crate::commands::worker::Link;
@@ -27,6 +28,8 @@ pub struct Survey {
     pub brokers: BTreeMap<i32, Broker>,
     pub shares_disk: bool,
     pub plan: Plan,
+    /// None without `--full-load`.
+    pub full_load: Option<FullLoadPlan>,
     pub victims: Victims,
     /// A sentence for each step that will be skipped.
     pub not_run: Vec<String>,
@@ -66,32 +69,55 @@ impl Survey {
             &flags.topic_prefix,
             flags.workers.len(),
         );
-        for topic in &plan.topics {
-            match cluster.partition_states(&topic.name) {
-                Ok(None) => {}
-                Ok(Some(_)) => problems.push(format!(
-                    "topic {} exists; choose another --topic-prefix",
-                    topic.name
-                )),
-                Err(error) => problems.push(format!("topic {}: {error}", topic.name)),
-            }
-        }
-        problems.extend(loads::arguments(flags, &plan.topics[0], plan.seconds).err());
+        let full_load =
+            (flags.full_load != FullLoadArg::No).then(|| FullLoadPlan::new(flags, broker_count));
         let shares_disk = shares_disk(&brokers);
         let machines: Vec<_> = brokers
             .values()
             .map(|broker| broker.machine.clone())
             .collect();
-        problems.extend(space_problems(&plan, &machines, shares_disk));
+        let mut topics = Vec::new();
+        if let Some(full_load) = &full_load {
+            topics.extend(Batches::ALL.map(|batches| full_load.topic(batches)));
+            problems.extend(
+                full_load
+                    .arguments(flags, Batches::Large, shares_disk)
+                    .err(),
+            );
+            let bytes = full_load.disk_bytes(RETENTION_CHECK.longest(&cluster));
+            let advice = "lower --full-load-duration or log.retention.check.interval.ms";
+            problems.extend(space_problems(bytes, advice, &machines, shares_disk));
+        }
+        if flags.checks_prediction() {
+            topics.extend(plan.topics.iter().map(|topic| topic.name.clone()));
+            problems.extend(loads::arguments(flags, &plan.topics[0], plan.seconds).err());
+            let (bytes, advice) = (plan.disk_bytes(), "lower --rate or --duration");
+            problems.extend(space_problems(bytes, advice, &machines, shares_disk));
+        }
+        for topic in &topics {
+            match cluster.partition_states(topic) {
+                Ok(None) => {}
+                Ok(Some(_)) => problems.push(format!(
+                    "topic {topic} exists; choose another --topic-prefix"
+                )),
+                Err(error) => problems.push(format!("topic {topic}: {error}")),
+            }
+        }
         if !problems.is_empty() {
             return Err(problems);
         }
-        let (victims, not_run) = choose_victims(&machines, flags.kill_command.is_some());
+        let (victims, not_run) = if flags.checks_prediction() {
+            choose_victims(&machines, flags.kill_command.is_some())
+        } else {
+            let skipped = "NOT RUN: the prediction check, which kills a broker and a rack. --full-load only skips it.";
+            (Victims::default(), vec![skipped.to_owned()])
+        };
         Ok(Self {
             cluster,
             brokers,
             shares_disk,
             plan,
+            full_load,
             victims,
             not_run,
         })
@@ -168,7 +194,13 @@ fn shares_disk(brokers: &BTreeMap<i32, Broker>) -> bool {
     disks.collect::<BTreeSet<_>>().len() == 1
 }
 
-pub fn space_problems(plan: &Plan, machines: &[BrokerMachine], shares_disk: bool) -> Vec<String> {
+/// `bytes` are those of all replicas.
+pub fn space_problems(
+    bytes: f64,
+    advice: &str,
+    machines: &[BrokerMachine],
+    shares_disk: bool,
+) -> Vec<String> {
     let replica_count = usize::from(REPLICATION_FACTOR);
     let racks: BTreeSet<_> = machines
         .iter()
@@ -181,18 +213,18 @@ pub fn space_problems(plan: &Plan, machines: &[BrokerMachine], shares_disk: bool
         let disk_count = if shares_disk {
             1
         } else if has_replica_per_rack {
-            plan.brokers.min(replica_count * in_rack.count())
+            machines.len().min(replica_count * in_rack.count())
         } else {
-            plan.brokers
+            machines.len()
         };
-        plan.disk_bytes_per_s() * plan.seconds / disk_count as f64 + SPARE_DISK_BYTES
+        bytes / disk_count as f64 + SPARE_DISK_BYTES
     };
     let short = machines
         .iter()
         .filter(|&machine| (machine.disk_available_bytes as f64) < needed_bytes(machine));
     let problem = |machine: &BrokerMachine| {
         format!(
-            "broker {} has {:.1} GB of disk space available, but {:.1} GB are needed; lower --rate or --duration",
+            "broker {} has {:.1} GB of disk space available, but {:.1} GB are needed; {advice}",
             machine.node_id,
             machine.disk_available_bytes as f64 / 1e9,
             needed_bytes(machine) / 1e9

@@ -1,194 +1,348 @@
-//! Compares what was measured with what was offered and predicted.
+//! The verdict that opens the report: do six brokers carry 1 GB/s, what was measured, and what was extrapolated.
 
-use super::plan::{BATCH_BYTES, Plan, TopicPlan};
-use super::report::{BrokerLoad, ReproduceReport, TopicLoad, Window};
-use crate::results::report::{AuditOutcome, number};
+use super::checks::has_kept_up;
+use super::full_load::plan::{Batches, RETENTION_BYTES};
+use super::full_load::report::{BrokerUse, FullLoad, FullLoadRun};
+use super::plan::{BATCH_BYTES, REFERENCE_BROKER_BYTES_PER_S, REFERENCE_BROKERS, full_bytes_per_s};
+use super::report::{Answer, BrokerLoad, Phase, ReproduceReport, Verdict};
+use super::units::{amount, percent, rate};
+use crate::output::plural::counted;
+use crate::results::report::{AuditOutcome, LimitKind};
 
-const BYTES_DIFFERENCE_MAX: f64 = 0.05;
-const CPU_DIFFERENCE_MAX: f64 = 0.15;
-/// Of the predicted rate. A faster catch-up is no deviation.
-const CATCH_UP_SHARE_MIN: f64 = 0.7;
-/// Of the offered rate.
-const KEPT_UP_SHARE_MIN: f64 = 0.98;
-/// A stall that the cluster recovers from does not show in the mean rate.
-const ACK_LATENCY_MS_MAX: f64 = 8000.0;
+pub const QUESTION: &str = "Do six brokers carry 1 GB/s?";
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Unit {
-    Count,
-    BytesPerS,
-    Cores,
+const FULL_LOAD: &str = "the load that one of six has at 1 GB/s";
+
+/// A rate that is written with three digits, such as 833MB/s for five brokers, counts as the full one.
+const FULL_SHARE_MIN: f64 = 0.999;
+
+/// One load that ran, reduced to what decides the answer. Shares are of the full load per broker.
+struct Trial {
+    batches: String,
+    brokers: usize,
+    offered_share: f64,
+    reached_share: f64,
+    is_carried: bool,
+    limit: Option<LimitKind>,
 }
 
-/// One property of a broker's load that is predicted and measured.
-pub struct Metric {
-    pub name: &'static str,
-    pub unit: Unit,
-    pub read: fn(&BrokerLoad) -> f64,
-    pub is_charted: bool,
-}
-
-const fn metric(
-    name: &'static str,
-    unit: Unit,
-    is_charted: bool,
-    read: fn(&BrokerLoad) -> f64,
-) -> Metric {
-    Metric {
-        name,
-        unit,
-        read,
-        is_charted,
+pub fn of(report: &ReproduceReport) -> Verdict {
+    let (answer, summary) = answer(report);
+    let mut verdict = Verdict {
+        question: QUESTION,
+        answer,
+        summary,
+        ..Verdict::default()
+    };
+    if let Some(full_load) = &report.full_load {
+        add_full_load(&mut verdict, full_load);
     }
+    add_prediction_check(&mut verdict, report);
+    add_gaps(&mut verdict, report);
+    verdict
 }
 
-pub const METRICS: [Metric; 8] = [
-    metric("leaders", Unit::Count, false, |load| load.leaders as f64),
-    metric("followers", Unit::Count, false, |load| {
-        load.followers as f64
-    }),
-    metric("produce traffic", Unit::BytesPerS, false, |load| {
-        load.taken_in
-    }),
-    metric("disk writes", Unit::BytesPerS, true, |load| {
-        load.disk_writes
-    }),
-    metric("network in", Unit::BytesPerS, false, |load| load.network_in),
-    metric("network out", Unit::BytesPerS, true, |load| {
-        load.network_out
-    }),
-    metric("storage growth", Unit::BytesPerS, false, |load| {
-        load.storage
-    }),
-    metric("CPU, cores", Unit::Cores, true, |load| load.cpu),
-];
-
-impl Metric {
-    /// The predicted and the measured value of each broker.
-    pub fn values(&self, window: &Window) -> Vec<[f64; 2]> {
-        let pairs = window.predicted.values().zip(window.measured.values());
-        pairs
-            .map(|(predicted, measured)| [predicted, measured].map(self.read))
-            .collect()
+fn answer(report: &ReproduceReport) -> (Answer, String) {
+    let runs = report.full_load.iter().flat_map(|load| &load.runs);
+    let audits = runs.map(|run| run.audit.outcome);
+    let mut audits = audits.chain(report.loads.values().map(|load| load.audit.outcome));
+    if audits.any(|outcome| outcome == AuditOutcome::Failed) {
+        let summary = "No: the audit found lost or damaged records.";
+        return (Answer::AuditFailed, summary.to_owned());
     }
-
-    /// A short window at a low rate holds too few batches to resolve the usual limit.
-    pub fn difference_max(&self, plan: &Plan, window: &Window) -> f64 {
-        match self.unit {
-            Unit::Count => 0.0,
-            Unit::BytesPerS => BYTES_DIFFERENCE_MAX.max(plan.resolution(window.seconds)),
-            Unit::Cores => CPU_DIFFERENCE_MAX,
-        }
-    }
-}
-
-/// Relative to the prediction. A broker that leads nothing is predicted to get no produce traffic.
-pub fn difference([predicted, measured]: [f64; 2]) -> f64 {
-    if predicted > 0.0 {
-        measured / predicted - 1.0
-    } else {
-        measured.min(1.0)
-    }
-}
-
-/// Adds to the report's failures and doubts.
-pub fn judge(report: &mut ReproduceReport) {
     if let Some(reason) = &report.partial {
-        report.failures.insert(
-            0,
-            format!("PARTIAL: {reason}. The results below are incomplete and prove nothing."),
-        );
+        let summary = format!("Unknown: the run stopped early ({reason}).");
+        return (Answer::Incomplete, summary);
     }
-    for topic in &report.plan.topics {
-        if let Some(load) = report.loads.get(topic.label) {
-            report
-                .failures
-                .extend(load_failures(topic, load, report.partial.is_some()));
+    let (full, reduced): (Vec<_>, Vec<_>) = trials(report)
+        .into_iter()
+        .partition(|trial| trial.offered_share >= FULL_SHARE_MIN);
+    let (carried, missed): (Vec<_>, Vec<_>) = full.iter().partition(|trial| trial.is_carried);
+    match (carried.is_empty(), missed.is_empty()) {
+        (true, true) => {
+            let share = reduced.first().map_or(0.0, |trial| trial.offered_share);
+            let summary = format!(
+                "Not tested: each broker was offered only {} of {FULL_LOAD}.",
+                percent(share)
+            );
+            (Answer::NotTested, summary)
         }
+        (true, false) => {
+            let place = match &report.full_load {
+                Some(full_load) if full_load.shares_disk => "on this machine",
+                _ => "in this run",
+            };
+            let summary = format!("Not shown {place}: {}", shortfall(&missed));
+            (Answer::NotReached, summary)
+        }
+        (false, false) => {
+            let (success, shortfall) = (success(&carried).1, shortfall(&missed));
+            (Answer::Partly, format!("Partly: {success} But {shortfall}"))
+        }
+        (false, true) => match success(&carried) {
+            (Answer::Measured, success) => (Answer::Measured, format!("Yes: {success}")),
+            (answer, success) => (answer, format!("Yes, by extrapolation: {success}")),
+        },
     }
-    if let Some(reason) = report.costs.as_ref().and_then(|costs| costs.doubt.as_ref()) {
-        report.doubts.push(format!(
-            "The unit costs failed their own check, so the sizing is uncertain: {reason}."
-        ));
+}
+
+fn trials(report: &ReproduceReport) -> Vec<Trial> {
+    let mut trials = Vec::new();
+    if let Some(full_load) = &report.full_load {
+        trials.extend(full_load.runs.iter().map(|run| Trial {
+            batches: run.batches.name().to_owned(),
+            brokers: full_load.brokers,
+            offered_share: 1.0,
+            reached_share: run.share,
+            is_carried: run.is_carried(),
+            limit: run.limit.as_ref().map(|limit| limit.kind),
+        }));
     }
-    for (phase, window) in &report.stretches {
-        let (title, resolution) = (phase.title(), report.plan.resolution(window.seconds));
-        if resolution > BYTES_DIFFERENCE_MAX {
-            report.doubts.push(format!(
-                "{title}: the window held few batches, so byte rates are checked only to within {:.0}%; raise the rate or the duration.",
-                100.0 * resolution
+    if !report.loads.is_empty() {
+        let full_bytes_per_s = full_bytes_per_s(report.plan.brokers);
+        trials.push(Trial {
+            batches: format!("{} KiB batches", BATCH_BYTES >> 10),
+            brokers: report.plan.brokers,
+            offered_share: report.plan.bytes_per_s / full_bytes_per_s,
+            reached_share: reached_bytes_per_s(report) / full_bytes_per_s,
+            is_carried: has_kept_up(report),
+            limit: None,
+        });
+    }
+    trials
+}
+
+/// Of the prediction check.
+fn reached_bytes_per_s(report: &ReproduceReport) -> f64 {
+    let loads = report.loads.values();
+    let rates = loads.map(|load| load.acked_mb_per_s.min(load.consumed_mb_per_s));
+    1e6 * rates.sum::<f64>()
+}
+
+/// The answer is a measurement only if six brokers ran every load.
+fn success(carried: &[&Trial]) -> (Answer, String) {
+    let batches = listed(
+        carried
+            .iter()
+            .map(|trial| format!("with {}", trial.batches)),
+    );
+    if carried.iter().all(|trial| is_reference_size(trial.brokers)) {
+        let text = format!("six brokers carried 1 GB/s {batches}.");
+        return (Answer::Measured, text);
+    }
+    let brokers = listed(carried.iter().map(|trial| trial.brokers.to_string()));
+    let text = format!("each of {brokers} brokers carried {FULL_LOAD}, {batches}.");
+    (Answer::Extrapolated, text)
+}
+
+fn shortfall(missed: &[&Trial]) -> String {
+    let share = |trial: &&Trial| format!("{} with {}", percent(trial.reached_share), trial.batches);
+    let limits = missed.iter().filter_map(|trial| trial.limit);
+    let limits = limits.filter(|limit| *limit != LimitKind::Offer);
+    let limits = listed(limits.map(|limit| limit.name().to_owned()));
+    let cause = if limits.is_empty() {
+        "The details follow.".to_owned()
+    } else {
+        format!("The limit was {limits}.")
+    };
+    let shares = listed(missed.iter().map(share));
+    format!("of {FULL_LOAD}, each broker reached {shares}. {cause}")
+}
+
+fn add_full_load(verdict: &mut Verdict, full_load: &FullLoad) {
+    let brokers = full_load.brokers;
+    let offer = format!(
+        "{brokers} brokers were offered {} with replication factor 3, acks=all and a consumer, which gives each {FULL_LOAD}.",
+        rate(full_load.bytes_per_s)
+    );
+    let sharing = match full_load.shared_cores {
+        Some(cores) => format!(
+            " All {brokers} brokers and the load generator shared one machine with {} and one disk.",
+            counted(cores, "core")
+        ),
+        None if full_load.shares_disk => format!(" All {brokers} brokers shared one disk."),
+        None => String::new(),
+    };
+    verdict.measured.push(offer + &sharing);
+    for run in &full_load.runs {
+        verdict.measured.push(measurement(run));
+        let scaled = run.broker_at_full_load(brokers);
+        if let Some(scaled) = scaled.filter(|_| !run.has_reached_rate()) {
+            verdict.extrapolated.push(format!(
+                "From {} to the full load with {}: one broker needs {}.",
+                percent(run.share),
+                run.batches.name(),
+                resources(scaled)
             ));
         }
-        for metric in &METRICS {
-            let differences = metric.values(window).into_iter().map(difference);
-            let worst = differences
-                .max_by(|a, b| a.abs().total_cmp(&b.abs()))
-                .unwrap_or(0.0);
-            let limit = metric.difference_max(&report.plan, window);
-            if worst.abs() > limit {
-                let findings = if metric.unit == Unit::Cores {
-                    &mut report.doubts
-                } else {
-                    &mut report.failures
-                };
-                findings.push(format!(
-                    "{title}: {} is off the prediction by up to {:+.1}%; the limit is {:.0}%.",
-                    metric.name,
-                    100.0 * worst,
-                    100.0 * limit
-                ));
-            }
-        }
     }
-    if let Some(catch_up) = report.refill
-        && let Some(measured) = catch_up.measured
-        && measured < CATCH_UP_SHARE_MIN * catch_up.predicted
-    {
-        report.doubts.push(format!(
-            "The broker caught up at {} MB/s, less than {:.0}% of the predicted {} MB/s.",
-            number(measured / 1e6),
-            100.0 * CATCH_UP_SHARE_MIN,
-            number(catch_up.predicted / 1e6)
+    let counts = full_load.runs.iter().filter_map(|run| {
+        let (sized, batches) = (run.sized?, run.batches.name());
+        let (least, safe) = (sized.at_full, sized.at_headroom_one_lost);
+        Some(format!(
+            "{least} brokers with {batches} ({safe} with a reserve)"
+        ))
+    });
+    let counts = listed(counts);
+    if !counts.is_empty() {
+        verdict.extrapolated.push(format!(
+            "With the measured write overhead, disks that write no more than {} need {counts}. The reserve keeps disks at 70 % after the \
+             loss of a broker.",
+            rate(REFERENCE_BROKER_BYTES_PER_S)
         ));
     }
 }
 
-/// The rates of a load that was cut short say nothing about the cluster, but a lost record does.
-fn load_failures(plan: &TopicPlan, load: &TopicLoad, is_partial: bool) -> Vec<String> {
-    let topic = plan.label;
-    // Each producer's last batch is still filling when the load ends.
-    let filling_mb_per_s = (u64::from(plan.producers) * BATCH_BYTES) as f64 / 1e6 / load.seconds;
-    let mut failures = Vec::new();
-    match load.audit.outcome {
-        AuditOutcome::Passed => {}
-        AuditOutcome::Failed => failures.push(format!(
-            "The audit of {topic} FOUND A LOSS: see {topic}.json."
-        )),
-        AuditOutcome::NotRun | AuditOutcome::Incomplete => failures.push(format!(
-            "The audit of {topic} did not finish: see {topic}.json."
-        )),
-    }
-    let (reached, failed_count) = (
-        load.acked_mb_per_s.min(load.consumed_mb_per_s),
-        load.failed_records(),
+fn measurement(run: &FullLoadRun) -> String {
+    let limit = match run.limit.as_ref().filter(|_| !run.has_reached_rate()) {
+        Some(limit) if limit.kind != LimitKind::Offer => format!(" The limit was {limit}."),
+        _ => String::new(),
+    };
+    let audit = run.audit;
+    let checked = match audit.outcome {
+        AuditOutcome::Passed => format!(
+            "The audit verified {} of {} records, and retention deleted {}.",
+            audit.records_verified, audit.records_acked, audit.records_deleted
+        ),
+        AuditOutcome::Failed => "The audit FAILED.".to_owned(),
+        AuditOutcome::NotRun | AuditOutcome::Incomplete => "The audit did not finish.".to_owned(),
+    };
+    format!(
+        "With {}: {} for {:.0} s, which is {}.{limit} One broker used {}. {checked}",
+        run.batches.name(),
+        rate(run.acked_bytes_per_s.min(run.consumed_bytes_per_s)),
+        run.seconds,
+        percent(run.share),
+        resources(run.broker)
+    )
+}
+
+fn add_prediction_check(verdict: &mut Verdict, report: &ReproduceReport) {
+    let window = report.stretches.get(&Phase::AllRunning);
+    let Some(window) = window.filter(|_| !report.loads.is_empty()) else {
+        return;
+    };
+    let plan = &report.plan;
+    let share = plan.bytes_per_s / full_bytes_per_s(plan.brokers);
+    let kills = [
+        (Phase::BrokerKilled, "a broker"),
+        (Phase::RackKilled, "a rack"),
+    ];
+    let kills = kills
+        .into_iter()
+        .filter(|(phase, _)| report.stretches.contains_key(phase));
+    let kills = match listed(kills.map(|(_, victim)| victim.to_owned())) {
+        victims if victims.is_empty() => victims,
+        victims => format!(", also after the loss of {victims}"),
+    };
+    let highest =
+        |read: fn(&BrokerLoad) -> f64| window.measured.values().map(read).fold(0.0, f64::max);
+    let used = BrokerUse {
+        disk_writes: highest(|load| load.disk_writes),
+        network_in: highest(|load| load.network_in),
+        network_out: highest(|load| load.network_out),
+        cpu: highest(|load| load.cpu),
+    };
+    let seconds = report.loads.values().map(|load| load.seconds);
+    let seconds = seconds.fold(0.0, f64::max);
+    let offer = format!(
+        "{} brokers{} were offered {} for {seconds:.0} s, which gives each {} of the full load.",
+        plan.brokers,
+        if report.shares_disk {
+            " on one machine"
+        } else {
+            ""
+        },
+        rate(plan.bytes_per_s),
+        percent(share),
     );
-    if failed_count > 0
-        || (!is_partial && reached + filling_mb_per_s < KEPT_UP_SHARE_MIN * load.offered_mb_per_s)
-    {
-        failures.push(format!(
-            "The cluster DID NOT KEEP UP with {topic}: {} of {} MB/s, {failed_count} records failed.",
-            number(reached),
-            number(load.offered_mb_per_s)
+    let outcome = if has_kept_up(report) {
+        format!("They kept up and lost no records{kills}.")
+    } else {
+        let reached = rate(reached_bytes_per_s(report));
+        format!("They reached {reached}, and did not pass every check of throughput and audit.")
+    };
+    let used = resources(used);
+    verdict
+        .measured
+        .push(format!("{offer} {outcome} One broker used {used}."));
+    if share < FULL_SHARE_MIN {
+        verdict.extrapolated.push(format!(
+            "From {} to 1 GB/s: the table \"Extrapolation to 1 GB/s\" multiplies by {}. That checks the estimate's byte counts, not \
+             whether a broker keeps up.",
+            rate(plan.bytes_per_s),
+            amount(plan.scale())
         ));
     }
-    if let Some(latency) = load
-        .publish_latency
-        .filter(|latency| latency.max_ms > ACK_LATENCY_MS_MAX)
-    {
-        failures.push(format!(
-            "The cluster DID NOT KEEP UP with {topic}: a record waited {:.0} ms for its ack.",
-            latency.max_ms
-        ));
+}
+
+/// What lies between the runs and the estimate.
+fn add_gaps(verdict: &mut Verdict, report: &ReproduceReport) {
+    let mut full = trials(report);
+    full.retain(|trial| trial.offered_share >= FULL_SHARE_MIN);
+    if let Some(trial) = full.iter().find(|trial| !is_reference_size(trial.brokers)) {
+        verdict.extrapolated.insert(
+            0,
+            format!(
+                "From {} brokers to six: at 1 GB/s with an even spread, each of six leads, follows and serves the same bytes as each of \
+                 these was offered.",
+                trial.brokers
+            ),
+        );
     }
-    failures
+    let runs = || report.full_load.iter().flat_map(|load| &load.runs);
+    let is_check_full = !report.loads.is_empty()
+        && report.plan.bytes_per_s >= FULL_SHARE_MIN * full_bytes_per_s(report.plan.brokers);
+    let has_kill = report.stretches.len() > 1;
+    let shares_disk = report.full_load.as_ref().map(|load| load.shares_disk);
+    let retained = format!(
+        "logs of 7 days (retention kept {} MiB of each partition)",
+        RETENTION_BYTES >> 20
+    );
+    let gaps = [
+        (full.is_empty(), "a broker at the full load"),
+        (
+            !runs().any(|run| run.batches == Batches::Java),
+            "default Java batches (add --full-load yes)",
+        ),
+        (
+            shares_disk.unwrap_or(report.shares_disk),
+            "brokers on separate machines, with a network between them",
+        ),
+        (
+            !(is_check_full && has_kill),
+            "the loss of a broker at the full load",
+        ),
+        (
+            true,
+            if runs().any(|run| run.audit.records_deleted > 0) {
+                &retained
+            } else {
+                "logs of 7 days, and deletion by retention"
+            },
+        ),
+    ];
+    let gaps = gaps.into_iter().filter(|(is_gap, _)| *is_gap);
+    verdict.not_measured = gaps.map(|(_, gap)| gap.to_owned()).collect();
+}
+
+fn resources(used: BrokerUse) -> String {
+    format!(
+        "{} cores, {} of disk writes, and {} in and {} out on the network",
+        amount(used.cpu),
+        rate(used.disk_writes),
+        rate(used.network_in),
+        rate(used.network_out)
+    )
+}
+
+fn is_reference_size(brokers: usize) -> bool {
+    brokers as f64 == REFERENCE_BROKERS
+}
+
+/// Joins with "and", and drops a repetition of the item before.
+fn listed(items: impl Iterator<Item = String>) -> String {
+    let mut items: Vec<_> = items.collect();
+    items.dedup();
+    items.join(" and ")
 }

@@ -1,3 +1,5 @@
+mod verdicts;
+
 use clap::Parser;
 
 use super::costs::UnitCosts;
@@ -7,7 +9,7 @@ use super::plan::{BATCH_BYTES, Plan};
 use super::prediction::Prediction;
 use super::report::{Phase, REFERENCE_DISK, ReproduceReport, TopicLoad, Window};
 use super::survey::{choose_victims, space_problems};
-use super::{loads, render, sizings, verdict};
+use super::{checks, loads, render, sizings};
 use crate::commands::unit_costs::CopyCost;
 use crate::output::columns::Columns;
 use crate::probe::broker_metrics::BrokerMachine;
@@ -124,6 +126,8 @@ fn the_default_is_the_full_rate_and_invalid_flags_are_refused() {
         "--topic-prefix=a b",
         "--kill-command=true",
         "--restart-command=true",
+        "--full-load=maybe",
+        "--full-load-duration=1s",
     ] {
         assert!(parse(&[flag]).is_err(), "{flag}");
     }
@@ -149,7 +153,7 @@ fn the_predicted_loads_add_up_to_the_reference_estimate() {
     let prediction = prediction(&plan);
     let totals = |down: &[i32]| {
         let loads = prediction.loads(down, &prediction.leaders(down));
-        verdict::METRICS.each_ref().map(|metric| {
+        checks::METRICS.each_ref().map(|metric| {
             let total: f64 = loads.values().map(metric.read).sum();
             (if total > 1e6 { total / 1e6 } else { total }).round() as u64
         })
@@ -164,7 +168,7 @@ fn a_loss_a_backlog_a_stall_and_wrong_bytes_fail_but_cpu_only_warns() {
     let judged = |change: fn(&mut ReproduceReport)| {
         let mut report = perfect_report();
         change(&mut report);
-        verdict::judge(&mut report);
+        checks::judge(&mut report);
         (report.failures.join(" "), report.doubts.join(" "))
     };
     fn logs(report: &mut ReproduceReport) -> &mut TopicLoad {
@@ -228,7 +232,7 @@ fn the_report_has_every_line_of_the_estimate_the_sizing_and_the_clocks() {
         );
     }
     assert!(!text.contains("Extrapolation"));
-    assert_eq!(render::page(&report).matches("<svg").count(), 9);
+    assert_eq!(render::page(&report).matches("<svg").count(), 10);
     let json = serde_json::to_value(&report).unwrap();
     assert!(json["stretches"]["rack lost"]["measured"]["1"]["disk_writes"].is_f64());
     assert_eq!(json["costs"]["written_per_byte"], 1.04);
@@ -260,8 +264,8 @@ fn no_kill_takes_the_quorum_and_a_skipped_step_is_reported() {
 #[test]
 fn brokers_that_share_a_disk_need_room_for_all_replicas() {
     let machines = machines(&[""; 6], &[]);
-    assert!(space_problems(&full_plan(), &machines, false).is_empty());
-    let problems = space_problems(&full_plan(), &machines, true);
+    assert!(space_problems(full_plan().disk_bytes(), "", &machines, false).is_empty());
+    let problems = space_problems(full_plan().disk_bytes(), "", &machines, true);
     assert!(
         problems[0].contains("200.0 GB") && problems[0].contains("596.0 GB"),
         "{problems:?}"
@@ -274,7 +278,7 @@ fn a_broker_alone_in_one_of_three_racks_needs_room_for_a_whole_replica() {
     for machine in &mut machines {
         machine.disk_available_bytes = 150_000_000_000;
     }
-    let problems = space_problems(&full_plan(), &machines, false);
+    let problems = space_problems(full_plan().disk_bytes(), "", &machines, false);
     assert_eq!(problems.len(), 1, "{problems:?}");
     assert!(problems[0].starts_with("broker 6 "), "{problems:?}");
 }

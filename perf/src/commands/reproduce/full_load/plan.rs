@@ -1,0 +1,164 @@
+//! The load that gives each broker of a cluster what one of six has at 1 GB/s.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::super::flags::ReproduceArgs;
+use super::super::plan::{
+    DISK_BYTES_PER_BYTE, LEADERS_PER_BROKER, MESSAGE_BYTES, PRODUCER_BYTES_PER_S_MAX,
+    REPLICATION_FACTOR, full_bytes_per_s,
+};
+use crate::kafka::client::cluster::Cluster;
+use crate::setup::run_flags::RunArgs;
+
+/// Of a partition. At the full rate it lasts 3 s, which is how far the consumer may fall behind.
+pub const RETENTION_BYTES: u64 = 128 << 20;
+pub const SEGMENT_BYTES: u64 = 64 << 20;
+
+/// Long enough for retention to begin deleting at the full rate.
+const WARMUP_S: f64 = 5.0;
+const DISK_BASELINE_S: f64 = 2.0;
+
+/// From a retention check until the space is free.
+const DELETION_S: f64 = 1.0;
+
+pub const RETENTION_CHECK: TimeConfig = TimeConfig {
+    name: "log.retention.check.interval.ms",
+    default: Duration::from_secs(300),
+};
+
+/// For a deleted topic, this applies instead of the topic's `file.delete.delay.ms`.
+pub const DELETE_DELAY: TimeConfig = TimeConfig {
+    name: "log.segment.delete.delay.ms",
+    default: Duration::from_secs(60),
+};
+
+/// A broker config in milliseconds.
+pub struct TimeConfig {
+    name: &'static str,
+    default: Duration,
+}
+
+impl TimeConfig {
+    /// Of all brokers. A broker that does not describe its configs has the default.
+    pub fn longest(&self, cluster: &Cluster) -> Duration {
+        let of_broker = |node| {
+            let ms = cluster.broker_settings(node).ok()?.remove(self.name)??;
+            Some(Duration::from_millis(ms.parse().ok()?))
+        };
+        let brokers = cluster.brokers().unwrap_or_default().into_iter();
+        let times = brokers.map(|(node, _)| of_broker(node).unwrap_or(self.default));
+        times.max().unwrap_or(self.default)
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Batches {
+    Large,
+    Java,
+}
+
+impl Batches {
+    pub const ALL: [Self; 2] = [Self::Large, Self::Java];
+
+    /// Of the topic, without `--topic-prefix`, and of the run's report.
+    pub fn label(self) -> &'static str {
+        match self {
+            Self::Large => "full-load-large",
+            Self::Java => "full-load-java",
+        }
+    }
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Large => "large batches",
+            Self::Java => "default Java batches",
+        }
+    }
+
+    /// `batch.size`, `linger.ms` and `max.request.size`.
+    pub fn producer_config(self) -> (u64, u64, u64) {
+        match self {
+            Self::Large => (1_000_000, 20, 1 << 20),
+            Self::Java => (16 << 10, 5, 1 << 20),
+        }
+    }
+}
+
+#[derive(Clone, Debug)]
+pub struct FullLoadPlan {
+    pub brokers: usize,
+    pub seconds: f64,
+    pub topic_prefix: String,
+}
+
+impl FullLoadPlan {
+    pub fn new(flags: &ReproduceArgs, brokers: usize) -> Self {
+        Self {
+            brokers,
+            seconds: flags.full_load_duration.as_secs_f64(),
+            topic_prefix: flags.topic_prefix.clone(),
+        }
+    }
+
+    pub fn topic(&self, batches: Batches) -> String {
+        format!("{}{}", self.topic_prefix, batches.label())
+    }
+
+    pub fn partitions(&self) -> u32 {
+        LEADERS_PER_BROKER * self.brokers as u32
+    }
+
+    /// With `min.insync.replicas`, no follower can fall out of the ISR and so lighten the load.
+    pub fn topic_settings() -> Vec<(String, String)> {
+        let settings = [
+            ("retention.bytes", RETENTION_BYTES),
+            ("segment.bytes", SEGMENT_BYTES),
+            ("file.delete.delay.ms", 0),
+            ("min.insync.replicas", REPLICATION_FACTOR.into()),
+        ];
+        let as_text = |(name, value): (&str, u64)| (name.to_owned(), value.to_string());
+        settings.map(as_text).into()
+    }
+
+    /// The most that all replicas hold at once, if the brokers apply retention at this interval.
+    pub fn disk_bytes(&self, retention_check: Duration) -> f64 {
+        let replication_factor = f64::from(REPLICATION_FACTOR);
+        let bytes_per_s = DISK_BYTES_PER_BYTE * replication_factor * full_bytes_per_s(self.brokers);
+        let replicas = replication_factor * f64::from(self.partitions());
+        let retained = replicas * (RETENTION_BYTES + SEGMENT_BYTES) as f64;
+        let overdue = bytes_per_s * (retention_check.as_secs_f64() + DELETION_S);
+        (retained + overdue).min(bytes_per_s * (WARMUP_S + self.seconds))
+    }
+
+    /// The disk's own rate is measured only where the brokers share one, which is then this machine's.
+    pub fn arguments(
+        &self,
+        flags: &ReproduceArgs,
+        batches: Batches,
+        shares_disk: bool,
+    ) -> Result<RunArgs, String> {
+        let (topic, partitions) = (self.topic(batches), self.partitions());
+        let bytes_per_s = full_bytes_per_s(self.brokers);
+        let producers = (bytes_per_s / PRODUCER_BYTES_PER_S_MAX).ceil() as usize;
+        let producers = producers.next_multiple_of(flags.workers.len().max(1));
+        let (batch_bytes, linger_ms, request_bytes) = batches.producer_config();
+        let baseline_s = if shares_disk { DISK_BASELINE_S } else { 0.0 };
+        let fixed = format!(
+            "corelog-perf run --topic={topic} --partitions={partitions} --replication-factor={REPLICATION_FACTOR} --acks=all \
+             --idempotence --producers={producers} --consumers={} --rate={bytes_per_s:.0}B/s --message-size={MESSAGE_BYTES} \
+             --duration={:.0}ms --warmup={WARMUP_S}s --batch-bytes={batch_bytes} --request-bytes={request_bytes} \
+             --linger-ms={linger_ms} --read-duration=0s --baseline-seconds=0s --baseline-write={baseline_s}s",
+            self.brokers,
+            1e3 * self.seconds,
+        );
+        let mut words: Vec<_> = fixed.split(' ').map(str::to_owned).collect();
+        let settings = Self::topic_settings().into_iter();
+        words.extend(settings.map(|(name, value)| format!("--topic-config={name}={value}")));
+        let pages = flags.broker_metrics.iter();
+        words.extend(pages.map(|url| format!("--broker-metrics={url}")));
+        flags.run_arguments(words)
+    }
+}

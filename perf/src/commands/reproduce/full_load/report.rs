@@ -1,0 +1,157 @@
+//! The results of the full-load runs, as they are written to JSON and read back by `--full-load-from`.
+
+use serde::{Deserialize, Serialize};
+
+use super::super::plan::{REFERENCE_BROKER_BYTES_PER_S, REFERENCE_BROKERS, REFERENCE_BYTES_PER_S};
+use super::plan::Batches;
+use crate::kafka::client::failure::Failure;
+use crate::probe::cpu::CpuUse;
+use crate::results::report::{AuditOutcome, Limit, Report, StepReport};
+
+/// Of the offered rate. The rest allows for the records that are in flight at the ends of the measurement.
+const CARRIED_SHARE_MIN: f64 = 0.99;
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct FullLoad {
+    pub brokers: usize,
+    /// Offered to the cluster.
+    pub bytes_per_s: f64,
+    pub shares_disk: bool,
+    /// Of the machine, if it ran all brokers and the load generator.
+    pub shared_cores: Option<usize>,
+    pub runs: Vec<FullLoadRun>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct FullLoadRun {
+    pub batches: Batches,
+    pub seconds: f64,
+    pub acked_bytes_per_s: f64,
+    pub consumed_bytes_per_s: f64,
+    /// Of the offered rate, both acknowledged and consumed. At most 1.
+    pub share: f64,
+    pub request_bytes: f64,
+    pub ack_p99_ms: Option<f64>,
+    pub failed_records: u64,
+    pub audit: Audit,
+    pub limit: Option<Limit>,
+    pub broker: BrokerUse,
+    /// By `size`, for 1 GB/s with this run's write factor on disks of 500 MB/s.
+    pub sized: Option<BrokerCounts>,
+    pub argv: Vec<String>,
+}
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Audit {
+    pub outcome: AuditOutcome,
+    pub records_acked: u64,
+    pub records_verified: u64,
+    /// By retention, verified or not.
+    pub records_deleted: u64,
+}
+
+/// Of each resource, the most that one broker used. Rates are in bytes per second.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct BrokerUse {
+    pub disk_writes: f64,
+    pub network_in: f64,
+    pub network_out: f64,
+    /// In cores.
+    pub cpu: f64,
+}
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct BrokerCounts {
+    pub at_full: u64,
+    pub at_headroom_one_lost: u64,
+}
+
+impl FullLoadRun {
+    /// None if the run ended before its load.
+    pub fn of(batches: Batches, report: &Report) -> Option<Self> {
+        let step = report.steps.first()?;
+        // A local broker is listed twice: only its page has the network bytes, and only its process has the page cache's writes.
+        let highest = |read: fn(&CpuUse) -> f64| {
+            let brokers = step.cpu.brokers.iter().flat_map(|broker| &broker.used);
+            brokers.map(read).fold(0.0, f64::max) / step.seconds
+        };
+        let reached_mb_per_s = step.acked_mb_per_s.min(step.consumed_mb_per_s);
+        let findings = report.audit.findings.clone().unwrap_or_default();
+        Some(Self {
+            batches,
+            seconds: step.seconds,
+            acked_bytes_per_s: 1e6 * step.acked_mb_per_s,
+            consumed_bytes_per_s: 1e6 * step.consumed_mb_per_s,
+            share: (reached_mb_per_s / step.offered_mb_per_s?).min(1.0),
+            request_bytes: 1e6 * step.wire_mb_per_s / step.produce_requests_per_s.max(1e-9),
+            ack_p99_ms: step.publish_latency.map(|latency| latency.p99_ms),
+            failed_records: failed_records(step),
+            audit: Audit {
+                outcome: report.audit.outcome,
+                records_acked: report.audit.records_acked,
+                records_verified: findings.records_verified,
+                records_deleted: findings.records_verified_before_deletion
+                    + findings.records_deleted_unverified,
+            },
+            limit: step.limit.clone(),
+            broker: BrokerUse {
+                disk_writes: highest(|used| total([used.disk_written_bytes])),
+                network_in: highest(|used| {
+                    total([used.network_received_bytes, used.replication_received_bytes])
+                }),
+                network_out: highest(|used| {
+                    total([used.network_sent_bytes, used.replication_sent_bytes])
+                }),
+                cpu: highest(|used| used.cpu_s),
+            },
+            sized: None,
+            argv: report.provenance.argv.clone(),
+        })
+    }
+
+    pub fn has_reached_rate(&self) -> bool {
+        self.share >= CARRIED_SHARE_MIN
+    }
+
+    pub fn is_carried(&self) -> bool {
+        self.has_reached_rate()
+            && self.failed_records == 0
+            && self.audit.outcome == AuditOutcome::Passed
+            && self.audit.records_verified >= self.audit.records_acked
+    }
+
+    /// What the busiest broker would use at the full load, if its use is proportional to the rate. None if nothing was acknowledged.
+    pub fn broker_at_full_load(&self, brokers: usize) -> Option<BrokerUse> {
+        let acked_by_broker = self.acked_bytes_per_s / brokers as f64;
+        let factor = REFERENCE_BYTES_PER_S / REFERENCE_BROKERS / acked_by_broker;
+        factor.is_finite().then(|| self.broker.times(factor))
+    }
+
+    /// Bytes that the busiest broker writes for each payload byte that it stores.
+    pub fn write_factor(&self, brokers: usize) -> Option<f64> {
+        Some(self.broker_at_full_load(brokers)?.disk_writes / REFERENCE_BROKER_BYTES_PER_S)
+    }
+}
+
+impl BrokerUse {
+    pub fn times(self, factor: f64) -> Self {
+        Self {
+            disk_writes: factor * self.disk_writes,
+            network_in: factor * self.network_in,
+            network_out: factor * self.network_out,
+            cpu: factor * self.cpu,
+        }
+    }
+}
+
+/// A producer that is behind sends until the run ends. The requests that are in flight then say nothing about the brokers.
+fn failed_records(step: &StepReport) -> u64 {
+    let cut_off = (step.unsent_records > 0).then(|| Failure::NeverAnswered.to_string());
+    let errors = step.errors.iter();
+    let errors = errors.filter(|(name, _)| Some(*name) != cut_off.as_ref());
+    errors.map(|(_, count)| count).sum()
+}
+
+fn total<const N: usize>(counters: [Option<u64>; N]) -> f64 {
+    counters.into_iter().flatten().sum::<u64>() as f64
+}

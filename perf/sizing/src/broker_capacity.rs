@@ -26,7 +26,9 @@ pub struct BrokerCapacity {
     pub partitions_max: Sourced<u64>,
     /// What one copy of a partition holds in memory.
     pub partition_memory_bytes: Sourced<u64>,
-    /// What a copy writes for each MB taken in.
+    /// `log.ack.buffer.bytes`, of each shard. None: the broker's default.
+    pub ack_buffer_bytes: Option<Sourced<u64>>,
+    /// What a replica writes for each MB of compressed payload. A derived value depends on the cluster, and is that of the chosen one.
     pub written_bytes_per_mb: Sourced<u64>,
     /// What goes to a follower for each.
     pub wire_bytes_per_mb: Sourced<u64>,

@@ -40,7 +40,7 @@ impl Bucket {
     pub fn of(demand: &Demand) -> Option<Self> {
         let tiering = demand.tiering.as_ref()?;
         let (ingest, retention_s) = (
-            demand.average_bytes_per_s() as f64,
+            demand.average_log_bytes_per_s() as f64,
             demand.retention_s.value as f64,
         );
         let segment_bytes = demand.unsealed_bytes() as f64 / demand.partitions.value as f64;
@@ -55,7 +55,7 @@ impl Bucket {
         // A reader also gets each segment's index.
         let gets_per_group = segment_count * ((segment_bytes / DOWNLOAD_BYTES).ceil() + 1.0);
         let group_count = tiering.remote_reader_groups.value;
-        let gets = gets_per_group * group_count as f64;
+        let gets = gets_per_group * group_count.count();
         let (gb_price, put_price, get_price) = (
             tiering.price_per_gb_month.value,
             tiering.price_per_1000_puts.value,

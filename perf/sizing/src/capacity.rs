@@ -95,7 +95,7 @@ impl<'a> Cluster<'a> {
     fn constraints(&self, ingest_bytes_per_s: u64, counts_space: bool) -> Vec<Constraint> {
         let mut demand = self.demand.clone();
         demand.ingest_bytes_per_s.value = ingest_bytes_per_s;
-        let mut constraints = Constraint::all(&demand, self.broker);
+        let mut constraints = Constraint::all(&demand, self.broker, self.spread.shape.brokers);
         constraints.retain(|limit| counts_space || limit.resource != Resource::DiskSpace);
         constraints
     }

@@ -6,9 +6,9 @@ use serde::Serialize;
 use crate::broker_capacity::BrokerCapacity;
 use crate::cpu::CPU_UNITS_PER_CORE;
 use crate::demand::Demand;
-use crate::disk_operations;
+use crate::disk_writes::{DiskWrites, in_large_operations};
 use crate::resource::Resource;
-use crate::source::Sourced;
+use crate::source::{Source, Sourced};
 use crate::spread::{Failure, Share, Spread};
 
 #[derive(Clone, Copy, Debug)]
@@ -54,8 +54,8 @@ impl Constraint {
         )
     }
 
-    /// Every resource whose amount is known.
-    pub fn all(demand: &Demand, broker: &BrokerCapacity) -> Vec<Self> {
+    /// Every resource whose amount is known, in a cluster of `brokers`.
+    pub fn all(demand: &Demand, broker: &BrokerCapacity, brokers: u64) -> Vec<Self> {
         let wide = |amount: &Sourced<u64>| u128::from(amount.value);
         let of =
             |resource, needs, has: &Sourced<u64>| Self::new(resource, demand, needs, has.value);
@@ -63,12 +63,18 @@ impl Constraint {
             has.as_ref().map(|has| of(resource, needs, has))
         };
         let peak = u128::from(demand.peak_bytes_per_s());
-        let written = peak * wide(&broker.written_bytes_per_mb) / 1_000_000;
-        let read = peak * u128::from(demand.disk_read_count());
-        let received = peak * u128::from(1 + demand.download_count());
+        let log = u128::from(demand.peak_log_bytes_per_s());
+        let writes = DiskWrites::of(demand, broker, brokers);
+        let written_per_mb = match broker.written_bytes_per_mb.source {
+            Source::Derived => writes.bytes_per_mb(),
+            _ => broker.written_bytes_per_mb.value,
+        };
+        let written = peak * u128::from(written_per_mb) / 1_000_000;
+        let read = demand.disk_read_count().times(log);
+        let received = log + demand.download_count().times(log);
         let shared_read = broker.disk_read_bytes_per_s.as_ref().map_or(read, |_| 0);
         let replicated = peak * wide(&broker.wire_bytes_per_mb) / 1_000_000;
-        let sent = peak * u128::from(demand.reader_groups.value + demand.upload_count())
+        let sent = (demand.reader_groups.value + demand.upload_count()).times(log)
             + replicated * (wide(&demand.copies) - 1);
         let cpu = [
             broker.cost.leader_cpu(demand),
@@ -76,9 +82,9 @@ impl Constraint {
         ];
         let partitions = wide(&demand.partitions);
         let memory =
-            partitions * wide(&broker.partition_memory_bytes) + peak * wide(&demand.cached_s);
-        let writes = disk_operations::writes_per_s(demand, broker.cores.value);
-        let operations = [writes + disk_operations::in_large_operations(read), writes];
+            partitions * wide(&broker.partition_memory_bytes) + log * wide(&demand.cached_s);
+        let writes = writes.operations_per_s;
+        let operations = [writes + in_large_operations(read), writes];
         let disk = [written + shared_read, written];
         [
             Some(of(Resource::DiskBandwidth, disk, &broker.disk_bytes_per_s)),
@@ -167,6 +173,8 @@ pub struct ConstraintReport {
     pub utilisation_one_lost: Option<f64>,
     /// After the loss of a rack or of a broker, whichever is worse.
     pub utilisation_rack_lost: Option<f64>,
+    /// Once the other brokers have taken over a lost broker's replicas, whether the plan allows for that or not. None if they cannot.
+    pub utilisation_healed: Option<f64>,
     #[serde(skip)]
     pub shown: Shown,
 }
@@ -179,7 +187,12 @@ pub struct Shown {
 }
 
 impl ConstraintReport {
-    pub fn at(constraint: &Constraint, spread: &Spread, headroom: Percent) -> Self {
+    pub fn at(
+        constraint: &Constraint,
+        spread: &Spread,
+        healed: Option<&Spread>,
+        headroom: Percent,
+    ) -> Self {
         let Constraint {
             resource,
             cluster_needs,
@@ -205,6 +218,8 @@ impl ConstraintReport {
                 .shape
                 .survives_rack_loss()
                 .then(|| after(Failure::Rack)),
+            utilisation_healed: healed
+                .map(|healed| constraint.utilisation(healed, Failure::Broker)),
             shown: Shown {
                 cluster_needs: resource.amount(cluster_needs as f64),
                 broker_has: resource.amount(broker_has as f64),
@@ -223,8 +238,8 @@ pub struct BrokerCounts {
 }
 
 impl BrokerCounts {
-    /// For an even spread: one more broker makes up for a lost one, and each replica needs its own broker.
-    pub fn even(constraints: &[Constraint], copies: u64, headroom: Percent) -> Self {
+    /// The arithmetic of the reference estimate, for an even spread: one more broker makes up for a lost one, and each replica needs its own broker.
+    pub(crate) fn even(constraints: &[Constraint], copies: u64, headroom: Percent) -> Self {
         let most = |used: Percent| {
             let brokers = constraints
                 .iter()

@@ -8,7 +8,8 @@ use crate::source::Sourced;
 /// CPU time of a broker in nanoseconds: 10^9 are one CPU-second.
 #[derive(Clone, Debug, Serialize)]
 pub struct UnitCosts {
-    /// A leader takes it from a producer and writes it.
+    /// A leader takes it from a producer and writes it. This cost is per GB before compression, because the leader decompresses each
+    /// batch to validate it. All others are per GB after compression.
     pub lead_ns_per_gb: Sourced<u64>,
     /// A leader sends it to a consumer that keeps up.
     pub fetch_ns_per_gb: Sourced<u64>,
@@ -45,17 +46,19 @@ impl UnitCosts {
     /// CPU for leading all partitions. A consumer that keeps up gets new data once per Produce request.
     pub fn leader_cpu(&self, demand: &Demand) -> u128 {
         let followers = u128::from(demand.copies.value - 1);
-        let cold = u128::from(demand.cold_reader_groups.value);
-        let keeping_up = u128::from(demand.reader_groups.value) - cold;
+        let keeping_up = demand.reader_groups.value - demand.cold_reader_groups.value;
         // An upload is assumed to cost as much as a consumer that reads from disk.
-        let cold = cold + u128::from(demand.upload_count());
-        let ns_per_gb = ns(&self.lead_ns_per_gb)
-            + followers * ns(&self.send_ns_per_gb)
-            + keeping_up * ns(&self.fetch_ns_per_gb)
-            + cold * ns(&self.cold_ns_per_gb)
-            + (1 + followers + keeping_up + cold) * self.tls_ns();
-        let request_ns = ns(&self.request_ns) + keeping_up * ns(&self.fetch_request_ns);
+        let cold = demand.cold_reader_groups.value + demand.upload_count();
+        let ns_per_gb = followers * ns(&self.send_ns_per_gb)
+            + keeping_up.times(ns(&self.fetch_ns_per_gb))
+            + cold.times(ns(&self.cold_ns_per_gb))
+            + (1 + followers) * self.tls_ns()
+            + (keeping_up + cold).times(self.tls_ns());
+        let request_ns = ns(&self.request_ns) + keeping_up.times(ns(&self.fetch_request_ns));
+        let receiving =
+            u128::from(demand.peak_uncompressed_bytes_per_s()) * ns(&self.lead_ns_per_gb);
         self.cpu(demand, ns_per_gb, request_ns)
+            .saturating_add(receiving)
     }
 
     /// CPU for one follower of every partition.

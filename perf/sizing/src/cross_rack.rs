@@ -19,8 +19,8 @@ pub struct CrossRack {
 impl CrossRack {
     pub fn of(demand: &Demand, brokers: u64) -> Self {
         let (racks, replicas) = (demand.racks.value.min(brokers), demand.copies.value);
-        let ingest = demand.average_bytes_per_s() as f64;
-        let consumed = ingest * demand.reader_groups.value as f64;
+        let ingest = demand.average_log_bytes_per_s() as f64;
+        let consumed = ingest * demand.reader_groups.value.count();
         let outside =
             |rate: f64, rack_count: u64| rate * (racks - rack_count) as f64 / racks as f64;
         let in_leader_rack = replicas.div_ceil(racks);

@@ -2,6 +2,8 @@
 
 use serde::Serialize;
 
+use crate::groups::Groups;
+use crate::record_batch::{self, BatchSize, HEADER_BYTES};
 use crate::source::{Source, Sourced};
 use crate::tiering::Tiering;
 
@@ -10,6 +12,39 @@ pub const TIME_S_MAX: u64 = 100 * 365 * 86_400;
 
 /// The default of `segment.ms`.
 const SEGMENT_S_MAX: u64 = 7 * 86_400;
+
+/// What a batch waits for before it is acknowledged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum WritePath {
+    /// The broker's default: batches gather in the ack buffer, and are written once.
+    AckBuffer,
+    /// Transactions, or `log.ack.buffer.bytes=0`: small batches are written to the journal first.
+    Journal,
+    /// `flush.messages=1`: the same for larger batches too, and each write is synced.
+    Flush,
+}
+
+impl WritePath {
+    /// As `--write-path` spells it.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::AckBuffer => "ack-buffer",
+            Self::Journal => "journal",
+            Self::Flush => "flush",
+        }
+    }
+}
+
+/// What becomes of a lost broker's replicas.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum LostBroker {
+    /// The broker's default: they stay missing until a replacement copies them.
+    Wait,
+    /// `self.healing.enable=true`, or a drain: the other brokers take them over.
+    Heal,
+}
 
 /// The load and how long it is kept. Brokers store batches as producers send them, so compression makes everything
 /// that a broker writes, keeps and sends smaller; only producers and consumers see the payload itself.
@@ -22,18 +57,22 @@ pub struct Demand {
     pub peak_factor: Sourced<f64>,
     /// Bytes before compression for each byte after it.
     pub compression_ratio: Sourced<f64>,
+    /// Bytes of record batches for each byte of compressed payload.
+    pub framing_factor: Sourced<f64>,
+    pub write_path: Sourced<WritePath>,
+    pub lost_broker: Sourced<LostBroker>,
     /// Of each partition, the leader's included.
     pub copies: Sourced<u64>,
     /// Racks or availability zones.
     pub racks: Sourced<u64>,
     pub retention_s: Sourced<u64>,
     /// Consumer groups that each read everything.
-    pub reader_groups: Sourced<u64>,
+    pub reader_groups: Sourced<Groups>,
     /// Of those, how many do not keep up and read from the disk.
-    pub cold_reader_groups: Sourced<u64>,
+    pub cold_reader_groups: Sourced<Groups>,
     /// Payload that a producer puts into one request.
     pub request_bytes: Sourced<u64>,
-    /// Size of a record batch as the broker receives it. None: batches are assumed to be large.
+    /// Size of a record batch as the broker receives it. None: a request is one batch.
     pub batch_bytes: Option<Sourced<u64>>,
     /// Payload of the busiest topic, on average.
     pub topic_ingest_bytes_per_s: Sourced<u64>,
@@ -55,33 +94,43 @@ impl Demand {
         self.ingest_bytes_per_s.source != Source::Derived
     }
 
-    /// Bytes a second that reach the leaders on average.
-    pub fn average_bytes_per_s(&self) -> u64 {
-        self.compressed(self.ingest_bytes_per_s.value as f64)
+    /// Record batches that reach the leaders on average.
+    pub fn average_log_bytes_per_s(&self) -> u64 {
+        self.compressed(self.ingest_bytes_per_s.value as f64 * self.framing_factor.value)
     }
 
-    /// Bytes a second that reach the leaders at the busiest time.
+    /// The same at the busiest time.
+    pub fn peak_log_bytes_per_s(&self) -> u64 {
+        (self.peak_bytes_per_s() as f64 * self.framing_factor.value).round() as u64
+    }
+
+    /// Payload before compression at the busiest time.
+    pub fn peak_uncompressed_bytes_per_s(&self) -> u64 {
+        (self.ingest_bytes_per_s.value as f64 * self.peak_factor.value).round() as u64
+    }
+
+    /// Payload after compression at the busiest time.
     pub fn peak_bytes_per_s(&self) -> u64 {
         self.compressed(self.ingest_bytes_per_s.value as f64 * self.peak_factor.value)
     }
 
     /// All copies of everything that is kept.
     pub fn kept_bytes(&self) -> u128 {
-        u128::from(self.average_bytes_per_s())
+        u128::from(self.average_log_bytes_per_s())
             * u128::from(self.copies.value)
             * u128::from(self.retention_s.value)
     }
 
     /// One replica of everything on disk. Retention deletes whole segments, so each partition holds up to one segment more.
     pub fn disk_bytes(&self) -> u128 {
-        u128::from(self.average_bytes_per_s()) * u128::from(self.local_retention_s())
+        u128::from(self.average_log_bytes_per_s()) * u128::from(self.local_retention_s())
             + self.unsealed_bytes()
     }
 
     /// One replica of all active segments, just before they roll.
     pub fn unsealed_bytes(&self) -> u128 {
         let segments = u128::from(self.partitions.value) * u128::from(self.segment_bytes.value);
-        segments.min(u128::from(self.average_bytes_per_s()) * u128::from(SEGMENT_S_MAX))
+        segments.min(u128::from(self.average_log_bytes_per_s()) * u128::from(SEGMENT_S_MAX))
     }
 
     /// How long records stay on the brokers' disks.
@@ -105,35 +154,52 @@ impl Demand {
     }
 
     /// How often a leader sends each byte to the bucket.
-    pub fn upload_count(&self) -> u64 {
-        u64::from(self.tiering.is_some())
+    pub fn upload_count(&self) -> Groups {
+        Groups::whole(u64::from(self.tiering.is_some()))
     }
 
     /// How often a leader receives each byte from the bucket.
-    pub fn download_count(&self) -> u64 {
+    pub fn download_count(&self) -> Groups {
         let tiering = self.tiering.as_ref();
-        tiering.map_or(0, |tiering| tiering.remote_reader_groups.value)
+        tiering.map_or(Groups::NONE, |tiering| tiering.remote_reader_groups.value)
     }
 
     /// How often a leader reads each byte from its disk. A segment that fills within the cached time is uploaded from memory.
-    pub fn disk_read_count(&self) -> u64 {
-        let cached_bytes = u128::from(self.average_bytes_per_s()) * u128::from(self.cached_s.value);
-        let upload_count = self.upload_count() * u64::from(self.unsealed_bytes() > cached_bytes);
-        self.cold_reader_groups.value - self.download_count() + upload_count
+    pub fn disk_read_count(&self) -> Groups {
+        let cached_bytes =
+            u128::from(self.average_log_bytes_per_s()) * u128::from(self.cached_s.value);
+        let reads_uploads = self.tiering.is_some() && self.unsealed_bytes() > cached_bytes;
+        self.cold_reader_groups.value - self.download_count()
+            + Groups::whole(u64::from(reads_uploads))
     }
 
     /// What one replica of an average partition retains on disk.
     pub fn partition_bytes(&self) -> f64 {
-        self.average_bytes_per_s() as f64 * self.local_retention_s() as f64
+        self.average_log_bytes_per_s() as f64 * self.local_retention_s() as f64
             / self.partitions.value as f64
     }
 
     /// Size of a batch after compression. Without `--batch-bytes`, a request is one batch.
     pub fn stored_batch_bytes(&self) -> u64 {
         match &self.batch_bytes {
-            Some(size) => size.value,
-            None => self.compressed(self.sized_request_bytes() as f64),
+            Some(size) => size
+                .value
+                .max(self.compressed(self.message_bytes.value as f64) + HEADER_BYTES),
+            None => self.compressed(self.sized_request_bytes() as f64 * self.framing_factor.value),
         }
+    }
+
+    /// The framing factor that follows from the sizes of messages and batches.
+    pub fn derived_framing_factor(&self) -> f64 {
+        let batch = match &self.batch_bytes {
+            Some(size) => BatchSize::Encoded(size.value),
+            None => BatchSize::Payload(self.sized_request_bytes()),
+        };
+        record_batch::framing_factor(
+            self.message_bytes.value,
+            batch,
+            self.compression_ratio.value,
+        )
     }
 
     pub fn messages_per_s(&self) -> f64 {
@@ -170,7 +236,7 @@ impl Demand {
 
     /// Bytes a second that one partition of the busiest topic stores, on average.
     pub fn partition_bytes_per_s(&self) -> f64 {
-        self.topic_ingest_bytes_per_s.value as f64
+        self.topic_ingest_bytes_per_s.value as f64 * self.framing_factor.value
             / self.compression_ratio.value
             / self.topic_partitions() as f64
     }

@@ -11,14 +11,15 @@ use crate::bucket::Bucket;
 use crate::capacity::{self, Capacity};
 use crate::constraint::{BrokerCounts, Constraint, ConstraintReport};
 use crate::cross_rack::CrossRack;
-use crate::demand::Demand;
+use crate::demand::{Demand, LostBroker};
+use crate::disk_writes::DiskWrites;
 use crate::measured::Measured;
 use crate::notation;
 use crate::plan::{Planner, Target};
 use crate::remedy::{Obstacle, with_more_partitions};
 use crate::resource::Resource;
 use crate::source::{Source, Sourced};
-use crate::spread::{BROKERS_MAX, Failure, Spread};
+use crate::spread::{BROKERS_MAX, Failure, Shape, Spread};
 use crate::warnings;
 
 pub const SCHEMA: &str = "corelog-perf-sizing";
@@ -66,10 +67,51 @@ pub struct Answer {
     pub limited_by: Resource,
     /// The fewest brokers for the load, even if a cluster cannot have so many.
     pub brokers_needed: u64,
+    /// Whether the counts leave room for a lost broker's replicas on the other brokers.
+    pub lost_broker: LostBroker,
+    /// None if the chosen cluster cannot heal: it has no spare broker, or a replication factor of 1.
+    pub healed: Option<Healed>,
     pub problem: Option<String>,
     /// Changes that solve the problem. Each is enough alone.
     pub remedies: Vec<String>,
     pub warnings: Vec<String>,
+}
+
+/// The chosen cluster once the other brokers have taken over a lost broker's replicas.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub struct Healed {
+    pub limited_by: Resource,
+    /// Of that resource on the fullest broker: 1 is all.
+    pub utilisation: f64,
+    pub is_within_limits: bool,
+    /// The fewest brokers that stay within all limits if the cluster heals.
+    pub brokers_needed: u64,
+}
+
+impl Healed {
+    /// `needed` is the count of the plan, which is also enough to heal if the plan heals.
+    fn of(planner: &Planner<'_>, healed: &Spread, target: Target, needed: u64) -> Self {
+        let constraints = planner.constraints(healed.shape);
+        let after_loss = Target {
+            failure: Failure::Broker,
+            ..target
+        };
+        let (tightest, _) = after_loss.tightest(&constraints, healed);
+        let is_within_limits = after_loss.is_met(&constraints, healed);
+        let is_known = planner.demand.lost_broker.value == LostBroker::Heal
+            || is_within_limits && healed.shape.brokers == needed;
+        let search = || {
+            let mut demand = planner.demand.clone();
+            demand.lost_broker.value = LostBroker::Heal;
+            Planner::new(&demand, planner.broker).brokers_or_even(target)
+        };
+        Self {
+            limited_by: tightest.resource,
+            utilisation: tightest.utilisation(healed, Failure::Broker),
+            is_within_limits,
+            brokers_needed: if is_known { needed } else { search() },
+        }
+    }
 }
 
 /// Copying everything that a lost broker held to an empty one.
@@ -126,9 +168,9 @@ impl Cache {
         };
         Self {
             broker_bytes,
-            append_bytes_per_s: appended(demand.average_bytes_per_s()),
-            lag_seconds_max: lag_seconds(demand.average_bytes_per_s()),
-            lag_seconds_max_at_peak: lag_seconds(demand.peak_bytes_per_s()),
+            append_bytes_per_s: appended(demand.average_log_bytes_per_s()),
+            lag_seconds_max: lag_seconds(demand.average_log_bytes_per_s()),
+            lag_seconds_max_at_peak: lag_seconds(demand.peak_log_bytes_per_s()),
         }
     }
 }
@@ -198,7 +240,7 @@ impl Estimate {
     /// Evaluates `brokers`, or without them the smallest cluster that stays within `utilisation_max` after any failure.
     pub fn of(
         mut demand: Demand,
-        broker: BrokerCapacity,
+        mut broker: BrokerCapacity,
         utilisation_max: Percent,
         brokers: Option<u64>,
         measured: &Measured,
@@ -216,7 +258,7 @@ impl Estimate {
             ),
         };
         let shape = spread.shape;
-        let constraints = planner.constraints(shape.partitions);
+        let constraints = planner.constraints(shape);
         let binding = binding(&constraints, &spread, target, capacity.as_ref());
         let counts = counts(&planner, utilisation_max);
         let (problem, remedies) = match (&capacity, needed.obstacle) {
@@ -234,7 +276,21 @@ impl Estimate {
             ),
             (None, None) => (None, Vec::new()),
         };
+        let lost_broker = LostBroker::Heal;
+        let healed_spread = shape.can_heal().then(|| {
+            Spread::placed(Shape {
+                lost_broker,
+                ..shape
+            })
+        });
+        let healed_spread = healed_spread.as_ref();
+        let healed =
+            healed_spread.map(|healed| Healed::of(&planner, healed, target, needed.brokers));
         let demand = demand.with_partitions(shape.partitions);
+        if broker.written_bytes_per_mb.source == Source::Derived {
+            broker.written_bytes_per_mb.value =
+                DiskWrites::of(&demand, &broker, shape.brokers).bytes_per_mb();
+        }
         let mut estimate = Self {
             schema: SCHEMA,
             schema_version: SCHEMA_VERSION,
@@ -243,6 +299,8 @@ impl Estimate {
                 partitions: problem.is_none().then_some(shape.partitions),
                 limited_by: binding,
                 brokers_needed: needed.brokers,
+                lost_broker: shape.lost_broker,
+                healed,
                 problem,
                 remedies,
                 warnings: Vec::from_iter(needed.advice),
@@ -259,7 +317,9 @@ impl Estimate {
             database_model: DatabaseModel::of(&demand),
             constraints: constraints
                 .iter()
-                .map(|constraint| ConstraintReport::at(constraint, &spread, utilisation_max))
+                .map(|constraint| {
+                    ConstraintReport::at(constraint, &spread, healed_spread, utilisation_max)
+                })
                 .collect(),
             chosen_brokers: Sourced::new(shape.brokers, source),
             remarks: Vec::new(),
@@ -285,6 +345,14 @@ impl Estimate {
         match self.capacity {
             Some(_) => found.extend(warnings::uneven(spread)),
             None => minor.extend(warnings::uneven(spread)),
+        }
+        let spill = warnings::spill(demand, broker, spread).filter(|_| !measured.is_other_product);
+        // A measured factor hides the second write, so the plan may then be too small whatever limits it.
+        let is_measured = matches!(broker.written_bytes_per_mb.source, Source::Report(_));
+        if self.binding == Resource::DiskBandwidth || is_measured {
+            found.extend(spill);
+        } else {
+            minor.extend(spill);
         }
         self.answer.warnings.extend(found);
         self.remarks = [self.answer.warnings.clone(), minor].concat();
@@ -399,7 +467,7 @@ fn refill(demand: &Demand, broker: &BrokerCapacity, spread: &Spread) -> Refill {
     let rates = [&broker.disk_bytes_per_s, &broker.nic_bytes_per_s]
         .into_iter()
         .chain(&broker.stored_bytes_per_s_max);
-    let new_writes = (demand.average_bytes_per_s() as f64 * spread.held_max()).round();
+    let new_writes = (demand.average_log_bytes_per_s() as f64 * spread.held_max()).round();
     let retained_bytes = new_writes * demand.retention_s.value as f64;
     // A new replica does not copy what is in the bucket.
     let copied_bytes = match demand.tiering {

@@ -1,7 +1,7 @@
 //! The sizing model: how many brokers a load needs, and what a given cluster can carry. Start at [`estimate::Estimate::of`].
 //!
 //! Owns: every broker count that `corelog-perf` shows. Each is computed from inputs that carry their source, and from the controller's
-//! own placement.
+//! own placement and repair.
 //! Must never know: flags, the format of reports, or how a result is shown.
 //! Runs on: the calling thread. The crate is plain data and pure functions.
 //! After a crash: nothing here survives.
@@ -14,15 +14,18 @@ pub mod capacity;
 pub mod constraint;
 pub mod cpu;
 pub mod cross_rack;
+pub mod curves;
 pub mod defaults;
 pub mod demand;
-mod disk_operations;
+pub mod disk_writes;
 pub mod estimate;
+pub mod groups;
 pub mod line;
 pub mod machines;
 pub mod measured;
 pub mod notation;
 mod plan;
+pub mod record_batch;
 mod remedy;
 pub mod resource;
 pub mod source;

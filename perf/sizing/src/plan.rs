@@ -94,11 +94,22 @@ impl<'a> Planner<'a> {
             racks: self.demand.racks.value.min(brokers),
             partitions,
             replication_factor: self.demand.copies.value,
+            lost_broker: self.demand.lost_broker.value,
         }
     }
 
-    pub fn constraints(&self, partitions: u64) -> Vec<Constraint> {
-        Constraint::all(&self.demand.with_partitions(partitions), self.broker)
+    pub fn constraints(&self, shape: Shape) -> Vec<Constraint> {
+        Constraint::all(
+            &self.demand.with_partitions(shape.partitions),
+            self.broker,
+            shape.brokers,
+        )
+    }
+
+    /// Whether `brokers` would meet `target` if partitions could be divided.
+    fn is_met_evenly(&self, brokers: u64, target: Target) -> bool {
+        let shape = self.shape(brokers, self.demand.partitions.value);
+        target.is_met(&self.constraints(shape), &Spread::even(shape))
     }
 
     /// The placements on `brokers`, from few partitions to many. There is only one if `--partitions` is set.
@@ -125,14 +136,11 @@ impl<'a> Planner<'a> {
 
     /// The fewest brokers that meet `target`. None if no cluster that can exist does.
     pub fn brokers(&self, target: Target) -> Option<u64> {
-        let partitions = self.demand.partitions.value;
-        let constraints = self.constraints(partitions);
         let is_enough = |spread: Rc<Spread>| {
-            spread.shape.is_possible()
-                && target.is_met(&self.constraints(spread.shape.partitions), &spread)
+            spread.shape.is_possible() && target.is_met(&self.constraints(spread.shape), &spread)
         };
         (self.demand.copies.value..=BROKERS_MAX)
-            .filter(|n| target.is_met(&constraints, &Spread::even(self.shape(*n, partitions))))
+            .filter(|n| self.is_met_evenly(*n, target))
             .find(|n| self.layouts(*n).any(is_enough))
     }
 
@@ -156,12 +164,10 @@ impl<'a> Planner<'a> {
     }
 
     pub fn even_brokers(&self, target: Target) -> u64 {
-        let (step, partitions) = (self.step(), self.demand.partitions.value);
-        let constraints = self.constraints(partitions);
+        let step = self.step();
         let too_few = highest(RACK_SIZE_MAX, |steps| {
             let brokers = steps * step;
-            brokers < self.demand.copies.value
-                || !target.is_met(&constraints, &Spread::even(self.shape(brokers, partitions)))
+            brokers < self.demand.copies.value || !self.is_met_evenly(brokers, target)
         });
         (too_few + 1) * step
     }
@@ -172,7 +178,7 @@ impl<'a> Planner<'a> {
         let mut best: Option<(Rc<Spread>, f64)> = None;
         for spread in self.layouts(brokers) {
             let partitions = spread.shape.partitions;
-            let (_, excess) = target.tightest(&self.constraints(partitions), &spread);
+            let (_, excess) = target.tightest(&self.constraints(spread.shape), &spread);
             let held = spread.held_max() * partitions as f64;
             let with_one_more = excess * (held + 1.0).min(partitions as f64) / held;
             // A cluster that cannot exist has the even spread, so it needs only a partition for each broker.

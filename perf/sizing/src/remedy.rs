@@ -8,11 +8,15 @@ use crate::demand::Demand;
 use crate::notation::{bytes, count};
 use crate::plan::{Planner, Target};
 use crate::resource::Resource;
-use crate::source::Source;
+use crate::source::{Source, Sourced};
 use crate::spread::{BROKERS_MAX, Failure, INTERNAL_PARTITIONS, PARTITIONS_MAX, Shape, Spread};
+use crate::tiering::Tiering;
 
 /// A higher utilization limit is not worth suggesting.
 const SUGGESTED_PERCENT_MAX: f64 = 90.0;
+
+/// The local retentions to suggest. The first that gives a plan counts.
+const LOCAL_RETENTIONS: [(u64, &str); 3] = [(6 * 3_600, "6h"), (3_600, "1h"), (600, "10m")];
 
 pub struct Obstacle {
     pub problem: String,
@@ -39,9 +43,14 @@ impl Obstacle {
     /// `--partitions` is set, and no broker count is enough for so few. `better` is a cluster that meets `target`.
     pub fn too_few_partitions(planner: &Planner<'_>, target: Target, better: Shape) -> Self {
         let partitions = planner.demand.partitions.value;
-        let constraints = planner.constraints(partitions);
         let spread = planner.layout(planner.brokers_max(), target);
+        let constraints = planner.constraints(spread.shape);
         let resource = target.tightest(&constraints, &spread).0.resource;
+        let more_partitions = format!(
+            "--partitions {}, which needs {}",
+            better.partitions,
+            counted(better.brokers, "broker")
+        );
         Self {
             problem: format!(
                 "with {} of {} each, the fullest broker exceeds its limit for {} in every cluster of up to {BROKERS_MAX} brokers.",
@@ -49,11 +58,10 @@ impl Obstacle {
                 bytes(planner.demand.partition_bytes()),
                 resource.name()
             ),
-            remedies: vec![format!(
-                "--partitions {}, which needs {}",
-                better.partitions,
-                counted(better.brokers, "broker")
-            )],
+            remedies: [more_partitions]
+                .into_iter()
+                .chain(tiered_storage(planner, &spread, target))
+                .collect(),
         }
     }
 
@@ -78,7 +86,29 @@ impl Obstacle {
 /// Changes with which the cluster of `spread` meets `target`.
 fn remedies(planner: &Planner<'_>, spread: &Spread, target: Target) -> Vec<String> {
     let demand = planner.demand;
-    let mut exceeded = planner.constraints(spread.shape.partitions);
+    let exceeded = exceeded(planner, spread, target);
+    let mut remedies = vec![larger_brokers(&exceeded, spread, target)];
+    let carried = Capacity::of(demand, planner.broker, spread, target).planned;
+    let is_only_space = matches!(exceeded[..], [only] if only.resource == Resource::DiskSpace);
+    if let Some(retention_s) = carried.retention_s_max.filter(|_| is_only_space) {
+        remedies.extend(retention_flag(demand, retention_s));
+    }
+    remedies.extend(tiered_storage(planner, spread, target));
+    let used = |constraint: &Constraint| constraint.utilisation(spread, Failure::Rack);
+    let percent = (exceeded.iter().map(used).fold(0.0, f64::max) * 100.0).ceil();
+    if percent <= SUGGESTED_PERCENT_MAX {
+        remedies.push(format!("--max-utilization {percent}%"));
+    }
+    if carried.ingest_bytes_per_s_max > 0 {
+        let clusters = (demand.ingest_bytes_per_s.value).div_ceil(carried.ingest_bytes_per_s_max);
+        remedies.push(format!("split the load over {} clusters", count(clusters)));
+    }
+    remedies
+}
+
+/// The limits that the cluster of `spread` exceeds, one for each flag.
+fn exceeded(planner: &Planner<'_>, spread: &Spread, target: Target) -> Vec<Constraint> {
+    let mut exceeded = planner.constraints(spread.shape);
     exceeded.retain(|constraint| !target.is_met(&[*constraint], spread));
     // Both directions of the network have one flag, which the busier one decides.
     exceeded.sort_by(|a, b| {
@@ -90,26 +120,53 @@ fn remedies(planner: &Planner<'_>, spread: &Spread, target: Target) -> Vec<Strin
         )
     });
     exceeded.dedup_by_key(|constraint| constraint.resource.flag());
+    exceeded
+}
+
+/// The flags with which the limits are no longer exceeded.
+fn larger_brokers(exceeded: &[Constraint], spread: &Spread, target: Target) -> String {
     let larger = |constraint: &Constraint| {
         let needed = constraint.broker_has as f64 * target.excess(constraint, spread);
         constraint.resource.flag_with(needed)
     };
-    let mut remedies = vec![exceeded.iter().map(larger).collect::<Vec<_>>().join(" ")];
-    let carried = Capacity::of(demand, planner.broker, spread, target).planned;
-    let is_only_space = matches!(exceeded[..], [only] if only.resource == Resource::DiskSpace);
-    if let Some(retention_s) = carried.retention_s_max.filter(|_| is_only_space) {
-        remedies.extend(retention_flag(demand, retention_s));
+    exceeded.iter().map(larger).collect::<Vec<_>>().join(" ")
+}
+
+/// Tiered storage, with larger brokers if it is not enough alone. None unless the cluster of `spread` lacks disk space.
+fn tiered_storage(planner: &Planner<'_>, spread: &Spread, target: Target) -> Option<String> {
+    let is_space = |constraint: &Constraint| constraint.resource == Resource::DiskSpace;
+    if planner.demand.tiering.is_some() || !exceeded(planner, spread, target).iter().any(is_space) {
+        return None;
     }
-    let used = |constraint: &Constraint| constraint.utilisation(spread, Failure::Rack);
-    let percent = (exceeded.iter().map(used).fold(0.0, f64::max) * 100.0).ceil();
-    if percent <= SUGGESTED_PERCENT_MAX {
-        remedies.push(format!("--max-utilization {percent}%"));
+    let mut with_larger_brokers = None;
+    for (local_s, flag) in LOCAL_RETENTIONS {
+        if local_s >= planner.demand.retention_s.value {
+            continue;
+        }
+        let demand = Demand {
+            tiering: Some(Tiering::with_defaults(Sourced::new(local_s, Source::Flag))),
+            ..planner.demand.clone()
+        };
+        let tiered = Planner::new(&demand, planner.broker);
+        let remedy = format!("tiered storage with --local-retention {flag}");
+        if let Some(brokers) = tiered.brokers(target) {
+            return Some(format!(
+                "{remedy}, which needs {}",
+                counted(brokers, "broker")
+            ));
+        }
+        let exceeded = exceeded(&tiered, spread, target);
+        // A shorter local retention is worth suggesting only while disk space is short.
+        if with_larger_brokers
+            .as_ref()
+            .is_none_or(|(_, lacks_space)| *lacks_space)
+        {
+            let flags = larger_brokers(&exceeded, spread, target);
+            with_larger_brokers =
+                Some((format!("{remedy} {flags}"), exceeded.iter().any(is_space)));
+        }
     }
-    if carried.ingest_bytes_per_s_max > 0 {
-        let clusters = (demand.ingest_bytes_per_s.value).div_ceil(carried.ingest_bytes_per_s_max);
-        remedies.push(format!("split the load over {} clusters", count(clusters)));
-    }
-    remedies
+    with_larger_brokers.map(|(remedy, _)| remedy)
 }
 
 fn retention_flag(demand: &Demand, retention_s: u64) -> Option<String> {

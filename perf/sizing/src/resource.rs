@@ -42,20 +42,20 @@ impl Resource {
         }
     }
 
-    /// For I ingest, R copies, F reader groups of which C read from disk, Q Produce requests, T retention, P partitions; of the cluster, which n brokers share.
+    /// For U ingest, I the same after compression, L its record batches, R copies, F reader groups of which C read from disk, Q Produce requests, T retention, P partitions; of the cluster, which n brokers share.
     pub fn formula(self) -> &'static str {
         match self {
-            Self::DiskBandwidth => "I*R*write factor, + I*C unless reads have their own limit",
-            Self::NetworkIn => "I*(1 + (R-1)*wire factor)",
-            Self::DiskSpace => "I*R*T + P*R*segment, I on average",
-            Self::NetworkOut => "I*(F + (R-1)*wire factor)",
+            Self::DiskBandwidth => "I*R*write factor, + L*C unless reads have their own limit",
+            Self::NetworkIn => "L + I*(R-1)*wire factor",
+            Self::DiskSpace => "L*R*T + P*R*segment, L on average",
+            Self::NetworkOut => "L*F + I*(R-1)*wire factor",
             Self::Cpu => {
-                "I*(c_lead + (R-1)*(c_send + c_follow) + F*c_fetch) + Q*(c_request + F*c_fetch_request) + P*R*c_partition"
+                "U*c_lead + I*((R-1)*(c_send + c_follow) + F*c_fetch) + Q*(c_request + F*c_fetch_request) + P*R*c_partition"
             }
             Self::Partitions => "P*R",
-            Self::Memory => "P*R*bytes + I*R*cached",
-            Self::DiskReads => "I*C",
-            Self::DiskIops => "R*(journal writes + segment writes) + I*C/256 KiB",
+            Self::Memory => "P*R*bytes + L*R*cached",
+            Self::DiskReads => "L*C",
+            Self::DiskIops => "R*(writes + syncs) + L*C/256 KiB",
             Self::BrokerThroughput => "I*R",
             Self::Copies => "R",
         }

@@ -4,8 +4,12 @@
 
 use std::collections::BTreeSet;
 
+use corelog_base::model::NodeId;
 use corelog_base::model::limits::{MEMBERS_MAX, PARTITIONS_PER_CLUSTER_MAX};
+use corelog_metadata::balance::{self, BrokerState, Goal};
 use corelog_metadata::placement::BrokerLoads;
+
+use crate::demand::LostBroker;
 
 /// The most nodes in a Corelog cluster.
 pub const BROKERS_MAX: u64 = MEMBERS_MAX as u64;
@@ -13,6 +17,10 @@ pub const BROKERS_MAX: u64 = MEMBERS_MAX as u64;
 pub const PARTITIONS_MAX: u64 = PARTITIONS_PER_CLUSTER_MAX as u64;
 /// The default partitions of `__consumer_offsets` and `__transaction_state`.
 pub const INTERNAL_PARTITIONS: u64 = 100;
+
+/// Up to this product of brokers and partitions, the loss of every broker is repaired. Above it, one broker stands for all that hold and
+/// lead as many partitions in racks of the same size.
+const ALL_REPAIRS_MAX: u64 = 4_096;
 
 /// The worst failure that a plan allows for. Each includes the ones before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -30,6 +38,7 @@ pub struct Shape {
     pub racks: u64,
     pub partitions: u64,
     pub replication_factor: u64,
+    pub lost_broker: LostBroker,
 }
 
 impl Shape {
@@ -40,6 +49,15 @@ impl Shape {
     /// Whether a Corelog cluster of this shape can exist.
     pub fn is_possible(&self) -> bool {
         self.brokers <= BROKERS_MAX && !self.has_too_many_partitions()
+    }
+
+    /// A repair needs a replica to copy from, and a broker that has none.
+    pub fn can_heal(&self) -> bool {
+        (2..self.brokers).contains(&self.replication_factor)
+    }
+
+    fn heals(&self) -> bool {
+        self.lost_broker == LostBroker::Heal && self.can_heal()
     }
 
     /// Whether other racks take over the partitions of a lost rack.
@@ -72,7 +90,7 @@ pub struct Spread {
 }
 
 impl Spread {
-    /// Runs the controller's placement. A cluster that cannot exist gets the even spread.
+    /// Runs the controller's placement, and its repair if the cluster heals. A cluster that cannot exist gets the even spread.
     pub fn placed(shape: Shape) -> Self {
         if !shape.is_possible() {
             return Self::even(shape);
@@ -92,7 +110,10 @@ impl Spread {
             let (led, followed) = (fraction(led), fraction(held - led));
             (failure, Share { led, followed })
         });
-        Self::new(shape, shares.collect())
+        Self {
+            shape,
+            shares: shares.collect(),
+        }
     }
 
     /// As if partitions could be divided: no placement is better.
@@ -111,14 +132,14 @@ impl Spread {
             let largest_rack = shape.brokers.div_ceil(shape.racks);
             shares.push((Failure::Rack, leading(shape.brokers - largest_rack)));
         }
-        Self::new(shape, shares)
-    }
-
-    /// Adds that the remaining brokers must have room for a lost broker's replicas, if there are enough brokers to move them.
-    fn new(shape: Shape, mut shares: Vec<(Failure, Share)>) -> Self {
-        if shape.brokers > shape.replication_factor {
-            let moved = Share::even(shape.replication_factor, shape.brokers - 1);
-            shares.push((Failure::Broker, moved));
+        if shape.heals() {
+            let mut healed = Share::even(shape.replication_factor, shape.brokers - 1);
+            // With one replica in each rack, the repair gives all of a lost broker's replicas to the rest of its rack.
+            let rest_of_rack = shape.brokers / shape.racks - 1;
+            if shape.racks == shape.replication_factor && rest_of_rack > 0 {
+                healed.followed = 1.0 / rest_of_rack as f64 - healed.led;
+            }
+            shares.push((Failure::Broker, healed));
         }
         Self { shape, shares }
     }
@@ -190,6 +211,85 @@ impl Placed {
                 add(Failure::Rack, &lost.collect::<Vec<_>>());
             }
         }
+        if self.shape.heals() {
+            for lost in self.brokers_to_repair(racks) {
+                self.add_healed_counts(racks, lost, usize::from(depends_on_order), counts);
+            }
+        }
+    }
+
+    fn brokers_to_repair(&self, racks: &[usize]) -> Vec<usize> {
+        let repairs_all = self.shape.brokers * self.shape.partitions <= ALL_REPAIRS_MAX;
+        let mut kinds = BTreeSet::new();
+        let is_new_kind = |broker: &usize| {
+            let rack_size = racks.iter().filter(|rack| **rack == racks[*broker]).count();
+            repairs_all
+                || kinds.insert((
+                    rack_size,
+                    self.held_counts[*broker],
+                    self.led[*broker].len(),
+                ))
+        };
+        (0..racks.len()).filter(is_new_kind).collect()
+    }
+
+    /// After the repair, a broker leads what it took over in the failure, until the preferred leaders of the new replica lists are elected.
+    fn add_healed_counts(
+        &self,
+        racks: &[usize],
+        lost: usize,
+        margin: usize,
+        counts: &mut BTreeSet<(Failure, usize, usize)>,
+    ) {
+        let (mut preferred, mut held) = (vec![0; racks.len()], vec![0; racks.len()]);
+        for replicas in self.repaired(racks, lost) {
+            preferred[replicas[0].0 as usize] += 1;
+            replicas.iter().for_each(|node| held[node.0 as usize] += 1);
+        }
+        let led = self.led_after(&[lost]);
+        for broker in (0..racks.len()).filter(|broker| *broker != lost) {
+            let count = led[broker].len();
+            let count = count
+                + if count > self.led[broker].len() {
+                    margin
+                } else {
+                    0
+                };
+            for led in [count.min(held[broker]), preferred[broker]] {
+                counts.insert((Failure::Broker, led, held[broker]));
+            }
+        }
+    }
+
+    /// The replicas of each partition after the repair that self-healing and `corelog cluster drain` plan.
+    fn repaired(&self, racks: &[usize], lost: usize) -> Vec<Vec<NodeId>> {
+        let node = |broker: &usize| NodeId(*broker as i32);
+        let broker = |(broker, rack): (usize, &usize)| balance::Broker {
+            node: node(&broker),
+            rack: Some(rack.to_string()),
+            state: if broker == lost {
+                BrokerState::Leaving
+            } else {
+                BrokerState::Open
+            },
+            room_bytes: u64::MAX,
+        };
+        let partition = |replicas: &Vec<usize>| balance::Partition {
+            topic: 0,
+            replicas: replicas.iter().map(node).collect(),
+            replication_factor: replicas.len(),
+            size_bytes: 1,
+            is_pinned: false,
+        };
+        let brokers: Vec<_> = racks.iter().enumerate().map(broker).collect();
+        let mut partitions: Vec<_> = self.replicas.iter().map(partition).collect();
+        for planned in balance::plan(&brokers, &partitions, Goal::Repair).moves {
+            partitions[planned.partition].replicas = planned.target;
+        }
+        partitions
+            .into_iter()
+            .map(|partition| partition.replicas)
+            .collect()
     }
 
     /// Fences the `lost` brokers one after another. As in the controller, the replica that leads the fewest partitions takes over.

@@ -7,6 +7,8 @@ use crate::broker_capacity::BrokerCapacity;
 use crate::constraint::Constraint;
 use crate::cpu::CPU_UNITS_PER_CORE;
 use crate::demand::Demand;
+use crate::disk_writes::{DiskWrites, Spill};
+use crate::groups::Groups;
 use crate::measured::Measured;
 use crate::notation::{bytes, bytes_per_s, count, number, seconds, share};
 use crate::resource::Resource;
@@ -30,7 +32,7 @@ pub fn of_inputs(
     let mut warnings = Vec::new();
     if matches!(broker.cost.lead_ns_per_gb.source, Source::Report(_)) {
         // Inflated costs add brokers, which would hide the extrapolation. So the count that the other resources need is used.
-        let brokers = Constraint::all(demand, broker)
+        let brokers = Constraint::all(demand, broker, spread.shape.brokers)
             .iter()
             .filter(|constraint| constraint.resource != Resource::Cpu)
             .map(|constraint| constraint.brokers(utilisation_max))
@@ -106,7 +108,7 @@ pub fn of_cluster(
     }
     let partitions = counted(count(shape.partitions), "partition");
     let needed = demand.consumer_group_partitions();
-    if demand.reader_groups.value > 0 && needed > shape.partitions {
+    if demand.reader_groups.value > Groups::NONE && needed > shape.partitions {
         warnings.push(format!(
             "At {} each, the consumers of a group need {} partitions to keep up, but the plan has {partitions}.",
             bytes_per_s(demand.consumer_bytes_per_s.value as f64),
@@ -128,6 +130,20 @@ pub fn of_cluster(
         ));
     }
     warnings
+}
+
+/// None unless the partitions gather too little in the ack buffer to bypass the journal.
+pub fn spill(demand: &Demand, broker: &BrokerCapacity, spread: &Spread) -> Option<String> {
+    let advice = match DiskWrites::of(demand, broker, spread.shape.brokers).spill? {
+        Spill::SlowPartitions => "each partition receives less than 24 KiB within flush.ms. Use fewer partitions or larger batches".to_owned(),
+        Spill::SmallBuffer { shard_bytes_needed } => format!(
+            "too many partitions share the ack buffers. Raise log.ack.buffer.bytes, and plan with --ack-buffer-bytes {}MiB",
+            shard_bytes_needed.div_ceil(1 << 20)
+        ),
+    };
+    Some(format!(
+        "Small batches are written twice, because {advice}."
+    ))
 }
 
 /// None if the fullest broker is close to the mean.

@@ -20,7 +20,7 @@ pub fn lines(
     brokers: &BrokerCounts,
 ) -> Vec<Line> {
     let n = brokers.at_full;
-    let ingest = rounded.average_bytes_per_s();
+    let ingest = rounded.average_log_bytes_per_s();
     let day_bytes = |day_s: u64| (ingest * day_s) as f64;
     let days = RETENTION_DAYS as f64;
     let copies = COPIES as f64;

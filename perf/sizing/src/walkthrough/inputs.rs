@@ -2,7 +2,8 @@
 
 use crate::constraint::Constraint;
 use crate::defaults::{NIC_BYTES_PER_S, REQUEST_BYTES};
-use crate::demand::Demand;
+use crate::demand::{Demand, LostBroker, WritePath};
+use crate::groups::Groups;
 use crate::notation::bytes_per_s;
 use crate::resource::Resource;
 use crate::source::{Source, Sourced};
@@ -26,11 +27,14 @@ pub fn demand(day_s: u64) -> Demand {
         message_bytes: Sourced::text(MESSAGE_BYTES),
         peak_factor: Sourced::text(1.0),
         compression_ratio: Sourced::text(1.0),
+        framing_factor: Sourced::text(1.0),
+        write_path: Sourced::new(WritePath::AckBuffer, Source::Default),
+        lost_broker: Sourced::text(LostBroker::Heal),
         copies: Sourced::text(COPIES),
         racks: Sourced::new(COPIES, Source::Default),
         retention_s: Sourced::text(RETENTION_DAYS * day_s),
-        reader_groups: Sourced::text(1),
-        cold_reader_groups: Sourced::text(0),
+        reader_groups: Sourced::text(Groups::ONE),
+        cold_reader_groups: Sourced::text(Groups::NONE),
         request_bytes: Sourced::new(REQUEST_BYTES, Source::Default),
         batch_bytes: None,
         topic_ingest_bytes_per_s: Sourced::text(TOPIC_BYTES_PER_S),

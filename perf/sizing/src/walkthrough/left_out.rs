@@ -4,11 +4,12 @@ use std::cmp::Ordering;
 
 use corelog_perf_engine::input::quantity::Percent;
 
-use super::inputs::{COPIES, DAY_S, RETENTION_DAYS, ROUNDED_DAY_S, demand, limit};
+use super::inputs::{COPIES, RETENTION_DAYS, ROUNDED_DAY_S, limit};
 use crate::constraint::{BrokerCounts, Constraint};
-use crate::cpu::{CPU_UNITS_PER_CORE, UnitCosts};
+use crate::cpu::CPU_UNITS_PER_CORE;
 use crate::demand::Demand;
-use crate::estimate::Refill;
+use crate::estimate::{Estimate, Refill};
+use crate::groups::Groups;
 use crate::line::Line;
 use crate::notation::{bytes, bytes_per_s, count, number};
 use crate::resource::Resource;
@@ -36,7 +37,8 @@ pub fn lines(
     let left = n - 1;
     let after_loss = writes.per_broker(left);
     let enough = if after_loss > has { "above" } else { "within" };
-    let out = rounded.peak_bytes_per_s() * (COPIES - 1 + rounded.reader_groups.value);
+    let out = (Groups::whole(COPIES - 1) + rounded.reader_groups.value)
+        .times(rounded.peak_bytes_per_s().into());
     let than_retention = match refill.seconds.total_cmp(&(exact.retention_s.value as f64)) {
         Ordering::Less => "shorter than",
         Ordering::Equal => "equal to",
@@ -99,10 +101,14 @@ pub fn lines(
 }
 
 /// The load's CPU at what a GB costs; the text does not count it.
-pub fn cpu(costs: &UnitCosts, brokers: u64, machine_cores: Option<&Sourced<u64>>) -> Vec<Line> {
-    let load = demand(DAY_S);
-    let gb_per_s = load.peak_bytes_per_s() as f64 / 1e9;
-    let cores = costs.cluster_cpu(&load) as f64 / CPU_UNITS_PER_CORE as f64;
+pub fn cpu(estimate: &Estimate, machine_cores: Option<&Sourced<u64>>) -> Vec<Line> {
+    let (load, costs, brokers) = (
+        &estimate.demand,
+        &estimate.broker.cost,
+        estimate.brokers.at_full,
+    );
+    let gb_per_s = load.peak_uncompressed_bytes_per_s() as f64 / 1e9;
+    let cores = costs.cluster_cpu(load) as f64 / CPU_UNITS_PER_CORE as f64;
     let parts = [
         ("c_lead", &costs.lead_ns_per_gb),
         ("c_fetch", &costs.fetch_ns_per_gb),

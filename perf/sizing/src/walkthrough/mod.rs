@@ -10,19 +10,17 @@ mod tiered;
 
 use serde::Serialize;
 
-pub use self::inputs::{DAY_S, demand, writes};
+pub use self::inputs::{DAY_S, demand};
 pub use self::tiered::LOCAL_RETENTION_S;
 
-use self::inputs::{COPIES, MESSAGE_BYTES, MESSAGES_PER_S, ROUNDED_DAY_S};
+use self::inputs::{COPIES, ROUNDED_DAY_S, writes};
 use crate::constraint::BrokerCounts;
-use crate::cpu::UnitCosts;
 use crate::defaults::DISK_BYTES_PER_S;
+use crate::estimate::Estimate;
 use crate::line::Line;
 use crate::measured::Measured;
-use crate::source::{Source, Sourced};
-use crate::spread::BROKERS_MAX;
+use crate::source::Sourced;
 use crate::tiering::Tiering;
-use crate::warnings::extrapolated_rate;
 use corelog_perf_engine::input::quantity::Percent;
 
 pub const SCHEMA: &str = "corelog-perf-walkthrough";
@@ -44,6 +42,9 @@ pub struct Part {
     /// What one broker stores: the disk's rate, or what a saturated broker reached.
     pub disk_bytes_per_s: Sourced<u64>,
     pub brokers: BrokerCounts,
+    /// Only with measured inputs: the whole model's result, from which `brokers` comes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub estimate: Option<Estimate>,
     pub in_the_text: Vec<Line>,
     pub left_out: Vec<Line>,
     pub tiered: Vec<Line>,
@@ -55,56 +56,74 @@ pub struct Part {
 }
 
 impl Walkthrough {
+    /// `measured` is the estimate for the reference load on the measured brokers.
     pub fn of(
         headroom: Percent,
         tiering: &Tiering,
-        measured: Option<(&Measured, &UnitCosts)>,
+        measured: Option<(&Measured, Estimate)>,
     ) -> Self {
-        let assumed = Sourced::text(DISK_BYTES_PER_S);
+        let brokers = assumed_counts(demand(DAY_S).ingest_bytes_per_s.value, headroom);
         Self {
             schema: SCHEMA,
             schema_version: SCHEMA_VERSION,
             headroom_percent: headroom,
-            measured: measured.map(|(measured, costs)| {
-                let rate = measured
-                    .stored_bytes_per_s_max
-                    .as_ref()
-                    .or(measured.disk_bytes_per_s.as_ref());
-                let mut part = Part::of(rate.unwrap_or(&assumed).clone(), headroom, tiering);
-                part.cpu = left_out::cpu(costs, part.brokers.at_full, measured.cores.as_ref());
-                part.warnings = part.warnings_from(measured);
-                part.remarks = [&part.warnings[..], &measured.remarks].concat();
-                part
-            }),
-            text: Part::of(assumed, headroom, tiering),
+            text: Part::of(Sourced::text(DISK_BYTES_PER_S), brokers, headroom, tiering),
+            measured: measured
+                .map(|(measured, estimate)| Part::measured(measured, estimate, tiering)),
         }
     }
 }
 
+/// The reference estimate's own arithmetic, at any ingest.
+pub fn assumed_counts(ingest_bytes_per_s: u64, headroom: Percent) -> BrokerCounts {
+    let load = demand(DAY_S).at_ingest(ingest_bytes_per_s);
+    BrokerCounts::even(&[writes(&load, DISK_BYTES_PER_S)], COPIES, headroom)
+}
+
 impl Part {
-    fn warnings_from(&self, measured: &Measured) -> Vec<String> {
-        let mut warnings = Vec::new();
-        if self.brokers.at_headroom_one_lost > BROKERS_MAX && !measured.is_other_product {
-            warnings.push(format!(
-                "A cluster has at most {BROKERS_MAX} brokers. Use faster brokers, or split the load over several clusters."
-            ));
+    fn measured(measured: &Measured, estimate: Estimate, tiering: &Tiering) -> Self {
+        let rate = measured
+            .stored_bytes_per_s_max
+            .as_ref()
+            .or(measured.disk_bytes_per_s.as_ref());
+        let known_rate = rate.cloned().unwrap_or(Sourced::text(DISK_BYTES_PER_S));
+        let mut part = Self::of(
+            known_rate,
+            estimate.brokers,
+            estimate.headroom_percent,
+            tiering,
+        );
+        let lines = part
+            .in_the_text
+            .iter_mut()
+            .chain(&mut part.left_out)
+            .chain(&mut part.tiered);
+        for line in lines.filter(|line| line.unit == "brokers") {
+            line.formula =
+                "the count of `size`, with racks and all resources but disk space".to_owned();
+            line.remark = None;
         }
-        if self.disk_bytes_per_s.source == Source::Text {
-            warnings.push(
-                "The reports have no write rate, so the count uses the assumed one.".to_owned(),
-            );
+        part.cpu = left_out::cpu(&estimate, measured.cores.as_ref());
+        part.warnings.extend(estimate.answer.problem.clone());
+        if rate.is_none() {
+            let warning = "The reports have no write rate, so the count uses the assumed one.";
+            part.warnings.push(warning.to_owned());
         }
-        warnings.extend(measured.warnings.iter().cloned());
-        let stored = MESSAGES_PER_S * MESSAGE_BYTES * COPIES / self.brokers.at_full;
-        warnings.extend(extrapolated_rate(measured, stored as f64));
-        warnings
+        part.remarks = [&part.warnings[..], &estimate.remarks].concat();
+        part.warnings.extend_from_slice(&estimate.answer.warnings);
+        part.estimate = Some(estimate);
+        part
     }
 
-    fn of(disk_bytes_per_s: Sourced<u64>, headroom: Percent, tiering: &Tiering) -> Self {
+    fn of(
+        disk_bytes_per_s: Sourced<u64>,
+        brokers: BrokerCounts,
+        headroom: Percent,
+        tiering: &Tiering,
+    ) -> Self {
         let rounded = demand(ROUNDED_DAY_S);
         let exact = demand(DAY_S);
         let writes = writes(&rounded, disk_bytes_per_s.value);
-        let brokers = BrokerCounts::even(&[writes], COPIES, headroom);
         Self {
             in_the_text: in_the_text::lines(&rounded, &exact, &writes, &brokers),
             left_out: left_out::lines(&rounded, &exact, &writes, &brokers, headroom),
@@ -112,6 +131,7 @@ impl Part {
             cpu: Vec::new(),
             warnings: Vec::new(),
             remarks: Vec::new(),
+            estimate: None,
             disk_bytes_per_s,
             brokers,
         }

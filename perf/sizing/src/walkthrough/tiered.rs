@@ -15,7 +15,7 @@ pub const LOCAL_RETENTION_S: u64 = 6 * 3_600;
 /// `brokers` is the count without tiered storage, which changes no write.
 pub fn lines(tiering: &Tiering, writes: &Constraint, brokers: u64) -> Vec<Line> {
     let untiered = demand(DAY_S);
-    let ingest = untiered.average_bytes_per_s();
+    let ingest = untiered.average_log_bytes_per_s();
     let load = Demand {
         tiering: Some(tiering.clone()),
         ..untiered.with_partitions(ingest / CONSUMER_BYTES_PER_S)

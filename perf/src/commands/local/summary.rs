@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use crate::commands::sizing::REFERENCE_FLAGS;
 use crate::output::columns::{Column, Columns};
 use crate::output::plural::counted;
 use crate::probe::histogram::LatencySummary;
@@ -30,7 +31,7 @@ pub fn text(report: &Report, brokers: &str, directory: &Path, columns: Columns) 
         .into_iter()
         .filter_map(|(name, value)| Some(vec![name.to_owned(), value?]));
     format!(
-        "{}\n{}\nReport: {}\nEstimate: {}\nYour load: corelog-perf size --from {} --ingest RATE --disk-space SIZE\n",
+        "{}\n{}\nReport: {}\nEstimate: {}\nSizing: corelog-perf size --from {} {REFERENCE_FLAGS}\n",
         columns.fit(&heading),
         columns.table(&[Column::Name, Column::Prose], rows),
         directory.join("report.html").display(),
@@ -105,6 +106,10 @@ fn cpu(step: &StepReport) -> Option<String> {
 fn audit(report: &Report) -> String {
     let records = counted(report.audit.records_acked, "acknowledged record");
     match (report.audit.outcome, &report.audit.findings) {
+        (AuditOutcome::Passed, Some(_)) if report.audit.unverified_count() > 0 => format!(
+            "no loss found, but {} of {records} were deleted unverified",
+            report.audit.unverified_count()
+        ),
         (AuditOutcome::Passed, Some(_)) => format!("nothing lost: read back {records}"),
         (AuditOutcome::Passed, None) => {
             format!("the logs grew by {records}, which were not read back")

@@ -1,9 +1,10 @@
 //! Brokers against ingest, drawn as SVG.
 
-use plotters::prelude::*;
 use corelog_sizing::notation;
+use plotters::prelude::*;
 
-use crate::output::page::charts::{COLOURS, GRID};
+use crate::output::page::charts::GRID;
+use crate::output::page::series::Series;
 
 /// Small on purpose: scaled down to a phone its text stays readable.
 const SIZE: (u32, u32) = (480, 360);
@@ -14,13 +15,13 @@ const INGEST_FACTOR: u64 = 2;
 
 /// Brokers by ingest in bytes a second.
 pub struct Curve<'a> {
-    pub name: String,
+    pub series: Series,
     pub brokers: Box<dyn Fn(u64) -> u64 + 'a>,
     /// A number of brokers that one would buy, not a limit by itself.
     pub bold: bool,
 }
 
-/// At most as many curves as there are `COLOURS`; a vertical line marks the load that was asked for.
+/// A vertical line marks the load that was asked for.
 pub fn brokers_against_ingest(ingest_bytes_per_s: u64, curves: &[Curve<'_>]) -> String {
     let mut svg = String::new();
     draw(&mut svg, ingest_bytes_per_s, curves).expect("drawing on a string does not fail");
@@ -68,9 +69,12 @@ fn draw<'a>(
         .draw()?;
     let asked = ingest_bytes_per_s as f64;
     chart.draw_series([PathElement::new([(asked, 0.0), (asked, y_max)], GRID)])?;
-    for ((curve, points), colour) in curves.iter().zip(sampled).zip(COLOURS) {
+    for (curve, points) in curves.iter().zip(sampled) {
         let width = if curve.bold { 4 } else { 2 };
-        chart.draw_series(LineSeries::new(points, colour.stroke_width(width)))?;
+        chart.draw_series(LineSeries::new(
+            points,
+            curve.series.colour.stroke_width(width),
+        ))?;
     }
     area.present()
 }

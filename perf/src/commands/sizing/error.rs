@@ -3,6 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
+use corelog_sizing::groups::Groups;
 use corelog_sizing::machines::MachinesError;
 
 use crate::results::report::StoredError;
@@ -32,7 +33,7 @@ pub enum SizeError {
     #[error(
         "--cold-readers {cold} must not exceed --readers {readers}, which includes the cold readers"
     )]
-    ColdAboveReaders { cold: u64, readers: u64 },
+    ColdAboveReaders { cold: Groups, readers: Groups },
     #[error(
         "--local-retention must not exceed --retention, which applies to the disks and the bucket together"
     )]

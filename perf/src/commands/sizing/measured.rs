@@ -3,49 +3,22 @@
 use std::path::PathBuf;
 
 use corelog_sizing::defaults::{FETCH_NS_PER_GB, LEAD_NS_PER_GB};
+use corelog_sizing::demand::Demand;
 use corelog_sizing::measured::Measured;
 use corelog_sizing::notation;
-use corelog_sizing::source::{Reports, Source, Sourced};
 
 use super::error::MeasuredError;
 use super::provenance::{Machine, Provenance};
+use super::reported::{Reported, median, median_with_zeros};
 use super::run_report::{RunLimit, RunReport};
 use super::unit_cost_report::{Costs, Segment, UnitCostReport, segment_of};
-use crate::commands::unit_costs::{CopyCost, WriteFactor};
-use crate::input::quantity::Bytes;
-use crate::output::plural::counted;
-use crate::results::report::{Schema, StoredReport};
-
-/// What must be the same in all reports of one kind, or they did not measure the same thing.
-const SAME_IN_ALL: [&str; 10] = [
-    "/provenance/machine/cpu_model",
-    "/provenance/machine/cores",
-    "/provenance/storage/device",
-    "/provenance/broker/process/executable",
-    "/workload/name",
-    "/workload/messageSize",
-    "/workload/partitionsPerTopic",
-    "/workload/producerConfig/batch.size",
-    "/workload/durability",
-    "/provenance/broker/security_protocol",
-];
+use crate::commands::unit_costs::CopyCost;
 
 /// A read of which less came from the disk tells little of reading cold.
 const COLD_FROM_DISK: f64 = 0.9;
 
-/// What must be the same in reports of both kinds.
-const SAME_IN_BOTH: [&str; 4] = [
-    SAME_IN_ALL[0],
-    SAME_IN_ALL[1],
-    SAME_IN_ALL[3],
-    SAME_IN_ALL[9],
-];
-
 const TLS_INCLUDED: &str =
     "The reports were measured over TLS, so the measured costs include it. Assumed costs do not.";
-
-const BATCH_SIZE_IGNORED: &str = "The estimate cannot account for the batch size, and small batches are written twice. \
-     Pass a unit-costs report with --from, or set --write-factor.";
 
 const LATENCIES_UNUSED: &str = "The load generator lagged in a run. That makes its latencies invalid, but not the throughput and \
      CPU that sizing uses.";
@@ -53,50 +26,40 @@ const LATENCIES_UNUSED: &str = "The load generator lagged in a run. That makes i
 const MACHINE_SHARED: &str =
     "The measured brokers shared one machine. A broker with a machine of its own may carry more.";
 
-/// `request_bytes` is the size of the planned Produce requests, on which some costs depend. `batch_bytes` selects the write factor.
-pub fn read(
-    stored: &[StoredReport],
-    request_bytes: u64,
-    batch_bytes: Option<u64>,
-) -> Result<Measured, MeasuredError> {
-    let reports = Reported::of(stored)?;
-    let mut measured = unit_costs(&reports.units, request_bytes);
-    if let Some(first) = stored.first() {
-        add_throughput(&mut measured, &reports.runs);
-        add_run_costs(&mut measured, &reports.runs);
-        add_machine(&mut measured, &reports);
+/// Some costs depend on the requests and the compression of `demand`.
+pub fn read(reports: &Reported, demand: &Demand) -> Result<Measured, MeasuredError> {
+    let mut measured = unit_costs(&reports.units, demand);
+    if let Some(first) = reports.first_path() {
+        add_throughput(&mut measured, &reports.runs, demand);
+        add_run_costs(&mut measured, &reports.runs, demand);
+        add_machine(&mut measured, reports);
         let missing = missing(&measured);
         if measured.disk_bytes_per_s.is_none()
             && measured.lead_ns_per_gb.is_none()
             && measured.fetch_ns_per_gb.is_none()
         {
             return Err(MeasuredError::Nothing {
-                path: first.path().to_owned(),
+                path: first.clone(),
                 missing: missing.join(" "),
             });
         }
         measured.remarks.extend(missing);
     }
-    if stored.iter().any(|report| report.why_late().is_some()) {
+    if reports.has_lagged {
         measured.remarks.push(LATENCIES_UNUSED.to_owned());
-    }
-    if let Some(batch_bytes) = batch_bytes {
-        select_write_factor(&mut measured, &reports, batch_bytes);
-    } else if measured.written_bytes_per_mb.is_none() {
-        let what = "disk writes per replica in a run";
-        measured.written_bytes_per_mb =
-            median(&reports.runs, what, 1e6, RunReport::written_per_byte);
     }
     Ok(measured)
 }
 
-fn add_throughput(measured: &mut Measured, runs: &[(PathBuf, RunReport)]) {
+fn add_throughput(measured: &mut Measured, runs: &[(PathBuf, RunReport)], demand: &Demand) {
     let what = "the disk baseline, or a saturated broker's writes if they were higher";
     measured.disk_bytes_per_s = median(runs, what, 1e6, RunReport::disk_mb_per_s);
     let what = "replay from disk beside writes at the disk's full rate";
     measured.disk_read_bytes_per_s = median(runs, what, 1e6, RunReport::disk_read_mb_per_s);
     let what = "what a saturated broker stored";
-    measured.stored_bytes_per_s_max = median(runs, what, 1e6, RunReport::reached_mb_per_s);
+    measured.stored_bytes_per_s_max = median(runs, what, 1e6, |run| {
+        run.limit_mb_per_s(demand.compression_ratio.value)
+    });
     let highest = runs
         .iter()
         .filter_map(|(_, run)| run.stored_mb_per_s())
@@ -127,11 +90,13 @@ fn add_throughput(measured: &mut Measured, runs: &[(PathBuf, RunReport)]) {
 }
 
 /// Fills in the CPU costs that no report of unit costs has.
-fn add_run_costs(measured: &mut Measured, runs: &[(PathBuf, RunReport)]) {
+fn add_run_costs(measured: &mut Measured, runs: &[(PathBuf, RunReport)], demand: &Demand) {
     if measured.lead_ns_per_gb.is_some() {
         return;
     }
-    let rate = median(runs, "", 1e6, RunReport::stored_mb_per_s);
+    let rate = median(runs, "", 1e6, |run| {
+        run.stored_at_ratio_mb_per_s(demand.compression_ratio.value)
+    });
     measured.cost_bytes_per_s = rate.map(|rate| rate.value);
     let size = median(runs, "", 1.0, RunReport::request_bytes);
     measured.cost_request_bytes = size.map(|size| size.value);
@@ -207,71 +172,9 @@ fn missing(measured: &Measured) -> Vec<String> {
         .collect()
 }
 
-/// Takes the factor from the tables of `unit-costs` reports, or else from `run` reports. Without either, the factor is unchanged.
-fn select_write_factor(measured: &mut Measured, reports: &Reported, batch_bytes: u64) {
-    let row = |report: &UnitCostReport| WriteFactor::at(&report.write_factors, batch_bytes);
-    if let Some(first) = reports.units.iter().find_map(|(_, report)| row(report)) {
-        let what = format!(
-            "disk writes with batches of {} on {}",
-            Bytes(first.batch_bytes),
-            counted(first.partitions, "partition")
-        );
-        measured.written_bytes_per_mb = median(&reports.units, &what, 1e6, |report| {
-            row(report).map(|row| row.written_per_byte)
-        });
-        let mut rows = reports
-            .units
-            .iter()
-            .flat_map(|(_, report)| &report.write_factors);
-        if rows.all(|row| row.batch_bytes > batch_bytes) {
-            measured.warnings.push(format!(
-                "The write factor may be too low: --batch-bytes is below the smallest measured batch size, {}.",
-                Bytes(first.batch_bytes)
-            ));
-        }
-        return;
-    }
-    let what =
-        "disk writes per replica in a run, plus an upper bound for the write-back after its end";
-    match median(&reports.runs, what, 1e6, |run| {
-        run.write_factor(batch_bytes)
-    }) {
-        Some(factor) => measured.written_bytes_per_mb = Some(factor),
-        None => measured.warnings.push(BATCH_SIZE_IGNORED.to_owned()),
-    }
-}
-
-/// The reports that were read, by their kind.
-#[derive(Default)]
-struct Reported {
-    runs: Vec<(PathBuf, RunReport)>,
-    units: Vec<(PathBuf, UnitCostReport)>,
-}
-
-impl Reported {
-    fn of(stored: &[StoredReport]) -> Result<Self, MeasuredError> {
-        let (mut first_run, mut first_units) = (None, None);
-        let mut reports = Self::default();
-        for report in stored {
-            let path = report.path().to_owned();
-            let first = if report.schema() == Schema::RUN {
-                reports.runs.push((path, report.fields()?));
-                *first_run.get_or_insert(report)
-            } else {
-                reports.units.push((path, report.fields()?));
-                *first_units.get_or_insert(report)
-            };
-            compare(first, report, &SAME_IN_ALL)?;
-        }
-        if let (Some(run), Some(units)) = (first_run, first_units) {
-            compare(run, units, &SAME_IN_BOTH)?;
-        }
-        Ok(reports)
-    }
-}
-
 /// What reports of unit costs tell; it comes before what reports of runs tell, where requests are in the costs of bytes.
-fn unit_costs(units: &[(PathBuf, UnitCostReport)], request_bytes: u64) -> Measured {
+fn unit_costs(units: &[(PathBuf, UnitCostReport)], demand: &Demand) -> Measured {
+    let request_bytes = demand.sized_request_bytes();
     let of_segment = |what: &str, segments: fn(&Costs) -> &[Segment], of: fn(&Segment) -> f64| {
         let what = format!(
             "broker CPU for {what}, {} per request",
@@ -287,7 +190,7 @@ fn unit_costs(units: &[(PathBuf, UnitCostReport)], request_bytes: u64) -> Measur
         .iter()
         .filter_map(|(_, report)| report.disk_share())
         .fold(f64::INFINITY, f64::min);
-    let of_copy = |what: &str, unit, of: fn(CopyCost) -> f64| {
+    let of_copy = |what: &str, unit, of: &dyn Fn(CopyCost) -> f64| {
         let what = format!(
             "{what}, {} per request",
             notation::bytes(request_bytes as f64)
@@ -295,10 +198,12 @@ fn unit_costs(units: &[(PathBuf, UnitCostReport)], request_bytes: u64) -> Measur
         median_with_zeros(units, &what, unit, |it| it.copy_cost(request_bytes).map(of))
     };
     let mut measured = Measured {
-        send_ns_per_gb: of_copy("leader CPU per follower", 1e9, |it| it.send_cpu_s_per_gb),
-        follow_ns_per_gb: of_copy("follower CPU", 1e9, |it| it.follow_cpu_s_per_gb),
-        written_bytes_per_mb: of_copy("bytes written per replica", 1e6, |it| it.written_per_byte),
-        wire_bytes_per_mb: of_copy("network bytes per follower", 1e6, |it| it.wire_per_byte),
+        send_ns_per_gb: of_copy("leader CPU per follower", 1e9, &|it| it.send_cpu_s_per_gb),
+        follow_ns_per_gb: of_copy("follower CPU", 1e9, &|it| it.follow_cpu_s_per_gb),
+        wire_bytes_per_mb: of_copy("network bytes per follower", 1e6, &|cost| {
+            // A follower receives at least the record batches.
+            (cost.wire_per_byte / cost.framed_per_byte).max(1.0) * demand.framing_factor.value
+        }),
         lead_ns_per_gb: of_segment("bytes produced", produce, |of| of.cpu_s_per_gb),
         fetch_ns_per_gb: of_segment("bytes fetched at the log end", fetch, |of| of.cpu_s_per_gb),
         request_ns: of_segment("a Produce request", produce, |of| of.request_cpu_s),
@@ -338,67 +243,4 @@ fn unit_costs(units: &[(PathBuf, UnitCostReport)], request_bytes: u64) -> Measur
         ));
     }
     measured
-}
-
-/// The median of the reports that have the figure, in `unit`s; a figure that is not more than 0 was too small to measure.
-fn median<R>(
-    reports: &[(PathBuf, R)],
-    what: &str,
-    unit: f64,
-    figure: impl Fn(&R) -> Option<f64>,
-) -> Option<Sourced<u64>> {
-    let measurable = |report: &R| figure(report).filter(|value| *value > 0.0);
-    let mut median = median_with_zeros(reports, what, unit, measurable)?;
-    median.value = median.value.max(1);
-    Some(median)
-}
-
-/// The same where nothing is a finding too: what is not seen costs nothing.
-fn median_with_zeros<R>(
-    reports: &[(PathBuf, R)],
-    what: &str,
-    unit: f64,
-    figure: impl Fn(&R) -> Option<f64>,
-) -> Option<Sourced<u64>> {
-    let mut found: Vec<(f64, &PathBuf)> = reports
-        .iter()
-        .filter_map(|(path, report)| Some((figure(report)?, path)))
-        .collect();
-    let files = found.iter().map(|(_, path)| (*path).clone()).collect();
-    found.sort_by(|(a, _), (b, _)| a.total_cmp(b));
-    let (least, most) = (found.first()?.0, found.last()?.0);
-    let middle = found.len() / 2;
-    let value = if found.len().is_multiple_of(2) {
-        f64::midpoint(found[middle - 1].0, found[middle].0)
-    } else {
-        found[middle].0
-    };
-    let source = Source::Report(Reports {
-        what: what.to_owned(),
-        files,
-        least,
-        most,
-    });
-    Some(Sourced::new((value * unit).round() as u64, source))
-}
-
-fn compare(
-    first: &StoredReport,
-    second: &StoredReport,
-    same: &[&'static str],
-) -> Result<(), MeasuredError> {
-    let different = same
-        .iter()
-        .copied()
-        .find(|pointer| first.at(pointer) != second.at(pointer));
-    match different {
-        None => Ok(()),
-        Some(what) => Err(MeasuredError::Different {
-            first: first.path().to_owned(),
-            second: second.path().to_owned(),
-            what,
-            of_first: first.at(what).to_string(),
-            of_second: second.at(what).to_string(),
-        }),
-    }
 }

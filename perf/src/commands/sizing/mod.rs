@@ -3,17 +3,23 @@
 //! Owns: the flags, the reading of reports, and the text, JSON and page. Must never know: how a run measures, or how a broker count is
 //! calculated.
 
+mod broker_flags;
 mod chart;
 mod error;
 mod flag_values;
 mod flags;
+mod fullest_broker;
+mod load_flags;
 mod measured;
+mod measured_load;
+mod measured_writes;
 mod outcome;
 mod page;
 mod print;
 mod provenance;
 mod ranking_text;
 mod report_files;
+mod reported;
 mod run_report;
 mod summary;
 #[cfg(test)]
@@ -24,23 +30,26 @@ mod unit_cost_report;
 use std::path::{Path, PathBuf};
 
 use corelog_sizing::defaults::UTILISATION_MAX;
+use corelog_sizing::demand::Demand;
 use corelog_sizing::estimate::Estimate;
 use corelog_sizing::machines::{MachineList, MachinesError, Ranking};
+use corelog_sizing::measured::Measured;
 use corelog_sizing::walkthrough::{self, Walkthrough};
 
 pub use self::error::SizeError;
-pub use self::flags::SizeArgs;
+pub use self::flags::{REFERENCE_FLAGS, SizeArgs};
 pub use self::outcome::Sizing;
 
-use self::flags::{BrokerArgs, check_copies};
+use self::broker_flags::{BrokerArgs, check_copies};
+use self::measured_load::MeasuredLoad;
 use self::outcome::{Side, Sides};
 use self::report_files::Found;
+use self::reported::Reported;
 use self::summary::Summary;
 use self::tiering_flags::TieringArgs;
 use crate::input::quantity::Percent;
 use crate::input::text_file;
 use crate::output::columns::Columns;
-use crate::results::report::StoredReport;
 
 impl Sizing {
     /// The count, the deciding resource and the warnings, in at most 15 lines.
@@ -51,7 +60,7 @@ impl Sizing {
     /// Of the reference estimate: the broker counts and the first warnings, one on each line.
     pub fn reference_lines(&self) -> Option<String> {
         match self {
-            Self::Walkthrough(walkthrough) => Some(summary::reference_lines(walkthrough)),
+            Self::Walkthrough(walkthrough) => summary::reference_lines(walkthrough),
             _ => None,
         }
     }
@@ -127,18 +136,18 @@ fn read_machines(path: &Path) -> Result<MachineList, MachinesError> {
 fn for_each_side(
     from: &[PathBuf],
     case: Option<&str>,
-    size: impl Fn(&[StoredReport]) -> Result<Sizing, SizeError>,
+    size: impl Fn(&Reported) -> Result<Sizing, SizeError>,
 ) -> Result<Sizing, SizeError> {
     match report_files::find(from, case)? {
-        Found::One(reports) => size(&reports),
+        Found::One(reports) => size(&Reported::of(&reports)?),
         Found::Sides {
             case,
             other_cases,
             sides,
         } => {
-            let sized = sides
-                .into_iter()
-                .map(|(name, reports)| size(&reports).map(|sizing| Side { name, sizing }));
+            let sized = sides.into_iter().map(|(name, reports)| {
+                size(&Reported::of(&reports)?).map(|sizing| Side { name, sizing })
+            });
             Ok(Sizing::Sides(Sides {
                 schema: "corelog-perf-sizing-versus",
                 schema_version: 1,
@@ -150,23 +159,33 @@ fn for_each_side(
     }
 }
 
+/// The load, and what the reports have measured for it.
+fn inputs(arguments: &SizeArgs, reports: &Reported) -> Result<(Demand, Measured), SizeError> {
+    let load = MeasuredLoad::of(reports);
+    let mut demand = arguments
+        .demand
+        .demand(arguments.broker.brokers.is_some(), &load)?;
+    demand.tiering = arguments.tiering.tiering(&demand, None)?;
+    let mut measured = measured::read(reports, &demand)?;
+    if arguments.broker.write_factor.is_none() {
+        measured_writes::add_write_factor(&mut measured, reports, &demand);
+    }
+    measured
+        .warnings
+        .extend(load.compression_warning(&demand, &measured));
+    Ok((demand, measured))
+}
+
 /// Sizes the load of `arguments` for one machine. `reports` supply what `machine` leaves open.
 fn estimate(
     arguments: &SizeArgs,
     machine: &BrokerArgs,
-    reports: &[StoredReport],
+    reports: &Reported,
 ) -> Result<Estimate, SizeError> {
-    let mut demand = arguments.demand.demand(machine.brokers.is_some())?;
-    demand.tiering = arguments.tiering.tiering(&demand, None)?;
+    let (demand, mut measured) = inputs(arguments, reports)?;
     check_copies(&demand, machine.brokers)?;
-    // --write-factor overrides the factor that the batch size would select.
-    let batch_bytes = demand
-        .batch_bytes
-        .as_ref()
-        .filter(|_| machine.write_factor.is_none())
-        .map(|size| size.value);
-    let mut measured = measured::read(reports, demand.sized_request_bytes(), batch_bytes)?;
-    let broker = machine.capacity(&measured, &demand)?;
+    machine.check(&measured, &demand)?;
+    let broker = machine.capacity(&measured, &demand);
     if broker.cost.tls_ns_per_gb.is_some() {
         let remark = "TLS adds I*(1 + 2*(R-1) + F)*c_tls to the CPU formula.";
         measured.remarks.push(remark.to_owned());
@@ -188,16 +207,23 @@ fn estimate(
 }
 
 fn reference(
-    reports: &[StoredReport],
+    reports: &Reported,
     utilisation_max: Percent,
     tiering: &TieringArgs,
 ) -> Result<Sizing, SizeError> {
     let load = walkthrough::demand(walkthrough::DAY_S);
     let tiering = tiering.tiering(&load, Some(walkthrough::LOCAL_RETENTION_S))?;
     let tiering = tiering.expect("the local retention has a default");
-    let measured = measured::read(reports, load.sized_request_bytes(), None)?;
-    let costs = BrokerArgs::default().unit_costs(&measured);
-    let with_costs = (!reports.is_empty()).then_some((&measured, &costs));
-    let walkthrough = Walkthrough::of(utilisation_max, &tiering, with_costs);
+    let flags = SizeArgs::of_reference();
+    let (demand, measured) = inputs(&flags, reports)?;
+    // What the reports do not tell of the machine is assumed, as it is in the reference estimate itself.
+    let with_reports = reports.first_path().map(|_| {
+        let broker = flags.broker.capacity(&measured, &demand);
+        (
+            &measured,
+            Estimate::of(demand, broker, utilisation_max, None, &measured),
+        )
+    });
+    let walkthrough = Walkthrough::of(utilisation_max, &tiering, with_reports);
     Ok(Sizing::Walkthrough(Box::new(walkthrough)))
 }

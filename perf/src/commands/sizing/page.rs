@@ -1,14 +1,17 @@
 //! A sizing as a page.
 
-use corelog_sizing::constraint::{BrokerCounts, Constraint};
+use corelog_sizing::constraint::Constraint;
+use corelog_sizing::curves::{NeededBrokers, constraints_at};
 use corelog_sizing::estimate::Estimate;
 use corelog_sizing::line::Line;
 use corelog_sizing::machines::Ranking;
 use corelog_sizing::notation::{bytes_per_s, count};
+use corelog_sizing::resource::Resource;
 use corelog_sizing::walkthrough::{self, Part, Walkthrough};
 use maud::{Markup, html};
 
 use super::chart::{self, Curve};
+use super::fullest_broker;
 use super::outcome::Sizing;
 use super::print::{
     Row, SYMBOLS, broker_rows, consequence_rows, count_rows, demand_rows, utilisations,
@@ -16,11 +19,16 @@ use super::print::{
 use super::ranking_text::{self, UNSUITABLE, breakdown, cost_heading, money};
 use super::summary::Summary;
 use crate::input::quantity::Percent;
-use crate::output::page::{charts, page, remarks, row};
+use crate::output::page::bars::{Bar, Group, Scale, bars};
+use crate::output::page::series::{Known, Series};
+use crate::output::page::{answer, charts, page, remarks, row};
 use crate::output::plural::counted;
 
 /// Constraints beside the count that one would buy: the ones that ask for the most.
 const CONSTRAINT_CURVES: usize = 4;
+
+/// A cloud's price list has hundreds of machines.
+const COST_BARS_MAX: usize = 10;
 
 pub fn of(sizing: &Sizing) -> String {
     let heading = match sizing {
@@ -48,12 +56,21 @@ fn body(sizing: &Sizing) -> Markup {
         Sizing::Walkthrough(reference) => walkthrough(reference),
         Sizing::Machines(ranking) => machines(ranking),
         Sizing::Sides(sides) => html! {
-            @for side in &sides.sides { h1 { (side.name) } (body(&side.sizing)) }
+            @for side in &sides.sides { h2 class="side" { (side.name) } (body(&side.sizing)) }
         },
     };
+    let details = html! { ul { @for detail in &summary.details { li { (detail) } } } };
+    // Where the headline lacks the counts or the remedies, the details complete the answer.
+    let details_first = match sizing {
+        Sizing::Estimate(estimate) => estimate.answer.problem.is_some(),
+        Sizing::Sides(_) | Sizing::Walkthrough(_) => true,
+        Sizing::Machines(_) => false,
+    };
     html! {
-        p { b { (summary.headline) } }
-        ul { @for detail in &summary.details { li { (detail) } } }
+        (answer(&summary.headline))
+        @if details_first { (details) }
+        (fullest_broker::chart(sizing))
+        @if !details_first { (details) }
         (remarks(&summary.warnings))
         (derivation)
     }
@@ -66,22 +83,21 @@ fn estimate(estimate: &Estimate) -> Markup {
         h2 { "Brokers needed" }
         @for (what, brokers) in count_rows(estimate) { (row(&what, &count(brokers), "")) }
         (figure(demand.ingest_bytes_per_s.value, &estimate_curves(estimate)))
-        (constraints(estimate))
         (rows(&format!("With {}", counted(&chosen, "broker")), &consequence_rows(estimate)))
         @if let Some(bucket) = &estimate.bucket { (lines("Tiered storage", &bucket.lines)) }
         (rows("Load", &demand_rows(estimate)))
         (rows("One broker", &broker_rows(estimate)))
         (remarks(&estimate.remarks[estimate.answer.warnings.len()..]))
+        (constraints(estimate))
     }
 }
 
 fn walkthrough(walkthrough: &Walkthrough) -> Markup {
     let part = &walkthrough.text;
     let headroom = walkthrough.headroom_percent;
-    let mut curves = part_curves(part, headroom, "assumed");
-    if let Some(measured) = &walkthrough.measured {
-        curves.extend(part_curves(measured, headroom, "measured"));
-    }
+    let mut curves = assumed_curves(part, headroom);
+    let measured = walkthrough.measured.iter().flat_map(|part| &part.estimate);
+    curves.extend(measured.map(|estimate| needed_curve(estimate, "measured brokers")));
     let ingest = walkthrough::demand(1).ingest_bytes_per_s.value;
     html! {
         (lines("Calculation", &part.in_the_text))
@@ -111,12 +127,36 @@ fn machines(ranking: &Ranking) -> Markup {
         .map(|machine| format!("{}: {}", machine.name, machine.reason))
         .collect();
     html! {
-        @if !ranking.ranked.is_empty() { h2 { (cost_heading(ranking)) } }
+        @if !ranking.ranked.is_empty() { h2 { (cost_heading(ranking)) } (costs(ranking)) }
         @for ranked in &ranking.ranked {
             (row(&ranked.name, &money(ranking, ranked.cost_per_month.total), &breakdown(ranking, ranked)))
         }
         @if !unsuitable.is_empty() { h2 { (UNSUITABLE) } (remarks(&unsuitable)) }
     }
+}
+
+fn costs(ranking: &Ranking) -> Markup {
+    let groups = ranking.ranked.iter().take(COST_BARS_MAX).map(|ranked| {
+        let cost = ranked.cost_per_month;
+        let parts = [
+            (Known::Machines, Some(cost.machines)),
+            (Known::Storage, Some(cost.all_storage())),
+            (Known::Traffic, cost.cross_rack),
+        ];
+        let parts = parts
+            .into_iter()
+            .filter_map(|(series, cost)| Some((series.into(), cost?)));
+        Group {
+            label: format!(
+                "{}, {}",
+                ranked.name,
+                counted(count(ranked.brokers), "broker")
+            ),
+            bars: vec![Bar::stacked(parts.collect(), money(ranking, cost.total))],
+        }
+    });
+    let groups: Vec<Group> = groups.collect();
+    bars("The cheapest clusters", &groups, Scale::Shared)
 }
 
 fn rows(title: &str, rows: &[Row]) -> Markup {
@@ -151,7 +191,7 @@ fn constraints(estimate: &Estimate) -> Markup {
                 th {}
                 th class="number" { "total demand" } th class="number" { "capacity per broker" }
                 th class="number" { "brokers at 100 %" } th class="number" { "brokers at " (estimate.headroom_percent) }
-                th class="number" { "utilization" } th class="number" { "broker lost" } th class="number" { "rack lost" }
+                th class="number" { "utilization" } th class="number" { "broker lost" } th class="number" { "rack lost" } th class="number" { "healed" }
                 th { "formula" }
             }
             @for constraint in &estimate.constraints {
@@ -171,25 +211,17 @@ fn constraints(estimate: &Estimate) -> Markup {
 
 fn figure(ingest_bytes_per_s: u64, curves: &[Curve<'_>]) -> Markup {
     let svg = chart::brokers_against_ingest(ingest_bytes_per_s, curves);
-    let names: Vec<&str> = curves.iter().map(|curve| curve.name.as_str()).collect();
+    let key = curves.iter().map(|curve| &curve.series);
     html! {
-        (charts::figure("Brokers by ingest rate", &svg, &names))
+        (charts::keyed_figure("Brokers by ingest rate", &svg, key))
         p class="soft" { "The vertical line marks the requested load, " (bytes_per_s(ingest_bytes_per_s as f64)) "." }
     }
 }
 
 /// What one would buy, then the constraints that ask for the most; those that ask for the same share a line.
 fn estimate_curves(estimate: &Estimate) -> Vec<Curve<'_>> {
-    let headroom = estimate.headroom_percent;
-    let at = |ingest| Constraint::all(&estimate.demand.at_ingest(ingest), &estimate.broker);
-    let copies = estimate.demand.copies.value;
-    let mut curves = vec![Curve {
-        name: format!("brokers at {headroom} utilization with one broker lost, if spread evenly"),
-        brokers: Box::new(move |ingest| {
-            BrokerCounts::even(&at(ingest), copies, headroom).at_headroom_one_lost
-        }),
-        bold: true,
-    }];
+    let at = |ingest| constraints_at(estimate, ingest);
+    let mut curves = vec![needed_curve(estimate, "brokers needed")];
     let mut order: Vec<(usize, Constraint)> = at(estimate.demand.ingest_bytes_per_s.value)
         .into_iter()
         .enumerate()
@@ -205,7 +237,10 @@ fn estimate_curves(estimate: &Estimate) -> Vec<Curve<'_>> {
             .collect();
         let index = alike[0].0;
         curves.push(Curve {
-            name: format!("brokers for {} at 100 %", names.join(" or ")),
+            series: Series::named(
+                series_of(alike[0].1.resource),
+                format!("brokers for {} at 100 %", names.join(" or ")),
+            ),
             brokers: Box::new(move |ingest| at(ingest)[index].brokers(Percent::ALL)),
             bold: false,
         });
@@ -213,24 +248,59 @@ fn estimate_curves(estimate: &Estimate) -> Vec<Curve<'_>> {
     curves
 }
 
-fn part_curves<'a>(part: &Part, headroom: Percent, who: &str) -> Vec<Curve<'a>> {
-    let disk_bytes_per_s = part.disk_bytes_per_s.value;
-    let rate = bytes_per_s(disk_bytes_per_s as f64);
-    let counts = move |ingest| {
-        let demand = walkthrough::demand(1).at_ingest(ingest);
-        let writes = walkthrough::writes(&demand, disk_bytes_per_s);
-        BrokerCounts::even(&[writes], demand.copies.value, headroom)
-    };
+/// A resource has one colour, whatever its rank. The most common ones get the most distant hues.
+fn series_of(resource: Resource) -> Series {
+    const BY_HUE: [Resource; 11] = [
+        Resource::DiskBandwidth,
+        Resource::Partitions,
+        Resource::DiskReads,
+        Resource::NetworkIn,
+        Resource::DiskIops,
+        Resource::DiskSpace,
+        Resource::Memory,
+        Resource::NetworkOut,
+        Resource::Copies,
+        Resource::BrokerThroughput,
+        Resource::Cpu,
+    ];
+    let index = BY_HUE.iter().position(|other| *other == resource);
+    Series::ordered(resource.name().to_owned(), index.unwrap_or(0), BY_HUE.len())
+}
+
+fn assumed_curves<'a>(part: &Part, headroom: Percent) -> Vec<Curve<'a>> {
+    let rate = bytes_per_s(part.disk_bytes_per_s.value as f64);
+    let counts = move |ingest| walkthrough::assumed_counts(ingest, headroom);
     vec![
         Curve {
-            name: format!("{who} {rate} per broker: at {headroom} with one broker lost"),
+            series: Series::named(
+                Known::AssumedAtHeadroom,
+                format!("assumed {rate} per broker: at {headroom} with one broker lost"),
+            ),
             brokers: Box::new(move |ingest| counts(ingest).at_headroom_one_lost),
             bold: true,
         },
         Curve {
-            name: format!("{who} {rate} per broker: at 100 %"),
+            series: Series::named(
+                Known::AssumedAtFull,
+                format!("assumed {rate} per broker: at 100 %"),
+            ),
             brokers: Box::new(move |ingest| counts(ingest).at_full),
             bold: false,
         },
     ]
+}
+
+fn needed_curve<'a>(estimate: &Estimate, name: &str) -> Curve<'a> {
+    let needed = NeededBrokers::of(estimate);
+    Curve {
+        series: Series::named(
+            Known::BrokersNeeded,
+            format!(
+                "{name} at {}, also after a failure",
+                estimate.headroom_percent
+            ),
+        ),
+        brokers: Box::new(move |ingest| needed.at(ingest)),
+        bold: true,
+    }
 }

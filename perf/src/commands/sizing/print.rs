@@ -12,7 +12,8 @@ use corelog_sizing::walkthrough::{Part, Walkthrough};
 use crate::output::columns::{Column, Columns};
 use crate::output::plural::counted;
 
-pub const SYMBOLS: &str = "I is the peak ingest after compression, R the replication factor, F the consumer groups, C those that read \
+pub const SYMBOLS: &str = "U is the peak ingest, I the same after compression, L its record batches (I times the framing factor), \
+     R the replication factor, F the consumer groups, C those that read \
      from disk, Q the Produce requests per second, T the retention time and P the partitions.";
 
 /// Name, value and where it comes from.
@@ -45,7 +46,7 @@ pub fn demand_rows(estimate: &Estimate) -> Vec<Row> {
             ),
             row(
                 "groups that read from the bucket",
-                count(remote.value),
+                remote.value.to_string(),
                 &remote.source,
             ),
         ]
@@ -84,12 +85,12 @@ pub fn demand_rows(estimate: &Estimate) -> Vec<Row> {
         ),
         row(
             "consumer groups",
-            count(demand.reader_groups.value),
+            demand.reader_groups.value.to_string(),
             &demand.reader_groups.source,
         ),
         row(
             "groups that read from disk",
-            count(demand.cold_reader_groups.value),
+            demand.cold_reader_groups.value.to_string(),
             &demand.cold_reader_groups.source,
         ),
         row(
@@ -101,10 +102,20 @@ pub fn demand_rows(estimate: &Estimate) -> Vec<Row> {
             Some(size) => row("batch size", bytes(size.value as f64), &size.source),
             None => (
                 "batch size",
-                "large".to_owned(),
-                "assumed, unless the write factor was measured; see --batch-bytes".to_owned(),
+                bytes(demand.stored_batch_bytes() as f64),
+                "assumed: one batch per request; see --batch-bytes".to_owned(),
             ),
         },
+        row(
+            "framing factor",
+            format!("{:.3}", demand.framing_factor.value),
+            &demand.framing_factor.source,
+        ),
+        row(
+            "write path",
+            demand.write_path.value.name().to_owned(),
+            &demand.write_path.source,
+        ),
         row(
             "busiest topic",
             rate(demand.topic_ingest_bytes_per_s.value),
@@ -150,6 +161,7 @@ pub fn broker_rows(estimate: &Estimate) -> Vec<Row> {
             bytes_per_s,
         ),
         known("disk space", &broker.disk_bytes, bytes),
+        known("ack buffer per shard", &broker.ack_buffer_bytes, bytes),
         known("disk IOPS", &broker.disk_iops, number),
         known("disk read rate", &broker.disk_read_bytes_per_s, bytes_per_s),
     ];
@@ -374,7 +386,7 @@ fn write_estimate(out: &mut String, estimate: &Estimate, columns: Columns) -> fm
         columns.table(&[Column::Name, Column::Figure], counts)
     )?;
     writeln!(out, "Utilization of the fullest of {brokers}")?;
-    let head = ["all up", "broker lost", "rack lost"].map(str::to_owned);
+    let head = ["all up", "broker lost", "rack lost", "healed"].map(str::to_owned);
     write_constraints(out, estimate, &head, columns, |constraint| {
         utilisations(constraint).to_vec()
     })?;
@@ -417,12 +429,13 @@ fn write_estimate(out: &mut String, estimate: &Estimate, columns: Columns) -> fm
     write_remarks(out, &estimate.remarks)
 }
 
-/// Of the fullest broker: with all brokers up, with one lost, and with a rack lost.
-pub fn utilisations(constraint: &ConstraintReport) -> [String; 3] {
+/// Of the fullest broker: with all brokers up, with one lost, with a rack lost, and after the repair of a lost broker.
+pub fn utilisations(constraint: &ConstraintReport) -> [String; 4] {
     [
         Some(constraint.utilisation),
         constraint.utilisation_one_lost,
         constraint.utilisation_rack_lost,
+        constraint.utilisation_healed,
     ]
     .map(|used| used.map_or_else(|| "-".to_owned(), share))
 }

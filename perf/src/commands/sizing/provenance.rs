@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use corelog_sizing::demand::WritePath;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
+use serde_json::Value;
 
 /// DescribeConfigs returns this config only from a Corelog broker.
 const CORELOG_CONFIG: &str = "admin.listener";
@@ -35,7 +37,7 @@ struct Broker {
     process: Option<Process>,
     #[serde(default)]
     processes: Vec<IgnoredAny>,
-    settings: Option<BTreeMap<String, IgnoredAny>>,
+    settings: Option<BTreeMap<String, Value>>,
 }
 
 #[derive(Deserialize)]
@@ -67,6 +69,30 @@ impl Provenance {
             .and_then(|broker| broker.settings.as_ref());
         settings
             .is_some_and(|settings| !settings.is_empty() && !settings.contains_key(CORELOG_CONFIG))
+    }
+
+    /// Whether the broker had an ack buffer. None for a release before the ack buffer, or if the report lacks the broker's configs.
+    pub fn has_ack_buffer(&self) -> Option<bool> {
+        let size = self
+            .broker
+            .as_ref()?
+            .settings
+            .as_ref()?
+            .get("log.ack.buffer.bytes")?;
+        Some(size != "0")
+    }
+
+    /// The path of batches that need no sync. None unless the report has the configs of a Corelog broker.
+    pub fn write_path(&self) -> Option<WritePath> {
+        self.broker
+            .as_ref()?
+            .settings
+            .as_ref()?
+            .get(CORELOG_CONFIG)?;
+        Some(match self.has_ack_buffer() {
+            Some(true) => WritePath::AckBuffer,
+            _ => WritePath::Journal,
+        })
     }
 
     pub fn broker_count(&self) -> u64 {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use corelog_sizing::defaults::{FETCH_NS_PER_GB, LEAD_NS_PER_GB};
+use corelog_sizing::demand::WritePath;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
@@ -54,10 +55,17 @@ pub struct RunReport {
 #[serde(rename_all = "camelCase")]
 struct Workload {
     replication_factor: u64,
+    message_size: Option<f64>,
+    durability: Option<Durability>,
     topics: Option<u32>,
     partitions_per_topic: Option<u32>,
     #[serde(default)]
     producer_config: BTreeMap<String, String>,
+}
+
+#[derive(Deserialize)]
+struct Durability {
+    flush_messages: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -103,6 +111,7 @@ struct Step {
     /// What these cost the broker is in its CPU and is not known apart.
     replay_mb_per_s: Option<f64>,
     backlog: Option<IgnoredAny>,
+    transactions: Option<IgnoredAny>,
     /// Of all replicas together, including journal writes.
     write_amplification: Option<f64>,
     cpu: Cpu,
@@ -181,7 +190,7 @@ impl Step {
     }
 }
 
-/// All rates and costs count bytes as the broker stores them, after compression.
+/// Rates and costs count payload after compression, unless they say otherwise.
 impl RunReport {
     pub fn limit(&self) -> RunLimit {
         let has = |limit| self.steps.iter().any(|step| step.limit() == limit);
@@ -208,8 +217,24 @@ impl RunReport {
         Some(stored * replicas as f64 / used_brokers as f64)
     }
 
-    /// The same if the broker was saturated.
-    pub fn reached_mb_per_s(&self) -> Option<f64> {
+    /// The same for the run's uncompressed rate, had its records compressed by `ratio`.
+    pub fn stored_at_ratio_mb_per_s(&self, ratio: f64) -> Option<f64> {
+        Some(self.stored_mb_per_s()? / self.compressed_share() / ratio)
+    }
+
+    /// What a saturated broker can store of records that compress by `ratio`. A disk limits the stored bytes. Any other limit is taken
+    /// to be one of uncompressed bytes, with which the leader's CPU grows.
+    pub fn limit_mb_per_s(&self, ratio: f64) -> Option<f64> {
+        let reached = self.reached_mb_per_s()?;
+        let written = reached * self.written_per_byte().unwrap_or(1.0);
+        match self.baseline_mb_per_s() {
+            Some(disk) if written >= WRITE_SHARE_MIN * disk => Some(reached),
+            _ => self.stored_at_ratio_mb_per_s(ratio),
+        }
+    }
+
+    /// What one broker stored if it was saturated.
+    fn reached_mb_per_s(&self) -> Option<f64> {
         self.stored_mb_per_s()
             .filter(|_| self.limit() == RunLimit::Broker)
     }
@@ -274,12 +299,15 @@ impl RunReport {
 
     /// The same for batches of `batch_bytes`. None if the run's batches were compressed or larger: the factor would then be too low.
     ///
-    /// A run counts journal writes but not the write-back after its end, so the most that can still be pending is added.
+    /// Without an ack buffer, a run counts journal writes but not the write-back after its end, so the most that can be pending is added.
     pub fn write_factor(&self, batch_bytes: u64) -> Option<f64> {
         let config = &self.workload.producer_config;
         let run_batch_bytes: u64 = config.get("batch.size")?.parse().ok()?;
         if run_batch_bytes > batch_bytes || self.is_compressed() {
             return None;
+        }
+        if self.write_path() == Some(WritePath::AckBuffer) {
+            return self.written_per_byte();
         }
         let step = self.busiest_step()?;
         let payload_bytes = step.acked_mb_per_s * 1e6 * step.seconds?;
@@ -304,14 +332,14 @@ impl RunReport {
         Some(cost / self.compressed_share())
     }
 
-    /// CPU-s/GB of producing, at the highest rate of the run: a broker with little to do spends more on each GB.
+    /// CPU-s per uncompressed GB of producing, at the highest rate of the run: a broker with little to do spends more on each GB.
     /// The cost of consumers beside the producers is subtracted, if the run has measured it.
     pub fn lead_s_per_gb(&self) -> Option<f64> {
         let (whole, readers) = self.whole_cost().filter(|_| !self.is_replicated())?;
         if readers <= 0.0 {
             return Some(whole);
         }
-        Some(whole - readers * self.fetch_s_per_gb()?)
+        Some(whole - readers * self.fetch_s_per_gb()? * self.compressed_share())
     }
 
     /// The brokers' whole CPU cost, divided by what the assumed costs predict for this run.
@@ -319,20 +347,55 @@ impl RunReport {
         let (whole, readers) = self.whole_cost()?;
         let (write, send) = (LEAD_NS_PER_GB as f64 / 1e9, FETCH_NS_PER_GB as f64 / 1e9);
         let followers = self.workload.replication_factor as f64 - 1.0;
-        Some(whole / (write + followers * (send + write) + readers * send))
+        let after_compression = followers * (send + write) + readers * send;
+        Some(whole / (write + after_compression * self.compressed_share()))
+    }
+
+    pub fn message_bytes(&self) -> Option<f64> {
+        self.workload.message_size
+    }
+
+    /// Payload per byte of the requests. None without compression.
+    pub fn compression_ratio(&self) -> Option<f64> {
+        self.is_compressed().then(|| 1.0 / self.compressed_share())
+    }
+
+    /// Bytes of the requests per payload byte. With compression, the ratio includes them.
+    pub fn framing_factor(&self) -> Option<f64> {
+        let step = self.busiest_step()?;
+        let factor = step.wire_mb_per_s? / step.sent_mb_per_s? / self.compressed_share();
+        factor.is_normal().then_some(factor)
+    }
+
+    /// None unless the report has the configs of a Corelog broker.
+    pub fn write_path(&self) -> Option<WritePath> {
+        self.chosen_write_path().or(self.provenance.write_path())
+    }
+
+    /// The path that the run's configs or transactions chose instead of the ack buffer.
+    pub fn chosen_write_path(&self) -> Option<WritePath> {
+        self.provenance.write_path()?;
+        let durability = self.workload.durability.as_ref();
+        if durability.is_some_and(|durability| durability.flush_messages.as_deref() == Some("1")) {
+            return Some(WritePath::Flush);
+        }
+        let has_transactions = self.steps.iter().any(|step| step.transactions.is_some());
+        (has_transactions || self.provenance.has_ack_buffer() == Some(false))
+            .then_some(WritePath::Journal)
     }
 
     pub fn is_replicated(&self) -> bool {
         self.workload.replication_factor > 1
     }
 
-    /// The CPU-s/GB of all brokers at the highest rate, and how often each byte was consumed. None if a replay or a backlog had a part in it.
+    /// The CPU-s per uncompressed GB of all brokers at the highest rate, and how often each byte was consumed.
+    /// None if a replay or a backlog had a part in it.
     fn whole_cost(&self) -> Option<(f64, f64)> {
         let step = self.busiest_step()?;
         if step.replay_mb_per_s.is_some() || step.backlog.is_some() {
             return None;
         }
-        let whole = step.cpu.broker_cpu_s_per_gb? / self.compressed_share();
+        let whole = step.cpu.broker_cpu_s_per_gb?;
         Some((whole, step.consumed_mb_per_s / step.acked_mb_per_s))
     }
 

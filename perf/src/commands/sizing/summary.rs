@@ -1,13 +1,15 @@
 //! The short answer that comes before the derivation, in the text and on the page.
 
 use corelog_sizing::capacity::{Capacity, Carried};
+use corelog_sizing::demand::LostBroker;
 use corelog_sizing::estimate::Estimate;
 use corelog_sizing::machines::Ranking;
 use corelog_sizing::notation::{bytes, bytes_per_s, count, number, seconds, share};
 use corelog_sizing::resource::Resource;
 use corelog_sizing::source::Source;
-use corelog_sizing::walkthrough::{Part, Walkthrough};
+use corelog_sizing::walkthrough::Walkthrough;
 
+use super::flags::REFERENCE_FLAGS;
 use super::outcome::{Sides, Sizing};
 use super::ranking_text::{heading, money};
 use crate::output::columns::Columns;
@@ -92,6 +94,7 @@ impl Summary {
         }
         details.extend(tiered(estimate));
         details.push(reserve(estimate));
+        details.extend(lost_broker(estimate).filter(|_| answer.remedies.is_empty()));
         Self {
             headline: headline(estimate),
             details,
@@ -100,19 +103,22 @@ impl Summary {
     }
 
     fn of_walkthrough(walkthrough: &Walkthrough) -> Self {
-        let line = |name: &str, part: &Part| {
-            format!(
-                "{name} {} per broker: {} at 100 %, and {} at {} with one broker lost.",
-                bytes_per_s(part.disk_bytes_per_s.value as f64),
-                counted(count(part.brokers.at_full), "broker"),
-                count(part.brokers.at_headroom_one_lost),
-                walkthrough.headroom_percent
-            )
-        };
-        let mut details = vec![line("At the assumed", &walkthrough.text)];
+        let (text, headroom) = (&walkthrough.text, walkthrough.headroom_percent);
+        let mut details = vec![format!(
+            "At the assumed {} per broker: {} at 100 %, and {} at {headroom} with one broker lost.",
+            bytes_per_s(text.disk_bytes_per_s.value as f64),
+            counted(count(text.brokers.at_full), "broker"),
+            count(text.brokers.at_headroom_one_lost),
+        )];
         let measured = walkthrough.measured.as_ref();
-        let with_rate = measured.filter(|part| part.disk_bytes_per_s.source != Source::Text);
-        details.extend(with_rate.map(|part| line("At the measured", part)));
+        details.extend(measured.iter().flat_map(|part| &part.estimate).map(|estimate| {
+            format!(
+                "As measured: {} at 100 %, and {} at {headroom} after a failure, limited by {}. The same: size --from REPORT {REFERENCE_FLAGS}",
+                counted(count(estimate.brokers.at_full), "broker"),
+                count(estimate.answer.brokers_needed),
+                estimate.binding.name()
+            )
+        }));
         let brokers = measured.unwrap_or(&walkthrough.text).brokers.at_full;
         Self {
             headline: format!(
@@ -151,24 +157,25 @@ impl Summary {
     }
 }
 
-/// For a screen that has other results too. The derivation has all warnings.
-pub fn reference_lines(walkthrough: &Walkthrough) -> String {
+/// For a screen that has other results too. The derivation has all warnings. None without measured inputs.
+pub fn reference_lines(walkthrough: &Walkthrough) -> Option<String> {
     const WARNINGS_MAX: usize = 2;
-    let part = walkthrough.measured.as_ref().unwrap_or(&walkthrough.text);
+    let part = walkthrough.measured.as_ref()?;
+    let estimate = part.estimate.as_ref()?;
     let mut lines = vec![
         format!(
-            "{} for 1 GB/s with replication factor 3, at {} each",
-            count(part.brokers.at_full),
-            bytes_per_s(part.disk_bytes_per_s.value as f64)
+            "{} for 1 GB/s with replication factor 3, limited by {}",
+            count(estimate.brokers.at_full),
+            estimate.binding.name()
         ),
         format!(
-            "{} to stay within {} utilization after the loss of a broker",
-            count(part.brokers.at_headroom_one_lost),
+            "{} to stay within {} after the loss of a broker or a rack",
+            count(estimate.answer.brokers_needed),
             walkthrough.headroom_percent
         ),
     ];
     lines.extend(part.warnings.iter().take(WARNINGS_MAX).cloned());
-    lines.join("\n")
+    Some(lines.join("\n"))
 }
 
 fn headline(estimate: &Estimate) -> String {
@@ -298,7 +305,7 @@ fn replicas_and_readers(estimate: &Estimate) -> String {
     format!(
         "replication factor {}, {}",
         demand.copies.value,
-        counted(count(demand.reader_groups.value), "consumer group")
+        counted(demand.reader_groups.value, "consumer group")
     )
 }
 
@@ -321,4 +328,31 @@ fn reserve(estimate: &Estimate) -> String {
         share(used),
         share(1.0 - used)
     )
+}
+
+/// None if a lost broker leaves no replica.
+fn lost_broker(estimate: &Estimate) -> Option<String> {
+    let answer = &estimate.answer;
+    let waits = "Lost broker: the plan waits for a replacement";
+    let Some(healed) = answer.healed else {
+        let has_replicas = estimate.demand.copies.value > 1;
+        return has_replicas.then(|| format!("{waits}, because no broker is spare."));
+    };
+    let used = format!(
+        "{} to {}",
+        healed.limited_by.name(),
+        share(healed.utilisation)
+    );
+    Some(match answer.lost_broker {
+        LostBroker::Heal => {
+            format!("Lost broker: the plan heals (self.healing.enable=true), which takes {used}.")
+        }
+        LostBroker::Wait if healed.is_within_limits => {
+            format!("{waits}. Healing fits too, and takes {used}.")
+        }
+        LostBroker::Wait => format!(
+            "{waits}. Healing would take {used}, and needs {} (--lost-broker heal).",
+            counted(count(healed.brokers_needed), "broker")
+        ),
+    })
 }

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use clap::{Args, value_parser};
+use clap::Args;
 use corelog_sizing::defaults::{PRICE_PER_1000_GETS, PRICE_PER_1000_PUTS, PRICE_PER_GB_MONTH};
 use corelog_sizing::demand::Demand;
+use corelog_sizing::groups::Groups;
 use corelog_sizing::source::Sourced;
 use corelog_sizing::tiering::Tiering;
 
@@ -20,8 +21,13 @@ pub struct TieringArgs {
     #[arg(long, value_name = "TIME", value_parser = quantity::duration, allow_hyphen_values = true)]
     pub local_retention: Option<Duration>,
     /// How many of the --cold-readers lag so far behind that they read from the bucket [default: 0]
-    #[arg(long, value_name = "COUNT", conflicts_with = "walkthrough", value_parser = value_parser!(u64).range(0..=10_000), allow_hyphen_values = true)]
-    pub remote_readers: Option<u64>,
+    #[arg(
+        long,
+        value_name = "COUNT",
+        conflicts_with = "walkthrough",
+        allow_hyphen_values = true
+    )]
+    pub remote_readers: Option<Groups>,
     /// Price of a GB in the bucket for a month [default: 0.023]
     #[arg(long, value_name = "PRICE", value_parser = price, allow_hyphen_values = true)]
     pub bucket_price: Option<f64>,
@@ -61,7 +67,7 @@ impl TieringArgs {
         if local_s > demand.retention_s.value {
             return Err(SizeError::LocalAboveRetention);
         }
-        let remote_reader_groups = Sourced::flag_or(self.remote_readers, 0);
+        let remote_reader_groups = Sourced::flag_or(self.remote_readers, Groups::NONE);
         if remote_reader_groups.value > demand.cold_reader_groups.value {
             return Err(SizeError::RemoteAboveCold);
         }

@@ -1,9 +1,10 @@
 //! Measures the write factor for several batch sizes.
 //!
-//! Journaled batches reach their segments long after their acks, so the disk writes during a short run miss most of the write-back.
-//! Each run therefore ends with a flush: every partition gets a batch that is large enough to bypass the journal. A segment is written
-//! in order, so all earlier batches are written when that batch is: before its ack or, with an ack buffer, within `flush.ms`. The flush's
-//! payload is subtracted. Its framing and padding are not, which makes the factor slightly too high.
+//! Small batches reach their segments after their acks: within `flush.ms` from an ack buffer, and much later from the journal. The disk
+//! writes during a short run miss those bytes. Each run therefore ends with a flush: every partition gets a batch that is large enough to
+//! bypass the journal. A segment is written in order, so all earlier batches are written when that batch is: before its ack or, with an
+//! ack buffer, within `flush.ms`. The flush's payload is subtracted. Its framing and padding are not, which makes the factor slightly too
+//! high.
 
 use std::time::Duration;
 
@@ -20,7 +21,7 @@ use crate::results::report::Report;
 
 const BATCH_BYTES: [u64; 6] = [1_024, 4_096, 16_384, 32_768, 131_072, 1_000_000];
 
-/// With few partitions, consecutive small batches of one partition add up and bypass the journal.
+/// With few partitions, each gathers more bytes for a write, which would make the factor too low for a larger topic.
 const PARTITIONS_MIN: u32 = 100;
 
 const FLUSH_BATCH_BYTES_MIN: u64 = 65_536;

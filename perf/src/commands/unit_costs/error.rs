@@ -45,7 +45,7 @@ pub enum UnitCostsError {
     #[error("run '{name}' is unusable: {reason}")]
     NotValid { name: String, reason: String },
     #[error(
-        "some partitions received no batch in {attempts} attempts to flush the journal; lower --rate"
+        "some partitions received no batch in {attempts} attempts to complete their disk writes; lower --rate"
     )]
     FlushIncomplete { attempts: usize },
     #[error(

@@ -22,7 +22,7 @@ const RATE_MET: f64 = 0.97;
 const RATE_ATTEMPTS_MAX: usize = 5;
 
 /// One such record with its framing fits a batch of 1 KiB.
-const DISK_WRITES_MESSAGE_BYTES: u64 = 900;
+pub const DISK_WRITES_MESSAGE_BYTES: u64 = 900;
 
 /// What a run is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

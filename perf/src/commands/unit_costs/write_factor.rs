@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct WriteFactor {
     pub batch_bytes: u64,
-    /// Includes the journal, the write-back after the ack, record framing and padding.
+    /// Includes the writes after the ack, record framing, padding and any journal writes.
     pub written_per_byte: f64,
     pub partitions: u32,
     pub produced_mb_per_s: f64,
@@ -14,7 +14,7 @@ pub struct WriteFactor {
 
 impl WriteFactor {
     /// The row to plan with: of the two measured sizes around `batch_bytes`, the one with the higher factor. Interpolation could
-    /// underestimate, because the factor drops in one step at the size where batches bypass the journal.
+    /// underestimate, because without an ack buffer the factor drops in one step at the size where batches bypass the journal.
     pub fn at(table: &[Self], batch_bytes: u64) -> Option<Self> {
         let below = table
             .iter()

@@ -2,14 +2,14 @@
 
 use corelog_sizing::resource::Resource;
 
-use super::{constraint, estimate_of, parse, sized, warns, words};
+use super::{constraint, parse, plain_of, sized, warns, words};
 use crate::output::columns::Columns;
 
 #[test]
 fn a_rack_with_one_broker_would_hold_a_replica_of_everything() {
     let load = "--ingest 100MB/s --retention 3d --disk-space 28TB --partitions 60 --racks 3";
-    assert_eq!(estimate_of(load).answer.brokers, Some(6));
-    let five = estimate_of(&format!("{load} --brokers 5"));
+    assert_eq!(plain_of(load).answer.brokers, Some(6));
+    let five = plain_of(&format!("{load} --brokers 5"));
     let used = constraint(&five, Resource::DiskSpace).utilisation;
     assert_eq!((used * 100.0).round(), 93.0);
     assert_eq!(five.answer.brokers, None);
@@ -18,18 +18,19 @@ fn a_rack_with_one_broker_would_hold_a_replica_of_everything() {
 
 #[test]
 fn a_load_for_more_than_64_brokers_has_no_plan_and_each_remedy_gives_one() {
-    let answer = estimate_of("--ingest 1GB/s --retention 7d --disk-space 20TB").answer;
+    let answer = plain_of("--ingest 1GB/s --retention 7d --disk-space 20TB").answer;
     assert_eq!((answer.brokers, answer.brokers_needed), (None, 132));
     assert!(answer.problem.unwrap().contains("at most 64"));
-    let [disk, retention, split] = &answer.remedies[..] else {
+    let [disk, retention, tiered, split] = &answer.remedies[..] else {
         panic!("{:?}", answer.remedies);
     };
+    assert!(tiered.starts_with("tiered storage with --local-retention 6h, which needs"));
     assert_eq!(split, "split the load over 3 clusters");
     for line in [
         format!("--ingest 1GB/s --retention 7d {disk}"),
         format!("--ingest 1GB/s --disk-space 20TB {retention}"),
     ] {
-        let brokers = estimate_of(&line).answer.brokers;
+        let brokers = plain_of(&line).answer.brokers;
         assert!(matches!(brokers, Some(60..=64)), "{line}: {brokers:?}");
     }
 }
@@ -37,9 +38,9 @@ fn a_load_for_more_than_64_brokers_has_no_plan_and_each_remedy_gives_one() {
 #[test]
 fn partitions_that_fit_no_disk_are_added_to_or_named_as_the_problem() {
     let load = "--ingest 100MB/s --retention 7d --disk-space 20TB";
-    let free = estimate_of(load);
+    let free = plain_of(load);
     assert!(free.answer.brokers.is_some() && free.consumer_group.partition_bytes <= 14e12);
-    let fixed = estimate_of(&format!("{load} --partitions 2")).answer;
+    let fixed = plain_of(&format!("{load} --partitions 2")).answer;
     assert!(
         fixed
             .problem
@@ -47,7 +48,7 @@ fn partitions_that_fit_no_disk_are_added_to_or_named_as_the_problem() {
             .contains("2 partitions of 30.2 TB each")
     );
     let remedy = fixed.remedies[0].split(',').next().unwrap();
-    let remedied = estimate_of(&format!("{load} {remedy}"));
+    let remedied = plain_of(&format!("{load} {remedy}"));
     assert_eq!(remedied.answer.brokers, free.answer.brokers);
 }
 
@@ -61,7 +62,7 @@ fn more_partitions_replicas_or_brokers_than_a_cluster_holds_have_no_plan() {
         ("--replication-factor 65", "at most 64"),
         ("--brokers 65", "at most 64"),
     ] {
-        let answer = estimate_of(&format!("--ingest 1MB/s --disk-space 20TB {flags}")).answer;
+        let answer = plain_of(&format!("--ingest 1MB/s --disk-space 20TB {flags}")).answer;
         assert_eq!(answer.brokers, None, "{flags}");
         assert!(answer.problem.unwrap().contains(words), "{flags}");
     }
@@ -69,14 +70,14 @@ fn more_partitions_replicas_or_brokers_than_a_cluster_holds_have_no_plan() {
 
 #[test]
 fn every_replica_keeps_up_to_one_segment_beyond_the_retention() {
-    let estimate = estimate_of("--ingest 1MB/s --retention 1h --disk-space 1TB --partitions 100");
+    let estimate = plain_of("--ingest 1MB/s --retention 1h --disk-space 1TB --partitions 100");
     let needs = constraint(&estimate, Resource::DiskSpace).cluster_needs;
     assert_eq!(needs, 3.0 * (3.6e9 + 100e9));
 }
 
 #[test]
 fn the_brokers_of_the_other_racks_lead_what_a_lost_rack_led() {
-    let estimate = estimate_of("--ingest 500MB/s --retention 1h --disk-space 20TB --readers 10");
+    let estimate = plain_of("--ingest 500MB/s --retention 1h --disk-space 20TB --readers 10");
     assert_eq!(estimate.answer.limited_by, Resource::NetworkOut);
     // 6 GB/s go out, which takes 9 brokers at 70 %. Two racks must have that many.
     assert!(estimate.brokers.at_headroom_one_lost < 14);
@@ -87,7 +88,7 @@ fn the_brokers_of_the_other_racks_lead_what_a_lost_rack_led() {
 fn consumers_that_read_from_disk_share_its_rate_unless_reads_have_their_own() {
     let load = "--ingest 100MB/s --disk-space 350TB --readers 2 --cold-readers 2";
     let needs = |flags: &str, resource| {
-        constraint(&estimate_of(&format!("{load} {flags}")), resource).cluster_needs
+        constraint(&plain_of(&format!("{load} {flags}")), resource).cluster_needs
     };
     assert_eq!(needs("", Resource::DiskBandwidth), 500e6);
     let own = "--disk-read-rate 125MB/s";
@@ -96,21 +97,27 @@ fn consumers_that_read_from_disk_share_its_rate_unless_reads_have_their_own() {
 }
 
 #[test]
-fn small_requests_use_up_the_iops_before_the_bandwidth() {
-    let load = "--ingest 100MB/s --disk-space 350TB --disk-iops 3000";
-    assert_eq!(estimate_of(load).answer.brokers, Some(3));
-    let small = estimate_of(&format!("{load} --request-size 10KB"));
-    assert_eq!(small.answer.limited_by, Resource::DiskIops);
+fn small_requests_use_up_the_iops_only_without_the_ack_buffer() {
+    let load = "--ingest 100MB/s --disk-space 350TB --disk-iops 3000 --request-size 10KB";
+    let buffered = plain_of(&format!("{load} --partitions 100"));
+    assert_eq!(buffered.answer.brokers, Some(3));
+    // Each replica: 1,193 writes of the 8 MiB / 100 that a partition gathers, and 100 syncs.
+    assert_eq!(
+        constraint(&buffered, Resource::DiskIops).cluster_needs,
+        3.0 * 1_293.0
+    );
+    let journaled = plain_of(&format!("{load} --write-path journal"));
+    assert_eq!(journaled.answer.limited_by, Resource::DiskIops);
     // Each replica: 10,000 journal writes, and 382 of 256 KiB to the segments.
     assert_eq!(
-        constraint(&small, Resource::DiskIops).cluster_needs,
+        constraint(&journaled, Resource::DiskIops).cluster_needs,
         3.0 * 10_382.0
     );
 }
 
 #[test]
 fn a_load_without_consumers_sends_only_to_followers_and_may_have_few_partitions() {
-    let estimate = estimate_of("--ingest 200MB/s --disk-space 350TB --readers 0 --partitions 1");
+    let estimate = plain_of("--ingest 200MB/s --disk-space 350TB --readers 0 --partitions 1");
     assert_eq!(
         constraint(&estimate, Resource::NetworkOut).cluster_needs,
         400e6
@@ -119,7 +126,7 @@ fn a_load_without_consumers_sends_only_to_followers_and_may_have_few_partitions(
 
 #[test]
 fn headroom_is_the_used_share_and_a_low_one_gets_a_warning() {
-    let with = |flags| estimate_of(&format!("--ingest 100MB/s --disk-space 100TB {flags}"));
+    let with = |flags| plain_of(&format!("--ingest 100MB/s --disk-space 100TB {flags}"));
     let (old, new) = (with("--headroom 30%"), with("--max-utilization 30%"));
     assert_eq!(old.brokers, new.brokers);
     assert!(warns(&old, "--max-utilization 70%") && !warns(&new, "--headroom"));
@@ -130,7 +137,7 @@ fn headroom_is_the_used_share_and_a_low_one_gets_a_warning() {
 fn the_answer_is_in_the_first_15_lines_of_the_text_and_leads_the_page_and_the_json() {
     let doubts = "--ingest 1GB/s --disk-space 350TB --racks 2 --headroom 40% --memory 8GB --batch-bytes 1KB --brokers 5";
     for (line, first) in [
-        ("--ingest 1GB/s --disk-space 350TB", "You need 10 brokers"),
+        ("--ingest 1GB/s --disk-space 350TB", "You need 9 brokers"),
         (
             "--ingest 1GB/s --disk-space 20TB --partitions 63",
             "No cluster can carry this load",
@@ -153,6 +160,6 @@ fn the_answer_is_in_the_first_15_lines_of_the_text_and_leads_the_page_and_the_js
         let page = sizing.html();
         assert!(page.find(first).unwrap() < page.find("<h2>").unwrap());
     }
-    let json = serde_json::to_string(&estimate_of("--brokers 3")).unwrap();
+    let json = serde_json::to_string(&plain_of("--brokers 3")).unwrap();
     assert!(json.find("\"answer\"").unwrap() < json.find("\"demand\"").unwrap());
 }

@@ -3,7 +3,6 @@
 use std::fs;
 
 use corelog_sizing::estimate::Estimate;
-use corelog_sizing::resource::Resource;
 use corelog_sizing::source::Source;
 use serde_json::{Value, json};
 
@@ -50,7 +49,7 @@ fn from(report: &Value, flags: &[&str]) -> Estimate {
 }
 
 fn factor(estimate: &Estimate) -> f64 {
-    estimate.broker.written_bytes_per_mb.value as f64 / 1e6
+    (estimate.broker.written_bytes_per_mb.value as f64 / 1e4).round() / 100.0
 }
 
 fn remarks_on(estimate: &Estimate, words: &str) -> bool {
@@ -58,25 +57,55 @@ fn remarks_on(estimate: &Estimate, words: &str) -> bool {
 }
 
 #[test]
-fn the_batch_size_changes_disk_bandwidth_and_no_other_resource() {
-    let small = from(&with_table(), &["--batch-bytes", "16KiB"]);
-    let plain = from(&with_table(), &[]);
-    for (small, plain) in small.constraints.iter().zip(&plain.constraints) {
-        let needs = (small.cluster_needs, plain.cluster_needs);
-        match small.resource {
-            Resource::DiskBandwidth => assert_eq!(needs, (6.375e9, 3e9)),
-            other => assert_eq!(needs.0, needs.1, "{other:?}"),
-        }
+fn the_batch_size_or_else_the_request_size_selects_the_row() {
+    for flag in ["--batch-bytes", "--request-size"] {
+        assert_eq!(
+            factor(&from(&with_table(), &[flag, "16KiB"])),
+            2.12,
+            "{flag}"
+        );
     }
-    let even = |estimate: &Estimate| estimate.constraints[0].brokers_at_full;
-    assert_eq!((even(&small), even(&plain)), (13, 6));
+    assert_eq!(factor(&from(&with_table(), &[])), 1.04);
+}
+
+#[test]
+fn a_measured_factor_gets_the_framing_of_the_planned_messages() {
+    let small = ["--batch-bytes", "128KiB", "--message-size", "50B"];
+    assert_eq!(factor(&from(&with_table(), &small)), 1.22);
+}
+
+#[test]
+fn a_factor_counts_only_for_the_write_path_that_was_measured() {
+    let with = |settings: Value, flush_messages: &str, flags: &[&str]| {
+        let mut report = run(6.0);
+        report["provenance"]["broker"]["settings"] = settings;
+        report["workload"]["durability"]["flush_messages"] = json!(flush_messages);
+        let estimate = from(&report, flags);
+        (estimate.demand.write_path.value.name(), factor(&estimate))
+    };
+    let buffer = |bytes: &str| json!({"admin.listener": "", "log.ack.buffer.bytes": bytes});
+    let older = json!({"admin.listener": ""});
+    assert_eq!(
+        with(buffer("8388608"), "9", &["--batch-bytes", "16KiB"]),
+        ("ack-buffer", 2.0)
+    );
+    assert_eq!(with(buffer("0"), "9", &[]), ("journal", 2.0));
+    assert_eq!(with(buffer("8388608"), "1", &[]), ("flush", 2.0));
+    assert_eq!(with(older.clone(), "9", &[]), ("ack-buffer", 1.04));
+    assert_eq!(
+        with(older, "9", &["--write-path", "journal"]),
+        ("journal", 2.0)
+    );
 }
 
 #[test]
 fn text_page_and_json_name_the_factor_and_the_measured_batch_size() {
-    let estimate = from(&with_table(), &["--batch-bytes", "20KB"]);
+    let estimate = from(
+        &with_table(),
+        &["--batch-bytes", "16KiB", "--message-size", "900B"],
+    );
     let json = serde_json::to_value(&estimate).unwrap();
-    assert_eq!(json["demand"]["batch_bytes"]["value"], 20_000);
+    assert_eq!(json["demand"]["batch_bytes"]["value"], 16_384);
     let written = &json["broker"]["written_bytes_per_mb"];
     assert_eq!(written["value"], 2_125_000);
     assert_eq!(written["source"], "report");
@@ -86,7 +115,7 @@ fn text_page_and_json_name_the_factor_and_the_measured_batch_size() {
     let origin = "batches of 16 KiB on 100 partitions";
     assert!(written["what"].as_str().unwrap().contains(origin));
     for output in [text, html] {
-        for words in ["20 KB", "2.125", origin] {
+        for words in ["16.4 KB", "2.125", origin] {
             assert!(output.contains(words), "{words}: {output}");
         }
     }
@@ -94,28 +123,14 @@ fn text_page_and_json_name_the_factor_and_the_measured_batch_size() {
 
 #[test]
 fn batches_smaller_than_all_measured_ones_get_a_warning() {
-    let tiny = from(&with_table(), &["--batch-bytes", "200B"]);
+    let tiny = from(
+        &with_table(),
+        &["--batch-bytes", "1000B", "--message-size", "900B"],
+    );
     assert_eq!(factor(&tiny), 2.5);
     assert!(remarks_on(&tiny, "smallest measured batch size"));
     let measured = from(&with_table(), &["--batch-bytes", "1KiB"]);
     assert!(!remarks_on(&measured, "write factor"));
-}
-
-#[test]
-fn without_a_table_the_output_says_that_the_batch_size_is_not_accounted_for() {
-    let flags = ["--batch-bytes", "4KiB"];
-    let old_report = super::unit_costs::report();
-    for unaccounted in [
-        from(&old_report, &flags),
-        estimate(&[&LOAD[..], &flags].concat()),
-    ] {
-        assert_eq!(factor(&unaccounted), 1.0);
-        assert!(remarks_on(
-            &unaccounted,
-            "cannot account for the batch size"
-        ));
-    }
-    assert!(!remarks_on(&from(&old_report, &[]), "batch size"));
 }
 
 #[test]
@@ -131,7 +146,7 @@ fn the_write_factor_flag_overrides_the_batch_size() {
 #[test]
 fn a_run_supplies_the_factor_per_replica_only_for_batches_at_least_as_large_as_its_own() {
     let same = from(&run(6.0), &["--batch-bytes", "16KiB"]);
-    assert_eq!(factor(&same), 2.125);
+    assert_eq!(factor(&same), 2.13);
     assert_eq!(
         factor(&from(&run(6.0), &[])),
         2.0,
@@ -145,7 +160,7 @@ fn a_run_supplies_the_factor_per_replica_only_for_batches_at_least_as_large_as_i
         (run(0.0), "16KiB"),
     ] {
         let estimate = from(&report, &["--batch-bytes", size]);
-        assert!(remarks_on(&estimate, "cannot account for the batch size"));
+        assert_eq!(estimate.broker.written_bytes_per_mb.source, Source::Derived);
     }
 }
 
@@ -153,7 +168,7 @@ fn a_run_supplies_the_factor_per_replica_only_for_batches_at_least_as_large_as_i
 fn a_run_too_short_for_any_write_back_counts_each_byte_once_more() {
     let mut short = run(3.375);
     short["steps"][0]["seconds"] = json!(0.1);
-    assert_eq!(factor(&from(&short, &["--batch-bytes", "16KiB"])), 2.125);
+    assert_eq!(factor(&from(&short, &["--batch-bytes", "16KiB"])), 2.13);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! How far behind a consumer can fall and still be served from memory.
 
 use super::super::print;
-use super::{estimate, sized};
+use super::{plain, sized};
 use crate::output::columns::Columns;
 
 /// With replication factor 3, each of the 6 brokers appends 100 MB/s.
@@ -20,7 +20,7 @@ fn load<'a>(more: &[&'a str]) -> Vec<&'a str> {
 }
 
 fn lag_seconds(more: &[&str]) -> (f64, f64) {
-    let cache = estimate(&load(more)).cache;
+    let cache = plain(&load(more)).cache;
     (
         cache.lag_seconds_max.round(),
         cache.lag_seconds_max_at_peak.round(),
@@ -48,7 +48,7 @@ fn the_lag_does_not_exceed_the_retention() {
 #[test]
 fn a_cache_that_holds_less_than_was_asked_for_is_remarked() {
     let is_remarked = |cached| {
-        let remarks = estimate(&load(&["--cached", cached])).remarks;
+        let remarks = plain(&load(&["--cached", cached])).remarks;
         remarks.iter().any(|remark| remark.contains("--cached"))
     };
     assert_eq!(["320s", "321s"].map(is_remarked), [false, true]);
@@ -56,8 +56,8 @@ fn a_cache_that_holds_less_than_was_asked_for_is_remarked() {
 
 #[test]
 fn text_json_and_html_show_the_lag_as_an_upper_bound() {
-    let arguments = load(&["--memory", "16GB"]);
-    let estimate = estimate(&arguments);
+    let arguments = load(&["--memory", "16GB", "--framing-factor", "1"]);
+    let estimate = super::estimate(&arguments);
     let text = print::estimate(&estimate, Columns::WIDE);
     for output in [text, sized(&arguments).unwrap().html()] {
         for expected in ["consumer lag served from memory", "80 s", "an upper bound"] {

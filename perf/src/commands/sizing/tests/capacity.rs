@@ -3,10 +3,10 @@
 use corelog_sizing::capacity::Capacity;
 use corelog_sizing::resource::Resource;
 
-use super::{estimate_of, sized, words};
+use super::{plain_of, sized, words};
 
 fn capacity(line: &str) -> Capacity {
-    estimate_of(line).capacity.expect("--brokers is set")
+    plain_of(line).capacity.expect("--brokers is set")
 }
 
 #[test]
@@ -14,8 +14,10 @@ fn the_six_brokers_of_the_reference_estimate_saturate_at_one_gigabyte_per_second
     let six = capacity("--brokers 6");
     assert_eq!(six.at_full.ingest_bytes_per_s_max, 1_000_000_000);
     assert_eq!(six.at_full.limited_by, Resource::DiskBandwidth);
-    // Five of them, at 70 %.
-    assert_eq!(six.planned.ingest_bytes_per_s_max, 583_333_333);
+    assert_eq!(six.planned.ingest_bytes_per_s_max, 700_000_000);
+    // One broker then has the whole load of its rack.
+    let healing = capacity("--brokers 6 --lost-broker heal");
+    assert_eq!(healing.planned.ingest_bytes_per_s_max, 350_000_000);
     assert_eq!((six.retention_s, six.planned.retention_s_max), (None, None));
 }
 
@@ -37,7 +39,7 @@ fn the_highest_ingest_fits_the_cluster_and_one_percent_more_does_not() {
     assert_eq!(planned.limited_by, Resource::DiskSpace);
     assert!(planned.throughput_bytes_per_s_max > planned.ingest_bytes_per_s_max);
     let brokers = |ingest: u64| {
-        estimate_of(&format!("{cluster} --ingest {ingest}B/s"))
+        plain_of(&format!("{cluster} --ingest {ingest}B/s"))
             .answer
             .brokers
     };
@@ -53,7 +55,7 @@ fn the_longest_retention_fits_the_cluster_and_one_percent_more_does_not() {
     let cluster = "--brokers 6 --disk-space 20TB --ingest 100MB/s --partitions 24";
     let longest = capacity(cluster).planned.retention_s_max.unwrap();
     let brokers = |time: u64| {
-        estimate_of(&format!("{cluster} --retention {time}s"))
+        plain_of(&format!("{cluster} --retention {time}s"))
             .answer
             .brokers
     };
@@ -65,7 +67,7 @@ fn the_longest_retention_fits_the_cluster_and_one_percent_more_does_not() {
 
 #[test]
 fn without_ingest_and_retention_the_retention_is_that_of_the_highest_ingest() {
-    let estimate = estimate_of("--brokers 3 --disk-space 10TB --partitions 12");
+    let estimate = plain_of("--brokers 3 --disk-space 10TB --partitions 12");
     let planned = estimate.capacity.unwrap().planned;
     assert_eq!(planned.ingest_bytes_per_s_max, 350_000_000);
     assert_eq!(planned.retention_s_max, Some((7_000_000 - 12_000) / 350));

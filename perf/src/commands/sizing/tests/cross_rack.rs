@@ -1,6 +1,6 @@
 //! The traffic between racks, with and without reads from followers.
 
-use super::{estimate, sized};
+use super::{plain, sized};
 use crate::output::columns::Columns;
 
 const LOAD: [&str; 8] = [
@@ -16,7 +16,7 @@ const LOAD: [&str; 8] = [
 
 /// Producers, replication, consumers of leaders and consumers of followers, in MB/s.
 fn rates(more: &[&str]) -> [f64; 4] {
-    let traffic = estimate(&[&LOAD, more].concat()).cross_rack;
+    let traffic = plain(&[&LOAD, more].concat()).cross_rack;
     [
         traffic.produce_bytes_per_s,
         traffic.replication_bytes_per_s,
@@ -48,7 +48,9 @@ fn a_follower_in_the_rack_of_its_leader_causes_no_cross_rack_traffic() {
 
 #[test]
 fn the_text_shows_both_totals() {
-    let text = sized(&LOAD).unwrap().text(Columns::WIDE);
+    let text = sized(&[&LOAD[..], &["--framing-factor", "1"]].concat())
+        .unwrap()
+        .text(Columns::WIDE);
     for (name, total) in [
         ("cross-rack traffic", "1.6 GB/s"),
         ("with reads from followers", "800 MB/s"),

@@ -4,7 +4,7 @@ use corelog_sizing::constraint::BrokerCounts;
 use corelog_sizing::resource::Resource;
 use corelog_sizing::source::Source;
 
-use super::{constraint, estimate, sized};
+use super::{constraint, plain, sized};
 
 /// The text's load as flags.
 const TEXT: [&str; 8] = [
@@ -18,19 +18,23 @@ const TEXT: [&str; 8] = [
     "350TB",
 ];
 
+/// The text spreads a lost broker's load evenly over the others.
+const TEXT_CLUSTER: [&str; 4] = ["--lost-broker", "heal", "--racks", "1"];
+
 fn with<'a>(more: &[&'a str]) -> Vec<&'a str> {
     TEXT.iter().chain(more).copied().collect()
 }
 
 #[test]
 fn the_texts_load_as_flags_gives_the_texts_brokers() {
-    let estimate = estimate(&TEXT);
+    let estimate = plain(&with(&TEXT_CLUSTER));
     assert_eq!(estimate.binding, Resource::DiskBandwidth);
     assert_eq!(
         estimate.brokers,
         BrokerCounts {
             at_full: 6,
-            one_lost: 7,
+            // Six remaining brokers would need a perfectly even repair.
+            one_lost: 8,
             at_headroom: 9,
             at_headroom_one_lost: 10,
         }
@@ -41,16 +45,16 @@ fn the_texts_load_as_flags_gives_the_texts_brokers() {
 
 #[test]
 fn the_busiest_topic_has_its_share_of_the_partitions() {
-    let group = estimate(&with(&["--partitions", "20"])).consumer_group;
+    let group = plain(&with(&["--partitions", "20"])).consumer_group;
     assert_eq!((group.partitions, group.segment_seconds), (10, 20.0));
     assert_eq!(group.partition_bytes, 30.24e12);
-    let group = estimate(&with(&["--partitions", "200"])).consumer_group;
+    let group = plain(&with(&["--partitions", "200"])).consumer_group;
     assert_eq!((group.partitions_needed, group.partitions), (10, 100));
 }
 
 #[test]
 fn each_constraint_is_its_formula() {
-    let estimate = estimate(&with(&[
+    let estimate = plain(&with(&[
         "--readers",
         "2",
         "--brokers",
@@ -59,6 +63,8 @@ fn each_constraint_is_its_formula() {
         "1",
         "--partitions",
         "32",
+        "--lost-broker",
+        "heal",
     ]));
     let needs = |resource| {
         let mut constraints = estimate.constraints.iter();
@@ -76,12 +82,13 @@ fn each_constraint_is_its_formula() {
     assert_eq!(needs(Resource::Memory), (96e6 + 30e9, 1));
     let disk = &estimate.constraints[0];
     assert_eq!(disk.utilisation, 0.375);
-    assert!((disk.utilisation_one_lost.unwrap() - 0.4).abs() < 1e-9);
+    // The repair moves six replicas, so a broker gets one more.
+    assert_eq!(disk.utilisation_one_lost, Some(7.0 / 16.0));
 }
 
 #[test]
 fn disk_space_binds_when_disks_are_small() {
-    let estimate = estimate(&[
+    let estimate = plain(&[
         "--ingest",
         "1GB/s",
         "--disk-space",
@@ -98,14 +105,14 @@ fn disk_space_binds_when_disks_are_small() {
 
 #[test]
 fn many_readers_make_the_network_out_bind() {
-    let estimate = estimate(&with(&["--readers", "10"]));
+    let estimate = plain(&with(&["--readers", "10"]));
     assert_eq!(estimate.binding, Resource::NetworkOut);
     assert_eq!(estimate.brokers.at_full, 12);
 }
 
 #[test]
 fn few_cores_make_the_cpu_bind() {
-    let estimate = estimate(&with(&["--cores", "1", "--c-lead", "10s/GB"]));
+    let estimate = plain(&with(&["--cores", "1", "--c-lead", "10s/GB"]));
     assert_eq!(estimate.binding, Resource::Cpu);
     // 10 + 2 * (0.5 + 1.2) + 0.5 cores.
     assert_eq!(constraint(&estimate, Resource::Cpu).brokers_at_full, 14);
@@ -115,16 +122,16 @@ fn few_cores_make_the_cpu_bind() {
 
 #[test]
 fn many_partitions_bind_and_take_memory() {
-    let partitions = estimate(&with(&["--partitions", "100000"]));
+    let partitions = plain(&with(&["--partitions", "100000"]));
     assert_eq!(partitions.binding, Resource::Partitions);
     assert_eq!(partitions.brokers.at_full, 75);
-    let memory = estimate(&with(&["--memory", "4GB"]));
+    let memory = plain(&with(&["--memory", "4GB"]));
     assert_eq!(memory.binding, Resource::Memory);
 }
 
 #[test]
 fn the_peak_sizes_rates_and_the_average_sizes_space() {
-    let estimate = estimate(&with(&["--peak-factor", "2", "--partitions", "40"]));
+    let estimate = plain(&with(&["--peak-factor", "2", "--partitions", "40"]));
     assert_eq!(estimate.constraints[0].cluster_needs, 6e9);
     assert_eq!(estimate.constraints[1].cluster_needs, 1_814.4e12 + 120e9);
     assert_eq!(estimate.consumer_group.partitions, 20);
@@ -132,7 +139,7 @@ fn the_peak_sizes_rates_and_the_average_sizes_space() {
 
 #[test]
 fn compression_makes_less_to_write_keep_and_send() {
-    let estimate = estimate(&with(&["--compression-ratio", "4", "--partitions", "20"]));
+    let estimate = plain(&with(&["--compression-ratio", "4", "--partitions", "20"]));
     assert_eq!(estimate.constraints[0].cluster_needs, 750e6);
     assert_eq!(estimate.constraints[1].cluster_needs, 453.6e12 + 60e9);
     assert_eq!(estimate.consumer_group.partitions, 10);
@@ -141,7 +148,7 @@ fn compression_makes_less_to_write_keep_and_send() {
 
 #[test]
 fn there_are_never_fewer_brokers_than_copies() {
-    let estimate = estimate(&["--ingest", "1MB/s", "--disk-space", "20TB"]);
+    let estimate = plain(&["--ingest", "1MB/s", "--disk-space", "20TB"]);
     assert_eq!(estimate.binding, Resource::Copies);
     assert_eq!(
         estimate.brokers,
@@ -156,7 +163,13 @@ fn there_are_never_fewer_brokers_than_copies() {
 
 #[test]
 fn too_few_brokers_are_named_so() {
-    let problem = |brokers| estimate(&with(&["--brokers", brokers])).answer.problem;
+    let problem = |brokers| {
+        plain(&with(
+            &[&["--brokers", brokers][..], &TEXT_CLUSTER].concat(),
+        ))
+        .answer
+        .problem
+    };
     let too_few = problem("5").unwrap();
     assert!(too_few.contains("--brokers 5 is too few"), "{too_few}");
     assert!(
@@ -170,11 +183,11 @@ fn too_few_brokers_are_named_so() {
 
 #[test]
 fn a_broker_whose_disk_is_full_with_new_writes_is_never_refilled() {
-    let refill = estimate(&with(&["--brokers", "6"])).refill;
+    let refill = plain(&with(&["--brokers", "6"])).refill;
     assert_eq!((refill.broker_bytes, refill.seconds), (302.4e12, 604_800.0));
     assert_eq!(refill.seconds_beside_new_writes, None);
     assert!(!refill.longer_than_retention);
-    let slow = estimate(&with(&[
+    let slow = plain(&with(&[
         "--nic",
         "400MB/s",
         "--brokers",
@@ -216,5 +229,33 @@ fn the_text_is_no_wider_than_the_terminal() {
         for line in text.lines() {
             assert!(line.chars().count() <= 80, "{line}");
         }
+    }
+}
+
+#[test]
+fn a_group_that_reads_half_of_the_records_counts_half() {
+    let half = plain(&with(&["--readers", "2.5", "--cold-readers", "0.5"]));
+    let needs = |resource| constraint(&half, resource).cluster_needs;
+    assert_eq!(needs(Resource::NetworkOut), 4.5e9);
+    assert_eq!(needs(Resource::DiskBandwidth), 3.5e9);
+    assert_eq!(needs(Resource::Cpu), 5.85);
+    let readers = |estimate| {
+        serde_json::to_value(estimate).unwrap()["demand"]["reader_groups"]["value"].to_string()
+    };
+    assert_eq!([readers(&half), readers(&plain(&TEXT))], ["2.5", "1"]);
+    for bad in ["-1", "NaN", "inf", "10001", "two", ""] {
+        assert!(super::parse(&["--readers", bad]).is_err(), "{bad}");
+    }
+}
+
+#[test]
+fn the_chart_has_the_counts_that_size_gives() {
+    let count = |ingest: &str| plain(&["--ingest", ingest, "--disk-space", "350TB"]);
+    let curve = corelog_sizing::curves::NeededBrokers::of(&count("1GB/s"));
+    for ingest in [400_000_000, 1_000_000_000, 1_500_000_000] {
+        assert_eq!(
+            Some(curve.at(ingest)),
+            count(&format!("{ingest}B/s")).answer.brokers
+        );
     }
 }

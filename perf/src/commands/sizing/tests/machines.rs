@@ -32,7 +32,11 @@ fn ranking(text: &str, flags: &[&str]) -> Ranking {
 #[test]
 fn the_cost_is_machines_plus_storage_plus_cross_rack_traffic() {
     let list = "name,disk_space,price_per_hour,storage_price_per_gb_month\nvolume,20TB,1,0.1\nlocal,20TB,2,";
-    let ranked = ranking(list, &["--cross-rack-price", "0.02/GB"]).ranked;
+    let ranked = ranking(
+        list,
+        &["--cross-rack-price", "0.02/GB", "--framing-factor", "1.01"],
+    )
+    .ranked;
     let brokers = estimate(&[&LOAD[..], &["--disk-space", "20TB"]].concat())
         .answer
         .brokers
@@ -42,7 +46,7 @@ fn the_cost_is_machines_plus_storage_plus_cross_rack_traffic() {
         ("local", brokers)
     );
     // Two thirds of the produced and of the consumed bytes cross racks, and two replicas.
-    let traffic = 0.1 * (2.0 / 3.0 + 2.0 / 3.0 + 2.0) * 730.0 * 3600.0 * 0.02;
+    let traffic = 0.101 * (2.0 / 3.0 + 2.0 / 3.0 + 2.0) * 730.0 * 3600.0 * 0.02;
     for (ranked, per_broker) in ranked.iter().zip([1_460.0, 730.0 + 2_000.0]) {
         let expected = brokers as f64 * per_broker + traffic;
         assert!(

@@ -5,11 +5,14 @@ mod bad_input;
 mod batch_size;
 mod cache;
 mod capacity;
+mod compression;
 mod cross_rack;
 mod load;
+mod lost_broker;
 mod machines;
 mod pages;
 mod placement;
+mod record_batches;
 mod reports;
 mod saturation;
 mod tiering;
@@ -48,6 +51,15 @@ fn estimate(arguments: &[&str]) -> Estimate {
 /// The estimate for a command line.
 fn estimate_of(line: &str) -> Estimate {
     estimate(&words(line))
+}
+
+/// The estimate without framing and write overhead, whose numbers can be checked by hand.
+fn plain(arguments: &[&str]) -> Estimate {
+    estimate(&[arguments, &["--framing-factor", "1", "--write-factor", "1"]].concat())
+}
+
+fn plain_of(line: &str) -> Estimate {
+    plain(&words(line))
 }
 
 fn words(line: &str) -> Vec<&str> {

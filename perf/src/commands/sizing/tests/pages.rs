@@ -11,7 +11,7 @@ fn a_page_is_one_file_for_phones_and_for_the_night() {
         assert!(page.starts_with("<!DOCTYPE html>") && page.ends_with("</html>"));
         assert!(page.contains("prefers-color-scheme: dark"));
         assert!(page.contains("width=device-width"));
-        assert_eq!(page.matches("<svg").count(), 1);
+        crate::output::page::assert_layout(&page, "The fullest ");
         for outside in ["http://", "https://", "<script", "<link", "src="] {
             let found = page.replace("http://www.w3.org/2000/svg", "");
             assert!(!found.contains(outside), "the page needs {outside}");
@@ -22,6 +22,7 @@ fn a_page_is_one_file_for_phones_and_for_the_night() {
 #[test]
 fn the_chart_has_a_line_and_a_legend_for_each_curve() {
     let page = sized(&LOAD).unwrap().html();
+    let (_, page) = page.split_once("Brokers by ingest rate").unwrap();
     assert_eq!(page.matches("class=\"key\"").count(), 5);
     assert!(page.matches("<polyline").count() >= 5);
 }
@@ -32,6 +33,6 @@ fn the_page_says_how_many_brokers() {
         sized(&LOAD)
             .unwrap()
             .html()
-            .contains("10 brokers for 1 GB/s")
+            .contains("9 brokers for 1 GB/s")
     );
 }

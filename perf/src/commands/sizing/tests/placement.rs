@@ -3,10 +3,11 @@
 use corelog_base::config::BrokerConfig;
 use corelog_base::model::NodeId;
 use corelog_controller::{ControllerCommand, LonePlanner, NewTopic, NewTopicLayout};
+use corelog_metadata::balance::{self, BrokerState, Goal};
 use corelog_metadata::{MetadataImage, NodeRecord, Registration};
 use proptest::prelude::*;
 
-use super::estimate_of;
+use super::plain_of;
 
 const CORES: u16 = 8;
 const MEMORY_MB: f64 = 4_000.0;
@@ -27,6 +28,7 @@ struct Input {
     lead_cpu_s_per_gb: f64,
     percent: f64,
     has_racks_in_blocks: bool,
+    heals: bool,
 }
 
 prop_compose! {
@@ -37,6 +39,7 @@ prop_compose! {
         (disk_tb, disk_rate, nic, lead) in (4..40u32, 200..1_000u32, 300..2_000u32, 1..60u32),
         percent in 50..=90u32,
         has_racks_in_blocks in any::<bool>(),
+        heals in any::<bool>(),
     ) -> Input {
         Input {
             ingest_mb_per_s: f64::from(ingest),
@@ -52,6 +55,7 @@ prop_compose! {
             lead_cpu_s_per_gb: f64::from(lead),
             percent: f64::from(percent),
             has_racks_in_blocks,
+            heals,
         }
     }
 }
@@ -84,6 +88,7 @@ impl Input {
                 "--cores {CORES} --memory {MEMORY_MB}MB --partitions-per-broker {REPLICAS_MAX}"
             ),
             format!("--max-utilization {}%", self.percent),
+            format!("--lost-broker {}", if self.heals { "heal" } else { "wait" }),
             partitions.unwrap_or_default(),
         ]
         .join(" ")
@@ -125,14 +130,13 @@ impl Input {
     }
 
     /// What `node` uses of each resource, where 1 is all.
-    fn utilisation(&self, image: &MetadataImage, node: NodeId) -> [f64; 7] {
-        let topic = image.topic("load").expect("the topic was created");
+    fn utilisation(&self, layout: &Layout, node: NodeId) -> [f64; 7] {
         let (mut led, mut held) = (0.0, 0.0);
-        for partition in &topic.partitions {
-            led += f64::from(u8::from(partition.leader == Some(node)));
-            held += f64::from(u8::from(partition.replicas.contains(&node)));
+        for (leader, replicas) in layout {
+            led += f64::from(u8::from(*leader == Some(node)));
+            held += f64::from(u8::from(replicas.contains(&node)));
         }
-        let rate = self.ingest_mb_per_s / f64::from(topic.partition_count());
+        let rate = self.ingest_mb_per_s / layout.len() as f64;
         let sent_copies = f64::from(self.replication_factor - 1) + self.readers;
         let cpu_s_per_gb = led * (self.lead_cpu_s_per_gb + sent_copies * 0.5) + (held - led) * 1.2;
         [
@@ -145,6 +149,48 @@ impl Input {
             held * (1.0 + rate * 10.0) / MEMORY_MB,
         ]
     }
+}
+
+/// The leader and the replicas of each partition.
+type Layout = Vec<(Option<NodeId>, Vec<NodeId>)>;
+
+fn layout(image: &MetadataImage) -> Layout {
+    let partitions = image
+        .topic("load")
+        .expect("the topic was created")
+        .partitions
+        .iter();
+    partitions
+        .map(|partition| (partition.leader, partition.replicas.to_vec()))
+        .collect()
+}
+
+/// After the repair and the election of the preferred leaders.
+fn healed(layout: &Layout, racks: &[i32], lost: i32) -> Layout {
+    let broker = |(node, rack): (i32, &i32)| balance::Broker {
+        node: NodeId(node),
+        rack: Some(rack.to_string()),
+        state: if node == lost {
+            BrokerState::Leaving
+        } else {
+            BrokerState::Open
+        },
+        room_bytes: u64::MAX,
+    };
+    let partition = |(_, replicas): &(_, Vec<NodeId>)| balance::Partition {
+        topic: 0,
+        replicas: replicas.clone(),
+        replication_factor: replicas.len(),
+        size_bytes: 1 << 30,
+        is_pinned: false,
+    };
+    let brokers: Vec<_> = (0..).zip(racks).map(broker).collect();
+    let partitions: Vec<_> = layout.iter().map(partition).collect();
+    let mut healed = layout.clone();
+    for planned in balance::plan(&brokers, &partitions, Goal::Repair).moves {
+        healed[planned.partition] = (Some(planned.target[0]), planned.target);
+    }
+    healed
 }
 
 fn without(image: &MetadataImage, lost: &[i32]) -> MetadataImage {
@@ -168,7 +214,7 @@ proptest! {
 
     #[test]
     fn the_recommended_cluster_stays_within_every_limit_after_the_loss_of_any_broker_or_rack(input in inputs()) {
-        let answer = estimate_of(&input.flags()).answer;
+        let answer = plain_of(&input.flags()).answer;
         prop_assume!(answer.brokers.is_some());
         let brokers = answer.brokers.unwrap() as i32;
         prop_assert!(brokers <= 64);
@@ -178,8 +224,11 @@ proptest! {
         let mut failures: Vec<Vec<i32>> = vec![Vec::new()];
         failures.extend((0..brokers).map(|node| vec![node]));
         failures.extend((0..input.racks).map(rack));
-        for lost in failures {
-            let after = without(&image, &lost);
+        let mut states: Vec<_> = failures.into_iter().map(|lost| (layout(&without(&image, &lost)), lost)).collect();
+        if input.heals && input.replication_factor > 1 {
+            states.extend((0..brokers).map(|node| (healed(&layout(&image), &racks, node), vec![node])));
+        }
+        for (after, lost) in states {
             for node in (0..brokers).filter(|node| !lost.contains(node)) {
                 let used = input.utilisation(&after, NodeId(node));
                 let is_within = used.iter().all(|used| used * 100.0 <= input.percent + 1e-6);

@@ -119,15 +119,42 @@ fn the_walkthrough_is_repeated_with_the_measured_disk() {
     let walkthrough = walkthrough(&["--from", path.to_str().unwrap()]);
     assert_eq!(walkthrough.text.brokers.at_full, 6);
     let measured = walkthrough.measured.expect("a measured part");
-    // 3 GB/s over 800 MB/s.
+    // 3 GB/s over 800 MB/s would be 4, but then two of the three racks have one broker, which writes all of the ingest.
     let brokers = measured.brokers;
-    assert_eq!((brokers.at_full, brokers.one_lost), (4, 5));
-    assert_eq!((brokers.at_headroom, brokers.at_headroom_one_lost), (6, 7));
+    assert_eq!((brokers.at_full, brokers.one_lost), (6, 6));
     // 1.5 + 2 * (0.5 + 1.2) + 0.5 CPU-s/GB.
     let cpu = |what| measured.cpu.iter().find(|line| line.what == what).unwrap();
     assert_eq!(cpu("c_lead").value, 1.5);
     assert_eq!(cpu("cores of all brokers").value, 5.4);
-    assert_eq!(cpu("cores of each broker").value, 1.35);
+    assert_eq!(cpu("cores of each broker").value, 0.9);
+}
+
+#[test]
+fn the_quick_start_has_the_counts_that_size_gives_for_its_report() {
+    let directory = tempfile::tempdir().unwrap();
+    for report in [report(), super::saturation::saturated()] {
+        let path = write(directory.path(), "report.json", &report);
+        let sized = super::saturation::from(&report, super::super::REFERENCE_FLAGS);
+        let lines = super::super::reference_from(&path)
+            .unwrap()
+            .reference_lines()
+            .unwrap();
+        let counts = lines
+            .lines()
+            .take(2)
+            .map(|line| line.split(' ').next().unwrap().parse::<u64>().unwrap());
+        assert_eq!(
+            counts.collect::<Vec<_>>(),
+            [sized.brokers.at_full, sized.answer.brokers_needed]
+        );
+        assert_eq!(
+            walkthrough(&["--from", path.to_str().unwrap()])
+                .measured
+                .unwrap()
+                .brokers,
+            sized.brokers
+        );
+    }
 }
 
 #[test]
@@ -142,7 +169,7 @@ fn a_disk_faster_than_the_network_does_not_help() {
         .unwrap();
     assert_eq!(
         (measured.brokers.at_full, measured.brokers.one_lost),
-        (3, 4)
+        (6, 6)
     );
 }
 

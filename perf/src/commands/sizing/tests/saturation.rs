@@ -44,7 +44,7 @@ fn try_from(report: &Value, flags: &str) -> Result<Sizing, SizeError> {
     sized(&[&["--from", path.to_str().unwrap()], &words(flags)[..]].concat())
 }
 
-fn from(report: &Value, flags: &str) -> Estimate {
+pub fn from(report: &Value, flags: &str) -> Estimate {
     match try_from(report, flags).unwrap() {
         Sizing::Estimate(estimate) => *estimate,
         _ => panic!("not an estimate"),
@@ -64,7 +64,8 @@ fn a_broker_that_reached_66_mb_per_s_is_not_planned_at_the_125_of_its_disk() {
     let Sizing::Walkthrough(reference) = try_from(&saturated(), "--reference").unwrap() else {
         panic!("not the reference estimate");
     };
-    assert_eq!(reference.measured.unwrap().brokers.at_full, 46);
+    // Its three racks must be equally large.
+    assert_eq!(reference.measured.unwrap().brokers.at_full, 48);
 }
 
 #[test]
@@ -93,7 +94,7 @@ fn a_plan_above_the_measured_rate_says_that_the_load_generator_was_the_limit() {
     let mut busy = saturated();
     busy["steps"][0]["cpu"]["client"]["threads"][0]["user_s"] = json!(8.5);
     for report in [busy, offered(66.0, 66.0)] {
-        let estimate = from(&report, "--brokers 3");
+        let estimate = from(&report, "--brokers 3 --write-factor 1");
         assert!(warns(&estimate, "The load generator"));
         assert_eq!(
             estimate.capacity.unwrap().at_full.ingest_bytes_per_s_max,
@@ -228,7 +229,7 @@ fn pending_write_back_never_makes_a_byte_count_more_than_twice() {
         step["write_amplification"] = json!(write_amplification);
         step["sent_mb_per_s"] = json!(66.0);
         step["wire_mb_per_s"] = json!(66.0);
-        let broker = from(&report, "--brokers 3 --batch-bytes 4KiB").broker;
+        let broker = from(&report, "--brokers 3 --batch-bytes 4KiB --framing-factor 1").broker;
         broker.written_bytes_per_mb.value
     };
     assert!((2_000_000..2_100_000).contains(&factor(1.5)));

@@ -1,14 +1,14 @@
 //! Tiered storage moves the retained bytes from the brokers to a bucket.
 
-use super::{Resource, Sizing, constraint, estimate_of, parse, sized, walkthrough, words};
+use super::{Resource, Sizing, constraint, parse, plain_of, sized, walkthrough, words};
 use crate::output::columns::Columns;
 
 const LOAD: &str = "--ingest 100MB/s --retention 90d --disk-space 4TB --partitions 60";
 
 #[test]
 fn the_disks_hold_the_local_retention_and_the_bucket_holds_each_record_once() {
-    assert_eq!(estimate_of(LOAD).answer.brokers, None);
-    let tiered = estimate_of(&format!("{LOAD} --local-retention 6h"));
+    assert_eq!(plain_of(LOAD).answer.brokers, None);
+    let tiered = plain_of(&format!("{LOAD} --local-retention 6h"));
     assert_eq!(tiered.answer.brokers, Some(3));
     let space = constraint(&tiered, Resource::DiskSpace).cluster_needs;
     assert_eq!(space, 3.0 * (100e6 * 21_600.0 + 60e9));
@@ -19,7 +19,7 @@ fn the_disks_hold_the_local_retention_and_the_bucket_holds_each_record_once() {
 #[test]
 fn leaders_read_and_send_the_uploads_and_receive_the_downloads() {
     let needs = |flags: &str| {
-        let estimate = estimate_of(&format!("{LOAD} --cold-readers 1 {flags}"));
+        let estimate = plain_of(&format!("{LOAD} --cold-readers 1 {flags}"));
         [
             Resource::DiskBandwidth,
             Resource::NetworkIn,
@@ -40,7 +40,7 @@ fn leaders_read_and_send_the_uploads_and_receive_the_downloads() {
 fn the_cost_follows_the_prices() {
     let prices = "--bucket-price 0.01 --put-price 1 --get-price 2";
     let flags = format!("{LOAD} --local-retention 6h --cold-readers 1 --remote-readers 1 {prices}");
-    let bucket = estimate_of(&flags).bucket.unwrap();
+    let bucket = plain_of(&flags).bucket.unwrap();
     let segment_count = 100e6 * 730.0 * 3_600.0 / 1e9;
     assert_eq!(bucket.gets_per_month, segment_count * 121.0);
     let cost = bucket.cost_per_month;
@@ -56,7 +56,7 @@ fn a_segment_of_one_part_needs_no_multipart_upload() {
     for (size, size_bytes, put_count) in [("8MB", 8e6, 4.0), ("10MB", 10e6, 8.0)] {
         let flags = format!("{LOAD} --local-retention 6h --segment-bytes {size}");
         let segment_count = 100e6 * 730.0 * 3_600.0 / size_bytes;
-        let bucket = estimate_of(&flags).bucket.unwrap();
+        let bucket = plain_of(&flags).bucket.unwrap();
         assert_eq!(bucket.puts_per_month, segment_count * put_count);
     }
 }
@@ -64,7 +64,7 @@ fn a_segment_of_one_part_needs_no_multipart_upload() {
 #[test]
 fn a_given_cluster_is_limited_by_its_local_retention() {
     let line = "--brokers 3 --ingest 100MB/s --disk-space 4TB --partitions 60 --local-retention 1h";
-    let longest_s = estimate_of(line).capacity.unwrap().planned.retention_s_max;
+    let longest_s = plain_of(line).capacity.unwrap().planned.retention_s_max;
     assert_eq!(longest_s, Some((2.8e12 - 60e9) as u64 / 100_000_000));
     let text = sized(&words(line)).unwrap().text(Columns::OF_A_FILE);
     assert!(text.contains("Longest local retention"), "{text}");
@@ -113,4 +113,32 @@ fn flags_that_contradict_each_other_are_refused() {
     for price in ["-1", "NaN", "cheap"] {
         assert!(parse(&["--reference", "--bucket-price", price]).is_err());
     }
+}
+
+#[test]
+fn a_load_that_lacks_disk_space_gets_a_tiered_remedy_that_gives_a_plan() {
+    for load in [
+        LOAD,
+        "--ingest 1GB/s --retention 30d --disk-space 500GB",
+        "--ingest 8GB/s --retention 30d --disk-space 20TB",
+        "--ingest 100MB/s --disk-space 20TB --partitions 2",
+    ] {
+        let remedies = plain_of(load).answer.remedies;
+        let mut tiered = remedies
+            .iter()
+            .filter_map(|remedy| remedy.strip_prefix("tiered storage with "));
+        let flags = tiered
+            .next()
+            .unwrap_or_else(|| panic!("{load}: {remedies:?}"));
+        let flags = flags.split(',').next().unwrap();
+        assert!(
+            plain_of(&format!("{load} {flags}"))
+                .answer
+                .brokers
+                .is_some(),
+            "{load} {flags}"
+        );
+    }
+    let too_fast = plain_of("--ingest 20GB/s --retention 1h --disk-space 100TB").answer;
+    assert!(too_fast.brokers.is_none() && !too_fast.remedies.concat().contains("tiered"));
 }

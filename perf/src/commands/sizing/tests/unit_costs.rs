@@ -170,8 +170,9 @@ fn the_walkthroughs_cpu_counts_requests_too() {
         .measured
         .unwrap();
     let line = |what| measured.cpu.iter().find(|line| line.what == what).unwrap();
-    // Bytes: 1.0 + 2 * (0.5 + 1.2) + 0.5; 1,000 requests of 150 us; 10 partitions of three copies at 20 us.
-    assert!((line("cores of all brokers").value - (4.9 + 0.15 + 0.0006)).abs() < 1e-9);
+    // Bytes: 1.0 + 2 * (0.5 + 1.2) + 0.5; 1,000 requests of 150 us; 20 us for each replica.
+    let replicas = 3.0 * measured.estimate.as_ref().unwrap().demand.partitions.value as f64;
+    assert!((line("cores of all brokers").value - (4.9 + 0.15 + replicas * 20e-6)).abs() < 1e-9);
     assert_eq!(line("c_request").value, 100.0);
 }
 
@@ -221,6 +222,8 @@ fn what_copies_cost_is_measured_given_or_assumed() {
         "100KB",
         "--c-follow",
         "3s/GB",
+        "--framing-factor",
+        "1.01",
     ]));
     let cost = &sized.broker.cost;
     assert_eq!(cost.send_ns_per_gb.value, 500_000_000);
@@ -235,7 +238,7 @@ fn what_copies_cost_is_measured_given_or_assumed() {
             .cluster_needs
     };
     assert_eq!(needs(Resource::DiskBandwidth), 3.375e9);
-    assert_eq!(needs(Resource::NetworkIn), 3.125e9);
+    assert_eq!(needs(Resource::NetworkIn), 3.135e9);
     assert_eq!(
         estimate(&LOAD).broker.cost.follow_ns_per_gb.source,
         Source::Default

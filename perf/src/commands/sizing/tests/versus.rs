@@ -56,7 +56,11 @@ fn both_sides_of_the_chosen_case_are_sized() {
         json!([30_000_000, 60_000_000])
     );
     let file = directory.path().join("report.json");
-    let large = json_from(&file, "--brokers 3 --case large").unwrap();
+    let large = json_from(
+        &file,
+        "--brokers 3 --case large --nic 2GB/s --write-factor 1",
+    )
+    .unwrap();
     assert_eq!(
         of_sides(&large, saturation),
         json!([300_000_000, 600_000_000])

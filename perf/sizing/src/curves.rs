@@ -1,0 +1,51 @@
+//! Broker counts at other ingest rates than the requested one, for charts.
+
+use crate::constraint::Constraint;
+use crate::estimate::Estimate;
+use crate::plan::{Planner, Target};
+use crate::source::Source;
+
+/// Each step takes a search of its own.
+const STEPS_TO_THE_INGEST: u64 = 10;
+
+/// The answer of an estimate, from no load up to twice its ingest.
+pub struct NeededBrokers {
+    ingest_bytes_per_s: u64,
+    by_step: Vec<u64>,
+}
+
+impl NeededBrokers {
+    pub fn of(estimate: &Estimate) -> Self {
+        let ingest_bytes_per_s = estimate.demand.ingest_bytes_per_s.value;
+        let needed = |step: u64| {
+            if step == STEPS_TO_THE_INGEST {
+                return estimate.answer.brokers_needed;
+            }
+            let ingest = (ingest_bytes_per_s * step).div_ceil(STEPS_TO_THE_INGEST);
+            let mut demand = estimate.demand.at_ingest(ingest);
+            if demand.partitions.source != Source::Flag {
+                demand.partitions.value = demand.consumer_group_partitions().max(1);
+            }
+            Planner::new(&demand, &estimate.broker)
+                .brokers_or_even(Target::planned(estimate.headroom_percent))
+        };
+        Self {
+            ingest_bytes_per_s,
+            by_step: (1..=2 * STEPS_TO_THE_INGEST).map(needed).collect(),
+        }
+    }
+
+    /// The count at the next step that is not below `ingest_bytes_per_s`.
+    pub fn at(&self, ingest_bytes_per_s: u64) -> u64 {
+        let step = (ingest_bytes_per_s * STEPS_TO_THE_INGEST).div_ceil(self.ingest_bytes_per_s);
+        self.by_step[(step as usize).clamp(1, self.by_step.len()) - 1]
+    }
+}
+
+/// The constraints of an estimate whose load and cluster have grown or shrunk to `ingest_bytes_per_s`.
+pub fn constraints_at(estimate: &Estimate, ingest_bytes_per_s: u64) -> Vec<Constraint> {
+    let growth = ingest_bytes_per_s as f64 / estimate.demand.ingest_bytes_per_s.value as f64;
+    let brokers = (estimate.chosen_brokers.value as f64 * growth).ceil() as u64;
+    let demand = estimate.demand.at_ingest(ingest_bytes_per_s);
+    Constraint::all(&demand, &estimate.broker, brokers.max(demand.copies.value))
+}

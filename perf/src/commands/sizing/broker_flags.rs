@@ -1,0 +1,261 @@
+//! The flags of `size` that describe a broker.
+
+use clap::{Args, value_parser};
+use corelog_sizing::broker_capacity::BrokerCapacity;
+use corelog_sizing::cpu::UnitCosts;
+use corelog_sizing::defaults::{
+    CORES, DISK_BYTES_PER_S, FETCH_NS_PER_GB, IN_THE_BYTES, LEAD_NS_PER_GB, MEMORY_BYTES,
+    NIC_BYTES_PER_S, PARTITION_MEMORY_BYTES, PARTITIONS_PER_BROKER,
+};
+use corelog_sizing::demand::Demand;
+use corelog_sizing::machines::{Field, Machine};
+use corelog_sizing::measured::Measured;
+use corelog_sizing::source::{Source, Sourced};
+
+use super::error::SizeError;
+use super::flag_values::{chosen, known};
+use crate::input::quantity::{self, Bytes};
+
+#[derive(Args, Clone, Default)]
+#[command(next_help_heading = "Broker")]
+pub struct BrokerArgs {
+    /// Calculate the highest ingest and the longest retention of this many brokers; --ingest is then optional
+    #[arg(long, value_name = "COUNT", value_parser = value_parser!(u64).range(1..=1_000_000), allow_hyphen_values = true)]
+    pub brokers: Option<u64>,
+    /// Sequential write rate of a broker's disks [default: 500MB/s]
+    #[arg(long, value_name = "RATE", value_parser = quantity::bytes_per_s, allow_hyphen_values = true)]
+    pub disk_rate: Option<u64>,
+    /// Read rate of a broker's disks, if reads have a limit of their own [default: from a --from run with replay consumers, or reads share --disk-rate]
+    #[arg(long, value_name = "RATE", value_parser = quantity::bytes_per_s, allow_hyphen_values = true)]
+    pub disk_read_rate: Option<u64>,
+    /// Operations per second of a broker's disks, such as 3000 [default: unlimited]
+    #[arg(long, alias = "iops", value_name = "COUNT", value_parser = value_parser!(u64).range(1..=1_000_000_000), allow_hyphen_values = true)]
+    pub disk_iops: Option<u64>,
+    /// The most that a broker stores as leader and follower together [default: what a saturated broker reached in the --from runs]
+    #[arg(long, value_name = "RATE", value_parser = quantity::bytes_per_s, allow_hyphen_values = true)]
+    pub broker_rate: Option<u64>,
+    /// Disk capacity per broker; required, because it often decides the result
+    #[arg(long, value_name = "SIZE", value_parser = quantity::bytes_with_unit, allow_hyphen_values = true)]
+    pub disk_space: Option<Bytes>,
+    /// Network bandwidth per broker in each direction, such as 1GB/s or 10Gbit/s [default: 1GB/s]
+    #[arg(long, value_name = "RATE", value_parser = quantity::bytes_per_s, allow_hyphen_values = true)]
+    pub nic: Option<u64>,
+    /// Cores per broker [default: 16]
+    #[arg(long, value_name = "COUNT", value_parser = value_parser!(u64).range(1..=100_000), allow_hyphen_values = true)]
+    pub cores: Option<u64>,
+    /// Memory per broker; half of it is the cache, which serves lagging consumers [default: 64GB]
+    #[arg(long, value_name = "SIZE", value_parser = quantity::bytes_with_unit, allow_hyphen_values = true)]
+    pub memory: Option<Bytes>,
+    /// Maximum replicas per broker [default: 4000]
+    #[arg(long, value_name = "COUNT", value_parser = value_parser!(u64).range(1..=10_000_000), allow_hyphen_values = true)]
+    pub partitions_per_broker: Option<u64>,
+    /// Memory per replica [default: 1MB]
+    #[arg(long, value_name = "SIZE", value_parser = quantity::bytes_with_unit, allow_hyphen_values = true)]
+    pub partition_memory: Option<Bytes>,
+    /// The brokers' log.ack.buffer.bytes, for each core [default: 16MiB for all cores together, and at least 1MiB for each]
+    #[arg(long, value_name = "SIZE", value_parser = ack_buffer_bytes, allow_hyphen_values = true)]
+    pub ack_buffer_bytes: Option<u64>,
+    /// Bytes that a replica writes to disk per produced byte, including the framing [default: measured, or from --write-path; 1.035 for
+    /// 1KB messages]
+    #[arg(long, value_name = "FACTOR", value_parser = quantity::factor, allow_hyphen_values = true)]
+    pub write_factor: Option<f64>,
+
+    /// Bytes sent to each follower per produced byte [default: measured, or the framing factor]
+    #[arg(long, value_name = "FACTOR", value_parser = quantity::factor, allow_hyphen_values = true)]
+    pub wire_factor: Option<f64>,
+    /// Leader CPU time to receive and write produced data, per GB before compression [default: 1.2s/GB]
+    #[arg(long, value_name = "COST", value_parser = quantity::cpu_ns_per_gb, allow_hyphen_values = true)]
+    pub c_lead: Option<u64>,
+    /// Leader CPU time to serve a consumer from memory [default: 0.5s/GB]
+    #[arg(long, value_name = "COST", value_parser = quantity::cpu_ns_per_gb, allow_hyphen_values = true)]
+    pub c_fetch: Option<u64>,
+    /// Leader CPU time to send data to one follower [default: 0.5s/GB]
+    #[arg(long, value_name = "COST", value_parser = quantity::cpu_ns_per_gb, allow_hyphen_values = true)]
+    pub c_send: Option<u64>,
+    /// Follower CPU time to receive and write data [default: 1.2s/GB]
+    #[arg(long, value_name = "COST", value_parser = quantity::cpu_ns_per_gb, allow_hyphen_values = true)]
+    pub c_follow: Option<u64>,
+    /// Leader CPU time to serve a consumer from disk [default: 0.5s/GB]
+    #[arg(long, value_name = "COST", value_parser = quantity::cpu_ns_per_gb, allow_hyphen_values = true)]
+    pub c_cold: Option<u64>,
+    /// Clients and brokers connect with TLS. Needs --c-tls, or a --from report of `unit-costs --tls-bootstrap` or of a run over TLS
+    #[arg(long)]
+    pub tls: bool,
+    /// CPU time that TLS adds per GB that a broker receives or sends; implies --tls
+    #[arg(long, value_name = "COST", value_parser = quantity::cpu_ns_per_gb, allow_hyphen_values = true)]
+    pub c_tls: Option<u64>,
+    /// CPU time per Produce request, in addition to c_lead, such as 40us [default: 0, included in c_lead]
+    #[arg(long, value_name = "TIME", value_parser = quantity::cpu_ns, allow_hyphen_values = true)]
+    pub c_request: Option<u64>,
+    /// CPU time to deliver one Produce request's data to a consumer, in addition to c_fetch [default: 0, included in c_fetch]
+    #[arg(long, value_name = "TIME", value_parser = quantity::cpu_ns, allow_hyphen_values = true)]
+    pub c_fetch_request: Option<u64>,
+    /// CPU time per replica and second [default: 0]
+    #[arg(long, value_name = "TIME", value_parser = quantity::cpu_ns, allow_hyphen_values = true)]
+    pub c_partition: Option<u64>,
+}
+
+fn ack_buffer_bytes(text: &str) -> Result<u64, String> {
+    const BYTES_MIN: u64 = 256 * 1024;
+    match quantity::bytes_with_unit(text) {
+        Ok(Bytes(bytes)) if bytes >= BYTES_MIN => Ok(bytes),
+        Ok(_) => {
+            Err("a broker has no ack buffer below 256KiB; use --write-path journal".to_owned())
+        }
+        Err(error) => Err(error.to_string()),
+    }
+}
+
+impl BrokerArgs {
+    /// The values of a machine list replace the flags, which fill its gaps.
+    pub fn with_machine(&self, machine: &Machine) -> Self {
+        let listed = |field| machine.resources.get(&field).copied();
+        Self {
+            cores: listed(Field::Cores).or(self.cores),
+            memory: listed(Field::Memory).map(Bytes).or(self.memory),
+            disk_space: listed(Field::DiskSpace).map(Bytes).or(self.disk_space),
+            disk_rate: listed(Field::DiskRate).or(self.disk_rate),
+            disk_iops: listed(Field::DiskIops).or(self.disk_iops),
+            nic: listed(Field::Nic).or(self.nic),
+            ..self.clone()
+        }
+    }
+
+    /// Refuses to assume what often decides the result.
+    pub fn check(&self, measured: &Measured, demand: &Demand) -> Result<(), SizeError> {
+        let disk_bytes = known(self.disk_space.map(|size| size.0), &measured.disk_bytes);
+        let needs_space = demand.has_fixed_retention();
+        let lacks_space = needs_space && disk_bytes.is_none();
+        if measured.is_remote {
+            self.check_remote(measured, lacks_space)?;
+        }
+        if lacks_space {
+            return Err(SizeError::Missing {
+                flag: "disk-space",
+                what: "the disk capacity of one broker, such as 20TB",
+            });
+        }
+        if self.tls && self.unit_costs(measured).tls_ns_per_gb.is_none() && !measured.includes_tls {
+            return Err(SizeError::Missing {
+                flag: "c-tls",
+                what: "--tls needs a measured cost, such as from a report of `unit-costs --tls-bootstrap`",
+            });
+        }
+        Ok(())
+    }
+
+    /// A flag comes before a report, a report before what is assumed.
+    pub fn capacity(&self, measured: &Measured, demand: &Demand) -> BrokerCapacity {
+        let per_mb = |factor: f64| (factor * 1e6).round() as u64;
+        let factor = |flag: Option<f64>, measured, source| {
+            known(flag.map(per_mb), measured)
+                .unwrap_or(Sourced::new(per_mb(demand.framing_factor.value), source))
+        };
+        // The model derives the write factor from Corelog's write path, which another product does not have.
+        let written_source = if measured.is_other_product {
+            Source::Default
+        } else {
+            Source::Derived
+        };
+        // --disk-rate describes another disk than the measured one.
+        let measured_reads = measured
+            .disk_read_bytes_per_s
+            .clone()
+            .filter(|_| self.disk_rate.is_none());
+        BrokerCapacity {
+            disk_bytes_per_s: chosen(self.disk_rate, &measured.disk_bytes_per_s, DISK_BYTES_PER_S),
+            disk_read_bytes_per_s: known(self.disk_read_rate, &measured_reads),
+            disk_iops: known(self.disk_iops, &None),
+            disk_bytes: known(self.disk_space.map(|size| size.0), &measured.disk_bytes),
+            stored_bytes_per_s_max: known(self.broker_rate, &measured.stored_bytes_per_s_max),
+            nic_bytes_per_s: Sourced::flag_or(self.nic, NIC_BYTES_PER_S),
+            cores: chosen(self.cores, &measured.cores, CORES),
+            memory_bytes: chosen(
+                self.memory.map(|size| size.0),
+                &measured.memory_bytes,
+                MEMORY_BYTES,
+            ),
+            partitions_max: Sourced::flag_or(self.partitions_per_broker, PARTITIONS_PER_BROKER),
+            partition_memory_bytes: chosen(
+                self.partition_memory.map(|size| size.0),
+                &measured.partition_memory_bytes,
+                PARTITION_MEMORY_BYTES,
+            ),
+            ack_buffer_bytes: known(self.ack_buffer_bytes, &None),
+            written_bytes_per_mb: factor(
+                self.write_factor,
+                &measured.written_bytes_per_mb,
+                written_source,
+            ),
+            wire_bytes_per_mb: factor(
+                self.wire_factor,
+                &measured.wire_bytes_per_mb,
+                Source::Derived,
+            ),
+            cost: self.unit_costs(measured),
+        }
+    }
+
+    /// Measured costs and an assumed machine would give a count that fits neither, so nothing of the machine may be assumed.
+    fn check_remote(&self, measured: &Measured, lacks_space: bool) -> Result<(), SizeError> {
+        let lacking = [
+            ("--cores", self.cores.is_none() && measured.cores.is_none()),
+            (
+                "--memory",
+                self.memory.is_none() && measured.memory_bytes.is_none(),
+            ),
+            (
+                "--disk-rate",
+                self.disk_rate.is_none() && measured.disk_bytes_per_s.is_none(),
+            ),
+            ("--disk-space", lacks_space),
+        ];
+        let flags: Vec<_> = lacking
+            .iter()
+            .filter(|flag| flag.1)
+            .map(|flag| flag.0)
+            .collect();
+        if flags.is_empty() {
+            return Ok(());
+        }
+        Err(SizeError::RemoteBroker {
+            flags: flags.join(", "),
+        })
+    }
+
+    fn unit_costs(&self, measured: &Measured) -> UnitCosts {
+        UnitCosts {
+            lead_ns_per_gb: chosen(self.c_lead, &measured.lead_ns_per_gb, LEAD_NS_PER_GB),
+            fetch_ns_per_gb: chosen(self.c_fetch, &measured.fetch_ns_per_gb, FETCH_NS_PER_GB),
+            send_ns_per_gb: chosen(self.c_send, &measured.send_ns_per_gb, FETCH_NS_PER_GB),
+            follow_ns_per_gb: chosen(self.c_follow, &measured.follow_ns_per_gb, LEAD_NS_PER_GB),
+            cold_ns_per_gb: chosen(self.c_cold, &measured.cold_ns_per_gb, FETCH_NS_PER_GB),
+            tls_ns_per_gb: match self.c_tls {
+                Some(flag) => Some(Sourced::new(flag, Source::Flag)),
+                None => measured.tls_ns_per_gb.clone().filter(|_| self.tls),
+            },
+            request_ns: chosen(self.c_request, &measured.request_ns, IN_THE_BYTES),
+            fetch_request_ns: chosen(
+                self.c_fetch_request,
+                &measured.fetch_request_ns,
+                IN_THE_BYTES,
+            ),
+            partition_ns_per_s: chosen(
+                self.c_partition,
+                &measured.partition_ns_per_s,
+                IN_THE_BYTES,
+            ),
+        }
+    }
+}
+
+/// Copies are on different brokers, so there are at least as many brokers.
+pub fn check_copies(demand: &Demand, brokers: Option<u64>) -> Result<(), SizeError> {
+    match brokers {
+        Some(brokers) if brokers < demand.copies.value => Err(SizeError::CopiesAboveBrokers {
+            copies: demand.copies.value,
+            brokers,
+        }),
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,127 @@
+//! The chart with which every sizing page opens: the resources of the fullest broker.
+
+use corelog_sizing::constraint::ConstraintReport;
+use corelog_sizing::demand::LostBroker;
+use corelog_sizing::estimate::Estimate;
+use corelog_sizing::notation::{bytes_per_s, count};
+use corelog_sizing::resource::Resource;
+use corelog_sizing::walkthrough::{self, Walkthrough};
+use maud::{Markup, html};
+
+use super::outcome::{Sides, Sizing};
+use crate::input::quantity::Percent;
+use crate::output::page::bars::{Bar, Group, Scale, bars};
+use crate::output::page::series::{Known, Series};
+use crate::output::plural::counted;
+
+/// Nothing if no machine of a list can carry the load.
+pub fn chart(sizing: &Sizing) -> Markup {
+    match (sizing, deciding_estimate(sizing)) {
+        (_, Some(estimate)) => of_estimate(estimate),
+        (Sizing::Sides(sides), None) => of_sides(sides),
+        (Sizing::Walkthrough(walkthrough), None) => of_assumptions(walkthrough),
+        (Sizing::Estimate(_) | Sizing::Machines(_), None) => html! {},
+    }
+}
+
+fn deciding_estimate(sizing: &Sizing) -> Option<&Estimate> {
+    match sizing {
+        Sizing::Estimate(estimate) => Some(estimate),
+        Sizing::Walkthrough(walkthrough) => walkthrough.measured.as_ref()?.estimate.as_ref(),
+        Sizing::Machines(ranking) => Some(&ranking.ranked.first()?.estimate),
+        Sizing::Sides(_) => None,
+    }
+}
+
+/// The fullest first. The replication factor is a constraint, but nothing that a broker uses.
+fn resources(estimate: &Estimate) -> Vec<&ConstraintReport> {
+    let all = estimate.constraints.iter();
+    let mut used: Vec<_> = all
+        .filter(|used| used.resource != Resource::Copies)
+        .collect();
+    used.sort_by(|one, other| other.utilisation.total_cmp(&one.utilisation));
+    used
+}
+
+fn brokers(estimate: &Estimate) -> String {
+    counted(count(estimate.chosen_brokers.value), "broker")
+}
+
+fn of_estimate(estimate: &Estimate) -> Markup {
+    let heals = estimate.answer.lost_broker == LostBroker::Heal;
+    let group = |used: &ConstraintReport| {
+        // A failure that adds nothing to the loss of one broker gets no bar.
+        let if_worse = |share: Option<f64>| share.filter(|_| share > used.utilisation_one_lost);
+        let shares = [
+            (Known::Utilization, Some(used.utilisation)),
+            (Known::BrokerLost, used.utilisation_one_lost),
+            (Known::RackLost, if_worse(used.utilisation_rack_lost)),
+            (
+                Known::Healed,
+                if_worse(used.utilisation_healed).filter(|_| heals),
+            ),
+        ];
+        let bar = |(series, share): (Known, Option<f64>)| Some(Bar::share(series, share?));
+        Group {
+            label: used.resource.name().to_owned(),
+            bars: shares.into_iter().filter_map(bar).collect(),
+        }
+    };
+    let groups: Vec<Group> = resources(estimate).into_iter().map(group).collect();
+    let caption = format!("The fullest of {}", brokers(estimate));
+    figure(&caption, &groups, estimate.headroom_percent)
+}
+
+fn of_sides(sides: &Sides) -> Markup {
+    let series = Series::clusters(sides.sides.iter().map(|side| side.name.as_str()));
+    let estimates = sides
+        .sides
+        .iter()
+        .map(|side| deciding_estimate(&side.sizing));
+    let (mut groups, mut headroom) = (Vec::<Group>::new(), Percent::ALL);
+    for (series, estimate) in series.into_iter().zip(estimates) {
+        let Some(estimate) = estimate else { continue };
+        headroom = estimate.headroom_percent;
+        let name = format!("{}, {}", series.name, brokers(estimate));
+        let series = Series::named(series, name);
+        for used in resources(estimate) {
+            let label = used.resource.name().to_owned();
+            let bar = Bar::share(series.clone(), used.utilisation);
+            match groups.iter_mut().find(|group| group.label == label) {
+                Some(group) => group.bars.push(bar),
+                None => groups.push(Group {
+                    label,
+                    bars: vec![bar],
+                }),
+            }
+        }
+    }
+    figure("The fullest broker of each cluster", &groups, headroom)
+}
+
+/// The reference estimate knows one resource, and spreads its load evenly.
+fn of_assumptions(reference: &Walkthrough) -> Markup {
+    let (part, load) = (&reference.text, walkthrough::demand(1));
+    let stored = (load.ingest_bytes_per_s.value * load.copies.value) as f64;
+    let capacity = part.disk_bytes_per_s.value as f64;
+    let group = |brokers: u64| Group {
+        label: format!("disk bandwidth with {}", counted(brokers, "broker")),
+        bars: [
+            (Known::Utilization, brokers),
+            (Known::BrokerLost, brokers - 1),
+        ]
+        .map(|(series, brokers)| Bar::share(series, stored / brokers as f64 / capacity))
+        .into(),
+    };
+    let groups = [part.brokers.at_full, part.brokers.at_headroom_one_lost].map(group);
+    let caption = format!("The fullest broker, at {}", bytes_per_s(capacity));
+    figure(&caption, &groups, reference.headroom_percent)
+}
+
+fn figure(caption: &str, groups: &[Group], headroom: Percent) -> Markup {
+    let target = Some(f64::from(headroom.hundredths) / f64::from(Percent::ALL.hundredths));
+    html! {
+        (bars(caption, groups, Scale::Utilization { target }))
+        @if !groups.is_empty() { p class="soft" { "The dashed line is the planned maximum of " (headroom) ", and the solid line is 100 %." } }
+    }
+}

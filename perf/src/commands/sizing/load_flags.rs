@@ -1,0 +1,223 @@
+//! The flags of `size` that describe the load.
+
+use std::time::Duration;
+
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use clap::{Args, value_parser};
+use corelog_sizing::defaults::{
+    CACHED_S, CONSUMER_BYTES_PER_S, COPIES, MESSAGE_BYTES, RACKS, REQUEST_BYTES, RETENTION_S,
+    SEGMENT_BYTES,
+};
+use corelog_sizing::demand::{
+    Demand, INGEST_BYTES_PER_S_MAX, LostBroker, WritePath, partitions_for,
+};
+use corelog_sizing::groups::Groups;
+use corelog_sizing::source::{Source, Sourced};
+
+use super::error::SizeError;
+use super::flag_values::{chosen, known, seconds};
+use super::measured_load::MeasuredLoad;
+use crate::input::quantity::{self, Bytes, QuantityError, Rate};
+
+#[derive(Args)]
+#[command(next_help_heading = "Load")]
+pub struct DemandArgs {
+    /// Average produce rate before compression: 200MB/s, or 1Mmsg/s with --message-size [default with --brokers: the highest]
+    #[arg(long, value_name = "RATE", value_parser = ingest, allow_hyphen_values = true)]
+    pub ingest: Option<Ingest>,
+    /// Size of a message with its key and headers [default: that of the --from run, or 1KB]
+    #[arg(long, value_name = "SIZE", value_parser = quantity::bytes_with_unit, allow_hyphen_values = true)]
+    pub message_size: Option<Bytes>,
+    /// Peak rate divided by the average rate, such as 1.5 [default: 1]
+    #[arg(long, value_name = "FACTOR", value_parser = quantity::factor, allow_hyphen_values = true)]
+    pub peak_factor: Option<f64>,
+    /// Size before compression divided by the size after it, such as 3 [default: that of the --from run, or 1]
+    #[arg(long, value_name = "FACTOR", value_parser = quantity::factor, allow_hyphen_values = true)]
+    pub compression_ratio: Option<f64>,
+    /// Replicas per partition, including the leader [default: 3]
+    #[arg(long = "replication-factor", aliases = ["replication", "copies"], value_name = "COUNT", value_parser = value_parser!(u64).range(1..=100), allow_hyphen_values = true)]
+    pub copies: Option<u64>,
+    /// Racks or availability zones that the brokers are spread over; 1 if they have no broker.rack [default: 3]
+    #[arg(long, value_name = "COUNT", value_parser = value_parser!(u64).range(1..=10_000), allow_hyphen_values = true)]
+    pub racks: Option<u64>,
+    /// Retention time [default: 7d]
+    #[arg(long, value_name = "TIME", value_parser = quantity::duration, allow_hyphen_values = true)]
+    pub retention: Option<Duration>,
+    /// Consumer groups that each read all records; a group that reads half of them counts as 0.5 [default: 1]
+    #[arg(long, value_name = "COUNT", allow_hyphen_values = true)]
+    pub readers: Option<Groups>,
+    /// How many of the --readers lag behind and read from disk [default: 0]
+    #[arg(long, value_name = "COUNT", allow_hyphen_values = true)]
+    pub cold_readers: Option<Groups>,
+    /// Size of a Produce request before compression; without --batch-bytes, a request is one batch [default: 1MB]
+    #[arg(long, value_name = "SIZE", value_parser = quantity::bytes_with_unit, allow_hyphen_values = true)]
+    pub request_size: Option<Bytes>,
+    /// Typical size of a record batch after compression, which can be far below batch.size. Small batches have more framing, and
+    /// --write-path decides whether they are written twice [default: one batch per request]
+    #[arg(long, value_name = "SIZE", value_parser = quantity::bytes_with_unit, allow_hyphen_values = true)]
+    pub batch_bytes: Option<Bytes>,
+    /// Bytes of record batches per byte of compressed payload [default: from the sizes of messages and batches; 1.01 for 1KB messages]
+    #[arg(long, value_name = "FACTOR", value_parser = quantity::factor, allow_hyphen_values = true)]
+    pub framing_factor: Option<f64>,
+    /// How batches reach the disk. ack-buffer writes them once. journal (transactions, or log.ack.buffer.bytes=0) writes batches below
+    /// 24KiB twice, and flush (flush.messages=1) those below 192KiB [default: that of the --from run, or ack-buffer]
+    #[arg(long, value_name = "PATH", value_parser = write_path())]
+    pub write_path: Option<WritePath>,
+    /// What becomes of a lost broker's replicas: they wait for a replacement, or the other brokers take them over, as with
+    /// self.healing.enable=true [default: wait]
+    #[arg(long, value_name = "POLICY", value_parser = lost_broker())]
+    pub lost_broker: Option<LostBroker>,
+    /// Produce rate of the busiest topic [default: all of --ingest]
+    #[arg(long, value_name = "RATE", value_parser = quantity::bytes_per_s, allow_hyphen_values = true)]
+    pub topic_ingest: Option<u64>,
+    /// Rate that one consumer can process [default: 50MB/s]
+    #[arg(long, value_name = "RATE", value_parser = quantity::bytes_per_s, allow_hyphen_values = true)]
+    pub consumer_rate: Option<u64>,
+    /// Total partitions of all topics, not counting replicas [default: enough for --consumer-rate and for an even spread]
+    #[arg(long, value_name = "COUNT", value_parser = value_parser!(u64).range(1..=100_000_000), allow_hyphen_values = true)]
+    pub partitions: Option<u64>,
+    /// Size of a segment file [default: 1GB]
+    #[arg(long, value_name = "SIZE", value_parser = quantity::bytes_with_unit, allow_hyphen_values = true)]
+    pub segment_bytes: Option<Bytes>,
+    /// How much of the newest data stays in memory for consumers and followers [default: 10s]
+    #[arg(long, value_name = "TIME", value_parser = quantity::duration, allow_hyphen_values = true)]
+    pub cached: Option<Duration>,
+}
+
+fn write_path() -> impl TypedValueParser<Value = WritePath> {
+    const ALL: [WritePath; 3] = [WritePath::AckBuffer, WritePath::Journal, WritePath::Flush];
+    let named = |name: String| ALL.into_iter().find(|path| path.name() == name);
+    PossibleValuesParser::new(ALL.map(WritePath::name))
+        .map(move |name| named(name).expect("clap has checked the name"))
+}
+
+fn lost_broker() -> impl TypedValueParser<Value = LostBroker> {
+    PossibleValuesParser::new(["wait", "heal"]).map(|name| match name.as_str() {
+        "heal" => LostBroker::Heal,
+        _ => LostBroker::Wait,
+    })
+}
+
+/// What producers send, counted either way.
+#[derive(Clone, Copy, Debug)]
+pub enum Ingest {
+    BytesPerS(u64),
+    MessagesPerS(u64),
+}
+
+/// A rate without what only a run has: its own maximum.
+fn ingest(text: &str) -> Result<Ingest, String> {
+    match text.parse() {
+        Ok(Rate::Bytes(bytes_per_s)) => Ok(Ingest::BytesPerS(bytes_per_s)),
+        Ok(Rate::Records(messages_per_s)) => Ok(Ingest::MessagesPerS(messages_per_s)),
+        Ok(Rate::Max | Rate::PercentOfMax(_))
+        | Err(QuantityError::NoUnit { .. } | QuantityError::UnknownUnit { .. }) => {
+            quantity::bytes_per_s(text)
+                .map(Ingest::BytesPerS)
+                .map_err(|_| {
+                    format!(
+                        "'{text}' is not an ingest rate; use a value such as 200MB/s or 1Mmsg/s"
+                    )
+                })
+        }
+        Err(error) => Err(error.to_string()),
+    }
+}
+
+impl DemandArgs {
+    /// Fills in what is assumed and refuses what contradicts itself. With `has_brokers`, the ingest may be left open.
+    pub fn demand(&self, has_brokers: bool, measured: &MeasuredLoad) -> Result<Demand, SizeError> {
+        let message_size = self.message_size.map(|size| size.0);
+        let message_bytes = chosen(message_size, &measured.message_bytes, MESSAGE_BYTES);
+        let (ingest, ingest_source) = match (self.ingest, self.topic_ingest) {
+            (None, None) if has_brokers => (1, Source::Derived),
+            _ => (self.ingest_bytes_per_s()?, Source::Flag),
+        };
+        let readers = Sourced::flag_or(self.readers, Groups::ONE);
+        let peak_factor = Sourced::flag_or(self.peak_factor, 1.0);
+        let segment_bytes = Sourced::flag_or(self.segment_bytes.map(|size| size.0), SEGMENT_BYTES);
+        if message_bytes.value > segment_bytes.value {
+            return Err(SizeError::MessageAboveSegment);
+        }
+        let topic_ingest = match self.topic_ingest {
+            Some(topic) if topic > ingest => return Err(SizeError::TopicAboveIngest),
+            Some(topic) => Sourced::new(topic, Source::Flag),
+            None => Sourced::new(ingest, Source::Derived),
+        };
+        let consumer = Sourced::flag_or(self.consumer_rate, CONSUMER_BYTES_PER_S);
+        let needed = partitions_for(topic_ingest.value, peak_factor.value, consumer.value);
+        let partitions = match self.partitions {
+            Some(got) if got < needed && readers.value > Groups::NONE => {
+                return Err(SizeError::TooFewPartitions { got, needed });
+            }
+            Some(partitions) => Sourced::new(partitions, Source::Flag),
+            None => Sourced::new(
+                partitions_for(ingest, peak_factor.value, consumer.value),
+                Source::Derived,
+            ),
+        };
+        let cold_readers = Sourced::flag_or(self.cold_readers, Groups::NONE);
+        if cold_readers.value > readers.value {
+            return Err(SizeError::ColdAboveReaders {
+                cold: cold_readers.value,
+                readers: readers.value,
+            });
+        }
+        let mut demand = Demand {
+            ingest_bytes_per_s: Sourced::new(ingest, ingest_source),
+            message_bytes,
+            peak_factor,
+            compression_ratio: chosen(self.compression_ratio, &measured.compression_ratio, 1.0),
+            framing_factor: Sourced::new(1.0, Source::Derived),
+            write_path: chosen(self.write_path, &measured.write_path, WritePath::AckBuffer),
+            lost_broker: Sourced::flag_or(self.lost_broker, LostBroker::Wait),
+            copies: Sourced::flag_or(self.copies, COPIES),
+            racks: Sourced::flag_or(self.racks, RACKS),
+            retention_s: Sourced::flag_or(seconds("retention", self.retention)?, RETENTION_S),
+            reader_groups: readers,
+            cold_reader_groups: cold_readers,
+            request_bytes: Sourced::flag_or(self.request_size.map(|size| size.0), REQUEST_BYTES),
+            batch_bytes: self
+                .batch_bytes
+                .map(|size| Sourced::new(size.0, Source::Flag)),
+            topic_ingest_bytes_per_s: topic_ingest,
+            consumer_bytes_per_s: consumer,
+            partitions,
+            segment_bytes,
+            cached_s: Sourced::flag_or(seconds("cached", self.cached)?, CACHED_S),
+            tiering: None,
+        };
+        let sizes = [self.message_size, self.request_size, self.batch_bytes];
+        let has_own_batches = sizes.iter().any(Option::is_some) || self.compression_ratio.is_some();
+        let measured_framing = measured.framing_factor.clone().filter(|_| !has_own_batches);
+        demand.framing_factor = known(self.framing_factor, &measured_framing)
+            .unwrap_or_else(|| Sourced::new(demand.derived_framing_factor(), Source::Derived));
+        Ok(demand)
+    }
+
+    fn ingest_bytes_per_s(&self) -> Result<u64, SizeError> {
+        let ingest = match (self.ingest, self.message_size) {
+            (None, _) => {
+                return Err(SizeError::Missing {
+                    flag: "ingest",
+                    what: "the produce rate, such as 200MB/s, or 1Mmsg/s with --message-size",
+                });
+            }
+            (Some(Ingest::MessagesPerS(_)), None) => {
+                return Err(SizeError::Missing {
+                    flag: "message-size",
+                    what: "--ingest is in messages per second, so give their size, such as 1KB",
+                });
+            }
+            (Some(Ingest::MessagesPerS(messages)), Some(size)) => messages.saturating_mul(size.0),
+            (Some(Ingest::BytesPerS(bytes_per_s)), _) => bytes_per_s,
+        };
+        if ingest > INGEST_BYTES_PER_S_MAX {
+            return Err(SizeError::TooLarge {
+                flag: "ingest",
+                most: "1000TB/s",
+            });
+        }
+        Ok(ingest)
+    }
+}

@@ -1,0 +1,102 @@
+//! Chooses the measured write factor for a load. Without one, the model derives the factor from the write path.
+
+use corelog_sizing::demand::{Demand, WritePath};
+use corelog_sizing::measured::Measured;
+use corelog_sizing::notation::bytes;
+use corelog_sizing::record_batch::{BatchSize, framing_factor};
+use corelog_sizing::source::{Source, Sourced};
+
+use super::reported::{Reported, median};
+use super::run_report::RunReport;
+use super::unit_cost_report::UnitCostReport;
+use crate::commands::unit_costs::{DISK_WRITES_MESSAGE_BYTES, WriteFactor};
+use crate::input::quantity::Bytes;
+use crate::output::plural::counted;
+
+/// Each measured factor includes the framing of its own records, which is exchanged for that of `demand`.
+pub fn add_write_factor(measured: &mut Measured, reports: &Reported, demand: &Demand) {
+    let planned = demand.write_path.value;
+    let of_runs = reports.runs.iter().map(|(_, run)| run.write_path());
+    let of_units = reports
+        .units
+        .iter()
+        .map(|(_, units)| units.provenance.write_path());
+    if let Some(other) = of_runs
+        .chain(of_units)
+        .flatten()
+        .find(|path| *path != planned)
+    {
+        let how = match other {
+            WritePath::AckBuffer => "with an ack buffer",
+            WritePath::Journal => "without an ack buffer",
+            WritePath::Flush => "with flush.messages=1",
+        };
+        measured.remarks.push(format!(
+            "The reports were measured {how} (--write-path {}), so the plan does not use their write factor.",
+            other.name()
+        ));
+        return;
+    }
+    let has_size = demand.batch_bytes.is_some() || demand.request_bytes.source == Source::Flag;
+    let batch_bytes = has_size.then(|| demand.stored_batch_bytes());
+    let of_table = batch_bytes.and_then(|size| of_table(measured, reports, demand, size));
+    let of_run = |what: &str, factor: &dyn Fn(&RunReport) -> Option<f64>| {
+        median(&reports.runs, what, 1e6, |run| {
+            let framing = run
+                .framing_factor()
+                .map_or(1.0, |own| demand.framing_factor.value / own);
+            Some(factor(run)? * framing)
+        })
+    };
+    let of_cluster = || {
+        let size = demand.sized_request_bytes();
+        let what = format!(
+            "bytes written per replica, {} per request",
+            bytes(size as f64)
+        );
+        median(&reports.units, &what, 1e6, |units| {
+            let cost = units.copy_cost(size)?;
+            Some(cost.written_per_byte / cost.framed_per_byte * demand.framing_factor.value)
+        })
+    };
+    let what = "disk writes per replica in a run";
+    measured.written_bytes_per_mb = of_table.or_else(|| match &demand.batch_bytes {
+        Some(size) => of_run(what, &|run| run.write_factor(size.value)),
+        None => of_cluster().or_else(|| of_run(what, &RunReport::written_per_byte)),
+    });
+}
+
+/// From the tables of `unit-costs` reports.
+fn of_table(
+    measured: &mut Measured,
+    reports: &Reported,
+    demand: &Demand,
+    batch_bytes: u64,
+) -> Option<Sourced<u64>> {
+    let row = |report: &UnitCostReport| WriteFactor::at(&report.write_factors, batch_bytes);
+    let first = reports.units.iter().find_map(|(_, report)| row(report))?;
+    let mut rows = reports
+        .units
+        .iter()
+        .flat_map(|(_, report)| &report.write_factors);
+    if rows.all(|row| row.batch_bytes > batch_bytes) {
+        measured.warnings.push(format!(
+            "The write factor may be too low: the batches are below the smallest measured batch size, {}.",
+            Bytes(first.batch_bytes)
+        ));
+    }
+    let what = format!(
+        "disk writes with batches of {} on {}",
+        Bytes(first.batch_bytes),
+        counted(first.partitions, "partition")
+    );
+    median(&reports.units, &what, 1e6, |report| {
+        let row = row(report)?;
+        let own = framing_factor(
+            DISK_WRITES_MESSAGE_BYTES,
+            BatchSize::Encoded(row.batch_bytes),
+            1.0,
+        );
+        Some(row.written_per_byte / own * demand.framing_factor.value)
+    })
+}

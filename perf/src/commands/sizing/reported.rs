@@ -1,0 +1,135 @@
+//! The reports of one kind of broker, and the median of a value over them.
+
+use std::path::PathBuf;
+
+use corelog_sizing::source::{Reports, Source, Sourced};
+
+use super::error::MeasuredError;
+use super::run_report::RunReport;
+use super::unit_cost_report::UnitCostReport;
+use crate::results::report::{Schema, StoredReport};
+
+/// What must be the same in all reports of one kind, or they did not measure the same thing.
+const SAME_IN_ALL: [&str; 10] = [
+    "/provenance/machine/cpu_model",
+    "/provenance/machine/cores",
+    "/provenance/storage/device",
+    "/provenance/broker/process/executable",
+    "/workload/name",
+    "/workload/messageSize",
+    "/workload/partitionsPerTopic",
+    "/workload/producerConfig/batch.size",
+    "/workload/durability",
+    "/provenance/broker/security_protocol",
+];
+
+/// What must be the same in reports of both kinds.
+const SAME_IN_BOTH: [&str; 4] = [
+    SAME_IN_ALL[0],
+    SAME_IN_ALL[1],
+    SAME_IN_ALL[3],
+    SAME_IN_ALL[9],
+];
+
+/// The reports that were read, by their kind.
+#[derive(Default)]
+pub struct Reported {
+    pub runs: Vec<(PathBuf, RunReport)>,
+    pub units: Vec<(PathBuf, UnitCostReport)>,
+    /// Whether the load generator lagged in a run.
+    pub has_lagged: bool,
+}
+
+impl Reported {
+    /// None without reports.
+    pub fn first_path(&self) -> Option<&PathBuf> {
+        let of_runs = self.runs.iter().map(|(path, _)| path);
+        of_runs
+            .chain(self.units.iter().map(|(path, _)| path))
+            .next()
+    }
+
+    pub fn of(stored: &[StoredReport]) -> Result<Self, MeasuredError> {
+        let (mut first_run, mut first_units) = (None, None);
+        let mut reports = Self::default();
+        for report in stored {
+            reports.has_lagged |= report.why_late().is_some();
+            let path = report.path().to_owned();
+            let first = if report.schema() == Schema::RUN {
+                reports.runs.push((path, report.fields()?));
+                *first_run.get_or_insert(report)
+            } else {
+                reports.units.push((path, report.fields()?));
+                *first_units.get_or_insert(report)
+            };
+            compare(first, report, &SAME_IN_ALL)?;
+        }
+        if let (Some(run), Some(units)) = (first_run, first_units) {
+            compare(run, units, &SAME_IN_BOTH)?;
+        }
+        Ok(reports)
+    }
+}
+
+/// The median of the reports that have the figure, in `unit`s; a figure that is not more than 0 was too small to measure.
+pub fn median<R>(
+    reports: &[(PathBuf, R)],
+    what: &str,
+    unit: f64,
+    figure: impl Fn(&R) -> Option<f64>,
+) -> Option<Sourced<u64>> {
+    let measurable = |report: &R| figure(report).filter(|value| *value > 0.0);
+    let mut median = median_with_zeros(reports, what, unit, measurable)?;
+    median.value = median.value.max(1);
+    Some(median)
+}
+
+/// The same where nothing is a finding too: what is not seen costs nothing.
+pub fn median_with_zeros<R>(
+    reports: &[(PathBuf, R)],
+    what: &str,
+    unit: f64,
+    figure: impl Fn(&R) -> Option<f64>,
+) -> Option<Sourced<u64>> {
+    let mut found: Vec<(f64, &PathBuf)> = reports
+        .iter()
+        .filter_map(|(path, report)| Some((figure(report)?, path)))
+        .collect();
+    let files = found.iter().map(|(_, path)| (*path).clone()).collect();
+    found.sort_by(|(a, _), (b, _)| a.total_cmp(b));
+    let (least, most) = (found.first()?.0, found.last()?.0);
+    let middle = found.len() / 2;
+    let value = if found.len().is_multiple_of(2) {
+        f64::midpoint(found[middle - 1].0, found[middle].0)
+    } else {
+        found[middle].0
+    };
+    let source = Source::Report(Reports {
+        what: what.to_owned(),
+        files,
+        least,
+        most,
+    });
+    Some(Sourced::new((value * unit).round() as u64, source))
+}
+
+fn compare(
+    first: &StoredReport,
+    second: &StoredReport,
+    same: &[&'static str],
+) -> Result<(), MeasuredError> {
+    let different = same
+        .iter()
+        .copied()
+        .find(|pointer| first.at(pointer) != second.at(pointer));
+    match different {
+        None => Ok(()),
+        Some(what) => Err(MeasuredError::Different {
+            first: first.path().to_owned(),
+            second: second.path().to_owned(),
+            what,
+            of_first: first.at(what).to_string(),
+            of_second: second.at(what).to_string(),
+        }),
+    }
+}

@@ -12,6 +12,8 @@ pub enum Field {
     Memory,
     DiskSpace,
     DiskRate,
+    /// The connection to network volumes, which limits the disk rate of a machine without a disk of its own.
+    VolumeRate,
     DiskIops,
     Nic,
     Price,
@@ -20,29 +22,48 @@ pub enum Field {
 }
 
 /// Letter case and punctuation do not matter. The first header of each field is the documented one.
-const HEADERS: [(Field, &str); 7] = [
+const HEADERS: [(Field, &str); 8] = [
     (
         Field::Name,
-        "name machine machine_type machine_name instance instance_type instance_name api_name server type model",
+        "name machine machine_type machine_name instance instance_type instance_name api_name server type model machine_types instance_size size_name vm_size sku size",
     ),
     (
         Field::Cores,
-        "cores vcpus vcpu cpus cpu cpu_cores core_count",
+        "cores vcpus vcpu cpus cpu cpu_cores core_count vcpu_s virtual_cpus",
     ),
     (Field::Memory, "memory ram mem instance_memory"),
     (
         Field::DiskSpace,
-        "disk_space disk disk_size disk_capacity storage storage_size instance_storage",
+        "disk_space disk disk_size disk_capacity storage storage_size instance_storage local_ssd local_storage local_disk \
+         temporary_storage temp_storage temp_storage_ssd",
     ),
     (
         Field::DiskRate,
         "disk_rate disk disk_throughput disk_bandwidth disk_speed disk_write storage_throughput",
     ),
+    (Field::VolumeRate, "ebs_bandwidth ebs_throughput"),
     (Field::DiskIops, "disk_iops iops"),
     (
         Field::Nic,
-        "nic network net network_bandwidth network_speed network_performance",
+        "nic network net network_bandwidth network_speed network_performance max_network_bandwidth \
+         expected_network_bandwidth default_egress_bandwidth egress_bandwidth maximum_egress_bandwidth baseline_burst_bandwidth",
     ),
+];
+
+/// A price column with one of these words counts only if the list has no plain on-demand price.
+const SPECIAL_PRICES: [&str; 12] = [
+    "reserved",
+    "spot",
+    "preemptible",
+    "savings",
+    "commitment",
+    "cud",
+    "windows",
+    "rhel",
+    "sles",
+    "sql",
+    "dedicated",
+    "emr",
 ];
 
 impl Field {
@@ -58,6 +79,13 @@ impl Field {
         }
     }
 
+    pub fn is_rate(self) -> bool {
+        matches!(
+            self,
+            Self::DiskRate | Self::VolumeRate | Self::DiskIops | Self::Nic
+        )
+    }
+
     /// Bytes, bytes per second or a count.
     pub fn amount(self, number: f64, unit: &str) -> Result<u64, QuantityError> {
         let text = format!("{number} {unit}");
@@ -66,7 +94,7 @@ impl Field {
             Self::Memory | Self::DiskSpace => {
                 quantity::bytes_with_unit(&text.trim().replace('b', "B")).map(|size| size.0)
             }
-            Self::DiskRate | Self::Nic => self.rate(text.trim()),
+            Self::DiskRate | Self::VolumeRate | Self::Nic => self.rate(text.trim()),
             _ => count(number, unit),
         }
     }
@@ -119,7 +147,7 @@ pub struct Header {
     pub field: Field,
     /// Of cells that have no unit of their own.
     pub unit: String,
-    /// Position in `HEADERS`. Of a `Name` and a `Type` column, the lower rank names the machine.
+    /// Position in `HEADERS`. Of a `Name` and a `Type` column, the lower rank names the machine. Of prices, the lowest rank counts.
     pub rank: usize,
 }
 
@@ -128,10 +156,13 @@ impl Header {
     pub fn parse(text: &str) -> Option<Self> {
         if let Some(field) = price_field(text) {
             let unit = text.to_owned();
+            let is_special = words(text)
+                .iter()
+                .any(|word| SPECIAL_PRICES.contains(&word.as_str()));
             return Some(Self {
                 field,
                 unit,
-                rank: 0,
+                rank: usize::from(is_special),
             });
         }
         known_names().enumerate().find_map(|(rank, (field, name))| {
@@ -162,7 +193,9 @@ fn price_field(header: &str) -> Option<Field> {
     let is_only_a_unit = others.is_empty() && unit.periods_per_month.is_some();
     let has_priced_unit =
         unit.currency.is_some() && (unit.periods_per_month.is_some() || unit.bytes.is_some());
-    if !(has(&["price", "cost"]) || is_only_a_unit || has_priced_unit) {
+    let is_on_demand =
+        has(&["demand"]) || words.starts_with(&["pay", "as", "you", "go"].map(str::to_owned));
+    if !(has(&["price", "cost"]) || is_on_demand || is_only_a_unit || has_priced_unit) {
         None
     } else if has(&["cross", "traffic", "transfer", "egress", "network"]) {
         Some(Field::CrossRackPrice)

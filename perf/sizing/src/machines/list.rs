@@ -1,13 +1,15 @@
 //! The machine types in a file, with their resources and prices.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use corelog_perf_engine::input::spelling::did_you_mean;
+use corelog_perf_engine::plural::counted;
 
 use super::field::{Field, Header};
 use super::number::{self, DecimalMark};
-use super::price::{PriceUnit, TrafficPrice};
+use super::price::{PricePerGb, PriceUnit};
+use super::resource_cell::{self, Amount};
 use super::sheet::{Cell, Place, Problem, Sheet};
 use super::{csv_sheet, yaml_sheet};
 
@@ -20,6 +22,9 @@ const PRICE_MAX: f64 = 1e12;
 /// A row that starts with one of these sums up the other rows.
 const SUMMARY_LABELS: [&str; 5] = ["total", "totals", "grand total", "sum", "average"];
 
+/// A price list has these for a machine type that a region does not offer.
+const UNAVAILABLE: [&str; 5] = ["unavailable", "not available", "n/a", "na", "not supported"];
+
 /// The message names the file and, if possible, the line and the column.
 #[derive(Debug, thiserror::Error)]
 #[error("--machines {0}")]
@@ -30,11 +35,58 @@ pub struct Machine {
     pub name: String,
     /// Bytes, bytes per second or counts, for the resources that the file gives.
     pub resources: BTreeMap<Field, u64>,
+    /// The resources whose amount is only an upper bound, such as `Up to 25 Gigabit`.
+    pub ceilings: BTreeSet<Field>,
+    /// The list says that the machine has no disk of its own.
+    pub needs_volume: bool,
     pub price_per_month: f64,
     /// In addition to the machine's price.
     pub storage_price_per_month: f64,
     pub storage_price_per_gb_month: f64,
     pub cross_rack_price_per_gb: Option<f64>,
+}
+
+impl Machine {
+    /// The list's amount replaces that of a flag, unless it is only an upper bound and the flag is lower.
+    pub fn amount(&self, field: Field, flag: Option<u64>) -> Option<u64> {
+        match (self.resources.get(&field).copied(), flag) {
+            (Some(ceiling), Some(flag)) if self.ceilings.contains(&field) => {
+                Some(ceiling.min(flag))
+            }
+            (listed, flag) => listed.or(flag),
+        }
+    }
+
+    pub fn has_storage_price(&self) -> bool {
+        self.storage_price_per_month + self.storage_price_per_gb_month > 0.0
+    }
+
+    fn set(&mut self, field: Field, amount: Amount) {
+        match amount {
+            Amount::Exact(amount) => drop(self.resources.insert(field, amount)),
+            Amount::AtMost(amount) => {
+                self.resources.insert(field, amount);
+                self.ceilings.insert(field);
+            }
+            Amount::NoDisk => self.needs_volume = true,
+            Amount::Vague => {}
+        }
+    }
+
+    /// The connection to volumes says nothing about the machine's own disks.
+    fn apply_volume_rate(&mut self) {
+        self.ceilings.remove(&Field::VolumeRate);
+        let has_disk = [Field::DiskSpace, Field::DiskRate]
+            .iter()
+            .any(|field| self.resources.contains_key(field));
+        if let Some(rate) = self
+            .resources
+            .remove(&Field::VolumeRate)
+            .filter(|_| !has_disk)
+        {
+            self.set(Field::DiskRate, Amount::AtMost(rate));
+        }
+    }
 }
 
 #[derive(Debug, Default)]
@@ -64,11 +116,23 @@ impl MachineList {
     }
 
     /// Sets the price of cross-rack traffic for the machines that have none.
-    pub fn fill_in(&mut self, price: TrafficPrice) -> Result<(), MachinesError> {
+    pub fn fill_in(&mut self, price: PricePerGb) -> Result<(), MachinesError> {
         self.use_currency(price.currency)
             .map_err(|message| MachinesError(format!("with --cross-rack-price: {message}")))?;
         for machine in &mut self.machines {
             machine.cross_rack_price_per_gb.get_or_insert(price.per_gb);
+        }
+        Ok(())
+    }
+
+    /// Sets the price of a GB for a month, for the machines whose disk the list neither gives nor prices.
+    pub fn fill_in_storage(&mut self, price: PricePerGb) -> Result<(), MachinesError> {
+        self.use_currency(price.currency)
+            .map_err(|message| MachinesError(format!("with --storage-price: {message}")))?;
+        for machine in &mut self.machines {
+            if !machine.resources.contains_key(&Field::DiskSpace) && !machine.has_storage_price() {
+                machine.storage_price_per_gb_month = price.per_gb;
+            }
         }
         Ok(())
     }
@@ -89,6 +153,8 @@ impl MachineList {
                 .entry(cell.header.as_str())
                 .or_insert_with(|| Header::parse(&cell.header));
         }
+        list.drop_special_prices(&mut headers);
+        let mut unavailable = Vec::new();
         let numbers = sheet.rows.iter().flatten().filter(|cell| {
             let header = headers[cell.header.as_str()].as_ref();
             header.is_some_and(|header| header.field != Field::Name)
@@ -117,6 +183,17 @@ impl MachineList {
                     .push(format!("Ignored the row '{}'.", label.text));
                 continue;
             }
+            let is_price = |cell: &&Cell| {
+                let header = headers[cell.header.as_str()].as_ref();
+                header.is_some_and(|header| header.field == Field::Price)
+            };
+            let mut prices = row.iter().filter(is_price).peekable();
+            if prices.peek().is_some()
+                && prices.all(|cell| UNAVAILABLE.contains(&cell.text.to_lowercase().as_str()))
+            {
+                unavailable.push(row[0].text.as_str());
+                continue;
+            }
             let machine = list.machine(row, &headers, mark)?;
             list.machines.push(machine);
         }
@@ -125,16 +202,49 @@ impl MachineList {
                 "the list has no machine with a name and a price",
             ));
         }
+        if let Some(first) = unavailable.first() {
+            let rows = counted(unavailable.len(), "machine");
+            list.warnings.push(format!(
+                "Ignored {rows} whose price is not available, such as '{first}'."
+            ));
+        }
         let unknown: Vec<String> = headers
-            .iter()
-            .filter(|(_, header)| header.is_none())
-            .map(|(text, _)| format!("'{text}'{}", did_you_mean(Header::suggestion(text))))
+            .keys()
+            .filter(|text| Header::parse(text).is_none())
+            .map(|text| format!("'{text}'{}", did_you_mean(Header::suggestion(text))))
             .collect();
         if !unknown.is_empty() {
             list.warnings
                 .push(format!("Ignored unknown columns: {}", unknown.join("; ")));
         }
         Ok(list)
+    }
+
+    /// Leaves only the on-demand price, if the list has one beside reserved or spot prices.
+    fn drop_special_prices(&mut self, headers: &mut BTreeMap<&str, Option<Header>>) {
+        let rank = |header: &Option<Header>| {
+            Some(
+                header
+                    .as_ref()
+                    .filter(|header| header.field == Field::Price)?
+                    .rank,
+            )
+        };
+        let lowest = headers.values().filter_map(rank).min();
+        let mut dropped = Vec::new();
+        for (text, header) in headers
+            .iter_mut()
+            .filter(|(_, header)| rank(header) > lowest)
+        {
+            *header = None;
+            dropped.push(format!("'{text}'"));
+        }
+        if !dropped.is_empty() {
+            self.warnings.push(format!(
+                "Used the on-demand price, and ignored {}.",
+                dropped.join(", ")
+            ));
+        }
     }
 
     fn machine(
@@ -174,13 +284,27 @@ impl MachineList {
                 (Field::Price | Field::StoragePrice | Field::CrossRackPrice, None) => {
                     self.read_price(&mut machine, header, &cell.text, mark)
                 }
-                (field, None) => resource(header, &cell.text, mark).map(|amount| {
-                    machine.resources.insert(field, amount);
+                (field, None) => resource_cell::read(header, &cell.text, mark).map(|amount| {
+                    if amount == Amount::Vague {
+                        self.note_vague(cell);
+                    }
+                    machine.set(field, amount);
                 }),
             };
             read.map_err(|message| cell.problem(message))?;
         }
+        machine.apply_volume_rate();
         Ok(machine)
+    }
+
+    fn note_vague(&mut self, cell: &Cell) {
+        let warning = format!(
+            "Ignored '{}' in the column '{}', because it gives no amount.",
+            cell.text, cell.header
+        );
+        if !self.warnings.contains(&warning) {
+            self.warnings.push(warning);
+        }
     }
 
     fn read_price(
@@ -262,27 +386,4 @@ fn sheet(file: &str, text: &str) -> Result<Sheet, Problem> {
         Some("csv" | "tsv") => csv_sheet::parse(text),
         _ => yaml_sheet::parse(text).or_else(|_| csv_sheet::parse(text)),
     }
-}
-
-/// Reads `64`, `64 GiB`, or `2 x 3750 GB` for several devices.
-fn resource(header: &Header, text: &str, mark: DecimalMark) -> Result<u64, String> {
-    let split = |part| {
-        let number = number::split(part).filter(|number| number.before.is_empty());
-        number.ok_or_else(|| format!("'{text}' does not start with a positive number"))
-    };
-    let mut number = split(text)?;
-    let mut value = mark.read(number.digits)?;
-    if let Some(each) = number.after.strip_prefix(['x', 'X', '×']) {
-        number = split(each)?;
-        value *= mark.read(number.digits)?;
-    }
-    let unit = if number.after.is_empty() {
-        header.unit.as_str()
-    } else {
-        number.after
-    };
-    header
-        .field
-        .amount(value, unit)
-        .map_err(|error| error.to_string())
 }

@@ -8,6 +8,7 @@ mod list;
 mod number;
 mod price;
 mod ranking;
+mod resource_cell;
 mod sheet;
 #[cfg(test)]
 mod tests;
@@ -15,5 +16,5 @@ mod yaml_sheet;
 
 pub use self::field::Field;
 pub use self::list::{Machine, MachineList, MachinesError};
-pub use self::price::{TrafficPrice, traffic_price};
+pub use self::price::{PricePerGb, price_per_gb};
 pub use self::ranking::{Cost, Ranked, Ranking, Unsuitable};

@@ -61,7 +61,7 @@ impl PriceUnit {
                 unit.bytes = quantity::bytes_with_unit(&format!("1{word}"))
                     .ok()
                     .map(|size| size.0);
-            } else if !["per", "a", "an"].contains(&word.as_str()) {
+            } else if !["per", "a", "an", "1"].contains(&word.as_str()) {
                 others.push(word);
             }
         }
@@ -98,26 +98,26 @@ fn periods_per_month(word: &str) -> Option<f64> {
     }
 }
 
-/// A price of traffic.
+/// A price of traffic, or of storage for a month.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct TrafficPrice {
+pub struct PricePerGb {
     pub per_gb: f64,
     pub currency: Option<&'static str>,
 }
 
 /// Parses a flag such as `0.02/GB`.
-pub fn traffic_price(text: &str) -> Result<TrafficPrice, String> {
+pub fn price_per_gb(text: &str) -> Result<PricePerGb, String> {
     let parsed = || {
         let number = number::split(text).filter(|number| !number.before.contains('-'))?;
         let (unit, others) = PriceUnit::parse(&format!("{} {}", number.before, number.after));
         let value = DecimalMark::of(std::iter::empty(), true)
             .read(number.digits)
             .ok()?;
-        others.is_empty().then_some(TrafficPrice {
+        let is_monthly = unit.periods_per_month.is_none_or(|count| count == 1.0);
+        (others.is_empty() && is_monthly).then_some(PricePerGb {
             per_gb: value * 1e9 / unit.bytes? as f64,
             currency: unit.currency,
         })
     };
-    parsed()
-        .ok_or_else(|| format!("'{text}' is not a price of traffic; use a value such as 0.02/GB"))
+    parsed().ok_or_else(|| format!("'{text}' is not a price per GB; use a value such as 0.02/GB"))
 }

@@ -21,6 +21,8 @@ pub struct Ranking {
     pub currency: Option<&'static str>,
     pub hours_per_month: f64,
     pub max_utilization_percent: Percent,
+    /// Whether the costs are for consumers that read from a replica in their own rack.
+    pub reads_from_followers: bool,
     /// The cheapest first.
     pub ranked: Vec<Ranked>,
     /// In the order of the file.
@@ -35,8 +37,9 @@ pub struct Ranked {
     pub brokers: u64,
     pub limited_by: Resource,
     pub cost_per_month: Cost,
-    /// Consumers read from leaders.
     pub cross_rack_bytes_per_month: f64,
+    /// What reads from followers save, or would save. None without a price of traffic.
+    pub follower_reads_saving_per_month: Option<f64>,
     pub estimate: Estimate,
 }
 
@@ -71,6 +74,7 @@ impl Ranking {
     pub fn of<Error>(
         list: &MachineList,
         utilisation_max: Percent,
+        reads_from_followers: bool,
         estimate: impl Fn(&Machine) -> Result<Option<Estimate>, Error>,
     ) -> Result<Self, Error> {
         let mut ranking = Self {
@@ -80,15 +84,20 @@ impl Ranking {
             currency: list.currency,
             hours_per_month: HOURS_PER_MONTH,
             max_utilization_percent: utilisation_max,
+            reads_from_followers,
             ranked: Vec::new(),
             unsuitable: Vec::new(),
             warnings: list.warnings.clone(),
         };
-        let mut incomplete = Vec::new();
+        let (mut incomplete, mut bursting, mut unpriced) = (Vec::new(), Vec::new(), Vec::new());
         for machine in &list.machines {
             let name = machine.name.clone();
             let Some(estimate) = estimate(machine)? else {
-                let reason = "Its disk size is unknown: fill in disk_space, or set --disk-space.";
+                let reason = if machine.needs_volume {
+                    "It has no disk of its own: describe a volume with --disk-space, --disk-rate and --storage-price."
+                } else {
+                    "Its disk size is unknown: fill in disk_space, or set --disk-space."
+                };
                 ranking.unsuitable.push(Unsuitable {
                     name,
                     reason: reason.to_owned(),
@@ -97,8 +106,19 @@ impl Ranking {
                 continue;
             };
             incomplete.extend(assumed(&estimate).map(|field| (field, name.clone())));
+            if estimate.answer.brokers.is_some() {
+                bursting.extend(at_ceiling(machine, &estimate).map(|field| (field, name.clone())));
+                unpriced.extend(
+                    (machine.needs_volume && !machine.has_storage_price()).then(|| name.clone()),
+                );
+            }
             match estimate.answer.brokers {
-                Some(brokers) => ranking.ranked.push(Ranked::of(machine, brokers, estimate)),
+                Some(brokers) => ranking.ranked.push(Ranked::of(
+                    machine,
+                    brokers,
+                    estimate,
+                    reads_from_followers,
+                )),
                 None => ranking.unsuitable.push(Unsuitable {
                     name,
                     reason: reason(&estimate),
@@ -113,22 +133,28 @@ impl Ranking {
                 .total_cmp(&other.cost_per_month.total);
             by_cost.then(one.brokers.cmp(&other.brokers))
         });
+        let mut doubts = by_field(bursting, |field, machines| {
+            format!(
+                "The {field} of {machines} is an upper bound, and the sustained rate can be far lower. Set --{} to that rate.",
+                field.replace('_', "-")
+            )
+        });
+        if !unpriced.is_empty() {
+            doubts.push(format!(
+                "The volumes of {} have no price. Set --storage-price, such as 0.08/GB.",
+                named(&unpriced)
+            ));
+        }
+        // These can change the ranking, so they come before the notes on the file.
+        ranking.warnings.splice(0..0, doubts);
         ranking.add_warnings(incomplete);
         Ok(ranking)
     }
 
-    fn add_warnings(&mut self, mut incomplete: Vec<(Field, String)>) {
-        incomplete.sort();
-        for group in incomplete.chunk_by(|one, other| one.0 == other.0) {
-            let machines = match group {
-                [(_, name)] => name.clone(),
-                _ => counted(count(group.len() as u64), "machine"),
-            };
-            self.warnings.push(format!(
-                "The list has no {} for {machines}, so the default or the --from report's value applies.",
-                group[0].0.name()
-            ));
-        }
+    fn add_warnings(&mut self, incomplete: Vec<(Field, String)>) {
+        self.warnings.extend(by_field(incomplete, |field, machines| {
+            format!("The list has no {field} for {machines}, so the default or the --from report's value applies.")
+        }));
         let mut ranked = self.ranked.iter();
         if let Some(unpriced) = ranked.find(|ranked| ranked.cost_per_month.cross_rack.is_none()) {
             self.warnings.push(format!(
@@ -151,10 +177,18 @@ impl Ranking {
 }
 
 impl Ranked {
-    fn of(machine: &Machine, brokers: u64, estimate: Estimate) -> Self {
+    fn of(machine: &Machine, brokers: u64, estimate: Estimate, reads_from_followers: bool) -> Self {
         let traffic = &estimate.cross_rack;
-        let cross_rack_bytes =
-            traffic.total_bytes_per_s(traffic.consume_from_leaders_bytes_per_s) * SECONDS_PER_MONTH;
+        let (of_leaders, of_followers) = (
+            traffic.consume_from_leaders_bytes_per_s,
+            traffic.consume_from_followers_bytes_per_s,
+        );
+        let consumed = if reads_from_followers {
+            of_followers
+        } else {
+            of_leaders
+        };
+        let cross_rack_bytes = traffic.total_bytes_per_s(consumed) * SECONDS_PER_MONTH;
         let disk_gb = estimate
             .broker
             .disk_bytes
@@ -183,9 +217,46 @@ impl Ranked {
                 total: machines + storage + cross_rack.unwrap_or(0.0) + bucket.unwrap_or(0.0),
             },
             cross_rack_bytes_per_month: cross_rack_bytes,
+            follower_reads_saving_per_month: price_per_gb
+                .map(|price| price * (of_leaders - of_followers) * SECONDS_PER_MONTH / 1e9),
             estimate,
         }
     }
+}
+
+/// One sentence for each field, from its name and its machines.
+fn by_field(mut found: Vec<(Field, String)>, sentence: fn(&str, String) -> String) -> Vec<String> {
+    found.sort();
+    let of_group = |group: &[(Field, String)]| {
+        let names: Vec<String> = group.iter().map(|(_, name)| name.clone()).collect();
+        sentence(group[0].0.name(), named(&names))
+    };
+    found
+        .chunk_by(|one, other| one.0 == other.0)
+        .map(of_group)
+        .collect()
+}
+
+fn named(machines: &[String]) -> String {
+    match machines {
+        [name] => name.clone(),
+        _ => counted(count(machines.len() as u64), "machine"),
+    }
+}
+
+/// The resources for which the estimate counts on the list's upper bound.
+fn at_ceiling(machine: &Machine, estimate: &Estimate) -> impl Iterator<Item = Field> {
+    let broker = &estimate.broker;
+    let planned = [
+        (Field::Nic, Some(&broker.nic_bytes_per_s)),
+        (Field::DiskRate, Some(&broker.disk_bytes_per_s)),
+        (Field::DiskIops, broker.disk_iops.as_ref()),
+        (Field::DiskSpace, broker.disk_bytes.as_ref()),
+    ];
+    planned.into_iter().filter_map(|(field, amount)| {
+        let is_listed = machine.resources.get(&field) == Some(&amount?.value);
+        (is_listed && machine.ceilings.contains(&field)).then_some(field)
+    })
 }
 
 /// The resources that neither the list nor a flag gives. The list's values reach the estimate as flags.

@@ -173,3 +173,158 @@ fn a_file_that_is_no_priced_list_is_refused_with_the_reason() {
         assert!(error.contains(reason), "{text}: {error}");
     }
 }
+
+fn machines(text: &str) -> Vec<Machine> {
+    MachineList::parse("a.csv", text)
+        .unwrap_or_else(|error| panic!("{text}: {error}"))
+        .machines
+}
+
+fn with_cell(header: &str, cell: &str) -> Machine {
+    machines(&format!("name;{header};price_per_hour\na;{cell};1.5")).remove(0)
+}
+
+#[test]
+fn the_cells_of_cloud_price_lists_give_their_amounts() {
+    for (header, cell, field, amount, is_ceiling) in [
+        (
+            "Network performance",
+            "Up to 25 Gigabit",
+            Field::Nic,
+            3_125_000_000,
+            true,
+        ),
+        (
+            "Network Bandwidth (Gbps)***",
+            "Up to 12.5",
+            Field::Nic,
+            1_562_500_000,
+            true,
+        ),
+        (
+            "Network performance",
+            "4x 100 Gigabit",
+            Field::Nic,
+            50_000_000_000,
+            false,
+        ),
+        (
+            "Baseline / Burst bandwidth (Gbps)",
+            "0.75 / 12.5",
+            Field::Nic,
+            93_750_000,
+            false,
+        ),
+        (
+            "Default egress bandwidth (Gbps)",
+            "up to 32",
+            Field::Nic,
+            4_000_000_000,
+            true,
+        ),
+        (
+            "Max network bandwidth (Mbps)",
+            "16000+",
+            Field::Nic,
+            2_000_000_000,
+            false,
+        ),
+        (
+            "EBS Bandwidth (Gbps)",
+            "Up to 10",
+            Field::DiskRate,
+            1_250_000_000,
+            true,
+        ),
+        (
+            "Storage",
+            "2 x 1900 NVMe SSD",
+            Field::DiskSpace,
+            3_800_000_000_000,
+            false,
+        ),
+        (
+            "Instance Storage",
+            "3800 GB (2 * 1900 GB NVMe SSD)",
+            Field::DiskSpace,
+            3_800_000_000_000,
+            false,
+        ),
+        (
+            "Instance Storage (GB)",
+            "24 x 13980 HDD",
+            Field::DiskSpace,
+            335_520_000_000_000,
+            false,
+        ),
+        (
+            "Temp storage (SSD) GiB",
+            "150",
+            Field::DiskSpace,
+            150 << 30,
+            false,
+        ),
+        ("vCPU(s)", "8", Field::Cores, 8, false),
+        (
+            "vCPUs*",
+            "2 vCPUs for a 4h 48m burst",
+            Field::Cores,
+            2,
+            false,
+        ),
+        ("Memory: GiB", "32*", Field::Memory, 32 << 30, false),
+    ] {
+        let machine = with_cell(header, cell);
+        assert_eq!(machine.resources, [(field, amount)].into(), "{cell}");
+        assert_eq!(machine.ceilings.contains(&field), is_ceiling, "{cell}");
+    }
+}
+
+#[test]
+fn a_machine_without_a_disk_needs_a_volume() {
+    for cell in [
+        "EBS only",
+        "EBS-Only",
+        "Remote Storage Only",
+        "No",
+        "Not supported",
+        "0 GiB",
+    ] {
+        let machine = with_cell("Storage", cell);
+        assert!(
+            machine.needs_volume && machine.resources.is_empty(),
+            "{cell}"
+        );
+    }
+}
+
+#[test]
+fn the_rate_to_volumes_is_not_that_of_a_local_disk() {
+    let text = "name,storage,EBS bandwidth,price_per_hour\na,1 x 950 NVMe SSD,10 Gbps,1";
+    assert!(!machines(text)[0].resources.contains_key(&Field::DiskRate));
+}
+
+#[test]
+fn a_flag_lowers_only_an_upper_bound() {
+    let nic = |cell, flag| with_cell("nic", cell).amount(Field::Nic, Some(flag));
+    assert_eq!(nic("Up to 8 Gigabit", 5), Some(5));
+    assert_eq!(nic("Up to 8 Gigabit", u64::MAX), Some(1_000_000_000));
+    assert_eq!(nic("8 Gigabit", 5), Some(1_000_000_000));
+}
+
+#[test]
+fn the_on_demand_price_counts_and_what_has_no_number_is_reported() {
+    let text = "API Name,Network Performance,Linux Reserved cost,On Demand\n\
+                a,Moderate,$0.50 hourly,$1.00 / 1 hour\nb,High,$0.50 hourly,unavailable";
+    let list = MachineList::parse("a.csv", text).unwrap();
+    let prices: Vec<_> = list
+        .machines
+        .iter()
+        .map(|machine| machine.price_per_month)
+        .collect();
+    assert_eq!(prices, [730.0]);
+    let warnings = list.warnings.concat();
+    for ignored in ["'Linux Reserved cost'", "'Moderate'", "such as 'b'"] {
+        assert!(warnings.contains(ignored), "{warnings}");
+    }
+}

@@ -109,14 +109,15 @@ fn ack_buffer_bytes(text: &str) -> Result<u64, String> {
 impl BrokerArgs {
     /// The values of a machine list replace the flags, which fill its gaps.
     pub fn with_machine(&self, machine: &Machine) -> Self {
-        let listed = |field| machine.resources.get(&field).copied();
+        let size =
+            |field, flag: Option<Bytes>| machine.amount(field, flag.map(|size| size.0)).map(Bytes);
         Self {
-            cores: listed(Field::Cores).or(self.cores),
-            memory: listed(Field::Memory).map(Bytes).or(self.memory),
-            disk_space: listed(Field::DiskSpace).map(Bytes).or(self.disk_space),
-            disk_rate: listed(Field::DiskRate).or(self.disk_rate),
-            disk_iops: listed(Field::DiskIops).or(self.disk_iops),
-            nic: listed(Field::Nic).or(self.nic),
+            cores: machine.amount(Field::Cores, self.cores),
+            memory: size(Field::Memory, self.memory),
+            disk_space: size(Field::DiskSpace, self.disk_space),
+            disk_rate: machine.amount(Field::DiskRate, self.disk_rate),
+            disk_iops: machine.amount(Field::DiskIops, self.disk_iops),
+            nic: machine.amount(Field::Nic, self.nic),
             ..self.clone()
         }
     }

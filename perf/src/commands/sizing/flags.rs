@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Parser};
 use corelog_sizing::defaults::UTILISATION_MAX;
-use corelog_sizing::machines::{TrafficPrice, traffic_price};
+use corelog_sizing::machines::{PricePerGb, price_per_gb};
 
 use super::broker_flags::BrokerArgs;
 use super::load_flags::DemandArgs;
@@ -53,8 +53,14 @@ pub struct SizeArgs {
     )]
     pub machines: Option<PathBuf>,
     /// Price of traffic between racks, such as 0.02/GB; add up the charges for both directions
-    #[arg(long, value_name = "PRICE", requires = "machines", value_parser = traffic_price, allow_hyphen_values = true, help_heading = "Cost")]
-    pub cross_rack_price: Option<TrafficPrice>,
+    #[arg(long, value_name = "PRICE", requires = "machines", value_parser = price_per_gb, allow_hyphen_values = true, help_heading = "Cost")]
+    pub cross_rack_price: Option<PricePerGb>,
+    /// Price consumers as reading from a replica in their own rack (replica.selector.class and client.rack), not from the leader
+    #[arg(long, aliases = ["follower-reads", "fetch-from-followers"], requires = "machines", help_heading = "Cost")]
+    pub read_from_followers: bool,
+    /// Monthly price of the volume that --disk-space gives a machine without a disk of its own, such as 0.08/GB
+    #[arg(long, value_name = "PRICE", requires = "machines", value_parser = price_per_gb, allow_hyphen_values = true, help_heading = "Cost")]
+    pub storage_price: Option<PricePerGb>,
     /// Print JSON instead of text
     #[arg(long)]
     pub json: bool,

@@ -32,7 +32,7 @@ use std::path::{Path, PathBuf};
 use corelog_sizing::defaults::UTILISATION_MAX;
 use corelog_sizing::demand::Demand;
 use corelog_sizing::estimate::Estimate;
-use corelog_sizing::machines::{MachineList, MachinesError, Ranking};
+use corelog_sizing::machines::{Machine, MachineList, MachinesError, Ranking};
 use corelog_sizing::measured::Measured;
 use corelog_sizing::walkthrough::{self, Walkthrough};
 
@@ -97,22 +97,29 @@ pub fn size(arguments: &SizeArgs) -> Result<Sizing, SizeError> {
     if let (Some(list), Some(price)) = (&mut list, arguments.cross_rack_price) {
         list.fill_in(price)?;
     }
+    if let (Some(list), Some(price)) = (&mut list, arguments.storage_price) {
+        list.fill_in_storage(price)?;
+    }
     for_each_side(&arguments.from, arguments.case.as_deref(), |reports| {
         if arguments.walkthrough {
             return reference(reports, arguments.utilisation_max(), &arguments.tiering);
         }
         if let Some(list) = &list {
-            let ranking =
-                Ranking::of(list, arguments.utilisation_max(), |machine| match estimate(
-                    arguments,
-                    &arguments.broker.with_machine(machine),
-                    reports,
-                ) {
+            let of_machine = |machine: &Machine| {
+                let broker = arguments.broker.with_machine(machine);
+                match estimate(arguments, &broker, reports) {
                     Err(SizeError::Missing {
                         flag: "disk-space", ..
                     }) => Ok(None),
                     estimate => estimate.map(Some),
-                })?;
+                }
+            };
+            let ranking = Ranking::of(
+                list,
+                arguments.utilisation_max(),
+                arguments.read_from_followers,
+                of_machine,
+            )?;
             return Ok(Sizing::Machines(Box::new(ranking)));
         }
         let estimate = estimate(arguments, &arguments.broker, reports)?;

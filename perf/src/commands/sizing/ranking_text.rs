@@ -40,7 +40,13 @@ pub fn text(ranking: &Ranking, columns: Columns) -> String {
     let unsuitable = ranking
         .unsuitable
         .iter()
-        .map(|machine| format!("{}: {}", machine.name, machine.reason));
+        .map(|machine| match machine.remedies.join("; ") {
+            remedies if remedies.is_empty() => format!("{}: {}", machine.name, machine.reason),
+            remedies => format!(
+                "{}: {} Change one of these: {remedies}.",
+                machine.name, machine.reason
+            ),
+        });
     for (heading, lines) in [
         (UNSUITABLE, unsuitable.collect()),
         ("Remarks", ranking.warnings.clone()),

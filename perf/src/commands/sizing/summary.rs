@@ -67,6 +67,17 @@ impl Summary {
             );
             let cluster = Self::of_estimate(&cheapest.estimate);
             summary.details = [vec![cluster.headline], cluster.details].concat();
+            let saving = cheapest
+                .follower_reads_saving_per_month
+                .filter(|saving| *saving >= 1.0);
+            summary.details.extend(saving.map(|saving| {
+                let saving = money(ranking, saving);
+                if ranking.reads_from_followers {
+                    format!("Consumers read from followers, which saves {saving} per month.")
+                } else {
+                    format!("--read-from-followers would save {saving} per month.")
+                }
+            }));
         }
         summary
             .details

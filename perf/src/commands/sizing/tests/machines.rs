@@ -143,3 +143,57 @@ fn a_file_in_utf16_or_windows_1252_loads() {
         assert_eq!(serde_json::to_value(sizing).unwrap(), expected);
     }
 }
+
+#[test]
+fn reads_from_followers_save_the_traffic_of_the_consumers() {
+    let list = "name,disk_space,price_per_month,cross_rack_price_per_gb\na,20TB,1,0.02";
+    let total = |flags: &[&str]| {
+        let ranked = ranking(list, &[&["--readers", "2.5"], flags].concat())
+            .ranked
+            .remove(0);
+        (
+            ranked.cost_per_month.total,
+            ranked.follower_reads_saving_per_month.unwrap(),
+        )
+    };
+    let ((of_leaders, saving), (of_followers, _)) = (total(&[]), total(&["--read-from-followers"]));
+    let consumed = 0.1 * 2.5 * 2.0 / 3.0 * 730.0 * 3600.0 * 0.02;
+    assert!((saving / consumed - 1.01).abs() < 1e-3, "{saving}");
+    assert!((of_leaders - of_followers - saving).abs() < 0.01);
+}
+
+#[test]
+fn a_volume_gets_its_size_and_price_from_the_flags_and_a_burst_rate_a_warning() {
+    let list = "name,storage,network,price_per_month\nm,EBS only,Up to 25 Gigabit,1\ni,2 x 15000 NVMe SSD,25 Gigabit,2";
+    assert!(
+        ranking(list, &[]).unsuitable[0]
+            .reason
+            .contains("--storage-price")
+    );
+    let warnings = ranking(list, &["--disk-space", "20TB"]).warnings.concat();
+    assert!(
+        warnings.contains("nic of m is an upper bound")
+            && warnings.contains("volumes of m have no price"),
+        "{warnings}"
+    );
+    let priced = ranking(
+        list,
+        &[
+            "--disk-space",
+            "20TB",
+            "--storage-price",
+            "0.1/GB",
+            "--nic",
+            "5Gbit/s",
+        ],
+    );
+    assert!(!priced.warnings.concat().contains(" of m "));
+    let [local, volume] = &priced.ranked[..] else {
+        panic!("{priced:?}");
+    };
+    assert_eq!(local.cost_per_month.storage, 0.0);
+    assert_eq!(
+        volume.cost_per_month.storage,
+        volume.brokers as f64 * 2_000.0
+    );
+}

@@ -17,7 +17,7 @@ const FLUSH_BYPASS_BYTES: f64 = 8.0 * JOURNAL_BYPASS_BYTES;
 const PAGE_BYTES: f64 = 4096.0;
 
 /// Partial pages, indexes and checkpoints. Long runs with 1 KB messages write 1.02 to 1.05 bytes per payload byte, including 0.01 of framing.
-const PADDING_FACTOR: f64 = 1.025;
+pub const PADDING_FACTOR: f64 = 1.025;
 
 /// How long a partition may gather bytes in the ack buffer: the default `flush.ms` minus 200 ms.
 const GATHER_S_MAX: f64 = 0.8;

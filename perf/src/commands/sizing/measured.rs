@@ -10,7 +10,7 @@ use corelog_sizing::notation;
 use super::error::MeasuredError;
 use super::provenance::{Machine, Provenance};
 use super::reported::{Reported, median, median_with_zeros};
-use super::run_report::{RunLimit, RunReport};
+use super::run_report::RunReport;
 use super::unit_cost_report::{Costs, Segment, UnitCostReport, segment_of};
 use crate::commands::unit_costs::CopyCost;
 
@@ -60,33 +60,32 @@ fn add_throughput(measured: &mut Measured, runs: &[(PathBuf, RunReport)], demand
     measured.stored_bytes_per_s_max = median(runs, what, 1e6, |run| {
         run.limit_mb_per_s(demand.compression_ratio.value)
     });
-    let highest = runs
-        .iter()
-        .filter_map(|(_, run)| run.stored_mb_per_s())
-        .reduce(f64::max);
-    let Some(highest) = highest else {
-        return;
-    };
-    let highest = notation::bytes_per_s(highest * 1e6);
-    if measured.stored_bytes_per_s_max.is_some() {
-        if runs
-            .iter()
-            .any(|(_, run)| run.provenance.has_shared_machine())
-        {
-            measured.warnings.push(MACHINE_SHARED.to_owned());
-        }
+    let unsaturated = runs.iter().filter_map(|(path, run)| {
+        let limit = run
+            .limit
+            .as_ref()
+            .filter(|limit| !limit.saturates_broker())?;
+        Some((run.stored_mb_per_s()?, limit, path))
+    });
+    let fastest = unsaturated.max_by(|one, other| one.0.total_cmp(&other.0));
+    let rate = |mb_per_s: f64| notation::bytes_per_s(mb_per_s * 1e6);
+    if measured.stored_bytes_per_s_max.is_none() {
+        measured.warnings.extend(fastest.map(|(mb_per_s, limit, _)| {
+            format!("The plan may go above the measured {} per broker, because the run was limited by {}.", rate(mb_per_s), limit.kind.name())
+        }));
     } else if runs
         .iter()
-        .any(|(_, run)| run.limit() == RunLimit::Generator)
+        .any(|(_, run)| run.provenance.has_shared_machine())
     {
-        measured.warnings.push(format!(
-            "The load generator was the limit at {highest} per broker, so the plan may go above that rate. Measure with more producers."
-        ));
-    } else {
-        measured.warnings.push(format!(
-            "The load generator offered only {highest} per broker, so the plan may go above that rate. Measure with --rate max."
-        ));
+        measured.warnings.push(MACHINE_SHARED.to_owned());
     }
+    measured.remarks.extend(fastest.map(|(_, limit, path)| {
+        format!(
+            "{} sets no limit for the broker. It was limited by {limit}. {}",
+            path.display(),
+            limit.conclusion()
+        )
+    }));
 }
 
 /// Fills in the CPU costs that no report of unit costs has.

@@ -56,7 +56,7 @@ impl Reported {
             reports.has_lagged |= report.why_late().is_some();
             let path = report.path().to_owned();
             let first = if report.schema() == Schema::RUN {
-                reports.runs.push((path, report.fields()?));
+                reports.runs.push((path, RunReport::read(report)?));
                 *first_run.get_or_insert(report)
             } else {
                 reports.units.push((path, report.fields()?));

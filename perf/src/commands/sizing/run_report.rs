@@ -4,10 +4,12 @@ use std::collections::BTreeMap;
 
 use corelog_sizing::defaults::{FETCH_NS_PER_GB, LEAD_NS_PER_GB};
 use corelog_sizing::demand::WritePath;
+use corelog_sizing::disk_writes::PADDING_FACTOR;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
 use super::provenance::Provenance;
+use crate::results::report::{Limit, LimitKind, StoredError, StoredReport};
 
 /// Corelog writes a partition's journaled batches to its segment when this much has accumulated.
 const WRITE_BACK_BYTES_MAX: f64 = 512.0 * 1024.0;
@@ -20,24 +22,6 @@ const PAGE_BYTES: f64 = 4096.0;
 const WRITE_SHARE_MIN: f64 = 0.9;
 const READ_SHARE_MIN: f64 = 0.25;
 
-/// A thread of the load generator that is this busy limits the load. A run's own summary uses the same share.
-const THREAD_USED_UP: f64 = 0.9;
-
-/// A broker that acknowledges less than this share of the offered rate is saturated. The edges of a short step explain smaller gaps.
-const OFFER_MET: f64 = 0.9;
-
-/// The same if records remained unsent.
-const OFFER_MET_WITH_UNSENT: f64 = 0.99;
-
-/// What kept a run from a higher rate.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RunLimit {
-    Broker,
-    Generator,
-    /// The broker took all that was offered.
-    Offer,
-}
-
 /// A report of schema version 1, as far as sizing reads it.
 #[derive(Deserialize)]
 pub struct RunReport {
@@ -46,7 +30,9 @@ pub struct RunReport {
     baseline_before: Option<Baseline>,
     baseline_after: Option<Baseline>,
     baseline_write: Option<Write>,
-    search: Option<IgnoredAny>,
+    /// What limited the highest rate. None if the run has no step.
+    #[serde(skip)]
+    pub limit: Option<Limit>,
     steps: Vec<Step>,
     reads: Vec<Read>,
 }
@@ -93,19 +79,11 @@ struct Write {
 
 #[derive(Deserialize)]
 struct Step {
-    /// `open` or `closed`.
-    load: Option<String>,
-    offered_mb_per_s: Option<f64>,
     acked_mb_per_s: f64,
     /// After compression.
     wire_mb_per_s: Option<f64>,
     sent_mb_per_s: Option<f64>,
     produce_requests_per_s: Option<f64>,
-    #[serde(default)]
-    unsent_records: u64,
-    generator: Option<Generator>,
-    #[serde(default)]
-    workers: Vec<Worker>,
     seconds: Option<f64>,
     consumed_mb_per_s: f64,
     /// What these cost the broker is in its CPU and is not known apart.
@@ -115,12 +93,6 @@ struct Step {
     /// Of all replicas together, including journal writes.
     write_amplification: Option<f64>,
     cpu: Cpu,
-}
-
-#[derive(Deserialize)]
-struct Generator {
-    /// False if its own lag was a large part of the latency. Only a step with a fixed rate can be invalid.
-    valid: bool,
 }
 
 #[derive(Deserialize)]
@@ -134,76 +106,20 @@ struct Read {
 struct Cpu {
     broker_cpu_s_per_gb: Option<f64>,
     broker: Option<Process>,
-    client: Option<Process>,
-}
-
-#[derive(Deserialize)]
-struct Worker {
-    cpu: Option<Process>,
 }
 
 #[derive(Deserialize)]
 struct Process {
-    #[serde(default)]
-    threads: Vec<Thread>,
     disk_read_bytes: Option<f64>,
-}
-
-#[derive(Deserialize)]
-struct Thread {
-    user_s: f64,
-    system_s: f64,
-}
-
-impl Step {
-    fn limit(&self) -> RunLimit {
-        let met = match self.unsent_records {
-            0 => OFFER_MET,
-            _ => OFFER_MET_WITH_UNSENT,
-        };
-        let fell_behind = |offered: f64| self.acked_mb_per_s < met * offered;
-        if self.load.as_deref() != Some("closed") && !self.offered_mb_per_s.is_some_and(fell_behind)
-        {
-            return RunLimit::Offer;
-        }
-        let workers = self.workers.iter().filter_map(|worker| worker.cpu.as_ref());
-        let generators = self.cpu.client.iter().chain(workers);
-        let is_used_up = |thread: &Thread| {
-            let busy_s = thread.user_s + thread.system_s;
-            self.seconds
-                .is_some_and(|seconds| busy_s >= THREAD_USED_UP * seconds)
-        };
-        // On a busy machine, the generator can fall behind without using much CPU.
-        let lagged = self
-            .generator
-            .as_ref()
-            .is_some_and(|generator| !generator.valid);
-        if lagged
-            || generators
-                .flat_map(|process| &process.threads)
-                .any(is_used_up)
-        {
-            RunLimit::Generator
-        } else {
-            RunLimit::Broker
-        }
-    }
 }
 
 /// Rates and costs count payload after compression, unless they say otherwise.
 impl RunReport {
-    pub fn limit(&self) -> RunLimit {
-        let has = |limit| self.steps.iter().any(|step| step.limit() == limit);
-        if has(RunLimit::Broker) {
-            RunLimit::Broker
-        } else if has(RunLimit::Generator) {
-            RunLimit::Generator
-        } else if self.search.is_some() {
-            // The one step of a search is the highest rate that passed.
-            RunLimit::Broker
-        } else {
-            RunLimit::Offer
-        }
+    pub fn read(report: &StoredReport) -> Result<Self, StoredError> {
+        Ok(Self {
+            limit: Limit::of_run(report.at("")),
+            ..report.fields()?
+        })
     }
 
     /// What one broker stored at the run's highest rate, as leader and follower together.
@@ -222,31 +138,30 @@ impl RunReport {
         Some(self.stored_mb_per_s()? / self.compressed_share() / ratio)
     }
 
-    /// What a saturated broker can store of records that compress by `ratio`. A disk limits the stored bytes. Any other limit is taken
-    /// to be one of uncompressed bytes, with which the leader's CPU grows.
+    /// What a saturated broker can store of records that compress by `ratio`. A disk limits the stored bytes, and the leader's CPU
+    /// the uncompressed bytes.
     pub fn limit_mb_per_s(&self, ratio: f64) -> Option<f64> {
         let reached = self.reached_mb_per_s()?;
-        let written = reached * self.written_per_byte().unwrap_or(1.0);
-        match self.baseline_mb_per_s() {
-            Some(disk) if written >= WRITE_SHARE_MIN * disk => Some(reached),
-            _ => self.stored_at_ratio_mb_per_s(ratio),
+        match self.limit.as_ref()?.kind {
+            LimitKind::BrokerCpu => self.stored_at_ratio_mb_per_s(ratio),
+            _ => Some(reached),
         }
     }
 
     /// What one broker stored if it was saturated.
     fn reached_mb_per_s(&self) -> Option<f64> {
         self.stored_mb_per_s()
-            .filter(|_| self.limit() == RunLimit::Broker)
+            .filter(|_| self.limit.as_ref().is_some_and(Limit::saturates_broker))
     }
 
-    /// The disk's write rate: its baseline, or what a saturated broker wrote if that is more.
+    /// The disk's write rate: its baseline, or what the broker wrote if that is more. Without a baseline, only a saturated broker tells it.
     pub fn disk_mb_per_s(&self) -> Option<f64> {
-        let factor = self.written_per_byte().unwrap_or(1.0);
-        let written = self.reached_mb_per_s().map(|stored| stored * factor);
-        self.baseline_mb_per_s()
-            .into_iter()
-            .chain(written)
-            .reduce(f64::max)
+        let assumed = || self.framing_factor().unwrap_or(1.0) * PADDING_FACTOR;
+        let factor = self.written_per_byte().unwrap_or_else(assumed);
+        match self.baseline_mb_per_s() {
+            Some(baseline) => Some(baseline.max(self.stored_mb_per_s().unwrap_or(0.0) * factor)),
+            None => Some(self.reached_mb_per_s()? * factor),
+        }
     }
 
     /// What one broker delivered from its disk to replay consumers while it wrote at the disk's full rate. None if the run does not

@@ -7,10 +7,11 @@ use serde_json::{Value, json};
 use super::super::{SizeError, Sizing};
 use super::reports::{report, write};
 use super::{constraint, sized, warns, words};
+use crate::results::report::{Limit, LimitKind};
 
 const LOAD: &str = "--ingest 1GB/s --retention 1h --disk-space 20TB";
 
-/// A run at the maximum rate: 66 MB/s on a volume of 125 MB/s.
+/// A run at the maximum rate: 66 MB/s on a volume of 125 MB/s, with a broker thread that has no time left.
 pub fn saturated() -> Value {
     let mut report = report();
     for baseline in ["baseline_before", "baseline_after"] {
@@ -19,7 +20,9 @@ pub fn saturated() -> Value {
     report["steps"] = json!([{
         "load": "closed", "seconds": 10.0, "acked_mb_per_s": 66.0, "consumed_mb_per_s": 0.0, "produce_requests_per_s": 66.0,
         "generator": {"valid": true},
-        "cpu": {"broker_cpu_s_per_gb": 2.0, "client": {"threads": [{"user_s": 1.0, "system_s": 1.0}]}}
+        "cpu": {"broker_cpu_s_per_gb": 2.0,
+            "broker": {"cpu_s": 9.8, "threads": [{"name": "shard-0", "user_s": 5.0, "system_s": 4.8}]},
+            "client": {"threads": [{"user_s": 1.0, "system_s": 1.0}]}}
     }]);
     report
 }
@@ -29,6 +32,12 @@ fn offered(mb_per_s: f64, acked_mb_per_s: f64) -> Value {
     report["steps"][0]["load"] = json!("open");
     report["steps"][0]["offered_mb_per_s"] = json!(mb_per_s);
     report["steps"][0]["acked_mb_per_s"] = json!(acked_mb_per_s);
+    report
+}
+
+fn with_idle_broker(mut report: Value) -> Value {
+    report["steps"][0]["cpu"]["broker"] =
+        json!({"cpu_s": 2.0, "threads": [{"name": "shard-0", "user_s": 2.0}]});
     report
 }
 
@@ -81,21 +90,47 @@ fn only_the_broker_rate_flag_lifts_the_measured_rate() {
 }
 
 #[test]
-fn a_missed_offer_and_a_search_show_saturation_too() {
+fn a_missed_offer_and_a_search_count_only_with_a_saturated_broker() {
     assert_eq!(reached(&offered(100.0, 66.0)), Some(66_000_000));
+    assert_eq!(reached(&with_idle_broker(offered(100.0, 66.0))), None);
     let mut search = offered(66.0, 66.0);
     assert_eq!(reached(&search), None);
     search["search"] = json!({"found_mb_per_s": 66.0});
+    assert_eq!(reached(&search), None);
+    search["limit"] = json!(Limit::of_run(&saturated()));
     assert_eq!(reached(&search), Some(66_000_000));
 }
 
 #[test]
-fn a_plan_above_the_measured_rate_says_that_the_load_generator_was_the_limit() {
-    let mut busy = saturated();
-    busy["steps"][0]["cpu"]["client"]["threads"][0]["user_s"] = json!(8.5);
-    for report in [busy, offered(66.0, 66.0)] {
+fn a_run_that_did_not_saturate_the_broker_sets_no_limit_and_the_plan_says_why() {
+    let unsaturated = |change: fn(&mut Value)| {
+        let mut report = with_idle_broker(saturated());
+        change(&mut report);
+        report
+    };
+    let generator =
+        unsaturated(|run| run["steps"][0]["cpu"]["client"]["threads"][0]["user_s"] = json!(8.8));
+    let others = unsaturated(|run| {
+        run["steps"][0]["cpu"]["machine"] = json!({"busy": 1.0, "others": 0.7});
+        run["steps"][0]["cpu"]["broker"]["threads"][0]["runnable_s"] = json!(6.0);
+    });
+    let one_in_flight = unsaturated(|run| {
+        run["workload"]["topics"] = json!(1);
+        run["workload"]["producersPerTopic"] = json!(1);
+        run["workload"]["producerConfig"] = json!({"max.in.flight.requests.per.connection": "1"});
+        run["steps"][0]["produce_requests_per_s"] = json!(4_000.0);
+        run["steps"][0]["wire_mb_per_s"] = json!(66.0);
+        run["steps"][0]["timeline"] = json!([{"requests_in_flight": 1}]);
+    });
+    for (report, kind) in [
+        (offered(66.0, 66.0), LimitKind::Offer),
+        (generator, LimitKind::Generator),
+        (others, LimitKind::OtherProcesses),
+        (one_in_flight, LimitKind::InFlight),
+        (unsaturated(|_| {}), LimitKind::Unknown),
+    ] {
         let estimate = from(&report, "--brokers 3 --write-factor 1");
-        assert!(warns(&estimate, "The load generator"));
+        assert!(warns(&estimate, kind.name()), "{:?}", estimate.remarks);
         assert_eq!(
             estimate.capacity.unwrap().at_full.ingest_bytes_per_s_max,
             125_000_000
@@ -123,18 +158,6 @@ fn the_cpu_of_a_replicated_run_is_planned_in_full() {
     cluster["steps"][0]["cpu"]["broker_cpu_s_per_gb"] = json!(23.0);
     let estimate = from(&cluster, "--ingest 100MB/s --disk-space 350TB --readers 0");
     assert!((constraint(&estimate, Resource::Cpu).cluster_needs - 2.3).abs() < 1e-6);
-}
-
-#[test]
-fn a_rate_that_a_lagging_generator_missed_is_not_the_limit_of_the_broker() {
-    let mut behind = offered(10.0, 8.0);
-    assert_eq!(reached(&behind), Some(8_000_000));
-    behind["steps"][0]["generator"] = json!({"valid": false});
-    assert_eq!(reached(&behind), None);
-    assert!(warns(
-        &from(&behind, "--brokers 3"),
-        "generator was the limit"
-    ));
 }
 
 #[test]
@@ -167,7 +190,7 @@ fn a_remote_broker_is_never_sized_with_the_load_generators_machine() {
     let error = try_from(&remote(), LOAD).unwrap_err().to_string();
     assert!(error.starts_with("set --cores, --memory:"), "{error}");
     let flagged = from(&remote(), "--brokers 3 --cores 32 --memory 128GB");
-    assert_eq!(flagged.broker.disk_bytes_per_s.value, 66_000_000);
+    assert_eq!(flagged.broker.disk_bytes_per_s.value, 67_650_000);
     let mut unsaturated = offered(10.0, 10.0);
     unsaturated["provenance"]["broker"]["is_remote"] = json!(true);
     let error = try_from(&unsaturated, "--ingest 1MB/s")
@@ -200,7 +223,7 @@ fn reads_have_their_own_limit_only_if_a_run_read_beside_full_writes() {
         step["acked_mb_per_s"] = json!(acked_mb_per_s);
         step["write_amplification"] = json!(1.0);
         step["replay_mb_per_s"] = json!(60.0);
-        step["cpu"]["broker"] = json!({"disk_read_bytes": disk_read_bytes});
+        step["cpu"]["broker"]["disk_read_bytes"] = json!(disk_read_bytes);
         let broker = from(&report, &format!("--brokers 3 {flags}")).broker;
         broker.disk_read_bytes_per_s.map(|rate| rate.value)
     };

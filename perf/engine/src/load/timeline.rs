@@ -38,12 +38,12 @@ pub struct Timeline {
     last: Totals,
     /// All producers' schedules, from the load's start.
     schedules: Vec<Schedule>,
-    message_bytes: u64,
+    message_bytes: f64,
     pub seconds: Vec<Second>,
 }
 
 impl Timeline {
-    pub fn new(schedules: Vec<Schedule>, message_bytes: u64) -> Self {
+    pub fn new(schedules: Vec<Schedule>, message_bytes: f64) -> Self {
         Self {
             last_ns: 0,
             last: Totals::default(),
@@ -67,7 +67,7 @@ impl Timeline {
                 .map(|schedule| schedule.record_count_before(at_ns))
                 .sum::<Option<u64>>()
         };
-        Some((before(to_ns)? - before(from_ns)?) as f64 * self.message_bytes as f64 / 1e6)
+        Some((before(to_ns)? - before(from_ns)?) as f64 * self.message_bytes / 1e6)
     }
 
     /// Closes the interval that began with the last call.
@@ -122,7 +122,7 @@ mod tests {
             records_per_second: 1000.0,
         };
         let live = Live::default();
-        let mut timeline = Timeline::new(vec![schedule, schedule], 1000);
+        let mut timeline = Timeline::new(vec![schedule, schedule], 1000.0);
         Live::add(&live.acked_bytes, 3_000_000);
         timeline.add(&Sample::take(0, 2_000_000_000, &live));
         Live::add(&live.acked_bytes, 500_000);
@@ -140,7 +140,7 @@ mod tests {
     #[test]
     fn a_second_holds_its_own_failures_by_name_and_its_own_acks() {
         let live = Live::default();
-        let mut timeline = Timeline::new(Vec::new(), 1);
+        let mut timeline = Timeline::new(Vec::new(), 1.0);
         live.failed(Failure::ConnectionLost, 7);
         live.failed(Failure::Code(ErrorCode(6)), 1);
         live.consumer_failed(Failure::NoConnection);

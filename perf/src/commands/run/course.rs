@@ -158,7 +158,7 @@ mod tests {
             drain_ratio: 1.0,
         };
         let watch = BacklogWatch::new(backlog, 100, 1, Duration::ZERO, Duration::ZERO);
-        let mut course = Course::new(Timeline::new(Vec::new(), 100), Some(watch), 100);
+        let mut course = Course::new(Timeline::new(Vec::new(), 100.0), Some(watch), 100);
         let live = Live::default();
         let seconds = [
             (1, LoadStage::Steady, 1),

@@ -21,6 +21,7 @@ impl Run<'_> {
         let judge = Judge {
             hold: plan.hold,
             linger: self.plan.linger,
+            mean_record_bytes: self.plan.size_mix.as_ref().map(|mix| mix.mean_bytes()),
             subscriptions: match self.plan.consumers {
                 0 => 0,
                 _ => self.plan.subscriptions,

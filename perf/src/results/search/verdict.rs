@@ -84,6 +84,8 @@ pub struct Judge {
     pub linger: Duration,
     /// That have consumers.
     pub subscriptions: u32,
+    /// Set if records have mixed sizes. Then the acknowledged records count, because a few large ones can move the bytes of a trial by 1 %.
+    pub mean_record_bytes: Option<f64>,
 }
 
 impl Judge {
@@ -101,8 +103,11 @@ impl Judge {
         }
         let least_share = 1.0 - BEHIND_SHARE - self.linger.as_secs_f64() / step.seconds.max(1e-9);
         let acked_mb_per_s = step.acked_mb_per_s;
+        let counted_mb_per_s = self.mean_record_bytes.map_or(acked_mb_per_s, |bytes| {
+            step.acked_records_per_s * bytes / 1e6
+        });
         if let Some(offered_mb_per_s) = step.offered_mb_per_s
-            && acked_mb_per_s < least_share * offered_mb_per_s
+            && counted_mb_per_s < least_share * offered_mb_per_s
         {
             return Some(Miss::Behind {
                 offered_mb_per_s,
@@ -155,6 +160,7 @@ mod tests {
             hold: hold.parse().expect("a bound"),
             linger: Duration::ZERO,
             subscriptions: 0,
+            mean_record_bytes: None,
         }
     }
 
@@ -209,6 +215,19 @@ mod tests {
             judge("p99:9ms").miss(&step),
             Some(Miss::GeneratorNotValid { .. })
         ));
+    }
+
+    #[test]
+    fn a_trial_of_mixed_sizes_is_judged_by_its_records() {
+        let mixed = Judge {
+            mean_record_bytes: Some(1000.0),
+            ..judge("keep-up")
+        };
+        let mut step = open_step();
+        (step.acked_mb_per_s, step.acked_records_per_s) = (9.5, 10_000.0);
+        assert_eq!(mixed.miss(&step), None);
+        (step.acked_mb_per_s, step.acked_records_per_s) = (10.0, 9500.0);
+        assert!(matches!(mixed.miss(&step), Some(Miss::Behind { .. })));
     }
 
     #[test]

@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::batch_limit::BatchLimit;
 use crate::load::keys::{KeySequence, Keys, partition_of};
 use crate::load::schedule::Schedule;
 
@@ -24,7 +25,16 @@ pub struct KeyedRecord {
 pub struct Complete {
     pub partition: usize,
     pub records: Vec<KeyedRecord>,
+    /// As [`BatchLimit`] counts them.
+    pub units: usize,
     pub since_ns: u64,
+}
+
+/// A batch that takes more records.
+#[derive(Clone, Default)]
+struct Filling {
+    records: Vec<KeyedRecord>,
+    units: usize,
 }
 
 /// When a partition's first record has lingered.
@@ -40,13 +50,13 @@ pub struct Accumulator {
     /// Of each key.
     partitions: Vec<u32>,
     /// Of each partition.
-    filling: Vec<Vec<KeyedRecord>>,
+    filling: Vec<Filling>,
     /// In the order of time, because records are dealt out in that order.
     lingering: VecDeque<Lingering>,
     complete: VecDeque<Complete>,
-    record_count_max: usize,
+    limit: BatchLimit,
     linger: Duration,
-    /// No batch that is being filled has more records.
+    /// No batch that is being filled has more units.
     longest: usize,
     /// Records from this one on belong to a later transaction.
     end_record: u64,
@@ -57,7 +67,7 @@ impl Accumulator {
         keys: &Arc<Keys>,
         seed: u64,
         partition_count: usize,
-        record_count_max: u32,
+        limit: BatchLimit,
         linger: Duration,
     ) -> Self {
         Self {
@@ -65,18 +75,18 @@ impl Accumulator {
             partitions: (0..keys.count())
                 .map(|key| partition_of(&keys.bytes(key), partition_count) as u32)
                 .collect(),
-            filling: vec![Vec::new(); partition_count],
+            filling: vec![Filling::default(); partition_count],
             lingering: VecDeque::new(),
             complete: VecDeque::new(),
-            record_count_max: record_count_max as usize,
+            limit,
             linger,
             longest: 0,
             end_record: u64::MAX,
         }
     }
 
-    pub fn set_record_count_max(&mut self, count: u32) {
-        self.record_count_max = count as usize;
+    pub fn set_limit(&mut self, limit: BatchLimit) {
+        self.limit = limit;
     }
 
     /// Holds back the records from `end_record` on. The records before it do not linger once all are due, because a commit flushes them.
@@ -108,7 +118,7 @@ impl Accumulator {
                 partition,
                 first_record,
             } = self.lingering.pop_front().expect("it was just seen");
-            let waits = self.filling[partition].first();
+            let waits = self.filling[partition].records.first();
             if waits.is_some_and(|record| record.record == first_record) {
                 self.complete(partition, at_ns.min(now_ns));
             }
@@ -118,28 +128,44 @@ impl Accumulator {
     fn deal(&mut self, record: u64, intended_ns: u64) {
         let key = self.sequence.draw();
         let partition = self.partitions[key as usize] as usize;
+        let (units, held_units) = (self.limit.units(record), self.filling[partition].units);
+        if held_units > 0 && held_units + units > self.limit.units_max {
+            self.complete_full(partition, intended_ns);
+        }
         let batch = &mut self.filling[partition];
-        if batch.is_empty() {
+        if batch.records.is_empty() {
             self.lingering.push_back(Lingering {
                 at_ns: intended_ns + self.linger.as_nanos() as u64,
                 partition,
                 first_record: record,
             });
         }
-        batch.push(KeyedRecord { record, key });
-        self.longest = self.longest.max(batch.len());
-        if batch.len() >= self.record_count_max {
-            self.complete(partition, intended_ns);
-            self.longest = self.filling.iter().map(Vec::len).max().unwrap_or(0);
+        batch.records.push(KeyedRecord { record, key });
+        batch.units += units;
+        self.longest = self.longest.max(batch.units);
+        if batch.units >= self.limit.units_max {
+            self.complete_full(partition, intended_ns);
         }
     }
 
+    fn complete_full(&mut self, partition: usize, since_ns: u64) {
+        self.complete(partition, since_ns);
+        self.longest = self
+            .filling
+            .iter()
+            .map(|batch| batch.units)
+            .max()
+            .unwrap_or(0);
+    }
+
     fn complete(&mut self, partition: usize, since_ns: u64) {
+        let batch = &mut self.filling[partition];
         // The partition's next batch is probably as long, so it needs only one allocation.
-        let next = Vec::with_capacity(self.filling[partition].len());
+        let next = Vec::with_capacity(batch.records.len());
         self.complete.push_back(Complete {
             partition,
-            records: std::mem::replace(&mut self.filling[partition], next),
+            records: std::mem::replace(&mut batch.records, next),
+            units: std::mem::take(&mut batch.units),
             since_ns,
         });
     }
@@ -153,22 +179,27 @@ impl Accumulator {
         self.complete.remove(at)
     }
 
-    /// `first`, and the oldest complete batch of each other partition that may be sent, up to `count_max` in all.
+    /// `first`, and the oldest complete batch of each other partition that may be sent.
+    /// `fits` gets the batch count and the units that the request would have.
     pub fn take_request(
         &mut self,
         first: Complete,
-        count_max: usize,
+        fits: impl Fn(usize, usize) -> bool,
         may_send: impl Fn(usize) -> bool,
     ) -> Vec<Complete> {
-        let mut is_taken = vec![false; self.filling.len()];
-        is_taken[first.partition] = true;
+        let mut is_seen = vec![false; self.filling.len()];
+        is_seen[first.partition] = true;
+        let mut units = first.units;
         let mut batches = vec![first];
         self.complete.retain_mut(|batch| {
-            if batches.len() >= count_max || is_taken[batch.partition] || !may_send(batch.partition)
+            // A batch that does not fit also holds back the later batches of its partition.
+            if std::mem::replace(&mut is_seen[batch.partition], true)
+                || !fits(batches.len() + 1, units + batch.units)
+                || !may_send(batch.partition)
             {
                 return true;
             }
-            is_taken[batch.partition] = true;
+            units += batch.units;
             batches.push(Complete {
                 records: std::mem::take(&mut batch.records),
                 ..*batch
@@ -179,7 +210,7 @@ impl Accumulator {
     }
 
     /// Adds the oldest batch of each other partition that may be sent, complete or not, as Kafka's Java producer does.
-    /// `fits` gets the batch count and the record count that the request would have.
+    /// `fits` gets the batch count and the units that the request would have.
     pub fn fill_request(
         &mut self,
         batches: &mut Vec<Complete>,
@@ -188,37 +219,37 @@ impl Accumulator {
         now_ns: u64,
     ) {
         let mut is_seen = vec![false; self.filling.len()];
-        let mut record_count = 0;
+        let mut request_units = 0;
         for batch in batches.iter() {
             is_seen[batch.partition] = true;
-            record_count += batch.records.len();
+            request_units += batch.units;
         }
-        let mut take = |partition: usize, records: &mut Vec<KeyedRecord>| {
+        let mut take = |partition: usize, records: &mut Vec<KeyedRecord>, units: &mut usize| {
             let is_oldest = !std::mem::replace(&mut is_seen[partition], true);
-            let is_taken = is_oldest
-                && may_send(partition)
-                && fits(batches.len() + 1, record_count + records.len());
+            let is_taken =
+                is_oldest && may_send(partition) && fits(batches.len() + 1, request_units + *units);
             if is_taken {
-                record_count += records.len();
+                request_units += *units;
                 batches.push(Complete {
                     partition,
                     records: std::mem::take(records),
+                    units: std::mem::take(units),
                     since_ns: now_ns,
                 });
             }
             is_taken
         };
         self.complete
-            .retain_mut(|batch| !take(batch.partition, &mut batch.records));
+            .retain_mut(|batch| !take(batch.partition, &mut batch.records, &mut batch.units));
         self.longest = 0;
         self.lingering.retain(|entry| {
-            let records = &mut self.filling[entry.partition];
+            let Filling { records, units } = &mut self.filling[entry.partition];
             let is_current = records
                 .first()
                 .is_some_and(|first| first.record == entry.first_record);
-            let stays = is_current && !take(entry.partition, records);
+            let stays = is_current && !take(entry.partition, records, units);
             if stays {
-                self.longest = self.longest.max(records.len());
+                self.longest = self.longest.max(*units);
             }
             stays
         });
@@ -230,20 +261,25 @@ impl Accumulator {
 
     /// Before this instant no batch becomes complete.
     pub fn next_ns(&self, next_record: u64, schedule: &Schedule, now_ns: u64) -> u64 {
-        let missing = (self.record_count_max - self.longest.min(self.record_count_max - 1)) as u64;
-        let full_ns =
-            schedule.intended_ns((next_record + missing).min(self.end_record) - 1, now_ns);
         let lingered_ns = match self.lingering.front() {
             Some(first) => first.at_ns,
             None => schedule.intended_ns(next_record, now_ns) + self.linger.as_nanos() as u64,
         };
-        full_ns.min(lingered_ns)
+        let due_count_max = || {
+            let due_count = schedule.record_count_before(lingered_ns + 1);
+            due_count.map_or(1, |count| count.saturating_sub(next_record) + 1)
+        };
+        let missing = self
+            .limit
+            .fitting_count(next_record, self.longest, due_count_max);
+        let full_record = (next_record + u64::from(missing)).min(self.end_record) - 1;
+        schedule.intended_ns(full_record, now_ns).min(lingered_ns)
     }
 
     /// Everything that was dealt out and not taken.
     pub fn left(&self) -> impl Iterator<Item = &KeyedRecord> {
         let complete = self.complete.iter().flat_map(|batch| &batch.records);
-        complete.chain(self.filling.iter().flatten())
+        complete.chain(self.filling.iter().flat_map(|batch| &batch.records))
     }
 
     pub fn is_empty(&self) -> bool {
@@ -261,7 +297,13 @@ mod tests {
 
     fn accumulator(partitions: usize, record_count_max: u32) -> Accumulator {
         let keys = Keys::new(KeyDistributor::Zipf, 100, 1.0).unwrap();
-        Accumulator::new(&Arc::new(keys), 1, partitions, record_count_max, LINGER)
+        Accumulator::new(
+            &Arc::new(keys),
+            1,
+            partitions,
+            BatchLimit::of_records(record_count_max, 100),
+            LINGER,
+        )
     }
 
     /// One record a millisecond for a second.
@@ -358,12 +400,14 @@ mod tests {
     #[test]
     fn a_request_takes_the_oldest_batch_of_each_partition_and_leaves_the_rest_in_order() {
         let keys = Arc::new(Keys::new(KeyDistributor::Uniform, 10, 0.0).expect("keys"));
-        let mut accumulator = Accumulator::new(&keys, 1, 5, 1, Duration::ZERO);
+        let mut accumulator =
+            Accumulator::new(&keys, 1, 5, BatchLimit::of_records(1, 100), Duration::ZERO);
         for (since_ns, partition) in (0..).zip([0, 0, 1, 2, 1, 3, 4]) {
             accumulator.complete(partition, since_ns);
         }
         let first = accumulator.take(|_| true).expect("a batch");
-        let taken = accumulator.take_request(first, 3, |partition| partition != 2);
+        let taken =
+            accumulator.take_request(first, |count, _| count <= 3, |partition| partition != 2);
         let since = |batch: &Complete| batch.since_ns;
         assert!(taken.iter().map(since).eq([0, 2, 5]));
         assert!(accumulator.complete.iter().map(since).eq([1, 3, 4, 6]));

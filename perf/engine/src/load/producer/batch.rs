@@ -51,12 +51,61 @@ impl ProducerIdentity {
     pub const NONE: Self = Self { id: -1, epoch: -1 };
 }
 
-/// The shape of all batches of one producer, with the parts of their checksums that never change.
-pub struct BatchTemplate {
+/// What the headers of one producer's batches have in common.
+pub struct BatchHeader {
     identity: ProducerIdentity,
     attributes: i16,
     /// By partition, the record that has the sequence 0 on the wire. Empty without transactions.
     epoch_starts: Vec<u64>,
+}
+
+impl BatchHeader {
+    pub fn new(identity: ProducerIdentity) -> Self {
+        Self {
+            identity,
+            attributes: 0,
+            epoch_starts: Vec::new(),
+        }
+    }
+
+    /// From now on batches are transactional and have this identity. `sent_counts` has the records sent to each partition so far.
+    pub fn begin_epoch(
+        &mut self,
+        identity: ProducerIdentity,
+        sent_counts: impl Iterator<Item = u64>,
+    ) {
+        (self.identity, self.attributes) = (identity, TRANSACTIONAL_BIT);
+        self.epoch_starts.clear();
+        self.epoch_starts.extend(sent_counts);
+    }
+
+    /// Writes all fields but the CRC. `batch` has the batch's size.
+    pub fn write(&self, batch: &mut [u8], span: &BatchSpan, schedule: &Schedule, clock: &Clock) {
+        let (count, size_bytes) = (span.record_count, batch.len());
+        let built_ms = clock.unix_ns(span.intended_ns(schedule, 0)) / 1_000_000;
+        let epoch_start = self.epoch_starts.get(span.partition).unwrap_or(&0);
+        let base_sequence = match self.identity {
+            ProducerIdentity::NONE => -1,
+            _ => ((span.first_sequence - epoch_start) & i32::MAX as u64) as i32,
+        };
+        batch[0..8].fill(0);
+        batch[8..12].copy_from_slice(&(size_bytes as i32 - 12).to_be_bytes());
+        batch[12..16].copy_from_slice(&(-1i32).to_be_bytes());
+        batch[16] = 2;
+        batch[21..23].copy_from_slice(&self.attributes.to_be_bytes());
+        batch[23..27].copy_from_slice(&(count as i32 - 1).to_be_bytes());
+        batch[27..35].copy_from_slice(&built_ms.to_be_bytes());
+        batch[35..43].copy_from_slice(&built_ms.to_be_bytes());
+        batch[43..51].copy_from_slice(&self.identity.id.to_be_bytes());
+        batch[51..53].copy_from_slice(&self.identity.epoch.to_be_bytes());
+        batch[53..57].copy_from_slice(&base_sequence.to_be_bytes());
+        batch[57..61].copy_from_slice(&(count as i32).to_be_bytes());
+    }
+}
+
+/// The shape of all batches of one producer, with the parts of their checksums that never change.
+pub struct BatchTemplate {
+    pub header: BatchHeader,
     /// A full batch, its first record's sequence and all times 0; a shorter one is a prefix.
     bytes: Vec<u8>,
     places: Vec<RecordPlace>,
@@ -111,26 +160,14 @@ impl BatchTemplate {
         let mut places = Vec::new();
         let (mut shifts, mut shifts_bytes) = (Vec::new(), Vec::new());
         for index in 0.. {
-            let mut head = vec![0, 0];
-            put_varint(&mut head, index);
-            match &keys {
-                Some(_) => {
-                    put_varint(&mut head, KEY_BYTES as i64);
-                    head.extend([0; KEY_BYTES]);
-                }
-                None => put_varint(&mut head, -1),
-            }
-            head.extend_from_slice(&value_length);
-            let body_bytes = head.len() + message_bytes + HEADER_COUNT_BYTES;
-            let mut length = Vec::new();
-            put_varint(&mut length, body_bytes as i64);
-            let record_bytes = length.len() + body_bytes;
-            if index > 0 && bytes.len() + record_bytes > batch_bytes_max {
+            let start = bytes.len();
+            let key = keys.as_ref().map(|_| [0; KEY_BYTES]);
+            put_record_head(&mut bytes, index, key, message_bytes);
+            let record_bytes = bytes.len() - start + message_bytes + HEADER_COUNT_BYTES;
+            if index > 0 && start + record_bytes > batch_bytes_max {
+                bytes.truncate(start);
                 break;
             }
-            let start = bytes.len();
-            bytes.extend_from_slice(&length);
-            bytes.extend_from_slice(&head);
             let stamp_start = bytes.len();
             bytes.extend_from_slice(&stamp.encode());
             bytes.extend_from_slice(&[0; STAMP_BYTES - STAMP_CHECKED_BYTES]);
@@ -152,9 +189,7 @@ impl BatchTemplate {
             });
         }
         Self {
-            identity,
-            attributes: 0,
-            epoch_starts: Vec::new(),
+            header: BatchHeader::new(identity),
             bytes,
             places,
             shifts,
@@ -166,17 +201,6 @@ impl BatchTemplate {
             },
             key_to_stamp_bytes: KEY_BYTES + value_length.len(),
         }
-    }
-
-    /// From now on batches are transactional and have this identity. `sent_counts` has the records sent to each partition so far.
-    pub fn begin_epoch(
-        &mut self,
-        identity: ProducerIdentity,
-        sent_counts: impl Iterator<Item = u64>,
-    ) {
-        (self.identity, self.attributes) = (identity, TRANSACTIONAL_BIT);
-        self.epoch_starts.clear();
-        self.epoch_starts.extend(sent_counts);
     }
 
     pub fn record_count_max(&self) -> u32 {
@@ -223,24 +247,8 @@ impl BatchTemplate {
     ) -> usize {
         let count = span.record_count as usize;
         let size_bytes = self.places[count - 1].end as usize;
-        let built_ms = clock.unix_ns(span.intended_ns(schedule, 0)) / 1_000_000;
-        let epoch_start = self.epoch_starts.get(span.partition).unwrap_or(&0);
-        let base_sequence = match self.identity {
-            ProducerIdentity::NONE => -1,
-            _ => ((span.first_sequence - epoch_start) & i32::MAX as u64) as i32,
-        };
-        slot[0..8].fill(0);
-        slot[8..12].copy_from_slice(&(size_bytes as i32 - 12).to_be_bytes());
-        slot[12..16].copy_from_slice(&(-1i32).to_be_bytes());
-        slot[16] = 2;
-        slot[21..23].copy_from_slice(&self.attributes.to_be_bytes());
-        slot[23..27].copy_from_slice(&(count as i32 - 1).to_be_bytes());
-        slot[27..35].copy_from_slice(&built_ms.to_be_bytes());
-        slot[35..43].copy_from_slice(&built_ms.to_be_bytes());
-        slot[43..51].copy_from_slice(&self.identity.id.to_be_bytes());
-        slot[51..53].copy_from_slice(&self.identity.epoch.to_be_bytes());
-        slot[53..57].copy_from_slice(&base_sequence.to_be_bytes());
-        slot[57..61].copy_from_slice(&(count as i32).to_be_bytes());
+        self.header
+            .write(&mut slot[..size_bytes], span, schedule, clock);
 
         let mut crc = crc32c::crc32c(&slot[CRC_COVERS_FROM..BATCH_HEADER_BYTES]);
         let mut shares_of = self.sums.of_batch();
@@ -264,6 +272,25 @@ impl BatchTemplate {
         slot[17..21].copy_from_slice(&crc.to_be_bytes());
         size_bytes
     }
+}
+
+/// Appends what precedes a record's value.
+pub(super) fn put_record_head(
+    out: &mut Vec<u8>,
+    offset_delta: i64,
+    key: Option<[u8; KEY_BYTES]>,
+    value_bytes: usize,
+) {
+    let start = out.len();
+    out.extend([0, 0]);
+    put_varint(out, offset_delta);
+    put_varint(out, key.map_or(-1, |_| KEY_BYTES as i64));
+    out.extend(key.iter().flatten());
+    put_varint(out, value_bytes as i64);
+    // The length comes first, but counts these fields too.
+    let head_bytes = out.len() - start;
+    put_varint(out, (head_bytes + value_bytes + HEADER_COUNT_BYTES) as i64);
+    out[start..].rotate_left(head_bytes);
 }
 
 /// Kafka's zigzag varint.

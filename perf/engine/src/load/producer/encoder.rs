@@ -4,7 +4,9 @@ use super::batch::{
     ATTRIBUTES_AT, BATCH_HEADER_BYTES, BatchTemplate, CRC_AT, CRC_COVERS_FROM, LENGTH_AT,
     LENGTH_COUNTS_FROM, ProducerIdentity,
 };
+use super::batch_limit::BatchLimit;
 use super::ledger::Ledger;
+use super::mixed_batch::MixedBatches;
 use super::size_estimate::{SizeEstimate, plain_batch_bytes_max};
 use super::span::BatchSpan;
 use crate::kafka::compression::Compression;
@@ -12,15 +14,41 @@ use crate::kafka::compressor::Compressor;
 use crate::load::schedule::Schedule;
 use crate::probe::clock::Clock;
 
+/// Where a batch's bytes before compression come from.
+enum Records {
+    OneSize {
+        template: Box<BatchTemplate>,
+        /// Java splits a batch that turns out too large. This limit prevents such a batch instead.
+        fitting_count: u32,
+    },
+    Mixed(MixedBatches),
+}
+
+impl Records {
+    fn encode(
+        &self,
+        out: &mut Vec<u8>,
+        span: &BatchSpan,
+        schedule: &Schedule,
+        clock: &Clock,
+    ) -> usize {
+        match self {
+            Self::OneSize { template, .. } => {
+                template.grow_slot(out, span.record_count);
+                template.encode(out, span, schedule, clock)
+            }
+            Self::Mixed(batches) => batches.encode(out, span, schedule, clock),
+        }
+    }
+}
+
 pub struct BatchEncoder {
-    template: BatchTemplate,
+    records: Records,
     compressor: Compressor,
     /// The batch as it is before compression; empty without.
     plain: Vec<u8>,
     batch_bytes_max: usize,
     estimate: SizeEstimate,
-    /// Java splits a batch that turns out too large. This limit prevents such a batch instead.
-    fitting_count: u32,
 }
 
 impl BatchEncoder {
@@ -55,8 +83,10 @@ impl BatchEncoder {
                 fitting_count.max(template.fitting_count(batch_bytes, compressed_bytes));
         }
         Self {
-            fitting_count,
-            template,
+            records: Records::OneSize {
+                template: Box::new(template),
+                fitting_count,
+            },
             compressor,
             plain: Vec::new(),
             batch_bytes_max,
@@ -64,24 +94,64 @@ impl BatchEncoder {
         }
     }
 
+    pub fn of_mixed_sizes(
+        batches: MixedBatches,
+        batch_bytes: usize,
+        compression: Compression,
+    ) -> Self {
+        Self {
+            records: Records::Mixed(batches),
+            compressor: Compressor::new(compression),
+            plain: Vec::new(),
+            batch_bytes_max: batch_bytes.max(BATCH_HEADER_BYTES),
+            estimate: SizeEstimate::INITIAL,
+        }
+    }
+
     /// For a transactional producer, whose sequences start at 0 in each epoch.
     pub fn begin_epoch(&mut self, identity: ProducerIdentity, ledger: &Ledger) {
         let sent_counts = ledger.streams.iter().map(|stream| stream.sent_count);
-        self.template.begin_epoch(identity, sent_counts);
+        let header = match &mut self.records {
+            Records::OneSize { template, .. } => &mut template.header,
+            Records::Mixed(batches) => &mut batches.header,
+        };
+        header.begin_epoch(identity, sent_counts);
     }
 
     /// With compression, each encoded batch may change it.
-    pub fn record_count_max(&self) -> u32 {
-        let capacity = self.template.record_count_max();
-        if self.compressor.codec() == Compression::None {
-            return capacity;
+    pub fn limit(&self) -> BatchLimit {
+        let codec = self.compressor.codec();
+        let room_bytes = self.batch_bytes_max - BATCH_HEADER_BYTES;
+        match &self.records {
+            Records::OneSize {
+                template,
+                fitting_count,
+            } => {
+                let mut count = template.record_count_max();
+                if codec != Compression::None {
+                    let records_bytes = template.batch_bytes_max() - BATCH_HEADER_BYTES;
+                    let record_bytes = records_bytes as f64 / f64::from(count);
+                    let estimated = self
+                        .estimate
+                        .record_count(self.batch_bytes_max, record_bytes);
+                    count = estimated.min(*fitting_count);
+                }
+                BatchLimit::of_records(count, room_bytes.div_ceil(count as usize))
+            }
+            Records::Mixed(batches) => {
+                let ratio = match codec {
+                    Compression::None => 1.0,
+                    _ => self.estimate.cautious_ratio(),
+                };
+                let plain_bytes_max = plain_batch_bytes_max(self.batch_bytes_max, codec);
+                let overhead_bytes = batches.overhead_bytes(self.batch_bytes_max);
+                BatchLimit {
+                    units_max: ((room_bytes as f64 / ratio) as usize).min(plain_bytes_max),
+                    bytes_per_unit: ratio,
+                    mixed: Some((batches.sizes.clone(), overhead_bytes)),
+                }
+            }
         }
-        let records_bytes = self.template.batch_bytes_max() - BATCH_HEADER_BYTES;
-        let record_bytes = records_bytes as f64 / f64::from(capacity);
-        self.fitting_count.min(
-            self.estimate
-                .record_count(self.batch_bytes_max, record_bytes),
-        )
     }
 
     /// A full batch on the wire; an estimate with compression.
@@ -98,11 +168,9 @@ impl BatchEncoder {
         clock: &Clock,
     ) -> usize {
         if self.compressor.codec() == Compression::None {
-            self.template.grow_slot(slot, span.record_count);
-            return self.template.encode(slot, span, schedule, clock);
+            return self.records.encode(slot, span, schedule, clock);
         }
-        self.template.grow_slot(&mut self.plain, span.record_count);
-        let plain_bytes = self.template.encode(&mut self.plain, span, schedule, clock);
+        let plain_bytes = self.records.encode(&mut self.plain, span, schedule, clock);
         let (header, records) = self.plain[..plain_bytes].split_at(BATCH_HEADER_BYTES);
         slot.clear();
         slot.extend_from_slice(header);
@@ -131,6 +199,10 @@ mod tests {
     use crate::load::producer::batch::ProducerIdentity;
     use crate::load::record::{ProducerNumber, RunId, Stamp};
 
+    fn full_count(encoder: &BatchEncoder) -> u32 {
+        encoder.limit().units_max as u32
+    }
+
     #[test]
     fn compressed_batches_approach_batch_size_and_stay_within_it() {
         let pool = PayloadPool::Random {
@@ -146,7 +218,7 @@ mod tests {
                 let span = BatchSpan {
                     partition: 0,
                     first_sequence: number * 100,
-                    record_count: encoder.record_count_max(),
+                    record_count: full_count(&encoder),
                     first_record: 0,
                     built_ns: 0,
                     keyed: None,
@@ -179,7 +251,7 @@ mod tests {
             let template = |bytes| BatchTemplate::new(run, producer, none, 256, bytes, None, &pool);
             let mut encoder = BatchEncoder::new(template, 4096, Compression::Zstd);
             (0..200).for_each(|_| encoder.estimate.observe(1000, 1));
-            assert!(counts.contains(&encoder.record_count_max()), "{counts:?}");
+            assert!(counts.contains(&full_count(&encoder)), "{counts:?}");
         }
     }
 
@@ -197,7 +269,7 @@ mod tests {
             let mut encoder =
                 BatchEncoder::new(template, 100_000, Compression::named(name).unwrap());
             let mut slot = Vec::new();
-            for record_count in [encoder.record_count_max(), 3] {
+            for record_count in [full_count(&encoder), 3] {
                 let span = BatchSpan {
                     partition: 0,
                     first_sequence: 5,

@@ -1,7 +1,6 @@
 //! How a producer sends records that have keys: batch by batch as the accumulator completes them.
 
 use super::accumulator::Complete;
-use super::batch::BATCH_HEADER_BYTES;
 use super::span::BatchSpan;
 use super::transactions::Transactions;
 use super::{Next, Producer};
@@ -24,7 +23,7 @@ impl Producer {
             accumulator.end_at(end_record);
         }
         let schedule = &self.plan.schedule;
-        accumulator.set_record_count_max(self.encoder.record_count_max());
+        accumulator.set_limit(self.encoder.limit());
         accumulator.advance(&mut self.next_record, schedule, now_ns);
         let (paths, routes, in_flight_max) = (&self.paths, &self.routes, self.plan.in_flight_max);
         let first = accumulator
@@ -49,14 +48,16 @@ impl Producer {
         let batches_max = self.partitions_per_request_max();
         let accumulator = self.accumulator.as_mut().expect("the batch came from it");
         let is_led = |partition| self.routes.leader_of(partition) == broker;
-        let mut batches = accumulator.take_request(first, full_batches_max, is_led);
+        let (limit, request_bytes) = (self.encoder.limit(), self.plan.request_bytes_max);
+        let fits = |batch_count, units| {
+            batch_count <= full_batches_max
+                && !limit.exceeds_request(batch_count, units, request_bytes)
+        };
+        let mut batches = accumulator.take_request(first, fits, is_led);
         // A closed loop stands for a producer with a backlog, whose unfinished batches wait behind its full ones.
         if let Schedule::Paced { .. } = self.plan.schedule {
-            let record_bytes = (self.encoder.batch_bytes_max() - BATCH_HEADER_BYTES)
-                .div_ceil(self.encoder.record_count_max() as usize);
-            let fits = |batch_count, record_count| {
-                let size_bytes = batch_count * BATCH_HEADER_BYTES + record_count * record_bytes;
-                batch_count <= batches_max && size_bytes <= self.plan.request_bytes_max
+            let fits = |batch_count, units| {
+                batch_count <= batches_max && limit.wire_bytes(batch_count, units) <= request_bytes
             };
             accumulator.fill_request(&mut batches, fits, is_led, now_ns);
         }

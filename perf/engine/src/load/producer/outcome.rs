@@ -8,7 +8,7 @@ use super::latencies::Latencies;
 use super::ledger::Ledger;
 use super::link::Answer;
 use super::retry::Retries;
-use super::span::BatchSpan;
+use super::span::{BatchSpan, ValueSizes};
 use super::transactions::TransactionYield;
 use super::{ProducerPlan, ProducerResult, RESEND_DELAY_NS};
 use crate::kafka::client::error::ErrorCode;
@@ -44,7 +44,7 @@ struct Pending {
 pub struct Outcomes {
     clock: Clock,
     schedule: Schedule,
-    message_bytes: u64,
+    pub value_sizes: ValueSizes,
     is_idempotent: bool,
     retries: Retries,
     pub ledger: Ledger,
@@ -65,7 +65,7 @@ impl Outcomes {
         Self {
             clock,
             schedule: plan.schedule,
-            message_bytes: plan.message_bytes as u64,
+            value_sizes: plan.value_sizes(),
             is_idempotent,
             retries: if is_idempotent {
                 Retries::Retriable
@@ -198,10 +198,7 @@ impl Outcomes {
         });
         live.acked_at(now_ns);
         Live::add(&live.acked_records, u64::from(span.record_count));
-        Live::add(
-            &live.acked_bytes,
-            u64::from(span.record_count) * self.message_bytes,
-        );
+        Live::add(&live.acked_bytes, self.value_sizes.total_bytes(span));
     }
 
     /// The connection broke before these were answered.

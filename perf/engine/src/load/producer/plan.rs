@@ -10,6 +10,7 @@ use super::batch::ProducerIdentity;
 use super::frame::Acks;
 use super::ledger::Ledger;
 use super::retry::RetryPolicy;
+use super::span::ValueSizes;
 use super::transactions::{TransactionPlan, TransactionYield};
 use crate::kafka::client::cluster::Topic;
 use crate::kafka::compression::Compression;
@@ -17,6 +18,7 @@ use crate::load::keys::Keys;
 use crate::load::payload::PayloadPool;
 use crate::load::record::{ProducerNumber, RunId};
 use crate::load::schedule::Schedule;
+use crate::load::size_mix::SizeMix;
 use crate::probe::histogram::LatencyHistogram;
 
 /// The span of the run that counts; before it is warm-up.
@@ -57,13 +59,24 @@ pub struct ProducerPlan {
     pub linger: Duration,
     /// Requests under way to one broker.
     pub in_flight_max: usize,
+    /// With a `size_mix`, its mean.
     pub message_bytes: usize,
+    pub size_mix: Option<SizeMix>,
     pub batch_bytes_max: usize,
     pub request_bytes_max: usize,
     /// None: records have no keys, and full batches go to the partitions in turn.
     pub keys: Option<Arc<Keys>>,
     pub payloads: PayloadPool,
     pub compression: Compression,
+}
+
+impl ProducerPlan {
+    pub(super) fn value_sizes(&self) -> ValueSizes {
+        match &self.size_mix {
+            Some(mix) => ValueSizes::Mixed(mix.of_producer(self.number)),
+            None => ValueSizes::One(self.message_bytes as u64),
+        }
+    }
 }
 
 /// What one producer measured.

@@ -41,10 +41,15 @@ impl SizeEstimate {
         self.ratio = observed.max(self.ratio + step);
     }
 
+    /// Bytes on the wire per plain byte.
+    pub fn cautious_ratio(&self) -> f64 {
+        self.ratio * SAFETY_FACTOR
+    }
+
     /// The records of a full batch. The last record must fit with its plain size.
     pub fn record_count(&self, batch_bytes: usize, record_bytes: f64) -> u32 {
         let room_bytes = batch_bytes as f64 - BATCH_HEADER_BYTES as f64 - record_bytes;
-        (1.0 + room_bytes.max(0.0) / (record_bytes * self.ratio * SAFETY_FACTOR)) as u32
+        (1.0 + room_bytes.max(0.0) / (record_bytes * self.cautious_ratio())) as u32
     }
 }
 

@@ -4,6 +4,24 @@ use std::ops::Range;
 
 use super::accumulator::KeyedRecord;
 use crate::load::schedule::Schedule;
+use crate::load::size_mix::RecordSizes;
+
+/// The payload bytes of one producer's records.
+pub enum ValueSizes {
+    One(u64),
+    Mixed(RecordSizes),
+}
+
+impl ValueSizes {
+    pub fn total_bytes(&self, span: &BatchSpan) -> u64 {
+        match self {
+            Self::One(bytes) => bytes * u64::from(span.record_count),
+            Self::Mixed(sizes) => (0..span.record_count)
+                .map(|index| sizes.bytes(span.record(index)) as u64)
+                .sum(),
+        }
+    }
+}
 
 /// The records of one batch, from which its bytes can be made at any time: also again, for a resend.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,13 +43,17 @@ impl BatchSpan {
         self.first_sequence..self.first_sequence + u64::from(self.record_count)
     }
 
-    /// When its record `index` was meant to be sent.
-    pub fn intended_ns(&self, schedule: &Schedule, index: u32) -> u64 {
-        let record = match &self.keyed {
+    /// The place of its record `index` in the producer's schedule.
+    pub fn record(&self, index: u32) -> u64 {
+        match &self.keyed {
             Some(records) => records[index as usize].record,
             None => self.first_record + u64::from(index),
-        };
-        schedule.intended_ns(record, self.built_ns)
+        }
+    }
+
+    /// When its record `index` was meant to be sent.
+    pub fn intended_ns(&self, schedule: &Schedule, index: u32) -> u64 {
+        schedule.intended_ns(self.record(index), self.built_ns)
     }
 
     /// Every time at which records were meant to be sent, and how many.

@@ -50,21 +50,31 @@ impl Producer {
         if room == 0 {
             return Due::At(now_ns);
         }
-        self.plan.schedule.due(
-            self.next_record,
-            self.encoder.record_count_max().min(room),
-            self.plan.linger,
-            now_ns,
-        )
+        let (schedule, first, linger) = (&self.plan.schedule, self.next_record, self.plan.linger);
+        // No batch takes a record that is due only after its linger. One more record shows that the batch is not full before then.
+        let due_count_max = || {
+            let lingered_ns = schedule.intended_ns(first, now_ns) + linger.as_nanos() as u64;
+            let due_count = schedule.record_count_before(lingered_ns.max(now_ns) + 1);
+            due_count.map_or(u64::from(room), |count| count.saturating_sub(first) + 1)
+        };
+        let full_count = self.encoder.limit().fitting_count(first, 0, due_count_max);
+        schedule.due(first, full_count.min(room), linger, now_ns)
     }
 
     /// A batch for each of the broker's partitions in turn, as long as they are due and fit one request.
     fn take_due(&mut self, broker: usize, now_ns: u64) -> Vec<BatchSpan> {
         let batches_max = self.full_batches_per_request();
         let (mut spans, first_record) = (Vec::new(), self.next_record);
+        let (limit, mut units) = (self.encoder.limit(), 0);
         while spans.len() < batches_max.min(self.routes.led_count(broker))
             && let Due::Now { record_count, .. } = self.due(self.next_record - first_record, now_ns)
         {
+            units += limit.units_of_range(self.next_record, record_count);
+            if !spans.is_empty()
+                && limit.exceeds_request(spans.len() + 1, units, self.plan.request_bytes_max)
+            {
+                break;
+            }
             let partition = self.routes.take_partition(broker);
             spans.push(BatchSpan {
                 partition,

@@ -1,5 +1,6 @@
 //! The producer against a fake broker on a real socket.
 
+mod mixed_sizes;
 mod transactions;
 
 use std::sync::Arc;
@@ -71,6 +72,7 @@ fn plan(address: &str) -> ProducerPlan {
         linger: Duration::from_millis(10),
         in_flight_max: 1,
         message_bytes: 100,
+        size_mix: None,
         batch_bytes_max: 100_000,
         request_bytes_max: 1_000_000,
         keys: None,

@@ -1,0 +1,117 @@
+//! Encodes batches whose records have mixed sizes. No two such batches have the same layout, so each is written whole.
+
+use std::sync::Arc;
+
+use rand::rngs::SmallRng;
+use rand::{Rng, SeedableRng};
+
+use super::ProducerPlan;
+use super::batch::{BATCH_HEADER_BYTES, BatchHeader, CRC_AT, CRC_COVERS_FROM, put_record_head};
+use super::batch_limit::RECORD_OVERHEAD_BYTES;
+use super::record_sums::HEADER_COUNT_BYTES;
+use super::span::BatchSpan;
+use crate::load::keys::{KEY_BYTES, Keys};
+use crate::load::payload::PayloadPool;
+use crate::load::record::{ProducerNumber, RunId, STAMP_BYTES, STAMP_CHECKED_BYTES, Stamp};
+use crate::load::schedule::Schedule;
+use crate::load::size_mix::{RecordSizes, SizeMix};
+use crate::probe::clock::Clock;
+
+pub struct MixedBatches {
+    pub header: BatchHeader,
+    pub sizes: RecordSizes,
+    largest_bytes: usize,
+    run: RunId,
+    producer: ProducerNumber,
+    keys: Option<Arc<Keys>>,
+    payloads: PayloadPool,
+}
+
+impl MixedBatches {
+    pub fn new(plan: &ProducerPlan, mix: &SizeMix) -> Self {
+        assert!(
+            mix.smallest_bytes() >= STAMP_BYTES,
+            "every record carries a stamp"
+        );
+        Self {
+            header: BatchHeader::new(plan.identity),
+            sizes: mix.of_producer(plan.number),
+            largest_bytes: mix.largest_bytes(),
+            run: plan.run,
+            producer: plan.number,
+            keys: plan.keys.clone(),
+            payloads: plan.payloads.clone(),
+        }
+    }
+
+    /// At least what a record of a batch of `batch_bytes` adds to its value.
+    pub fn overhead_bytes(&self, batch_bytes: usize) -> usize {
+        // From 8,192 on, a zigzag varint needs a third byte, and from 2^20 on a fourth.
+        let more_bytes =
+            |value: usize| usize::from(value >= 1 << 13) + usize::from(value >= 1 << 20);
+        RECORD_OVERHEAD_BYTES
+            + self.keys.as_ref().map_or(0, |_| KEY_BYTES)
+            + 2 * more_bytes(self.largest_bytes + RECORD_OVERHEAD_BYTES + KEY_BYTES)
+            + more_bytes(batch_bytes / STAMP_BYTES)
+    }
+
+    /// Replaces the content of `out` with the batch of `span`, and returns its size.
+    pub fn encode(
+        &self,
+        out: &mut Vec<u8>,
+        span: &BatchSpan,
+        schedule: &Schedule,
+        clock: &Clock,
+    ) -> usize {
+        out.clear();
+        out.resize(BATCH_HEADER_BYTES, 0);
+        let mut values_bytes = 0;
+        for index in 0..span.record_count {
+            let record = span.record(index);
+            let value_bytes = self.sizes.bytes(record);
+            let keyed = self.keys.as_ref().zip(span.keyed.as_ref());
+            let key = keyed.map(|(keys, records)| keys.bytes(records[index as usize].key));
+            put_record_head(out, i64::from(index), key, value_bytes);
+            let value_start = out.len();
+            out.resize(value_start + value_bytes + HEADER_COUNT_BYTES, 0);
+            let value = &mut out[value_start..value_start + value_bytes];
+            let (stamp_bytes, filler) = value.split_at_mut(STAMP_BYTES);
+            self.fill(filler, record, values_bytes);
+            let stamp = Stamp {
+                run: self.run,
+                producer: self.producer,
+                sequence: span.first_sequence + u64::from(index),
+                intended_unix_ns: clock.unix_ns(span.intended_ns(schedule, index)),
+            }
+            .encode();
+            let crc = crc32c::crc32c_append(crc32c::crc32c(&stamp), filler);
+            stamp_bytes[..STAMP_CHECKED_BYTES].copy_from_slice(&stamp);
+            stamp_bytes[STAMP_CHECKED_BYTES..].copy_from_slice(&crc.to_le_bytes());
+            values_bytes += value_bytes;
+        }
+        self.header.write(out, span, schedule, clock);
+        let crc = crc32c::crc32c(&out[CRC_COVERS_FROM..]);
+        out[CRC_AT..CRC_AT + 4].copy_from_slice(&crc.to_be_bytes());
+        out.len()
+    }
+
+    /// `filler` is zeroed. `before_bytes` counts the batch's earlier values, so that a batch takes consecutive slices of a file.
+    fn fill(&self, filler: &mut [u8], record: u64, before_bytes: usize) {
+        match &self.payloads {
+            PayloadPool::Random {
+                random_bytes_ratio,
+                pool_size,
+            } => {
+                let payload = record % u64::from(*pool_size);
+                let seed = (filler.len() as u64) << 32 | payload;
+                let random_bytes = (filler.len() as f64 * random_bytes_ratio) as usize;
+                SmallRng::seed_from_u64(seed).fill_bytes(&mut filler[..random_bytes]);
+            }
+            // The file has at least the largest size.
+            PayloadPool::File(bytes) => {
+                let start = (before_bytes + STAMP_BYTES) % (bytes.len() - filler.len() + 1);
+                filler.copy_from_slice(&bytes[start..start + filler.len()]);
+            }
+        }
+    }
+}

@@ -34,10 +34,11 @@ use crate::kafka::client::connection::SecurityScope;
 use crate::kafka::null_broker::NullBroker;
 use crate::output::columns::Columns;
 use crate::output::progress::Progress;
-use crate::results::compare::{self, Comparison};
+use crate::results::collection::{self, Collection};
+use crate::results::compare::{self, Comparison, Selection};
 use crate::results::report::provenance::WithTool;
 use crate::results::report::{self, AuditOutcome, BaselineLines};
-use crate::setup::run_flags::RunArgs;
+use crate::setup::run_flags::{ClientFileUse, RunArgs};
 
 /// It was measured, and is not as it must be: records are lost, doubled, reordered or changed, or a bound was exceeded.
 const EXIT_NOT_GOOD: u8 = 3;
@@ -47,24 +48,28 @@ const EXIT_USAGE: u8 = 2;
 const EXIT_FAILED: u8 = 1;
 
 fn main() -> ExitCode {
-    match Cli::parse().command {
+    execute(Cli::parse().command, std::env::args().collect())
+}
+
+fn execute(command: Command, argv: Vec<String>) -> ExitCode {
+    match command {
         Command::Run(mut arguments) => {
-            arguments.argv = std::env::args().collect();
+            arguments.argv = argv;
             run(&arguments)
         }
-        Command::Local(arguments) => local(*arguments, std::env::args().collect()),
+        Command::Local(arguments) => local(*arguments, argv),
         Command::Baseline(arguments) => baseline(&arguments),
         Command::Size(arguments) => size(&arguments),
         Command::UnitCosts(mut arguments) => {
-            arguments.argv = std::env::args().collect();
+            arguments.argv = argv;
             unit_costs(&arguments)
         }
         Command::Reproduce(mut arguments) => {
-            arguments.argv = std::env::args().collect();
+            arguments.argv = argv;
             reproduce(&arguments)
         }
         Command::Commits(mut arguments) => {
-            arguments.argv = std::env::args().collect();
+            arguments.argv = argv;
             commits(&arguments)
         }
         Command::Workloads => workloads(),
@@ -72,7 +77,7 @@ fn main() -> ExitCode {
         Command::Rerun(arguments) => rerun(&arguments),
         Command::Compare(arguments) => compare(&arguments),
         Command::Versus(mut arguments) => {
-            arguments.argv = std::env::args().collect();
+            arguments.argv = argv;
             versus(arguments)
         }
         Command::NullBroker(arguments) => null_broker(&arguments),
@@ -359,9 +364,14 @@ fn workloads() -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// The text stands beside the report, as the terminal showed it.
+/// The text stands beside the report, as the terminal showed it. A report that has only JSON gets a table of its metrics.
 fn show(arguments: &ShowArgs) -> ExitCode {
-    match report::read_text(&arguments.directory) {
+    let path = &arguments.directory;
+    let table = || {
+        let metrics = Comparison::within(&Collection::open(path)?, None);
+        metrics.map(|metrics| compare::text(&metrics, Columns::of_stdout()))
+    };
+    match collection::stored_text(path).map_or_else(table, Ok) {
         Ok(text) => {
             print!("{text}");
             ExitCode::SUCCESS
@@ -371,6 +381,26 @@ fn show(arguments: &ShowArgs) -> ExitCode {
 }
 
 fn rerun(arguments: &RerunArgs) -> ExitCode {
+    match rerun::other_command_line(arguments) {
+        Ok(None) => {}
+        Ok(Some(argv)) => {
+            return match Cli::try_parse_from(&argv).map(|cli| cli.command) {
+                Ok(
+                    command @ (Command::Run(_)
+                    | Command::Versus(_)
+                    | Command::UnitCosts(_)
+                    | Command::Commits(_)
+                    | Command::Reproduce(_)),
+                ) => execute(command, argv),
+                Ok(_) => fail(
+                    EXIT_USAGE,
+                    &"the report's command line is not that of its measurement",
+                ),
+                Err(error) => fail(EXIT_USAGE, &error),
+            };
+        }
+        Err(error) => return fail(EXIT_USAGE, &error),
+    }
     if let Ok((_, argv)) = rerun::command_line(arguments)
         && argv.get(1).is_some_and(|name| name == local::SUBCOMMAND)
     {
@@ -386,7 +416,10 @@ fn rerun(arguments: &RerunArgs) -> ExitCode {
             );
         }
         match Cli::try_parse_from(&argv).map(|cli| cli.command) {
-            Ok(Command::Local(again)) => return local(*again, argv),
+            Ok(Command::Local(mut again)) => {
+                again.run.embedding.client_file_use = ClientFileUse::Recorded;
+                return local(*again, argv);
+            }
             Ok(_) => unreachable!("the subcommand is local"),
             Err(error) => return fail(EXIT_USAGE, &error),
         }
@@ -398,7 +431,11 @@ fn rerun(arguments: &RerunArgs) -> ExitCode {
 }
 
 fn compare(arguments: &CompareArgs) -> ExitCode {
-    let comparison = match Comparison::read(&arguments.reports, arguments.anyway) {
+    let selection = Selection {
+        case: arguments.case.as_deref(),
+        side: arguments.side.as_deref(),
+    };
+    let comparison = match Comparison::select(&arguments.reports, selection, arguments.anyway) {
         Ok(comparison) => comparison,
         Err(error) => return fail(EXIT_USAGE, &error),
     };
@@ -460,7 +497,10 @@ fn worker(arguments: &WorkerArgs) -> ExitCode {
         Ok(interrupt) => interrupt,
         Err(error) => return fail(EXIT_FAILED, &error),
     };
-    let _security = match arguments.security.load() {
+    let _security = match arguments
+        .security
+        .load_and_warn(|warning| eprintln!("{warning}"))
+    {
         Ok(security) => SecurityScope::enter(security),
         Err(error) => return fail(EXIT_USAGE, &error),
     };

@@ -1,15 +1,17 @@
-//! A run from its report: the command line that it was made with.
+//! The command line that repeats a report.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use corelog_client::security::SecurityArguments;
 
-use crate::results::report::{StoredError, StoredReport};
-use crate::setup::run_flags::{ArgvError, RunArgs};
+use crate::results::collection::{self, COMMITS, REPRODUCE};
+use crate::results::report::provenance::HIDDEN;
+use crate::results::report::{OccupiedError, Schema, StoredError, StoredReport, check_free};
+use crate::setup::run_flags::{ArgvError, ClientFileUse, RunArgs};
 
 #[derive(clap::Args)]
 pub struct RerunArgs {
-    /// The report.json of the run
+    /// Directory or JSON file of a report of run, local, versus, unit-costs, commits or reproduce
     pub report: PathBuf,
     /// Directory for the new report; it must be new or empty
     #[arg(long)]
@@ -17,6 +19,9 @@ pub struct RerunArgs {
     /// Run against this cluster instead of the one in the report
     #[arg(long, short)]
     pub bootstrap: Option<String>,
+    /// The admin endpoints of that cluster, separated by commas
+    #[arg(long, value_name = "URL", requires = "bootstrap")]
+    pub broker_metrics: Option<String>,
     // If any is given, they replace the TLS and SASL flags in the report.
     #[command(flatten)]
     pub security: SecurityArguments,
@@ -26,16 +31,36 @@ pub struct RerunArgs {
 pub enum RerunError {
     #[error(transparent)]
     Report(#[from] StoredError),
+    #[error(transparent)]
+    Out(#[from] OccupiedError),
     #[error("{path}: the report does not contain the command line of the run", path = path.display())]
     NoCommandLine { path: PathBuf },
     #[error("{path}: this version cannot run the report's command line: {source}", path = path.display())]
     CommandLine { path: PathBuf, source: ArgvError },
+    #[error("{path}: a script made this report, and rerun executes no program that a report names. Its command line was: {line}", path = path.display())]
+    Script { path: PathBuf, line: String },
+    #[error(
+        "the report omits a secret of its command line; run that command again with the secret"
+    )]
+    Secret,
+    #[error(
+        "a versus report has two clusters, so --bootstrap and the TLS and SASL flags cannot replace them. Its command line was: {0}"
+    )]
+    TwoClusters(String),
 }
 
 /// Flags of the old run that say where it wrote. What names a cluster goes only with another cluster.
 /// One run of a series is repeated alone.
 const WHERE_IT_WROTE: [&str; 3] = ["--out", "--json", "--runs"];
-const WHICH_CLUSTER: [&str; 3] = ["--bootstrap", "--broker-pid", "--broker-metrics"];
+const WHICH_CLUSTER: [&str; 4] = [
+    "--bootstrap",
+    "--broker-pid",
+    "--broker-metrics",
+    "--tls-bootstrap",
+];
+
+/// A stored report must not choose a program to execute.
+const PROGRAMS: [&str; 3] = ["--switch", "--kill-command", "--restart-command"];
 
 /// `-b`, with its value behind it or in the next argument.
 pub const SHORT_BOOTSTRAP: &str = "-b";
@@ -43,21 +68,21 @@ pub const SHORT_BOOTSTRAP: &str = "-b";
 /// The run that `arguments.report` tells of. It writes where it is told now, and nowhere if it is not.
 pub fn run_again(arguments: &RerunArgs) -> Result<RunArgs, RerunError> {
     let (path, argv) = command_line(arguments)?;
-    RunArgs::from_argv(argv).map_err(|source| RerunError::CommandLine { path, source })
+    let mut run =
+        RunArgs::from_argv(argv).map_err(|source| RerunError::CommandLine { path, source })?;
+    run.embedding.client_file_use = ClientFileUse::Recorded;
+    Ok(run)
 }
 
 /// The report's path, and its command line with the new output directory and cluster.
 pub fn command_line(arguments: &RerunArgs) -> Result<(PathBuf, Vec<String>), RerunError> {
-    let report = StoredReport::read(&arguments.report)?;
+    let report = collection::read(&arguments.report)?;
     let path = report.path().to_owned();
-    let Some(argv) = argv_of(&report) else {
+    let Some(argv) = collection::command_line(&arguments.report) else {
         return Err(RerunError::NoCommandLine { path });
     };
     let mut argv = without(argv, &WHERE_IT_WROTE);
-    if let Some(bootstrap) = &arguments.bootstrap {
-        argv = without(argv, &WHICH_CLUSTER);
-        argv.extend(["--bootstrap".to_owned(), bootstrap.clone()]);
-    }
+    argv = on_cluster(argv, arguments);
     let security = arguments.security.words();
     // `local` makes its own certificates.
     if !security.is_empty() && argv.get(1).is_some_and(|subcommand| subcommand == "run") {
@@ -65,10 +90,122 @@ pub fn command_line(arguments: &RerunArgs) -> Result<(PathBuf, Vec<String>), Rer
         argv.retain(|word| word != "--tls");
         argv.extend(security);
     }
+    // The file may have changed or been replaced, or the run took it from the environment.
+    argv = without(argv, &["--command-property"]);
+    let recorded = report.at("/workload/commandProperties").as_object();
+    for (name, value) in recorded.into_iter().flatten() {
+        argv.extend(
+            value
+                .as_str()
+                .map(|value| format!("--command-property={name}={value}")),
+        );
+    }
     if let Some(out) = &arguments.out {
         argv.extend(["--out".to_owned(), out.display().to_string()]);
     }
     Ok((path, argv))
+}
+
+/// The command line of a report that is not that of one run. None for the report of one run.
+pub fn other_command_line(arguments: &RerunArgs) -> Result<Option<Vec<String>>, RerunError> {
+    let path = arguments.report.clone();
+    let (report, argv) = match (collection::read(&path), collection::command_line(&path)) {
+        (Ok(report), _) if report.schema() == Schema::RUN => return Ok(None),
+        (Ok(report), Some(argv)) if argv.len() > 1 && !is_script(&argv) => (report, argv),
+        (Ok(report), Some(_)) if report.schema() == REPRODUCE && arguments.bootstrap.is_some() => {
+            let argv = reproduce_command_line(&report);
+            (report, argv)
+        }
+        (_, Some(argv)) if is_script(&argv) => {
+            return Err(RerunError::Script {
+                path,
+                line: argv.join(" "),
+            });
+        }
+        (Ok(_), _) => return Err(RerunError::NoCommandLine { path }),
+        (Err(error), _) => return Err(error.into()),
+    };
+    let security = arguments.security.words();
+    if argv[1] == "versus" && (arguments.bootstrap.is_some() || !security.is_empty()) {
+        return Err(RerunError::TwoClusters(argv.join(" ")));
+    }
+    let mut argv = on_cluster(without(argv, &["--out", "--json"]), arguments);
+    let with_programs = argv.len();
+    argv = without(argv, &PROGRAMS);
+    if argv.len() < with_programs {
+        eprintln!(
+            "corelog-perf: left out the commands of {}, because rerun executes no program that a report names",
+            PROGRAMS.join(", ")
+        );
+    }
+    if !security.is_empty() {
+        argv = without(argv, &SecurityArguments::VALUE_FLAGS);
+        argv.retain(|word| word != "--tls");
+        argv.extend(security);
+    }
+    if argv.iter().any(|word| word.ends_with(HIDDEN)) {
+        return Err(RerunError::Secret);
+    }
+    if let Some(out) = &arguments.out {
+        // The flags of `versus` must come before its `--`.
+        let at = argv
+            .iter()
+            .position(|word| word == "--")
+            .unwrap_or(argv.len());
+        argv.splice(at..at, output_flag(&report, out)?);
+    }
+    Ok(Some(argv))
+}
+
+fn is_script(argv: &[String]) -> bool {
+    argv.first()
+        .is_some_and(|program| program.contains("scripts/"))
+}
+
+/// `scripts/reproduce` stores its own command line, so that of `corelog-perf` comes from the plan.
+fn reproduce_command_line(report: &StoredReport) -> Vec<String> {
+    let number = |pointer| report.at(pointer).as_f64().unwrap_or(0.0);
+    let full_load = match report.at("/full_load") {
+        full_load if full_load.is_null() => "no",
+        _ if report.at("/checks_prediction") == false => "only",
+        _ => "yes",
+    };
+    let (rate, seconds) = (number("/plan/bytes_per_s"), number("/plan/seconds"));
+    let line = format!(
+        "corelog-perf reproduce --rate={rate:.0}B/s --duration={seconds:.0}s --full-load={full_load}"
+    );
+    line.split(' ').map(str::to_owned).collect()
+}
+
+/// `commits` writes only JSON, and creates no directory.
+fn output_flag(report: &StoredReport, out: &Path) -> Result<[String; 2], RerunError> {
+    if report.schema() != COMMITS {
+        return Ok(["--out".to_owned(), out.display().to_string()]);
+    }
+    check_free(out)?;
+    let failed = |source| OccupiedError::Io {
+        path: out.to_owned(),
+        source,
+    };
+    std::fs::create_dir_all(out).map_err(failed)?;
+    Ok([
+        "--json".to_owned(),
+        out.join("report.json").display().to_string(),
+    ])
+}
+
+fn on_cluster(mut argv: Vec<String>, arguments: &RerunArgs) -> Vec<String> {
+    if let Some(bootstrap) = &arguments.bootstrap {
+        argv = without(argv, &WHICH_CLUSTER);
+        argv.extend(["--bootstrap".to_owned(), bootstrap.clone()]);
+        argv.extend(
+            arguments
+                .broker_metrics
+                .iter()
+                .map(|urls| format!("--broker-metrics={urls}")),
+        );
+    }
+    argv
 }
 
 /// `argv` without these flags and their values, in either of the forms that a flag has.
@@ -89,11 +226,6 @@ pub fn without(argv: Vec<String>, flags: &[&str]) -> Vec<String> {
         }
     }
     kept
-}
-
-fn argv_of(report: &StoredReport) -> Option<Vec<String>> {
-    let argv = report.at("/provenance/argv").as_array()?.iter();
-    argv.map(|it| it.as_str().map(str::to_owned)).collect()
 }
 
 #[cfg(test)]
@@ -119,6 +251,31 @@ mod tests {
             Command::Rerun(arguments) => run_again(&arguments),
             _ => panic!("another command"),
         }
+    }
+
+    #[test]
+    fn the_recorded_client_properties_apply_whatever_the_file_now_says() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let [path, file] = ["report.json", "client"].map(|name| directory.path().join(name));
+        std::fs::write(&file, "linger.ms=99\nbatch.size=99").expect("it is written");
+        let (mut report, _) = sample::report();
+        let flag = format!("--command-config={}", file.display());
+        report.provenance.argv = vec!["corelog-perf".to_owned(), "run".to_owned(), flag];
+        report.workload.command_properties = [("linger.ms".to_owned(), "20".to_owned())].into();
+        crate::results::report::write_json(&report, &path).expect("it is written");
+        let arguments = RerunArgs {
+            report: path,
+            out: None,
+            bootstrap: None,
+            broker_metrics: None,
+            security: SecurityArguments::default(),
+        };
+        let plan = run_again(&arguments)
+            .expect("a run")
+            .plan()
+            .expect("a plan");
+        assert_eq!(plan.linger.as_millis(), 20);
+        assert_eq!(plan.ignored[0].not_applied, ["batch.size", "linger.ms"]);
     }
 
     #[test]

@@ -125,10 +125,27 @@ impl SettingsFile {
     }
 
     pub fn count(&self, key: &str) -> Result<Option<u32>, FileError> {
-        self.get(key, "a whole number", |value| {
-            let number = number(value).filter(|number| number.fract() == 0.0)?;
-            u32::try_from(number as u64).ok()
-        })
+        self.get(key, "a whole number", count)
+    }
+
+    /// A mapping from names to whole numbers.
+    pub fn counts(&self, key: &str) -> Result<Vec<(String, u32)>, FileError> {
+        let mapping = self.get(key, "a mapping", |value| value.as_mapping().cloned())?;
+        let entry = |(name, value): (Value, Value)| match count(&value) {
+            Some(count) => Ok((shown(&name), count)),
+            None => Err(FileError::Value {
+                file: self.file.clone(),
+                key: format!("{key}: {}", shown(&name)),
+                expected: "a whole number",
+                got: shown(&value),
+            }),
+        };
+        mapping.into_iter().flatten().map(entry).collect()
+    }
+
+    /// A key without a value counts as absent.
+    pub fn has(&self, key: &str) -> bool {
+        self.entries.get(key).is_some_and(|value| !value.is_null())
     }
 
     /// Zero or more.
@@ -166,6 +183,11 @@ impl SettingsFile {
             got: "something else".to_owned(),
         })
     }
+}
+
+fn count(value: &Value) -> Option<u32> {
+    let number = number(value).filter(|number| number.fract() == 0.0)?;
+    u32::try_from(number as u64).ok()
 }
 
 /// Zero or more. The benchmark reads YAML 1.1, which allows `100_000`, and takes a number in quotes.

@@ -1,5 +1,6 @@
 //! What to run: rates, workloads, driver files and flags, merged into one validated plan.
 
+pub mod command_config;
 pub mod driver;
 pub mod offer;
 pub mod plan;

@@ -27,7 +27,7 @@ pub enum AcksArg {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum AuditArg {
-    /// Read every record back and check it against its ack
+    /// Check every record against its ack, during the load if retention could delete it
     Full,
     /// Compare the number and the offsets of acknowledged records with the high watermarks
     Watermark,
@@ -58,9 +58,23 @@ const CONSUMERS: &str = "Consumers";
 const MEASURED: &str = "Audit, broker resources and baselines";
 const REPORT: &str = "Report";
 
+/// Which properties of `--command-config` a run applies.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum ClientFileUse {
+    #[default]
+    Everything,
+    /// Only those of the connection. `rerun` passes the others as the report recorded them, and the run warns of any that differ.
+    Recorded,
+    /// Only those of the connection. The subcommand defines its own loads, and warns of the others itself.
+    Connection,
+}
+
 /// What another subcommand sets for a run that is one of its parts.
 #[derive(Clone, Default)]
 pub struct Embedding {
+    pub client_file_use: ClientFileUse,
+    /// Makes acks=all the default.
+    pub is_replicated: bool,
     /// Shows no progress, only warnings.
     pub is_quiet: bool,
     /// Measures brokers only through `--broker-metrics`, even if they run on this machine.
@@ -88,6 +102,10 @@ pub struct RunArgs {
     /// it omits take the defaults of Kafka's Java client, such as acks=all and idempotence
     #[arg(help_heading = CLUSTER, long, value_name = "FILE")]
     pub driver: Option<PathBuf>,
+    /// Kafka producer or consumer property, such as linger.ms=20; may be repeated. The load also applies such properties from
+    /// --command-config. Other flags override this one, which overrides --command-config, which overrides the driver
+    #[arg(help_heading = CLUSTER, long = "command-property", value_name = "NAME=VALUE", value_parser = name_and_value)]
+    pub command_properties: Vec<(String, String)>,
     /// Bootstrap servers, separated by commas; the default port is 9092 [default: from --command-config or the driver, or
     /// $CORELOG_BOOTSTRAP, or 127.0.0.1:9092]
     #[arg(help_heading = CLUSTER, long, short)]
@@ -294,10 +312,13 @@ enum RunCommand {
 }
 
 impl RunArgs {
-    /// From a whole command line, `corelog-perf run ...`.
+    /// From a whole command line, `corelog-perf run ...`. The run uses `--command-config` only to connect.
     pub fn from_argv(argv: Vec<String>) -> Result<Self, ArgvError> {
         match RunCommand::try_parse_from(&argv)? {
-            RunCommand::Run(run) => Ok(Self { argv, ..*run }),
+            RunCommand::Run(mut run) => {
+                run.embedding.client_file_use = ClientFileUse::Connection;
+                Ok(Self { argv, ..*run })
+            }
             RunCommand::Other(words) => Err(ArgvError::NotARun(
                 words.into_iter().next().unwrap_or_default(),
             )),

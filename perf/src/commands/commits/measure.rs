@@ -60,7 +60,11 @@ pub fn measure(
     interrupt: &Interrupt,
 ) -> Result<CommitsReport, CommitsError> {
     arguments.check()?;
-    let _security = SecurityScope::enter(arguments.security.load()?);
+    let _security = SecurityScope::enter(
+        arguments
+            .security
+            .load_and_warn(|warning| eprintln!("{warning}"))?,
+    );
     let started_unix_ms = unix_ms_now();
     let mut progress = Progress::new();
     progress.phase("connecting", None);

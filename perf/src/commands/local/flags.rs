@@ -7,7 +7,7 @@ use clap::{Arg, Args, value_parser};
 use super::error::LocalError;
 use crate::commands::run::RunError;
 use crate::results::report::check_free;
-use crate::setup::run_flags::{AcksArg, RunArgs, name_and_value};
+use crate::setup::run_flags::{RunArgs, name_and_value};
 
 pub const SUBCOMMAND: &str = "local";
 
@@ -56,7 +56,8 @@ pub struct LocalArgs {
 fn adapt_run_flag(flag: Arg) -> Arg {
     match flag.get_id().as_str() {
         "bootstrap" | "broker_pid" | "broker_metrics" | "workers" | "runs" | "json" => flag.hide(true),
-        "command_config" | "tls_ca" | "tls_cert" | "tls_key" => flag.hide(true).env(None),
+        "command_config" => flag.env(None).help("Kafka client properties file with producer and consumer properties, such as linger.ms"),
+        "tls_ca" | "tls_cert" | "tls_key" => flag.hide(true).env(None),
         id if id.starts_with("sasl_") => flag.hide(true),
         "tls" => flag.help("Use TLS for the load and between the brokers, with a generated certificate"),
         "replication" => flag.help(
@@ -75,7 +76,7 @@ impl LocalArgs {
     pub(super) fn apply_defaults(&mut self) {
         if self.brokers > 1 && self.run.driver.is_none() {
             self.run.replication.get_or_insert(self.brokers.min(3));
-            self.run.acks.get_or_insert(AcksArg::All);
+            self.run.embedding.is_replicated = true;
         }
     }
 
@@ -93,7 +94,8 @@ impl LocalArgs {
         if let Some((flag, _)) = only_for_run.into_iter().find(|(_, is_set)| *is_set) {
             return Err(LocalError::OnlyForRun(flag));
         }
-        if run.security.words().iter().any(|word| word != "--tls") {
+        let is_allowed = |word: &String| word == "--tls" || word.starts_with("--command-config=");
+        if !run.security.words().iter().all(is_allowed) {
             return Err(LocalError::OnlyTls);
         }
         let mut names = self.set.iter().map(|(name, _)| name.trim());
@@ -124,6 +126,7 @@ mod tests {
 
     use super::*;
     use crate::cli::{Cli, Command};
+    use crate::load::producer::frame::Acks;
 
     fn parse(flags: &str) -> LocalArgs {
         let words = ["corelog-perf", SUBCOMMAND].into_iter();
@@ -139,19 +142,25 @@ mod tests {
     #[test]
     fn several_brokers_are_measured_with_replication_unless_flags_say_otherwise() {
         for (flags, replication, acks) in [
-            ("", None, None),
-            ("--brokers 3", Some(3), Some(AcksArg::All)),
-            ("--brokers 5", Some(3), Some(AcksArg::All)),
+            ("", 1, Acks::Leader),
+            ("--brokers 3", 3, Acks::All),
+            ("--brokers 5", 3, Acks::All),
             (
                 "--brokers 3 --replication-factor 1 --acks 1",
-                Some(1),
-                Some(AcksArg::Leader),
+                1,
+                Acks::Leader,
             ),
-            ("--brokers 3 --driver kafka.yaml", None, None),
+            ("--brokers 3 --command-property acks=1", 3, Acks::Leader),
         ] {
-            let run = parse(flags).run;
-            assert_eq!((run.replication, run.acks), (replication, acks), "{flags}");
+            let plan = parse(flags).run.plan().unwrap();
+            assert_eq!(
+                (plan.replication, plan.acks),
+                (replication, acks),
+                "{flags}"
+            );
         }
+        let run = parse("--brokers 3 --driver kafka.yaml").run;
+        assert!(run.replication.is_none() && !run.embedding.is_replicated);
     }
 
     #[test]

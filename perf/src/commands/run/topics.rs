@@ -5,7 +5,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use super::Run;
-use crate::kafka::client::cluster::{Cluster, Topic};
+use crate::kafka::client::cluster::{Cluster, Settings, Topic};
 use crate::kafka::client::coordinator::delete_groups;
 use crate::kafka::client::error::ClientError;
 use crate::load::producer::ledger::Ledger;
@@ -90,6 +90,39 @@ pub fn create(
         .map(|name| cluster.await_topic(name, plan.partitions).map(Arc::new))
         .collect::<Result<_, _>>()?;
     Ok((topics, created))
+}
+
+/// Where the topics do not suit the plan. `existed`: the run did not create all of them. `configs` are those of the first topic.
+pub fn warnings(plan: &LoadPlan, existed: bool, configs: Option<&Settings>) -> Vec<String> {
+    let config = |name: &str| configs?.get(name)?.as_deref();
+    let mut lines = Vec::new();
+    let differing = plan
+        .topic_settings
+        .iter()
+        .filter(|(name, value)| config(name) != Some(value));
+    let names: Vec<_> = differing.map(|(name, _)| name.as_str()).collect();
+    if existed && !names.is_empty() {
+        lines.push(format!(
+            "warning: the topic already exists, so corelog-perf does not apply these topic configs: {}",
+            names.join(", ")
+        ));
+    }
+    if existed && plan.driver.is_some() && plan.replication > 1 {
+        lines.push(
+            "warning: the topic already exists, so it keeps its own replication factor".to_owned(),
+        );
+    }
+    let largest_bytes = plan.largest_message_bytes();
+    let limit_bytes = config("max.message.bytes").and_then(|value| value.parse::<usize>().ok());
+    if let Some(limit_bytes) =
+        limit_bytes.filter(|limit| largest_bytes > *limit && !plan.only_reads())
+    {
+        lines.push(format!(
+            "warning: records of {largest_bytes} bytes exceed the topic's max.message.bytes of {limit_bytes}, and fail unless they compress; \
+             raise it with --topic-config"
+        ));
+    }
+    lines
 }
 
 /// Topics that others made, as they are.

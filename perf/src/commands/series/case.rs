@@ -10,7 +10,7 @@ use super::SeriesError;
 use crate::commands::rerun::{SHORT_BOOTSTRAP, without};
 use crate::input::quantity::Rate;
 use crate::setup::plan::{LoadPlan, PlanError};
-use crate::setup::run_flags::RunArgs;
+use crate::setup::run_flags::{ClientFileUse, RunArgs};
 
 /// Decided for each run by the series.
 const OWN_FLAGS: [&str; 6] = [
@@ -186,10 +186,12 @@ impl Case {
             .chain(self.flags.iter().cloned())
             .chain(more.iter().cloned())
             .collect();
-        RunArgs::from_argv(argv).map_err(|source| SeriesError::Arguments {
+        let mut run = RunArgs::from_argv(argv).map_err(|source| SeriesError::Arguments {
             case: self.name.clone(),
             source,
-        })
+        })?;
+        run.embedding.client_file_use = ClientFileUse::Everything;
+        Ok(run)
     }
 }
 

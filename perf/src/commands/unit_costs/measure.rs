@@ -59,7 +59,11 @@ pub fn measure(
 ) -> Result<UnitCostsReport, UnitCostsError> {
     flags.check()?;
     let (flags, tls_flags) = &tls::split(flags)?;
-    let _security = SecurityScope::enter(flags.security.load()?);
+    let _security = SecurityScope::enter(
+        flags
+            .security
+            .load_and_warn(|warning| eprintln!("{warning}"))?,
+    );
     check_pages(flags)?;
     let probe = probe(flags);
     let quiet = Quiet::learn(flags, &probe, interrupt)?;

@@ -33,7 +33,10 @@ pub fn split(
     plaintext.security = SecurityArguments::default();
     tls.bootstrap.clone_from(address);
     tls.security.tls = true;
-    let _security = SecurityScope::enter(tls.security.load()?);
+    let _security = SecurityScope::enter(
+        tls.security
+            .load_and_warn(|warning| eprintln!("{warning}"))?,
+    );
     Cluster::connect(address)?;
     Ok((plaintext, Some(tls)))
 }

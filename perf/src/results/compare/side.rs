@@ -9,6 +9,8 @@ use serde_json::{Map, Value};
 use super::checks::{self, Check, StepChecks, Tally};
 use super::metric::Metric;
 use super::sample::Sample;
+use crate::input::quantity::Bytes;
+use crate::results::collection::{COMMITS, UNIT_COSTS};
 use crate::results::report::{StoredError, StoredReport};
 
 /// Where a metric was measured: the steps of a run by their place, and its reads by their kind.
@@ -16,6 +18,8 @@ use crate::results::report::{StoredError, StoredReport};
 pub enum Stretch {
     Step(usize),
     Read(String),
+    /// A part of a report of `unit-costs` or `commits`.
+    Named(String),
     Baseline,
 }
 
@@ -67,7 +71,7 @@ pub struct Unlike {
 }
 
 /// What is compared with nothing else than itself: the name that a reader knows, and where it stands in a report.
-const CONDITIONS: [(&str, &str); 24] = [
+const CONDITIONS: [(&str, &str); 25] = [
     ("CPU model", "/provenance/machine/cpu_model"),
     ("cores", "/provenance/machine/cores"),
     ("memory", "/provenance/machine/memory_bytes"),
@@ -76,6 +80,7 @@ const CONDITIONS: [(&str, &str); 24] = [
     ("durability", "/workload/durability"),
     ("rates", "/workload/producerRates"),
     ("record size", "/workload/messageSize"),
+    ("record sizes", "/workload/messageSizeDistribution"),
     ("payload", "/workload/payload"),
     ("keys", "/workload/keyDistributor"),
     ("number of keys", "/workload/keyCount"),
@@ -95,16 +100,6 @@ const CONDITIONS: [(&str, &str); 24] = [
 ];
 
 impl Side {
-    /// `reports` are files, or directories with a `report.json`, parted by commas; a run that is not valid is refused.
-    pub fn read(reports: &str) -> Result<Self, StoredError> {
-        let mut side = Self::empty(reports);
-        for path in reports.split(',') {
-            let path = Path::new(path);
-            side.push(path, &StoredReport::read_valid(path)?)?;
-        }
-        Ok(side)
-    }
-
     /// The runs of a series, each with the number of its pair. A failed run is left out, and the side says so.
     pub fn of_runs(
         name: &str,
@@ -126,7 +121,7 @@ impl Side {
         side
     }
 
-    fn empty(name: &str) -> Self {
+    pub(super) fn empty(name: &str) -> Self {
         Self {
             name: name.to_owned(),
             run_count: 0,
@@ -143,8 +138,7 @@ impl Side {
         }
     }
 
-    fn push(&mut self, path: &Path, report: &StoredReport) -> Result<(), StoredError> {
-        let figures: Figures = report.fields()?;
+    pub(super) fn push(&mut self, path: &Path, report: &StoredReport) -> Result<(), StoredError> {
         self.run_count += 1;
         let conditions = conditions_of(report);
         if self.run_count == 1 {
@@ -158,6 +152,56 @@ impl Side {
                 disparity,
             }));
         }
+        match report.schema() {
+            UNIT_COSTS => self.add_unit_costs(report),
+            COMMITS => self.add_commits(report),
+            _ => return self.add_run(report),
+        }
+        Ok(())
+    }
+
+    fn add_unit_costs(&mut self, report: &StoredReport) {
+        let list = |pointer| report.at(pointer).as_array().into_iter().flatten();
+        for run in list("/stretches") {
+            let stretch = Stretch::Named(run["name"].as_str().unwrap_or_default().to_owned());
+            let (rate, cores) = (
+                run["produced_mb_per_s"].as_f64(),
+                run["broker_cores"].as_f64(),
+            );
+            let cost = rate
+                .filter(|rate| *rate > 0.0)
+                .zip(cores)
+                .map(|(rate, cores)| cores / rate * 1e3);
+            self.add(&stretch, Metric::Throughput, rate);
+            self.add(&stretch, Metric::BrokerCpu, cost);
+        }
+        for row in list("/write_factors") {
+            let size = Bytes(row["batch_bytes"].as_u64().unwrap_or(0));
+            let stretch = Stretch::Named(format!("write factor: batches of {size}"));
+            self.add(
+                &stretch,
+                Metric::WriteFactor,
+                row["written_per_byte"].as_f64(),
+            );
+        }
+    }
+
+    fn add_commits(&mut self, report: &StoredReport) {
+        let stretch = Stretch::Named("offset commits".to_owned());
+        self.add(
+            &stretch,
+            Metric::Commits,
+            report.at("/commits_per_s").as_f64(),
+        );
+        self.add(
+            &stretch,
+            Metric::CommitP99,
+            report.at("/latency/p99_ms").as_f64(),
+        );
+    }
+
+    fn add_run(&mut self, report: &StoredReport) -> Result<(), StoredError> {
+        let figures: Figures = report.fields()?;
         if self.rates.len() < figures.steps.len() {
             // A search has more steps than it was asked for; they are called by what they really offered.
             let asked = figures.workload.producer_rates;
@@ -280,6 +324,7 @@ impl Side {
                 None => format!("produce {}", number + 1),
             },
             Stretch::Read(kind) => format!("fetch, {kind}"),
+            Stretch::Named(name) => name.clone(),
             Stretch::Baseline => "without a broker".to_owned(),
         }
     }
@@ -299,8 +344,20 @@ fn disk_write_mb_per_s(report: &StoredReport) -> Option<f64> {
 }
 
 fn conditions_of(report: &StoredReport) -> BTreeMap<&'static str, Value> {
-    CONDITIONS
-        .into_iter()
+    let of_commits = [
+        ("machine", "/machine"),
+        ("load", "/load"),
+        ("durability", "/durability"),
+    ];
+    let conditions = if report.schema() == COMMITS {
+        &of_commits[..]
+    } else {
+        &CONDITIONS
+    };
+    [("kind of report", "/schema")]
+        .iter()
+        .chain(conditions)
+        .copied()
         .map(|(name, pointer)| (name, report.at(pointer).clone()))
         .collect()
 }

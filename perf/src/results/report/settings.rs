@@ -24,6 +24,9 @@ pub fn write(out: &mut String, load: &WorkloadReport) -> std::fmt::Result {
         keys(load),
         load.producer_rates.join(", "),
     )?;
+    if let Some(mix) = &load.message_size_distribution {
+        writeln!(out, "record sizes: {mix}; mean {} bytes", load.message_size)?;
+    }
     if load.subscriptions_per_topic > 0 && load.consumer_per_subscription > 0 {
         writeln!(
             out,
@@ -58,6 +61,9 @@ pub fn write(out: &mut String, load: &WorkloadReport) -> std::fmt::Result {
         if !settings.is_empty() {
             writeln!(out, "{of}: {}", list(settings))?;
         }
+    }
+    for line in &load.ignored_settings {
+        writeln!(out, "{line}")?;
     }
     Ok(())
 }

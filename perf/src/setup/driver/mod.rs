@@ -4,19 +4,17 @@
 //! Owns: the names that a driver file may use. Must never know: the load.
 
 mod catalogue;
+mod clients;
 mod properties;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::time::Duration;
 
 use corelog_client::security::is_security_property;
 
+pub use self::clients::{COMMIT_LINGER, Clients, ConsumerConfig, GroupConfig};
 use self::properties::Properties;
 use crate::input::settings_file::{FileError, SettingsFile};
-use crate::kafka::compression::Compression;
-use crate::load::consumer::group::{Assignor, GroupProtocol};
-use crate::load::producer::frame::Acks;
 
 const KEYS: &[&str] = &[
     "name",
@@ -30,6 +28,7 @@ const KEYS: &[&str] = &[
     // Added by forks of the benchmark.
     "batchSize",
     "maxConcurrentTransactions",
+    COMMIT_LINGER,
     "requestsPerTransaction",
     "skipCreateTopic",
     "sync",
@@ -60,10 +59,11 @@ pub struct Driver {
     pub topic_config: BTreeMap<String, String>,
     /// The records in one transaction. `None`: no transactions.
     pub transaction_records: Option<u32>,
-    pub producer: ProducerConfig,
-    pub consumer: ConsumerConfig,
+    pub clients: Clients,
     /// Properties that are accepted although the load does not apply them.
     pub not_applied: BTreeSet<String>,
+    /// Settings that cannot change what is measured.
+    pub without_effect: BTreeSet<String>,
 }
 
 /// security.protocol, ssl.* and sasl.*. Debug output omits the values, which may be passwords.
@@ -74,46 +74,6 @@ impl std::fmt::Debug for SecurityProperties {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_set().entries(self.0.keys()).finish()
     }
-}
-
-#[derive(Clone, Debug, Default)]
-pub struct ProducerConfig {
-    pub acks: Option<Acks>,
-    pub linger: Option<Duration>,
-    pub batch_bytes: Option<u64>,
-    pub request_bytes: Option<u64>,
-    pub in_flight_max: Option<u64>,
-    pub idempotence: Option<bool>,
-    pub compression: Option<Compression>,
-    pub retries: Option<u64>,
-    pub transaction_timeout: Option<Duration>,
-    pub request_timeout: Option<Duration>,
-}
-
-#[derive(Clone, Debug, Default)]
-pub struct ConsumerConfig {
-    pub fetch_bytes_max: Option<u64>,
-    pub partition_fetch_bytes_max: Option<u64>,
-    pub fetch_bytes_min: Option<u64>,
-    pub fetch_wait_ms_max: Option<u64>,
-    pub request_timeout: Option<Duration>,
-    pub is_read_committed: Option<bool>,
-    pub group: GroupConfig,
-}
-
-/// What concerns only the members of consumer groups.
-#[derive(Clone, Debug, Default)]
-pub struct GroupConfig {
-    pub protocol: Option<GroupProtocol>,
-    pub assignor: Option<Assignor>,
-    pub remote_assignor: Option<Assignor>,
-    pub session_timeout: Option<Duration>,
-    pub heartbeat_interval: Option<Duration>,
-    /// Kafka's consumers give their `max.poll.interval.ms` as the time that the others wait for one that is to join again.
-    pub rebalance_timeout: Option<Duration>,
-    /// False: the consumer commits by itself after each fetch, as the OpenMessaging Benchmark's do.
-    pub auto_commit: Option<bool>,
-    pub auto_commit_interval: Option<Duration>,
 }
 
 impl Driver {
@@ -131,11 +91,20 @@ impl Driver {
             }
         }
         // Every run has a topic of its own and deletes it, so nothing is left to be reset.
-        file.switch("reset")?;
+        let mut without_effect =
+            BTreeSet::from_iter(file.switch("reset")?.map(|_| "reset".to_owned()));
         let replication_factor = file.count("replicationFactor")?;
         let (common_security, mut common) = split_security(&file, "commonConfig")?;
         let (producer_security, of_producer) = split_security(&file, "producerConfig")?;
-        let (consumer_security, of_consumer) = split_security(&file, "consumerConfig")?;
+        let (consumer_security, mut of_consumer) = split_security(&file, "consumerConfig")?;
+        if let Some(linger_ms) = file.text(COMMIT_LINGER)?
+            && of_consumer
+                .insert(COMMIT_LINGER.to_owned(), linger_ms)
+                .is_some()
+        {
+            let reason = "is also in consumerConfig; remove one of the two".to_owned();
+            return Err(not_supported(&file, COMMIT_LINGER, reason));
+        }
         let [security, other] = [producer_security, consumer_security].map(|own| {
             let entries = common_security.clone().into_iter().chain(own);
             entries
@@ -168,55 +137,23 @@ impl Driver {
         let transaction_records = transaction_records(&file)?;
         if transaction_records.is_some() {
             // Each producer needs an id of its own, and the load makes them.
-            producer.text("transactional.id")?;
+            let id = producer.text("transactional.id")?;
+            without_effect.extend(id.map(|_| "transactional.id".to_owned()));
         }
         let mut driver = Self {
             transaction_records,
             security: SecurityProperties(security),
             not_applied: BTreeSet::new(),
+            without_effect,
             name: file.text("name")?,
             bootstrap,
             replication_factor: replication_factor
                 .map(|factor| u16::try_from(factor).unwrap_or(u16::MAX)),
             topic_config: file.properties("topicConfig")?,
-            producer: ProducerConfig {
-                acks: producer.acks()?,
-                linger: producer.milliseconds("linger.ms")?,
-                batch_bytes: producer.whole("batch.size")?,
-                request_bytes: producer.whole("max.request.size")?,
-                in_flight_max: producer.whole("max.in.flight.requests.per.connection")?,
-                idempotence: producer.switch("enable.idempotence")?,
-                compression: producer.compression()?,
-                retries: producer.whole("retries")?,
-                transaction_timeout: producer.milliseconds("transaction.timeout.ms")?,
-                request_timeout: producer.milliseconds("request.timeout.ms")?,
-            },
-            consumer: ConsumerConfig {
-                fetch_bytes_max: consumer.whole("fetch.max.bytes")?,
-                partition_fetch_bytes_max: consumer.whole("max.partition.fetch.bytes")?,
-                fetch_bytes_min: consumer.whole("fetch.min.bytes")?,
-                fetch_wait_ms_max: consumer.whole("fetch.max.wait.ms")?,
-                request_timeout: consumer.milliseconds("request.timeout.ms")?,
-                is_read_committed: consumer.is_read_committed()?,
-                group: GroupConfig {
-                    protocol: consumer.group_protocol()?,
-                    assignor: consumer.assignor()?,
-                    remote_assignor: consumer.remote_assignor()?,
-                    session_timeout: consumer.milliseconds("session.timeout.ms")?,
-                    heartbeat_interval: consumer.milliseconds("heartbeat.interval.ms")?,
-                    rebalance_timeout: consumer.milliseconds("max.poll.interval.ms")?,
-                    auto_commit: consumer.switch("enable.auto.commit")?,
-                    auto_commit_interval: consumer.milliseconds("auto.commit.interval.ms")?,
-                },
-            },
+            clients: Clients::take(&mut producer, &mut consumer)?,
         };
-        driver.not_applied.extend(producer.finish(&consumer)?);
-        driver.not_applied.extend(consumer.finish(&producer)?);
-        // The load retries without limit or not at all.
-        if let Some(1..RETRIES_UNLIMITED) = driver.producer.retries {
-            driver
-                .not_applied
-                .insert("the number of retries".to_owned());
+        for (own, other) in [(&producer, &consumer), (&consumer, &producer)] {
+            own.finish(other, &mut driver.not_applied, &mut driver.without_effect)?;
         }
         let is_many = |key| Ok::<_, FileError>(file.count(key)?.is_some_and(|count| count > 1));
         let uses_switch = file.switch("useTransactions")? == Some(true);
@@ -230,10 +167,6 @@ impl Driver {
             (
                 "requestsPerTransaction",
                 !has_transactions && is_many("requestsPerTransaction")?,
-            ),
-            (
-                "isolation.level",
-                has_transactions && driver.consumer.is_read_committed == Some(false),
             ),
         ] {
             driver
@@ -306,7 +239,11 @@ fn substituted(mut value: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
+    use crate::load::consumer::group::Assignor;
+    use crate::load::producer::frame::Acks;
 
     fn driver(text: &str) -> Result<Driver, FileError> {
         Driver::of(SettingsFile::parse_any_keys("kafka.yaml".to_owned(), text)?)
@@ -339,11 +276,17 @@ consumerConfig: |
         assert_eq!(driver.bootstrap.as_deref(), Some("one:9092,two:9092"));
         assert_eq!(driver.replication_factor, Some(3));
         assert_eq!(driver.topic_config["min.insync.replicas"], "2");
-        assert_eq!(driver.producer.acks, Some(Acks::All));
-        assert_eq!(driver.producer.linger, Some(Duration::from_millis(1)));
-        assert_eq!(driver.producer.batch_bytes, Some(1_048_576));
-        assert_eq!(driver.producer.in_flight_max, None);
-        assert_eq!(driver.consumer.partition_fetch_bytes_max, Some(10_485_760));
+        assert_eq!(driver.clients.producer.acks, Some(Acks::All));
+        assert_eq!(
+            driver.clients.producer.linger,
+            Some(Duration::from_millis(1))
+        );
+        assert_eq!(driver.clients.producer.batch_bytes, Some(1_048_576));
+        assert_eq!(driver.clients.producer.in_flight_max, None);
+        assert_eq!(
+            driver.clients.consumer.partition_fetch_bytes_max,
+            Some(10_485_760)
+        );
     }
 
     #[test]
@@ -406,7 +349,7 @@ consumerConfig: |
         let text = "consumerConfig:\n  partition.assignment.strategy: \
                     org.apache.kafka.clients.consumer.RoundRobinAssignor\n  heartbeat.interval.ms: 500\n  \
                     enable.auto.commit: true\n  auto.commit.interval.ms: 1000\n";
-        let group = driver(text).unwrap().consumer.group;
+        let group = driver(text).unwrap().clients.consumer.group;
         assert_eq!(group.assignor, Some(Assignor::RoundRobin));
         assert_eq!(group.heartbeat_interval, Some(Duration::from_millis(500)));
         assert_eq!(group.auto_commit, Some(true));
@@ -423,11 +366,14 @@ consumerConfig: |
         let driver = driver(text).unwrap();
         assert_eq!(driver.bootstrap.as_deref(), Some("one:1"));
         let timeouts = [
-            driver.producer.request_timeout,
-            driver.consumer.request_timeout,
+            driver.clients.producer.request_timeout,
+            driver.clients.consumer.request_timeout,
         ];
         assert_eq!(timeouts, [Some(Duration::from_secs(7)); 2]);
-        assert_eq!(driver.producer.linger, Some(Duration::from_millis(3)));
+        assert_eq!(
+            driver.clients.producer.linger,
+            Some(Duration::from_millis(3))
+        );
         assert_eq!(Vec::from_iter(driver.not_applied), ["send.buffer.bytes"]);
     }
 

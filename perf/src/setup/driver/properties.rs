@@ -1,6 +1,6 @@
 //! Kafka's client properties, as far as a load can follow them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::catalogue::{self, COMMON, Catalogue, Treatment};
@@ -10,7 +10,7 @@ use crate::kafka::compression::Compression;
 use crate::load::consumer::group::{Assignor, GroupProtocol};
 use crate::load::producer::frame::Acks;
 
-/// One of a driver file's blocks of properties, of which each is taken once.
+/// One of a driver file's blocks of properties, of which each is taken once. The block of a properties file has no name.
 pub struct Properties<'a> {
     file: &'a str,
     block: &'static str,
@@ -70,6 +70,10 @@ impl<'a> Properties<'a> {
     }
 
     pub fn whole(&mut self, name: &'static str) -> Result<Option<u64>, FileError> {
+        self.take(name, "a whole number", |value| value.parse().ok())
+    }
+
+    pub fn signed(&mut self, name: &'static str) -> Result<Option<i64>, FileError> {
         self.take(name, "a whole number", |value| value.parse().ok())
     }
 
@@ -147,26 +151,40 @@ impl<'a> Properties<'a> {
         } else {
             self.block
         };
-        format!("{block}: {name}")
+        match block {
+            "" => name.to_owned(),
+            _ => format!("{block}: {name}"),
+        }
+    }
+
+    pub fn has_taken(&self, name: &str) -> bool {
+        self.taken.contains(&name)
     }
 
     fn knows(&self, name: &str) -> bool {
-        self.taken.contains(&name) || catalogue::treatment(self.catalogue, name).is_some()
+        self.has_taken(name) || catalogue::treatment(self.catalogue, name).is_some()
     }
 
-    /// Accounts for the properties that were not taken, and returns those that are accepted but not applied. commonConfig may hold
+    /// Accounts for the properties that were not taken, and adds those that are accepted to one of the two lists. commonConfig may hold
     /// properties that only the `other` client has.
-    pub fn finish(&self, other: &Self) -> Result<Vec<String>, FileError> {
-        let mut not_applied = Vec::new();
+    pub fn finish(
+        &self,
+        other: &Self,
+        not_applied: &mut BTreeSet<String>,
+        without_effect: &mut BTreeSet<String>,
+    ) -> Result<(), FileError> {
         for (name, value) in &self.entries {
             let key = self.key(name);
             match catalogue::treatment(self.catalogue, name) {
-                Some(Treatment::NoEffect) => {}
-                Some(Treatment::NotApplied) => not_applied.push(name.clone()),
+                Some(Treatment::NoEffect) => _ = without_effect.insert(name.clone()),
+                Some(Treatment::NotApplied) => _ = not_applied.insert(name.clone()),
                 Some(Treatment::Only(values))
                     if values
                         .iter()
-                        .any(|allowed| allowed.eq_ignore_ascii_case(value)) => {}
+                        .any(|allowed| allowed.eq_ignore_ascii_case(value)) =>
+                {
+                    without_effect.insert(name.clone());
+                }
                 Some(Treatment::Only(values)) => {
                     let values = values.join(" or ");
                     let reason = format!("is '{value}'; corelog-perf supports {values} only");
@@ -188,7 +206,7 @@ impl<'a> Properties<'a> {
                 }
             }
         }
-        Ok(not_applied)
+        Ok(())
     }
 
     fn not_supported(&self, key: String, reason: String) -> FileError {

@@ -7,6 +7,7 @@ use crate::input::settings_file::FileError;
 use crate::load::keys::KeyDistributor;
 use crate::load::record::STAMP_BYTES;
 use crate::output::plural::counted;
+use crate::setup::command_config::CommandConfigError;
 use crate::setup::workload::WorkloadError;
 
 #[derive(Debug, thiserror::Error)]
@@ -17,6 +18,8 @@ pub enum PlanError {
     Driver(#[from] FileError),
     #[error(transparent)]
     Security(#[from] SecurityConfigError),
+    #[error(transparent)]
+    CommandConfig(#[from] CommandConfigError),
     #[error("{name} must be greater than 0")]
     Zero { name: &'static str },
     #[error(
@@ -35,7 +38,7 @@ pub enum PlanError {
         "idempotence allows at most {IDEMPOTENT_IN_FLIGHT_MAX} requests in flight, not {got}; lower --in-flight"
     )]
     IdempotenceInFlight { got: usize },
-    #[error("idempotence needs retries, but the driver sets retries=0")]
+    #[error("idempotence needs retries, but a file sets retries=0")]
     IdempotenceNeedsRetries,
     #[error("transactions need idempotence, which is turned off")]
     TransactionsNeedIdempotence,

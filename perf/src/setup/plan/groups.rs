@@ -42,6 +42,7 @@ impl RunArgs {
             }
             None if of_workload
                 || driver.auto_commit == Some(true)
+                || (driver.auto_commit == Some(false) && driver.commit_linger_ms.is_some())
                 || self.group_protocol.is_some() =>
             {
                 Some(driver.assignor.unwrap_or(Assignor::Range))
@@ -65,7 +66,9 @@ impl RunArgs {
                 .map(|timeout| timeout.min(TIMEOUT_MAX))
                 .unwrap_or(self.client_defaults().rebalance_timeout),
             commit_interval: self.commit_interval.unwrap_or(match driver.auto_commit {
-                Some(false) => Duration::ZERO,
+                Some(false) => {
+                    Duration::from_millis(driver.commit_linger_ms.unwrap_or(0).max(0) as u64)
+                }
                 _ => driver
                     .auto_commit_interval
                     .unwrap_or(COMMIT_INTERVAL_DEFAULT),

@@ -1,12 +1,14 @@
-//! Flags over driver over workload over defaults.
+//! Flags over client properties over driver over workload over defaults.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use corelog_client::security::Security;
 
 use super::check::{IDEMPOTENT_IN_FLIGHT_MAX, ZIPF_EXPONENT_MAX, within};
 use super::client_defaults::ClientDefaults;
-use super::{KeyPlan, LoadPlan, PlanError, ReplayPlan};
+use super::ignored::approximated_settings;
+use super::{IgnoredSettings, KeyPlan, LoadPlan, PlanError, ReplayPlan};
 use crate::input::bootstrap;
 use crate::input::quantity::Bytes;
 use crate::input::replay_from::ReplayFrom;
@@ -17,7 +19,8 @@ use crate::load::payload::Payload;
 use crate::load::producer::frame::Acks;
 use crate::load::producer::retry::{Retries, RetryPolicy};
 use crate::load::producer::transactions::{TRANSACTION_TIMEOUT_DEFAULT, TransactionPlan};
-use crate::setup::driver::{ConsumerConfig, Driver};
+use crate::setup::command_config::CommandConfig;
+use crate::setup::driver::{Clients, ConsumerConfig, Driver};
 use crate::setup::offer::Offer;
 use crate::setup::run_flags::{AcksArg, RunArgs};
 use crate::setup::workload::{self, Backlog, Workload};
@@ -32,6 +35,10 @@ const IN_FLIGHT_DEFAULT: usize = 5;
 const REQUEST_TIMEOUT_MS_MAX: u64 = i32::MAX as u64;
 const BATCH_BYTES_MAX: u64 = 100 * 1024 * 1024;
 const MESSAGE_BYTES_MAX: u64 = 64 * 1024 * 1024;
+/// Kafka's default `max.message.bytes`.
+const TOPIC_MESSAGE_BYTES_DEFAULT: u64 = 1_048_588;
+/// More than a batch adds to its only record, also with a codec's framing.
+const BATCH_FRAMING_BYTES: u64 = 64 * 1024;
 const FETCH_BYTES_MAX: u64 = 256 * 1024 * 1024;
 /// More than a year of what a broker takes.
 const BACKLOG_BYTES_MAX: u64 = 1_000_000_000_000_000;
@@ -45,8 +52,38 @@ impl RunArgs {
             Some(path) => Driver::read(path)?,
             None => Driver::default(),
         };
-        let plan = self.merge(load, driver)?;
+        let mut config = CommandConfig::read(self, driver.security.0.clone())?;
+        self.drop_overridden(&mut config, &driver.clients);
+        let of_config = config.clients()?;
+        let clients = of_config.clone().or(driver.clients.clone());
+        let mut plan = self.merge(load.clone(), driver.clone(), &clients, &config)?;
         plan.check()?;
+
+        for (name, reason) in plan.unused_settings(&of_config, &clients) {
+            config.drop_property(name, reason);
+        }
+        config.not_applied.extend(approximated_settings(&of_config));
+        let unused = plan.unused_settings(&driver.clients, &clients).into_iter();
+        let of_driver = unused
+            .map(|(name, reason)| format!("{name} ({reason})"))
+            .chain(approximated_settings(&driver.clients))
+            .chain(driver.not_applied)
+            .chain(config.unused_of_driver);
+        let ignored = |source: &str, not_applied, without_effect| IgnoredSettings {
+            source: source.to_owned(),
+            not_applied,
+            without_effect,
+        };
+        plan.ignored = vec![
+            ignored(&config.source, config.not_applied, Vec::new()),
+            ignored(
+                "the driver file",
+                of_driver.collect(),
+                Vec::from_iter(driver.without_effect),
+            ),
+            ignored("the workload file", load.not_applied, load.without_effect),
+        ];
+        plan.command_properties = config.supported;
         Ok(plan)
     }
 
@@ -66,7 +103,14 @@ impl RunArgs {
         }
     }
 
-    fn merge(&self, load: Workload, driver: Driver) -> Result<LoadPlan, PlanError> {
+    /// `clients` has the properties of `config` and of the driver.
+    fn merge(
+        &self,
+        load: Workload,
+        driver: Driver,
+        clients: &Clients,
+        config: &CommandConfig,
+    ) -> Result<LoadPlan, PlanError> {
         let defaults = self.client_defaults();
         let bytes = |flag: Option<Bytes>| flag.map(|size| size.0);
         let warmup = self.warmup.or(load.warmup).unwrap_or(WARMUP_DEFAULT);
@@ -79,20 +123,21 @@ impl RunArgs {
             self.refuse_what_only_producers_need()?;
         }
         let batch_bytes = bytes(self.batch_bytes)
-            .or(driver.producer.batch_bytes)
+            .or(clients.producer.batch_bytes)
             .or(defaults.batch_bytes)
             .or(load.batch_bytes)
             .unwrap_or(BATCH_BYTES_DEFAULT);
         let request_bytes = bytes(self.request_bytes)
-            .or(driver.producer.request_bytes)
+            .or(clients.producer.request_bytes)
             .unwrap_or(defaults.request_bytes);
-        let in_flight_max = match (self.in_flight, driver.producer.in_flight_max) {
+        let in_flight_max = match (self.in_flight, clients.producer.in_flight_max) {
             (Some(flag), _) => flag,
             (None, Some(driver)) => driver as usize,
             (None, None) => IN_FLIGHT_DEFAULT,
         };
-        let transactions = self.transaction_plan(&driver)?;
-        let default_acks = if transactions.is_some() {
+        let transactions = self.transaction_plan(&driver, clients)?;
+        let needs_acks_all = transactions.is_some() || clients.producer.idempotence == Some(true);
+        let default_acks = if needs_acks_all || self.embedding.is_replicated {
             Acks::All
         } else {
             defaults.acks
@@ -101,14 +146,15 @@ impl RunArgs {
             Some(AcksArg::None) => Acks::None,
             Some(AcksArg::Leader) => Acks::Leader,
             Some(AcksArg::All) => Acks::All,
-            None => driver.producer.acks.unwrap_or(default_acks),
+            None => clients.producer.acks.unwrap_or(default_acks),
         };
         let retry = RetryPolicy {
-            retries: match driver.producer.retries {
+            retries: match clients.producer.retries {
                 Some(0) => Retries::Never,
-                _ => defaults.retries,
+                Some(_) => Retries::Retriable,
+                None => defaults.retries,
             },
-            request_timeout: self.request_timeout(driver.producer.request_timeout)?,
+            request_timeout: self.request_timeout(clients.producer.request_timeout)?,
         };
         // As in the Java client, a conflicting property turns the default off and is an error only if idempotence was asked for.
         let allows_idempotence = acks == Acks::All
@@ -121,20 +167,35 @@ impl RunArgs {
             0 => 0,
             _ => self.consumers.unwrap_or(load.consumer_per_subscription),
         };
-        let mut properties = self.security.properties(driver.security.0)?;
+        let size_mix = load.size_mix.filter(|_| self.message_size.is_none());
+        if let Some(mix) = &size_mix {
+            within(
+                "message size",
+                mix.largest_bytes() as u64,
+                MESSAGE_BYTES_MAX,
+            )?;
+            // A refused batch would stop an idempotent producer, and with it the smaller records too.
+            let largest_batch_bytes = mix.largest_bytes() as u64 + BATCH_FRAMING_BYTES;
+            if largest_batch_bytes > TOPIC_MESSAGE_BYTES_DEFAULT {
+                let limit = topic_settings.entry("max.message.bytes".to_owned());
+                limit.or_insert_with(|| largest_batch_bytes.max(batch_bytes).to_string());
+            }
+        }
+        let group = &clients.consumer.group;
         Ok(LoadPlan {
-            security: Security::from_properties(&properties)?,
+            security: Security::from_properties(&config.connection)?,
             workload: load.name,
             driver: self
                 .driver
                 .as_ref()
                 .map(|path| driver.name.unwrap_or_else(|| path.display().to_string())),
-            not_applied: driver.not_applied.into_iter().collect(),
+            command_properties: BTreeMap::new(),
+            ignored: Vec::new(),
             bootstrap: bootstrap::with_ports(
                 &self
                     .bootstrap
                     .clone()
-                    .or(properties.remove("bootstrap.servers"))
+                    .or(config.connection.get("bootstrap.servers").cloned())
                     .or(driver.bootstrap)
                     .unwrap_or_else(bootstrap::unnamed),
             ),
@@ -153,6 +214,7 @@ impl RunArgs {
                 bytes(self.message_size).unwrap_or(load.message_size),
                 MESSAGE_BYTES_MAX,
             )? as usize,
+            size_mix,
             payload: self.payload(load.payload)?,
             keys: self.key_plan(load.key_distributor)?,
             // Kafka's clients take a batch size of 0 for one record a batch.
@@ -161,7 +223,8 @@ impl RunArgs {
             producers,
             subscriptions: self.subscriptions.unwrap_or(load.subscriptions_per_topic),
             consumers,
-            groups: self.groups(load.in_groups, consumers, &driver.consumer.group)?,
+            groups: self.groups(load.in_groups, consumers, group)?,
+            has_commit_linger: group.auto_commit == Some(false) && self.commit_interval.is_none(),
             backlog: match producers {
                 0 => None,
                 _ if self.skip_backlog => None,
@@ -172,25 +235,29 @@ impl RunArgs {
             linger: self
                 .linger_ms
                 .map(Duration::from_millis)
-                .or(driver.producer.linger)
+                .or(clients.producer.linger)
                 .unwrap_or(LINGER_DEFAULT),
             in_flight_max,
             idempotence: self
                 .idempotence
-                .or(driver.producer.idempotence)
+                .or(clients.producer.idempotence)
                 .unwrap_or(transactions.is_some() || (defaults.idempotence && allows_idempotence)),
             transactions,
             retry,
             compression: self
                 .compression
-                .or(driver.producer.compression)
+                .or(clients.producer.compression)
                 .unwrap_or(Compression::None),
             workers: self.workers.iter().map(|it| it.trim().to_owned()).collect(),
-            fetch: self.fetch_limits(&driver.consumer, transactions.is_some())?,
+            fetch: self.fetch_limits(&clients.consumer, transactions.is_some())?,
         })
     }
 
-    fn transaction_plan(&self, driver: &Driver) -> Result<Option<TransactionPlan>, PlanError> {
+    fn transaction_plan(
+        &self,
+        driver: &Driver,
+        clients: &Clients,
+    ) -> Result<Option<TransactionPlan>, PlanError> {
         let records_max = self.transaction_records.or(driver
             .transaction_records
             .filter(|_| self.transaction_duration.is_none()));
@@ -212,7 +279,7 @@ impl RunArgs {
             records_max,
             duration_max: self.transaction_duration,
             abort_every: self.abort_every,
-            timeout: driver.producer.transaction_timeout.unwrap_or(timeout),
+            timeout: clients.producer.transaction_timeout.unwrap_or(timeout),
         }))
     }
 

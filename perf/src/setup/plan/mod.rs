@@ -1,17 +1,21 @@
-//! A load, whole and checked: what the flags say, else the driver, else the workload, else the defaults.
+//! A load, whole and checked: what the flags say, else the client properties, else the driver, else the workload, else the defaults.
 //!
 //! Owns: the precedence and the limits. Must never know: how the load is put on a broker.
 
 mod check;
 mod client_defaults;
 mod error;
+#[cfg(test)]
+mod file_tests;
 mod groups;
+mod ignored;
 mod merge;
 mod offered;
 #[cfg(test)]
 mod tests;
 
 pub use error::PlanError;
+pub use ignored::IgnoredSettings;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -27,7 +31,8 @@ use crate::load::payload::Payload;
 use crate::load::producer::frame::Acks;
 use crate::load::producer::retry::{Retries, RetryPolicy};
 use crate::load::producer::transactions::TransactionPlan;
-use crate::setup::driver::RETRIES_UNLIMITED;
+use crate::load::size_mix::SizeMix;
+use crate::setup::driver::{COMMIT_LINGER, RETRIES_UNLIMITED};
 use crate::setup::offer::Offer;
 use crate::setup::workload::Backlog;
 
@@ -45,8 +50,9 @@ pub struct LoadPlan {
     pub workload: String,
     /// None where no driver file was given.
     pub driver: Option<String>,
-    /// Properties of the driver file that the load does not apply.
-    pub not_applied: Vec<String>,
+    /// What the load applies of `--command-config` and `--command-property`. No secrets.
+    pub command_properties: BTreeMap<String, String>,
+    pub ignored: Vec<IgnoredSettings>,
     pub bootstrap: String,
     pub security: Security,
     pub replication: u16,
@@ -57,7 +63,9 @@ pub struct LoadPlan {
     pub topics: u32,
     /// Of each topic, as are the producers and the subscriptions.
     pub partitions: u32,
+    /// With a `size_mix`, its rounded mean.
     pub message_bytes: usize,
+    pub size_mix: Option<SizeMix>,
     pub payload: Payload,
     pub keys: KeyPlan,
     pub batch_bytes_max: usize,
@@ -68,6 +76,8 @@ pub struct LoadPlan {
     pub consumers: u32,
     /// None: each consumer has the same partitions for good.
     pub groups: Option<GroupSettings>,
+    /// The groups' commit interval comes from `offsetCommitLingerMs`.
+    pub has_commit_linger: bool,
     pub backlog: Option<Backlog>,
     pub replay: Option<ReplayPlan>,
     pub acks: Acks,
@@ -86,6 +96,16 @@ impl LoadPlan {
     /// Nothing is produced: consumers read topics that are there.
     pub fn only_reads(&self) -> bool {
         self.producers == 0
+    }
+
+    pub fn mean_message_bytes(&self) -> f64 {
+        let mix = self.size_mix.as_ref();
+        mix.map_or(self.message_bytes as f64, SizeMix::mean_bytes)
+    }
+
+    pub fn largest_message_bytes(&self) -> usize {
+        let mix = self.size_mix.as_ref();
+        mix.map_or(self.message_bytes, SizeMix::largest_bytes)
     }
 
     /// The producers' settings under Kafka's names.
@@ -117,18 +137,19 @@ impl LoadPlan {
                     .filter_map(|(name, limit)| Some((name.to_owned(), limit?.to_string()))),
             );
         }
-        // Only a driver file sets these.
+        // Only a driver file or a client property sets these.
         if let Some(timeout) = self.retry.request_timeout {
-            let retries = if self.retry.retries == Retries::Never {
-                0
-            } else {
-                RETRIES_UNLIMITED
-            };
-            settings.extend(named([
-                ("request.timeout.ms", timeout.as_millis().to_string()),
-                ("retries", retries.to_string()),
-            ]));
+            settings.extend(named([(
+                "request.timeout.ms",
+                timeout.as_millis().to_string(),
+            )]));
         }
+        let retries = match self.retry.retries {
+            Retries::Never => Some(0),
+            Retries::Retriable => Some(RETRIES_UNLIMITED),
+            Retries::LeaderChanges => None,
+        };
+        settings.extend(retries.map(|count| ("retries".to_owned(), count.to_string())));
         settings
     }
 
@@ -155,6 +176,14 @@ impl LoadPlan {
         }
         if let Some(group) = &self.groups {
             settings.extend(groups::consumer_config(group));
+        }
+        if self.has_commit_linger
+            && let Some(linger_ms) = settings.remove("auto.commit.interval.ms")
+        {
+            settings.extend(named([
+                ("enable.auto.commit", false.to_string()),
+                (COMMIT_LINGER, linger_ms),
+            ]));
         }
         settings
     }

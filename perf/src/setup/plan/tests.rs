@@ -10,7 +10,7 @@ use crate::input::quantity::Rate;
 use crate::load::consumer::group::Assignor;
 use crate::setup::offer::{Hold, RateUnit};
 
-fn plan(arguments: &[&str]) -> Result<LoadPlan, PlanError> {
+pub(super) fn plan(arguments: &[&str]) -> Result<LoadPlan, PlanError> {
     let cli = Cli::try_parse_from(["corelog-perf", "run"].iter().chain(arguments))
         .expect("clap accepts it");
     let Command::Run(run) = cli.command else {

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::{Backlog, Workload};
+use super::{Backlog, Workload, size_distribution};
 use crate::input::quantity::Rate;
 use crate::input::settings_file::{FileError, SettingsFile};
 use crate::load::keys::KeyDistributor;
@@ -14,6 +14,7 @@ const KEYS: &[&str] = &[
     "topics",
     "partitionsPerTopic",
     "messageSize",
+    size_distribution::KEY,
     "payloadFile",
     "useRandomizedPayloads",
     "randomBytesRatio",
@@ -27,8 +28,11 @@ const KEYS: &[&str] = &[
     "backlogDrainRatio",
     "warmupDurationMinutes",
     "testDurationMinutes",
-    // How often Redpanda's fork samples its results. The timeline has one entry per second.
+    // Added by forks of the benchmark.
+    "backlogProducerRate",
     "sampleRateMillis",
+    "warmupProducerRate",
+    "warmupProducerRateSeparationMinutes",
 ];
 
 /// Where a file says nothing about the warm-up, as in the OpenMessaging Benchmark.
@@ -51,12 +55,59 @@ impl Workload {
             Ok(minutes.map(|minutes| Duration::from_secs_f64(minutes.min(1e6) * 60.0)))
         };
         let stem = path.file_stem().unwrap_or_default().to_string_lossy();
+        let mut not_applied = Vec::new();
+        let size_mix = size_distribution::read(file, &mut not_applied)?;
+        let is_mixed = size_mix.is_some();
+        let (payload, backlog) = (payload(file, path, is_mixed)?, backlog(file)?);
+        let has_file = matches!(payload, Payload::File(_));
+        let is_not_random = has_file || (is_mixed && !is_randomized(file)?);
+        let one_rate = "each step has one rate";
+        for (key, is_unused, reason) in [
+            (
+                "messageSize",
+                is_mixed,
+                "messageSizeDistribution sets the sizes",
+            ),
+            ("payloadFile", !has_file, "the payloads are generated"),
+            (
+                "randomBytesRatio",
+                is_not_random,
+                "needs useRandomizedPayloads",
+            ),
+            (
+                "randomizedPayloadPoolSize",
+                is_not_random,
+                "needs useRandomizedPayloads",
+            ),
+            (
+                "backlogDrainRatio",
+                backlog.is_none(),
+                "the file has no backlog",
+            ),
+            ("backlogProducerRate", true, one_rate),
+            ("warmupProducerRate", true, one_rate),
+            ("warmupProducerRateSeparationMinutes", true, one_rate),
+        ] {
+            if is_unused && file.has(key) {
+                not_applied.push(format!("{key} ({reason})"));
+            }
+        }
+        // The timeline has one entry per second.
+        let sample_rate = file
+            .has("sampleRateMillis")
+            .then(|| "sampleRateMillis".to_owned());
         Ok(Self {
+            not_applied,
+            without_effect: Vec::from_iter(sample_rate),
             name: file.text("name")?.unwrap_or_else(|| stem.into_owned()),
             topics: needed("topics")?,
             partitions_per_topic: needed("partitionsPerTopic")?,
-            message_size: u64::from(needed("messageSize")?),
-            payload: payload(file, path)?,
+            message_size: match &size_mix {
+                Some(mix) => mix.mean_bytes().round() as u64,
+                None => u64::from(needed("messageSize")?),
+            },
+            size_mix,
+            payload,
             key_distributor: key_distributor(file)?,
             producers_per_topic: needed("producersPerTopic")?,
             subscriptions_per_topic: needed("subscriptionsPerTopic")?,
@@ -68,7 +119,7 @@ impl Workload {
             },
             warmup: Some(minutes("warmupDurationMinutes")?.unwrap_or(WARMUP_DEFAULT)),
             test_duration: minutes("testDurationMinutes")?,
-            backlog: backlog(file)?,
+            backlog,
             batch_bytes: None,
         })
     }
@@ -92,7 +143,11 @@ fn backlog(file: &SettingsFile) -> Result<Option<Backlog>, FileError> {
     Ok((bytes > 0).then_some(Backlog { bytes, drain_ratio }))
 }
 
-fn payload(file: &SettingsFile, path: &Path) -> Result<Payload, FileError> {
+fn is_randomized(file: &SettingsFile) -> Result<bool, FileError> {
+    Ok(file.switch("useRandomizedPayloads")?.unwrap_or(false))
+}
+
+fn payload(file: &SettingsFile, path: &Path, is_mixed: bool) -> Result<Payload, FileError> {
     let pool_size = file.count("randomizedPayloadPoolSize")?;
     let random_bytes_ratio = file.number("randomBytesRatio")?;
     if let Some(ratio) = random_bytes_ratio.filter(|ratio| *ratio > 1.0) {
@@ -103,8 +158,13 @@ fn payload(file: &SettingsFile, path: &Path) -> Result<Payload, FileError> {
             got: ratio.to_string(),
         });
     }
-    let randomized = file.switch("useRandomizedPayloads")?.unwrap_or(false);
+    let randomized = is_randomized(file)?;
     Ok(match file.text("payloadFile")? {
+        // As in the benchmark, the payloads of a distribution are zeros by default.
+        _ if is_mixed && !randomized => Payload::Random {
+            random_bytes_ratio: 0.0,
+            pool_size: Payload::POOL_SIZE_DEFAULT,
+        },
         Some(payload_file) if !randomized => Payload::File(beside(Path::new(&payload_file), path)),
         _ => Payload::Random {
             random_bytes_ratio: random_bytes_ratio.unwrap_or(Payload::RANDOM_BYTES_RATIO_DEFAULT),

@@ -5,6 +5,7 @@
 
 mod built_in;
 mod file;
+mod size_distribution;
 
 pub use built_in::{BUILT_IN, DEFAULT};
 
@@ -16,6 +17,7 @@ use crate::input::settings_file::FileError;
 use crate::input::spelling::{did_you_mean, nearest};
 use crate::load::keys::KeyDistributor;
 use crate::load::payload::Payload;
+use crate::load::size_mix::SizeMix;
 
 /// Consumers begin behind what was sent while they paused.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -36,7 +38,9 @@ pub struct Workload {
     pub name: String,
     pub topics: u32,
     pub partitions_per_topic: u32,
+    /// With a `size_mix`, its rounded mean.
     pub message_size: u64,
+    pub size_mix: Option<SizeMix>,
     pub payload: Payload,
     pub key_distributor: KeyDistributor,
     pub producers_per_topic: u32,
@@ -52,6 +56,10 @@ pub struct Workload {
     pub backlog: Option<Backlog>,
     /// Not the workload's but the driver's in OpenMessaging; what a built-in load is usually sent in.
     pub batch_bytes: Option<u64>,
+    /// Keys of the file that the load does not follow.
+    pub not_applied: Vec<String>,
+    /// Keys of the file that cannot change what is measured.
+    pub without_effect: Vec<String>,
 }
 
 #[derive(Debug, thiserror::Error)]

@@ -37,7 +37,7 @@ impl KeyDistributor {
             "KEY_ROUND_ROBIN" => Self::KeyRoundRobin,
             // The clock's nanoseconds modulo the number of keys: as good as uniform.
             "RANDOM_NANO" | "UNIFORM" => Self::Uniform,
-            "ZIPF" => Self::Zipf,
+            "ZIPF" | "ZIPFIAN" => Self::Zipf,
             _ => return None,
         })
     }

@@ -1,0 +1,149 @@
+//! The properties of Kafka's producers and consumers that the load applies.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::catalogue;
+use super::properties::Properties;
+use crate::input::settings_file::FileError;
+use crate::kafka::compression::Compression;
+use crate::load::consumer::group::{Assignor, GroupProtocol};
+use crate::load::producer::frame::Acks;
+
+/// Not Kafka's property, but that of the consumers in some forks of the OpenMessaging Benchmark.
+pub const COMMIT_LINGER: &str = "offsetCommitLingerMs";
+
+/// `None` leaves the default.
+#[derive(Clone, Debug, Default)]
+pub struct Clients {
+    pub producer: ProducerConfig,
+    pub consumer: ConsumerConfig,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct ProducerConfig {
+    pub acks: Option<Acks>,
+    pub linger: Option<Duration>,
+    pub batch_bytes: Option<u64>,
+    pub request_bytes: Option<u64>,
+    pub in_flight_max: Option<u64>,
+    pub idempotence: Option<bool>,
+    pub compression: Option<Compression>,
+    pub retries: Option<u64>,
+    pub transaction_timeout: Option<Duration>,
+    pub request_timeout: Option<Duration>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct ConsumerConfig {
+    pub fetch_bytes_max: Option<u64>,
+    pub partition_fetch_bytes_max: Option<u64>,
+    pub fetch_bytes_min: Option<u64>,
+    pub fetch_wait_ms_max: Option<u64>,
+    pub request_timeout: Option<Duration>,
+    pub is_read_committed: Option<bool>,
+    pub group: GroupConfig,
+}
+
+/// What concerns only the members of consumer groups.
+#[derive(Clone, Debug, Default)]
+pub struct GroupConfig {
+    pub protocol: Option<GroupProtocol>,
+    pub assignor: Option<Assignor>,
+    pub remote_assignor: Option<Assignor>,
+    pub session_timeout: Option<Duration>,
+    pub heartbeat_interval: Option<Duration>,
+    /// Kafka's consumers give their `max.poll.interval.ms` as the time that the others wait for one that is to join again.
+    pub rebalance_timeout: Option<Duration>,
+    /// False: the consumer commits by itself after each fetch, as the OpenMessaging Benchmark's do.
+    pub auto_commit: Option<bool>,
+    pub auto_commit_interval: Option<Duration>,
+    /// Without auto-commit, the time from a commit's response to the next commit. Negative: do not wait for the response.
+    pub commit_linger_ms: Option<i64>,
+}
+
+impl Clients {
+    pub(super) fn take(
+        producer: &mut Properties<'_>,
+        consumer: &mut Properties<'_>,
+    ) -> Result<Self, FileError> {
+        Ok(Self {
+            producer: ProducerConfig {
+                acks: producer.acks()?,
+                linger: producer.milliseconds("linger.ms")?,
+                batch_bytes: producer.whole("batch.size")?,
+                request_bytes: producer.whole("max.request.size")?,
+                in_flight_max: producer.whole("max.in.flight.requests.per.connection")?,
+                idempotence: producer.switch("enable.idempotence")?,
+                compression: producer.compression()?,
+                retries: producer.whole("retries")?,
+                transaction_timeout: producer.milliseconds("transaction.timeout.ms")?,
+                request_timeout: producer.milliseconds("request.timeout.ms")?,
+            },
+            consumer: ConsumerConfig {
+                fetch_bytes_max: consumer.whole("fetch.max.bytes")?,
+                partition_fetch_bytes_max: consumer.whole("max.partition.fetch.bytes")?,
+                fetch_bytes_min: consumer.whole("fetch.min.bytes")?,
+                fetch_wait_ms_max: consumer.whole("fetch.max.wait.ms")?,
+                request_timeout: consumer.milliseconds("request.timeout.ms")?,
+                is_read_committed: consumer.is_read_committed()?,
+                group: GroupConfig {
+                    protocol: consumer.group_protocol()?,
+                    assignor: consumer.assignor()?,
+                    remote_assignor: consumer.remote_assignor()?,
+                    session_timeout: consumer.milliseconds("session.timeout.ms")?,
+                    heartbeat_interval: consumer.milliseconds("heartbeat.interval.ms")?,
+                    rebalance_timeout: consumer.milliseconds("max.poll.interval.ms")?,
+                    auto_commit: consumer.switch("enable.auto.commit")?,
+                    auto_commit_interval: consumer.milliseconds("auto.commit.interval.ms")?,
+                    commit_linger_ms: consumer.signed(COMMIT_LINGER)?,
+                },
+            },
+        })
+    }
+
+    /// From one list of properties for both clients. It skips the properties that `supports` rejects.
+    pub fn of_properties(
+        source: &str,
+        entries: &BTreeMap<String, String>,
+    ) -> Result<Self, FileError> {
+        let [mut producer, mut consumer] = both(source, entries);
+        Self::take(&mut producer, &mut consumer)
+    }
+
+    /// Whether the load applies this property. An invalid value counts as supported, so that it causes an error.
+    pub fn supports(name: &str, value: &str) -> bool {
+        let entries = BTreeMap::from([(name.to_owned(), value.to_owned())]);
+        let [mut producer, mut consumer] = both("", &entries);
+        match Self::take(&mut producer, &mut consumer) {
+            Ok(_) => producer.has_taken(name) || consumer.has_taken(name),
+            // Kafka has more assignors than the load, and users have their own.
+            Err(_) => !["partition.assignment.strategy", "group.remote.assignor"].contains(&name),
+        }
+    }
+
+    /// These properties, and those of `lower` that these leave unset.
+    pub fn or(self, lower: Self) -> Self {
+        macro_rules! merged {
+            ($type:ident, $upper:expr, $lower:expr, $($field:ident)+ $(, $rest:ident)?) => {
+                $type { $($field: $upper.$field.or($lower.$field),)+ $($rest)? }
+            };
+        }
+        let group = merged!(GroupConfig, self.consumer.group, lower.consumer.group,
+            protocol assignor remote_assignor session_timeout heartbeat_interval rebalance_timeout
+            auto_commit auto_commit_interval commit_linger_ms);
+        Self {
+            producer: merged!(ProducerConfig, self.producer, lower.producer,
+                acks linger batch_bytes request_bytes in_flight_max idempotence compression retries
+                transaction_timeout request_timeout),
+            consumer: merged!(ConsumerConfig, self.consumer, lower.consumer,
+                fetch_bytes_max partition_fetch_bytes_max fetch_bytes_min fetch_wait_ms_max
+                request_timeout is_read_committed, group),
+        }
+    }
+}
+
+fn both<'a>(source: &'a str, entries: &BTreeMap<String, String>) -> [Properties<'a>; 2] {
+    [catalogue::PRODUCER, catalogue::CONSUMER]
+        .map(|catalogue| Properties::new(source, "", catalogue, &BTreeMap::new(), entries.clone()))
+}

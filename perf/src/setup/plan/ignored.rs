@@ -1,0 +1,177 @@
+//! The settings of the user's files that a plan does not follow. Each one is reported before the run.
+
+use super::LoadPlan;
+use crate::load::consumer::group::GroupProtocol;
+use crate::setup::command_config::CommandConfig;
+use crate::setup::driver::{COMMIT_LINGER, Clients, RETRIES_UNLIMITED};
+use crate::setup::run_flags::{ClientFileUse, GroupAssignmentArg, GroupProtocolArg, RunArgs};
+
+/// The names of one file's settings.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct IgnoredSettings {
+    /// Such as "the driver file".
+    pub source: String,
+    /// With these settings, Kafka's clients might make another load.
+    pub not_applied: Vec<String>,
+    /// These cannot change what is measured.
+    pub without_effect: Vec<String>,
+}
+
+impl LoadPlan {
+    /// Lines for stderr.
+    pub fn notices(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        if !self.command_properties.is_empty() {
+            let properties = self.command_properties.iter();
+            let shown: Vec<_> = properties
+                .map(|(name, value)| format!("{name}={value}"))
+                .collect();
+            lines.push(format!("applying client properties: {}", shown.join(" ")));
+        }
+        lines.extend(self.ignored_lines());
+        lines
+    }
+
+    pub fn ignored_lines(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for file in &self.ignored {
+            for (opening, names) in [
+                ("warning: corelog-perf does not apply", &file.not_applied),
+                ("note: the load does not depend on", &file.without_effect),
+            ] {
+                if !names.is_empty() {
+                    let (source, names) = (&file.source, names.join(", "));
+                    lines.push(format!("{opening} these settings of {source}: {names}"));
+                }
+            }
+        }
+        lines
+    }
+
+    /// The settings of `clients` that this load has no use for, each with the reason. `merged` has the settings of all files.
+    pub(super) fn unused_settings(
+        &self,
+        clients: &Clients,
+        merged: &Clients,
+    ) -> Vec<(&'static str, &'static str)> {
+        let (producer, group) = (&clients.producer, &clients.consumer.group);
+        let mut unused = Vec::new();
+        let mut add = |name, is_unused: bool, reason| {
+            unused.extend(is_unused.then_some((name, reason)));
+        };
+        let has_transactions = self.transactions.is_some();
+        add(
+            "transaction.timeout.ms",
+            !has_transactions && producer.transaction_timeout.is_some(),
+            "no transactions",
+        );
+        add(
+            "isolation.level",
+            has_transactions && clients.consumer.is_read_committed == Some(false),
+            "transactions are read with read_committed",
+        );
+        let (has_interval, has_linger) = (
+            group.auto_commit_interval.is_some(),
+            group.commit_linger_ms.is_some(),
+        );
+        if self.groups.is_none() {
+            for (name, is_set) in [
+                ("group.protocol", group.protocol.is_some()),
+                ("partition.assignment.strategy", group.assignor.is_some()),
+                ("group.remote.assignor", group.remote_assignor.is_some()),
+                ("session.timeout.ms", group.session_timeout.is_some()),
+                ("heartbeat.interval.ms", group.heartbeat_interval.is_some()),
+                ("max.poll.interval.ms", group.rebalance_timeout.is_some()),
+                ("enable.auto.commit", group.auto_commit.is_some()),
+                ("auto.commit.interval.ms", has_interval),
+                (COMMIT_LINGER, has_linger),
+            ] {
+                add(name, is_set, "no consumer groups");
+            }
+        } else if merged.consumer.group.auto_commit == Some(false) {
+            add(
+                "auto.commit.interval.ms",
+                has_interval,
+                "auto-commit is off",
+            );
+        } else {
+            add(COMMIT_LINGER, has_linger, "needs enable.auto.commit=false");
+        }
+        unused
+    }
+}
+
+/// The settings that the load follows only approximately.
+pub(super) fn approximated_settings(clients: &Clients) -> impl Iterator<Item = String> {
+    let has_retry_limit = matches!(clients.producer.retries, Some(1..RETRIES_UNLIMITED));
+    let has_overlapping_commits = matches!(clients.consumer.group.commit_linger_ms, Some(..0));
+    [
+        (
+            has_retry_limit,
+            "the number of retries (the load retries without limit)",
+        ),
+        (
+            has_overlapping_commits,
+            "a negative offsetCommitLingerMs (each commit waits for the previous response)",
+        ),
+    ]
+    .into_iter()
+    .filter(|(applies, _)| *applies)
+    .map(|(_, text)| text.to_owned())
+}
+
+impl RunArgs {
+    /// Drops the properties that a flag overrides, or that do not fit the group protocol.
+    pub(super) fn drop_overridden(&self, config: &mut CommandConfig, driver: &Clients) {
+        let (has_fetch_flag, has_assignor_flag) =
+            (self.fetch_bytes.is_some(), self.group_assignment.is_some());
+        let has_commit_flag = self.commit_interval.is_some();
+        for (name, has_flag) in [
+            ("acks", self.acks.is_some()),
+            ("linger.ms", self.linger_ms.is_some()),
+            ("batch.size", self.batch_bytes.is_some()),
+            ("max.request.size", self.request_bytes.is_some()),
+            (
+                "max.in.flight.requests.per.connection",
+                self.in_flight.is_some(),
+            ),
+            ("enable.idempotence", self.idempotence.is_some()),
+            ("compression.type", self.compression.is_some()),
+            ("fetch.max.bytes", has_fetch_flag),
+            ("max.partition.fetch.bytes", has_fetch_flag),
+            ("group.protocol", self.group_protocol.is_some()),
+            ("partition.assignment.strategy", has_assignor_flag),
+            ("group.remote.assignor", has_assignor_flag),
+            ("auto.commit.interval.ms", has_commit_flag),
+            (COMMIT_LINGER, has_commit_flag),
+        ] {
+            if has_flag {
+                config.drop_property(name, "a flag overrides it");
+            }
+        }
+        let servers = config.connection.get("bootstrap.servers");
+        let flag = self.bootstrap.as_ref();
+        if flag
+            .zip(servers)
+            .is_some_and(|(flag, servers)| flag != servers)
+            && self.embedding.client_file_use != ClientFileUse::Connection
+        {
+            let name = "bootstrap.servers (a flag overrides it)";
+            config.not_applied.push(name.to_owned());
+        }
+        // A file that sets both the protocol and these properties is invalid for Kafka's client too, and is refused later.
+        let is_consumer_protocol = self.group_protocol == Some(GroupProtocolArg::Consumer)
+            || (self.group_protocol.is_none()
+                && (self.group_assignment == Some(GroupAssignmentArg::Uniform)
+                    || driver.consumer.group.protocol == Some(GroupProtocol::Consumer)));
+        if is_consumer_protocol && !config.supported.contains_key("group.protocol") {
+            for name in [
+                "partition.assignment.strategy",
+                "session.timeout.ms",
+                "heartbeat.interval.ms",
+            ] {
+                config.drop_property(name, "only for group.protocol=classic");
+            }
+        }
+    }
+}

@@ -1,18 +1,17 @@
-//! The series as a page: what came of all cases first, then each with its runs.
+//! The series as a page: the answer over all cases, then each case with its runs, then ratios and command lines.
 
 use maud::{Markup, html};
 
 use super::SeriesReport;
 use super::case::override_note;
 use super::report::CaseReport;
-use crate::output::page::charts::{Axes, Line, lines};
-use crate::output::page::page;
+use crate::output::page::bars::{Group, Scale, bars};
+use crate::output::page::{answer, command_lines, page};
 use crate::output::plural::counted;
-use crate::results::compare::{Cell, Metric, metric_cell, ratio_cell, section};
+use crate::results::compare::{
+    Cell, Metric, metric_cell, other_charts, ratio_cell, ratio_tables, sides,
+};
 use crate::results::report::number;
-
-/// Fewer points make no curve.
-const CURVE_POINTS_MIN: usize = 3;
 
 /// What the overview shows of each stretch.
 const OVERVIEW: [Metric; 8] = [
@@ -35,22 +34,86 @@ pub fn html(report: &SeriesReport) -> String {
             format!("{}: {} cases", names.join(" and "), cases.len())
         }
     };
+    let (sentence, chart) = match &report.cases[..] {
+        [only] => (only.comparison.answer(), only.comparison.chart()),
+        cases => (answer_of_all(cases), throughput_chart(cases)),
+    };
+    let has_cases = report.cases.len() > 1;
+    let runs = report
+        .cases
+        .iter()
+        .map(|case| format!("# {}\ncorelog-perf run {}", case.name, case.run.join(" ")));
     let body = html! {
+        (answer(&sentence))
         @if !report.complete { p class="bad" { "Partial: the series was interrupted." } }
         @for warning in report.warnings() { p class="bad" { (warning) } }
-        @for note in &report.notes { p { (note) } }
         @for case in &report.cases {
             @for failure in &case.failures { p class="bad" { (case.name) ": " (failure) } }
         }
+        (chart)
+        @for note in &report.notes { p { (note) } }
         p class="soft" {
             (counted(report.runs, "run")) " per case and cluster; " (counted(report.machine.cores, "core")) ", kernel "
-            (report.machine.kernel) ". "
-            code { (report.argv.join(" ")) }
+            (report.machine.kernel) "."
         }
-        @if report.cases.len() > 1 { (overview(report)) }
-        @for (index, case) in report.cases.iter().enumerate() { (case_section(index, case)) }
+        @for (index, case) in report.cases.iter().enumerate() { (case_section(index, case, has_cases)) }
+        @if has_cases { (overview(report)) }
+        @for case in &report.cases {
+            h2 { "All results of " (case.name) }
+            (ratio_tables(&case.comparison))
+        }
+        (command_lines([report.argv.join(" ")].into_iter().chain(runs)))
     };
     page(&heading, &body)
+}
+
+/// The range of each ratio over the cases: the last cluster against the first.
+fn answer_of_all(cases: &[CaseReport]) -> String {
+    let range = |(metric, name): (Metric, &str)| {
+        let rows = cases
+            .iter()
+            .filter_map(|case| case.comparison.main_row(metric));
+        let ratios = rows.filter_map(|row| Some(row.cells.last()?.as_ref()?.against_first?.ratio));
+        let ratios: Vec<f64> = ratios.collect();
+        let lowest = ratios.iter().copied().reduce(f64::min)?;
+        let highest = ratios.iter().copied().reduce(f64::max)?;
+        Some(match ratios.len() {
+            1 => format!("{lowest:.2} times the {name}"),
+            _ => format!("{lowest:.2} to {highest:.2} times the {name}"),
+        })
+    };
+    let metrics = [
+        (Metric::Throughput, "throughput"),
+        (Metric::P99, "p99 latency"),
+        (Metric::BrokerCpu, "broker CPU per GB"),
+    ];
+    let ranges: Vec<String> = metrics.into_iter().filter_map(range).collect();
+    let count = counted(cases.len(), "case");
+    let contenders = cases.first().map_or(&[][..], |case| &case.contenders);
+    if let ([first, .., last], false) = (contenders, ranges.is_empty()) {
+        let (first, last, ranges) = (&first.name, &last.name, ranges.join(", "));
+        return format!("Compared with {first} in {count}, {last} has {ranges}.");
+    }
+    let rows = cases
+        .iter()
+        .filter_map(|case| case.comparison.main_row(Metric::Throughput));
+    let rates = rows.flat_map(|row| row.cells.iter().flatten().map(|cell| cell.median));
+    match (rates.clone().reduce(f64::min), rates.reduce(f64::max)) {
+        (Some(lowest), Some(highest)) => {
+            format!("{} to {} MB/s in {count}.", number(lowest), number(highest))
+        }
+        _ => "No throughput was measured.".to_owned(),
+    }
+}
+
+/// Cases are different loads, so no curve connects them.
+fn throughput_chart(cases: &[CaseReport]) -> Markup {
+    let groups = cases.iter().filter_map(|case| {
+        let row = case.comparison.main_row(Metric::Throughput)?;
+        Some(case.comparison.group(case.name.clone(), row))
+    });
+    let groups: Vec<Group> = groups.collect();
+    bars("Highest throughput of each case", &groups, Scale::Shared)
 }
 
 /// Each cluster's median and their ratio. Cases and steps are heading rows, so that the numbers fit on a phone.
@@ -61,7 +124,7 @@ fn overview(report: &SeriesReport) -> Markup {
         .map_or(&[][..], |case| &case.contenders);
     let width = contenders.len() + 2;
     html! {
-        h2 { "Overview" }
+        h2 { "Ratios of all cases" }
         @if let [first, .., last] = contenders {
             p class="soft" { "Medians. The ratio is " (last.name) " divided by " (first.name) "." }
         }
@@ -97,11 +160,15 @@ fn median(cell: &Option<Cell>) -> String {
 }
 
 /// `scripts/pack-results` replaces the links to the runs when it archives them.
-fn case_section(index: usize, case: &CaseReport) -> Markup {
+fn case_section(index: usize, case: &CaseReport, has_own_answer: bool) -> Markup {
     html! {
         h2 id=(anchor(index)) { (case.name) }
         @if !case.what.is_empty() { p { (case.what) } }
-        p { code { "corelog-perf run " (case.run.join(" ")) } }
+        @if has_own_answer {
+            p { b { (case.comparison.answer()) } }
+            (case.comparison.chart())
+        }
+        (other_charts(&case.comparison))
         @if let Some(note) = override_note(&case.overridden) { p { (note) } }
         @for contender in &case.contenders {
             p class="soft" {
@@ -116,52 +183,6 @@ fn case_section(index: usize, case: &CaseReport) -> Markup {
                 p class=(if warm_up.is_unsteady() { "bad" } else { "soft" }) { (contender.name) ": " (warm_up) }
             }
         }
-        div class="charts" {
-            (latency_against_load(case, Metric::P50))
-            (latency_against_load(case, Metric::P99))
-            (latency_against_load(case, Metric::P999))
-        }
-        (section(&case.comparison))
+        (sides(&case.comparison))
     }
-}
-
-/// One line for each cluster, of the medians.
-fn latency_against_load(case: &CaseReport, metric: Metric) -> Markup {
-    let rows = &case.comparison.rows;
-    let curve = |side: usize| {
-        let mut points: Vec<(f64, f64)> = rows
-            .iter()
-            .filter(|row| row.metric == metric)
-            .filter_map(|row| {
-                let load = rows
-                    .iter()
-                    .find(|it| it.metric == Metric::Throughput && it.stretch == row.stretch)?;
-                let load = load.cells[side].as_ref()?.median;
-                Some((load, row.cells[side].as_ref()?.median))
-            })
-            .collect();
-        points.sort_by(|one, other| one.0.total_cmp(&other.0));
-        points
-    };
-    let curves: Vec<Line> = case
-        .contenders
-        .iter()
-        .enumerate()
-        .map(|(side, contender)| Line {
-            name: contender.name.clone(),
-            points: curve(side),
-        })
-        .collect();
-    if curves
-        .iter()
-        .all(|line| line.points.len() < CURVE_POINTS_MIN)
-    {
-        return html! {};
-    }
-    let axes = Axes {
-        x: "acknowledged MB/s",
-        y: "ms",
-        shaded: &[],
-    };
-    lines(&format!("{metric} latency by throughput"), axes, &curves)
 }

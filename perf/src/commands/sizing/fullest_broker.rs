@@ -24,7 +24,7 @@ pub fn chart(sizing: &Sizing) -> Markup {
     }
 }
 
-fn deciding_estimate(sizing: &Sizing) -> Option<&Estimate> {
+pub fn deciding_estimate(sizing: &Sizing) -> Option<&Estimate> {
     match sizing {
         Sizing::Estimate(estimate) => Some(estimate),
         Sizing::Walkthrough(walkthrough) => walkthrough.measured.as_ref()?.estimate.as_ref(),

@@ -16,7 +16,7 @@ use super::outcome::Sizing;
 use super::print::{
     Row, SYMBOLS, broker_rows, consequence_rows, count_rows, demand_rows, utilisations,
 };
-use super::ranking_text::{self, UNSUITABLE, breakdown, cost_heading, money};
+use super::ranking_text::{UNSUITABLE, breakdown, cost_heading, money};
 use super::summary::Summary;
 use crate::input::quantity::Percent;
 use crate::output::page::bars::{Bar, Group, Scale, bars};
@@ -40,7 +40,7 @@ pub fn of(sizing: &Sizing) -> String {
             }
         }
         Sizing::Walkthrough(_) => "The reference estimate".to_owned(),
-        Sizing::Machines(ranking) => ranking_text::heading(ranking),
+        Sizing::Machines(_) => "Machine types by cost".to_owned(),
         Sizing::Sides(sides) => {
             let names: Vec<&str> = sides.sides.iter().map(|side| side.name.as_str()).collect();
             format!("Sizing for {}", names.join(" and "))
@@ -67,12 +67,33 @@ fn body(sizing: &Sizing) -> Markup {
         Sizing::Machines(_) => false,
     };
     html! {
-        (answer(&summary.headline))
+        (answer(&headline(sizing, &summary.headline)))
         @if details_first { (details) }
         (fullest_broker::chart(sizing))
         @if !details_first { (details) }
         (remarks(&summary.warnings))
         (derivation)
+    }
+}
+
+/// The summary of several sides names only their case, so the page adds their counts.
+fn headline(sizing: &Sizing, of_summary: &str) -> String {
+    let Sizing::Sides(sides) = sizing else {
+        return of_summary.to_owned();
+    };
+    let needs = sides.sides.iter().map(|side| {
+        let needed = fullest_broker::deciding_estimate(&side.sizing)?
+            .answer
+            .brokers_needed;
+        Some(format!(
+            "{} needs {}",
+            side.name,
+            counted(count(needed), "broker")
+        ))
+    });
+    match needs.collect::<Option<Vec<String>>>() {
+        Some(needs) => format!("{of_summary}: {}.", needs.join(", ")),
+        None => of_summary.to_owned(),
     }
 }
 

@@ -5,14 +5,19 @@ use maud::{Markup, html};
 use super::print::{copy_verdicts, cost_rows, text, verdict};
 use super::report::UnitCostsReport;
 use crate::output::columns::Columns;
-use crate::output::page::{page as framed, remarks, row};
+use crate::output::page::bars::{Prediction, predicted_against_measured};
+use crate::output::page::{answer, command_lines, page as framed, remarks, row};
 use crate::output::plural::counted;
 use crate::results::report::number;
 
 pub fn page(report: &UnitCostsReport) -> String {
     let machine = &report.provenance.machine;
+    let runs_argv = report.stretches.iter();
+    let runs_argv = runs_argv.map(|run| format!("# {}\n{}", run.name, run.argv.join(" ")));
     let body = html! {
+        (answer(&sentence(report)))
         @if let Some(reason) = &report.reason { p class="bad" { "Not valid: " (reason) ". Repeat the measurement on an idle machine, with a longer --duration and a freshly started broker." } }
+        (checks(report))
         p {
             "A broker's CPU and memory cost per unit of work, measured in short runs at "
             (report.workload.producer_rates.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")) "."
@@ -29,13 +34,38 @@ pub fn page(report: &UnitCostsReport) -> String {
         @for line in report.replication.iter().flat_map(copy_verdicts) { p { (line) "." } }
         (runs(report))
         details { summary { "The report as text" } pre { (text(report, Columns::OF_A_FILE)) } }
-        h2 { "Command" }
-        pre { (report.provenance.argv.join(" ")) }
+        (command_lines([report.provenance.argv.join(" ")].into_iter().chain(runs_argv)))
     };
     framed(
         &format!("Unit costs of {}", report.provenance.broker.bootstrap),
         &body,
     )
+}
+
+fn sentence(report: &UnitCostsReport) -> String {
+    let large = &report.at_large_batches;
+    format!(
+        "With large batches, a broker spends {} CPU-s/GB to receive records and {} CPU-s/GB to serve them. A mixed load used {:+.0} % CPU against the prediction.",
+        number(large.lead_cpu_s_per_gb),
+        number(large.fetch_cpu_s_per_gb),
+        report.check.difference * 100.0
+    )
+}
+
+fn checks(report: &UnitCostsReport) -> Markup {
+    let replicated = report.replication.iter();
+    let replicated = replicated.map(|costs| ("with replication", &costs.check));
+    let checks = [("mixed load", &report.check)]
+        .into_iter()
+        .chain(replicated);
+    let predictions = checks.map(|(label, check)| Prediction {
+        label: label.to_owned(),
+        predicted: check.predicted_cores,
+        measured: check.measured_cores,
+    });
+    let predictions: Vec<Prediction> = predictions.collect();
+    let show = |cores| format!("{} cores", number(cores));
+    predicted_against_measured("Broker CPU, predicted against measured", &predictions, show)
 }
 
 fn runs(report: &UnitCostsReport) -> Markup {
@@ -60,7 +90,5 @@ fn runs(report: &UnitCostsReport) -> Markup {
                 }
             }
         } }
-        h3 { "Command of each run" }
-        @for stretch in &report.stretches { pre { (stretch.argv.join(" ")) } }
     }
 }

@@ -123,6 +123,10 @@ pub fn bars(caption: &str, groups: &[Group], scale: Scale) -> Markup {
     let svg = html! {
         svg class="bars" width="100%" height=(top_px) role="img" aria-label=(caption) { @for row in rows { (row) } }
     };
+    // The caption names a single series.
+    if key.len() == 1 {
+        key.clear();
+    }
     keyed_figure(caption, &svg.into_string(), key)
 }
 

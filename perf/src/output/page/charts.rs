@@ -10,23 +10,32 @@ use super::series::Series;
 
 /// Narrow enough that its text can still be read on a phone.
 const SIZE: (u32, u32) = (480, 300);
-const FONT: (&str, u32) = ("sans-serif", 14);
+const FONT: (&str, u32) = ("sans-serif", 16);
 pub const GRID: RGBColor = RGBColor(128, 128, 128);
 const SHADE: RGBColor = RGBColor(220, 40, 60);
 
-/// Of the lines, in order.
-pub const COLOURS: [RGBColor; 6] = [
-    RGBColor(31, 119, 214),
-    RGBColor(230, 120, 20),
-    RGBColor(40, 160, 80),
-    RGBColor(200, 60, 120),
-    RGBColor(130, 100, 220),
-    RGBColor(120, 130, 140),
-];
-
 pub struct Line {
-    pub name: String,
+    pub series: Series,
     pub points: Vec<(f64, f64)>,
+}
+
+impl Line {
+    pub fn new(series: impl Into<Series>, points: impl IntoIterator<Item = (f64, f64)>) -> Self {
+        let points = points.into_iter();
+        Self {
+            series: series.into(),
+            points: points
+                .filter(|(x, y)| x.is_finite() && y.is_finite())
+                .collect(),
+        }
+    }
+}
+
+/// Whether each point of a line gets a dot. A single point always does, because its line would be invisible.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Dots {
+    All,
+    None,
 }
 
 pub struct Axes<'a> {
@@ -40,19 +49,32 @@ pub struct Axes<'a> {
 pub fn lines(caption: &str, axes: Axes<'_>, lines: &[Line]) -> Markup {
     let (x_max, y_max) = maxima(lines);
     let svg = |svg: &mut String| {
-        let x_label = |x: &f64| format!("{x}");
-        draw(svg, &axes, 0.0..x_max, 0.0..y_max * 1.05, lines, &x_label)
+        let x_label = |x: &f64| number(*x);
+        draw(
+            svg,
+            &axes,
+            0.0..x_max,
+            0.0..y_max * 1.05,
+            lines,
+            &x_label,
+            Dots::None,
+        )
     };
     drawn(caption, lines, svg)
 }
 
-/// The same with decades on the upright axis, for what grows a hundredfold.
-pub fn lines_log_y(caption: &str, axes: Axes<'_>, lines: &[Line]) -> Markup {
+/// Points are (acknowledged MB/s, ms). The latency axis is logarithmic, because latency grows a hundredfold near saturation.
+pub fn latency_against_throughput(caption: &str, lines: &[Line]) -> Markup {
+    let axes = Axes {
+        x: "acknowledged MB/s",
+        y: "ms",
+        shaded: &[],
+    };
     let (x_max, _) = maxima(lines);
     let svg = |svg: &mut String| {
-        let x_label = |x: &f64| format!("{x}");
+        let x_label = |x: &f64| number(*x);
         let y = by_decades(lines).log_scale();
-        draw(svg, &axes, 0.0..x_max, y, lines, &x_label)
+        draw(svg, &axes, 0.0..x_max * 1.05, y, lines, &x_label, Dots::All)
     };
     drawn(caption, lines, svg)
 }
@@ -62,7 +84,7 @@ pub fn percentiles(caption: &str, lines: &[Line]) -> Markup {
     let by_nines: Vec<Line> = lines
         .iter()
         .map(|line| Line {
-            name: line.name.clone(),
+            series: line.series.clone(),
             points: line
                 .points
                 .iter()
@@ -79,7 +101,15 @@ pub fn percentiles(caption: &str, lines: &[Line]) -> Markup {
             shaded: &[],
         };
         let y = by_decades(&by_nines).log_scale();
-        draw(svg, &axes, 0.0..x_max.ceil(), y, &by_nines, &x_label)
+        draw(
+            svg,
+            &axes,
+            0.0..x_max.ceil(),
+            y,
+            &by_nines,
+            &x_label,
+            Dots::None,
+        )
     };
     drawn(caption, lines, svg)
 }
@@ -94,7 +124,9 @@ fn by_decades(lines: &[Line]) -> Range<f64> {
     let (_, y_max) = maxima(lines);
     let points = lines.iter().flat_map(|line| &line.points);
     let y_min = points.map(|(_, y)| *y).fold(y_max, f64::min).max(0.001);
-    y_min * 0.8..y_max * 1.2
+    // Whole decades, because a shorter range can lie between two labels.
+    let decade = |exponent: f64| 10f64.powf(exponent);
+    decade(y_min.log10().floor())..decade(y_max.log10().floor() + 1.0)
 }
 
 fn maxima(lines: &[Line]) -> (f64, f64) {
@@ -112,26 +144,8 @@ fn drawn(caption: &str, lines: &[Line], draw: impl Fn(&mut String)) -> Markup {
     }
     let mut svg = String::new();
     draw(&mut svg);
-    let names: Vec<&str> = lines.iter().map(|line| line.name.as_str()).collect();
-    figure(caption, &svg, &names)
-}
-
-/// A chart with its key: the names of the lines, whose colours are `COLOURS` in order.
-pub fn figure(caption: &str, svg: &str, names: &[&str]) -> Markup {
-    html! {
-        figure {
-            h3 { (caption) }
-            (PreEscaped(svg))
-            figcaption {
-                @for (name, colour) in names.iter().zip(COLOURS.iter().cycle()) {
-                    span class="key" {
-                        i style=(format!("background: rgb({}, {}, {})", colour.0, colour.1, colour.2)) {}
-                        (name)
-                    }
-                }
-            }
-        }
-    }
+    let drawn = lines.iter().filter(|line| !line.points.is_empty());
+    keyed_figure(caption, &svg, drawn.map(|line| &line.series))
 }
 
 /// A chart with its caption and its key.
@@ -160,6 +174,7 @@ fn draw<Y>(
     y: Y,
     lines: &[Line],
     x_label: &dyn Fn(&f64) -> String,
+    dots: Dots,
 ) where
     Y: AsRangedCoord<Value = f64>,
     Y::CoordDescType: Ranged<ValueType = f64> + ValueFormatter<f64>,
@@ -186,22 +201,24 @@ fn draw<Y>(
             .configure_mesh()
             .x_desc(axes.x)
             .y_desc(axes.y)
+            .x_max_light_lines(0)
+            .y_max_light_lines(0)
             .x_labels(7)
             .y_labels(6)
             .x_label_formatter(x_label)
             .y_label_formatter(&|y| number(*y))
             .axis_style(GRID)
             .bold_line_style(GRID.mix(0.35))
-            .light_line_style(GRID.mix(0.12))
             .label_style(FONT)
             .axis_desc_style(FONT)
             .draw()?;
-        for (line, colour) in lines.iter().zip(COLOURS.iter().cycle()) {
+        for line in lines {
+            let colour = line.series.colour;
             let series = LineSeries::new(line.points.iter().copied(), colour.stroke_width(2));
             chart.draw_series(series)?;
-            // A line of one point would not be seen.
-            if let [only] = line.points.as_slice() {
-                chart.draw_series([Circle::new(*only, 4, colour.filled())])?;
+            if dots == Dots::All || line.points.len() == 1 {
+                let dot = |point: &(f64, f64)| Circle::new(*point, 3, colour.filled());
+                chart.draw_series(line.points.iter().map(dot))?;
             }
         }
         root.present()
@@ -211,12 +228,8 @@ fn draw<Y>(
 
 /// As short as a label can be.
 fn number(value: f64) -> String {
-    match value.abs() {
-        0.0 => "0".to_owned(),
-        v if v >= 10.0 => format!("{value:.0}"),
-        v if v >= 1.0 => format!("{value:.1}"),
-        _ => format!("{value:.2}"),
-    }
+    let text = format!("{value:.3}");
+    text.trim_end_matches('0').trim_end_matches('.').to_owned()
 }
 
 #[cfg(test)]
@@ -236,10 +249,7 @@ mod tests {
             y: "MB/s",
             shaded: &[],
         };
-        let empty = Line {
-            name: "acked".to_owned(),
-            points: Vec::new(),
-        };
+        let empty = Line::new(super::super::series::Known::Acknowledged, []);
         assert_eq!(lines("throughput", axes, &[empty]).into_string(), "");
     }
 }

@@ -62,6 +62,33 @@ pub fn remarks(remarks: &[String]) -> Markup {
     html! { @for remark in remarks { p class="remark" { (remark) } } }
 }
 
+/// Checks the rules that all reports follow. `caption` starts that of the opening chart.
+#[cfg(test)]
+#[track_caller]
+pub fn assert_layout(page: &str, caption: &str) {
+    let (_, body) = page.split_once("</h1>").expect("a heading");
+    assert!(body.starts_with("<p class=\"answer\">"), "{body}");
+    let opening = body.split("<h2").next().expect("a first part");
+    assert_eq!(opening.matches("<figure>").count(), 1, "{opening}");
+    assert!(
+        opening.contains(&format!("<figure><h3>{caption}")),
+        "{opening}"
+    );
+    assert!(!opening.contains("<table"), "{opening}");
+    if let Some((_, after)) = body.split_once("<pre class=\"command\">") {
+        assert!(
+            !after.contains("<h2") && !after.contains("<figure>"),
+            "{after}"
+        );
+    }
+    let mut colours = std::collections::BTreeMap::new();
+    for key in body.split("<span class=\"key\">").skip(1) {
+        let (colour, rest) = key.split_once("</i>").expect("a colour");
+        let (name, _) = rest.split_once("</span>").expect("a name");
+        assert_eq!(*colours.entry(name).or_insert(colour), colour, "{name}");
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

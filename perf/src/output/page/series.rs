@@ -44,6 +44,10 @@ pub enum Known {
     Utilization,
     BrokerLost,
     RackLost,
+    Healed,
+    BrokersNeeded,
+    AssumedAtFull,
+    AssumedAtHeadroom,
     Machines,
     Storage,
     Traffic,
@@ -60,13 +64,17 @@ impl From<Known> for Series {
             Known::ProduceP99 => ("produce p99", ORANGE),
             Known::ProduceP999 => ("produce p99.9", MAGENTA),
             Known::ProduceMax => ("produce max", BROWN),
-            Known::EndToEndP99 => ("end-to-end p99", VIOLET),
+            Known::EndToEndP99 => ("end-to-end p99", GREEN),
             Known::Predicted => ("predicted", GREY),
             Known::Measured => ("measured", BLUE),
-            Known::Utilization => ("utilization", BLUE),
+            Known::Utilization => ("utilization", VIOLET),
             Known::BrokerLost => ("one broker lost", ORANGE),
             Known::RackLost => ("one rack lost", RED),
-            Known::Machines => ("machines", VIOLET),
+            Known::Healed => ("after healing", GREEN),
+            Known::BrokersNeeded => ("brokers needed", BROWN),
+            Known::AssumedAtFull => ("assumed, at 100 %", GREY),
+            Known::AssumedAtHeadroom => ("assumed, with headroom", MAGENTA),
+            Known::Machines => ("machines", BROWN),
             Known::Storage => ("storage", TEAL),
             Known::Traffic => ("traffic", OLIVE),
         };
@@ -107,6 +115,14 @@ impl Series {
         let (red, green, blue) = HSLColor(hue, 0.45, 0.5).rgb();
         let colour = RGBColor(red, green, blue);
         Self { name, colour }
+    }
+
+    /// The same series with a name that says more.
+    pub fn named(series: impl Into<Self>, name: String) -> Self {
+        Self {
+            name,
+            ..series.into()
+        }
     }
 
     pub(super) fn css_colour(&self) -> String {

@@ -327,6 +327,22 @@ mod tests {
     }
 
     #[test]
+    fn the_page_opens_with_the_ratios_at_the_highest_rate_and_one_chart() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let sides = ["a", "b"].map(|name| store(directory.path(), name, 10.0));
+        let mut compared = Comparison::select(&sides, Default::default(), false).unwrap();
+        (compared.sides[0].name, compared.sides[1].name) = ("kafka".into(), "corelog".into());
+        assert_eq!(
+            compared.answer(),
+            "Compared with kafka, corelog has 1.00 times the throughput, 1.00 times the p99 latency at 20.0 MB/s."
+        );
+        let page = super::super::page;
+        crate::output::page::assert_layout(&page(&compared), "p99 latency against throughput");
+        compared.rows.retain(|row| row.stretch == "produce, max");
+        crate::output::page::assert_layout(&page(&compared), "Medians");
+    }
+
+    #[test]
     fn the_text_of_two_sides_fits_a_terminal_of_80_columns() {
         let directory = tempfile::tempdir().expect("a directory");
         let run = |name: &str, p99_ms| store(directory.path(), name, p99_ms);

@@ -4,6 +4,7 @@
 //! Owns: reading reports back, the metrics that compare, the verdict, how it is shown. Must never know: how they were
 //! measured. A report that another version wrote, or a run that is not valid, is refused.
 
+mod answer;
 mod chart;
 mod checks;
 mod comparison;
@@ -15,6 +16,7 @@ mod table;
 
 pub use comparison::{Cell, Comparison};
 pub use metric::{FailOn, Metric, parse_fail_on};
-pub use page::{metric_cell, page, ratio_cell, section};
+pub use page::{metric_cell, other_charts, page, ratio_cell, ratio_tables, sides};
+pub use selection::Selection;
 pub use side::{LaggedLatencies, Side};
 pub use table::text;

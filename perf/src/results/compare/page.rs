@@ -4,16 +4,40 @@ use maud::{Markup, PreEscaped, html};
 
 use super::chart::ratios;
 use super::comparison::{Cell, Comparison, Row, Verdict};
+use super::metric::Metric;
+use super::sample::SPREAD_RUNS_MIN;
 use super::table::letter;
 use crate::output::page;
 use crate::results::report::number;
 
 pub fn page(comparison: &Comparison) -> String {
-    page::page("Comparison", &section(comparison))
+    let body = html! {
+        (page::answer(&comparison.answer()))
+        @for (series, side) in comparison.series().iter().zip(&comparison.sides) {
+            @if series.name != side.name { p class="soft" { (series.name) " is " (side.name) "." } }
+        }
+        @if comparison.sides.iter().any(|side| side.runs < SPREAD_RUNS_MIN) {
+            p class="soft" { "With fewer than " (SPREAD_RUNS_MIN) " runs of each side, a difference may be noise." }
+        }
+        @if !comparison.differing.is_empty() { p class="remark" { "The conditions of the runs differ: see below." } }
+        (comparison.chart())
+        h2 { "Runs" }
+        (sides(comparison))
+        (other_charts(comparison))
+        h2 { "Ratios" }
+        (ratio_tables(comparison))
+    };
+    page::page("Comparison", &body)
 }
 
-/// What is compared, the table, the bars.
-pub fn section(comparison: &Comparison) -> Markup {
+/// The latency curves beside the one of `Comparison::chart`.
+pub fn other_charts(comparison: &Comparison) -> Markup {
+    let charts = [Metric::P50, Metric::P999].map(|metric| comparison.latency_chart(metric));
+    html! { div class="charts" { @for chart in charts.into_iter().flatten() { (chart) } } }
+}
+
+/// What is compared, and what limits the comparison.
+pub fn sides(comparison: &Comparison) -> Markup {
     html! {
         @for (number, side) in comparison.sides.iter().enumerate() {
             p { b { (letter(number)) ": " (side.name) } ", "
@@ -27,6 +51,12 @@ pub fn section(comparison: &Comparison) -> Markup {
             @for left_out in &side.left_out { p class="bad" { "Excluded: " (left_out) } }
         }
         @for differing in &comparison.differing { p class="soft" { "Conditions differ: " (differing) } }
+    }
+}
+
+/// Every metric with its ratio to the first side, as a table and as bars.
+pub fn ratio_tables(comparison: &Comparison) -> Markup {
+    html! {
         div class="wide" { table class="compared" {
             tr {
                 th { "metric" }

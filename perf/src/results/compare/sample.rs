@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 /// Two runs that happen to be alike say little about how far runs lie apart.
-const SPREAD_RUNS_MIN: usize = 3;
+pub const SPREAD_RUNS_MIN: usize = 3;
 
 /// One value for each run.
 #[derive(Clone, Debug, Default)]

@@ -7,6 +7,9 @@ use serde::de::IgnoredAny;
 
 use crate::probe::cpu::VolumeUse;
 
+/// No request waits for these: Corelog's idle-priority thread that pre-faults memory, and the JVM's compilers.
+const BACKGROUND_THREADS: [&str; 3] = ["page-toucher", "C1 Compiler", "C2 Compiler"];
+
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct Run {
@@ -139,7 +142,8 @@ pub struct Process {
     pub disk_written_bytes: Option<f64>,
     pub disk_write_wait_s: Option<f64>,
     pub volumes: Vec<VolumeUse>,
-    pub threads: Vec<Thread>,
+    /// The busiest first.
+    threads: Vec<Thread>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -231,6 +235,23 @@ impl Cpu {
         }
         let is_measured = |broker: &&Process| broker.in_sum && broker.cpu_s.is_some();
         self.brokers.iter().filter(is_measured).collect()
+    }
+}
+
+impl Process {
+    /// The threads that carry the load: those with at least half the CPU time of the busiest.
+    pub fn main_threads(&self) -> impl Iterator<Item = &Thread> {
+        let is_background = |thread: &Thread| {
+            BACKGROUND_THREADS
+                .iter()
+                .any(|name| thread.name.starts_with(name))
+        };
+        let threads = self
+            .threads
+            .iter()
+            .filter(move |thread| !is_background(thread));
+        let busiest_s = threads.clone().map(Thread::cpu_s).fold(0.0, f64::max);
+        threads.filter(move |thread| thread.cpu_s() >= busiest_s / 2.0)
     }
 }
 

@@ -113,7 +113,7 @@ impl Evidence<'_> {
 
     /// The thread with the highest `share` of the step's time.
     fn thread_by(&self, seconds: impl Fn(&Thread) -> Option<f64>) -> Option<(&Thread, f64)> {
-        let threads = self.processes().flat_map(|process| &process.threads);
+        let threads = self.processes().flat_map(Process::main_threads);
         threads
             .filter_map(|thread| Some((thread, seconds(thread)? / self.step.seconds)))
             .max_by(|one, other| one.1.total_cmp(&other.1))
@@ -129,7 +129,7 @@ impl Evidence<'_> {
         };
         (others + machine.steal >= OTHERS_MIN).then(|| {
             format!(
-                "other processes used {} of this machine's CPU and other virtual machines {}",
+                "other processes used {} of the CPU, and steal was {}",
                 percent(others),
                 percent(machine.steal)
             )
@@ -140,7 +140,7 @@ impl Evidence<'_> {
         let others = self.others()?;
         let (thread, share) = self.thread_by(|thread| thread.runnable_s)?;
         let (name, waited) = (&thread.name, percent(share));
-        let evidence = format!("{others}; thread {name} waited for a core {waited} of the time");
+        let evidence = format!("{others}; {name} waited {waited} of the time");
         (share >= WAITING_MIN).then_some((LimitKind::OtherProcesses, evidence))
     }
 
@@ -185,7 +185,7 @@ impl Evidence<'_> {
         let brokers = self.step.cpu.brokers();
         let busiest_threads: Vec<&Thread> = brokers
             .iter()
-            .filter_map(|broker| broker.threads.first())
+            .filter_map(|broker| broker.main_threads().next())
             .collect();
         // A thread that lacks a core is preempted more often than it sleeps.
         let is_starved = |thread: &&Thread| match thread.runnable_s {

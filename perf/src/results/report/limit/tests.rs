@@ -210,6 +210,15 @@ fn an_old_report_without_a_baseline_shows_saturation_by_its_queue() {
 }
 
 #[test]
+fn a_background_thread_is_no_limit_whether_it_runs_or_waits() {
+    for (user_s, runnable_s) in [(9.5, 0.0), (1.5, 8.0)] {
+        let toucher = json!({"name": "page-toucher", "user_s": user_s, "runnable_s": runnable_s});
+        let shard = json!({"name": "shard-0", "user_s": 2.0});
+        assert_limit(&[("BROKER/threads", json!([toucher, shard]))], Unknown, "");
+    }
+}
+
+#[test]
 fn a_stall_is_not_saturation() {
     assert_limit(&[("outages", json!([{}]))], Failures, "1 outage");
 }

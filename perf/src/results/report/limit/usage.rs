@@ -152,7 +152,7 @@ fn thread(resource: Resource, owner: &str, thread: &Thread, step: &Step) -> Usag
 fn broker_threads(step: &Step) -> Vec<Usage> {
     let brokers = step.cpu.brokers().into_iter();
     brokers
-        .flat_map(|broker| &broker.threads)
+        .flat_map(Process::main_threads)
         .map(|used| thread(Resource::BrokerThread, the_broker(step), used, step))
         .collect()
 }
@@ -163,7 +163,7 @@ fn generator_threads(step: &Step) -> Vec<Usage> {
     let workers = workers.map(|worker| (format!("worker {}", worker.address), &worker.cpu));
     let mut all = Vec::new();
     for (owner, process) in workers.chain([here]) {
-        let threads = process.iter().flat_map(|process| &process.threads);
+        let threads = process.iter().flat_map(Process::main_threads);
         all.extend(threads.map(|used| thread(Resource::GeneratorThread, &owner, used, step)));
     }
     all

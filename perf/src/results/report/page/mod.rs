@@ -3,6 +3,7 @@
 //! Owns: what is shown in which order, and how. Must never know: how anything was measured. Everything on the page is in
 //! `report.json` or in the raw histograms.
 
+mod answer;
 mod backlog;
 mod resources;
 mod search;
@@ -16,9 +17,10 @@ use crate::output::page;
 
 pub fn html(report: &Report, histograms: &[RawHistogram]) -> String {
     let body = html! {
+        (answer::opening(report))
         (sections::summary(report))
         @if let Some(found) = &report.search { (search::tries(found)) }
-        (sections::figures(report))
+        (answer::utilization(report))
         (sections::throughput(report))
         (backlog::backlogs(report))
         (sections::latency(report, histograms))
@@ -26,6 +28,8 @@ pub fn html(report: &Report, histograms: &[RawHistogram]) -> String {
         (workers::workers(report))
         (sections::baselines(report))
         (sections::settings(report))
+        (sections::figures(report))
+        (sections::commands(report))
     };
     page::page(&report.workload.name, &body)
 }
@@ -123,7 +127,7 @@ mod tests {
         let page = html(&report, &histograms);
         let percentiles = page.find("Latency by percentile").expect("the chart");
         assert!(page[percentiles..].contains("10.0 MB/s"));
-        assert!(page.contains("Latency by offered load"));
+        assert!(page.contains("Latency against throughput"));
     }
 
     #[test]
@@ -154,8 +158,22 @@ mod tests {
         let page = html(&report, &histograms);
         assert!(page.contains("The highest rate with p99 &lt;= 5 ms is 10.0 MB/s"));
         assert!(page.contains("failed: p99 was 9.9 ms"));
-        let chart = &page[page.find("Latency by offered load").expect("the chart")..];
-        // A line of one point would be a circle; two points are a line, of the step and of the try that did not hold.
-        assert!(chart.contains("<polyline") && !chart.contains("<circle"));
+        let chart = &page[page.find("Latency against throughput").expect("the chart")..];
+        let chart = &chart[..chart.find("</svg>").expect("its end")];
+        // Three quantiles of the step and of the trial that failed.
+        assert_eq!(chart.matches("<circle").count(), 6);
+    }
+
+    #[test]
+    fn every_kind_of_run_opens_with_its_answer_and_one_chart() {
+        let mut at_max = sample::report();
+        at_max.0.steps.truncate(1);
+        for ((report, histograms), caption) in [
+            (sample::report(), "Latency against throughput"),
+            (sample::search_report(), "Latency against throughput"),
+            (at_max, "Utilization at the highest rate"),
+        ] {
+            page::assert_layout(&html(&report, &histograms), caption);
+        }
     }
 }

@@ -8,13 +8,13 @@ use crate::kafka::client::cluster::Settings;
 use crate::load::timeline::Second;
 use crate::output::columns::Columns;
 use crate::output::page::charts::{self, Axes, Line};
+use crate::output::page::command_lines;
+use crate::output::page::series::{Known, Series};
 use crate::output::plural::counted;
-use crate::probe::histogram::LatencySummary;
 use crate::results::report::groups;
 use crate::results::report::headline::HeadlineRow;
 use crate::results::report::{
-    AuditOutcome, BaselineLines, Loop, RawHistogram, Report, StepReport, TryReport, number,
-    shown_config, text,
+    AuditOutcome, BaselineLines, Loop, RawHistogram, Report, StepReport, number, shown_config, text,
 };
 
 /// The quantiles of the latency curve: as fine as the nines need, up to one in a million.
@@ -24,8 +24,13 @@ const CURVE_NINES_MAX: f64 = 6.0;
 /// A thread that samples once a second may come a little early.
 const WHOLE_SECOND_MIN: f64 = 0.95;
 
-/// In plain words: may this run be believed, what was reached, what held it back.
-pub fn summary(report: &Report) -> Markup {
+/// Why the answer may not be believed.
+pub fn warnings(report: &Report) -> Markup {
+    let late: Vec<&StepReport> = report
+        .steps
+        .iter()
+        .filter(|step| !step.generator.valid)
+        .collect();
     let audit = &report.audit;
     html! {
         @if !report.complete {
@@ -33,19 +38,34 @@ pub fn summary(report: &Report) -> Markup {
                 "Partial: " (report.failure.as_deref().unwrap_or("the run was interrupted")) "."
             }
         }
-        @for step in report.steps.iter().filter(|step| !step.generator.valid) {
+        @if let Some(last) = late.last() {
+            @let rates: Vec<String> = late.iter().map(|step| step.rate.to_string()).collect();
             p class="bad" {
-                "Not valid at " (step.rate) ": "
-                (step.generator.reason.as_deref().unwrap_or("the load generator's lag distorts the latencies")) "."
+                "Not valid at " (rates.join(", ")) ": "
+                @if late.len() > 1 { "at " (last.rate) ", " }
+                (last.generator.reason.as_deref().unwrap_or("the load generator's lag distorts the latencies")) "."
             }
-            @if let Some(advice) = &step.generator.advice { p class="remark" { "What to do: " (advice) "." } }
         }
         @for step in &report.steps {
-            @if let Some(ramp) = &step.ramp { p class="remark" { "At " (step.rate) ", " (ramp) "." } }
             @for outage in &step.outages {
                 p class="bad" { "At " (step.rate) ", " (outage) "." }
             }
         }
+        @match audit.outcome {
+            AuditOutcome::Incomplete if audit.findings.is_some() => p class="bad" {
+                "The audit is not complete: " (audit.failure.as_deref().unwrap_or("interrupted")) "."
+            },
+            AuditOutcome::Incomplete => p class="bad" { "The audit did not finish: data loss was not checked." },
+            AuditOutcome::Failed => p class="bad" { "The audit failed: see the text report at the end of this page." },
+            AuditOutcome::Passed | AuditOutcome::NotRun => {},
+        }
+    }
+}
+
+/// The audit, each step in a sentence, and what was measured.
+pub fn summary(report: &Report) -> Markup {
+    let audit = &report.audit;
+    html! {
         @match audit.outcome {
             AuditOutcome::Passed if audit.unverified_count() > 0 => p {
                 "Audit passed in part: " (audit.records_acked - audit.unverified_count()) " of " (audit.records_acked)
@@ -60,18 +80,11 @@ pub fn summary(report: &Report) -> Markup {
             },
             AuditOutcome::NotRun if report.workload.producers_per_topic == 0 => p class="soft" { "Nothing was produced; there is nothing to audit." },
             AuditOutcome::NotRun => p class="soft" { "No audit: data loss was not checked." },
-            AuditOutcome::Incomplete if audit.findings.is_some() => p class="bad" {
-                "The audit is not complete: " (audit.failure.as_deref().unwrap_or("interrupted")) "."
-            },
-            AuditOutcome::Incomplete => p class="bad" { "The audit did not finish: data loss was not checked." },
-            AuditOutcome::Failed => p class="bad" { "The audit failed: see the text report at the end of this page." },
+            AuditOutcome::Incomplete | AuditOutcome::Failed => {},
         }
         @for remark in audit.deletion_remarks() { p { (remark) } }
         @if let Some(consumption) = &audit.consumption {
             p class=[(consumption.skipped > 0).then_some("bad")] { (groups::sentence(consumption)) "." }
-        }
-        @if let Some(search) = &report.search {
-            p { b { (search.conclusion()) } }
         }
         @for step in &report.steps {
             p {
@@ -81,8 +94,12 @@ pub fn summary(report: &Report) -> Markup {
                     (number(latency.p999_ms)) " ms"
                 }
                 @if let Some(rate) = step.replay_mb_per_s { ", " (number(rate)) " MB/s of concurrent replay" }
-                @if let Some(limit) = &step.limit { "; limited by " (limit) } "."
+                @if let Some(limit) = &step.limit { "; limited by " (limit.kind.name()) } "."
             }
+            @if let Some(ramp) = &step.ramp { p class="remark" { "At " (step.rate) ", " (ramp) "." } }
+        }
+        @if let Some(advice) = report.steps.iter().rev().find_map(|step| step.generator.advice.as_ref()) {
+            p class="remark" { "What to do about the load generator's lag: " (advice) "." }
         }
         p class="soft" {
             "Broker " (report.provenance.broker.bootstrap)
@@ -103,7 +120,7 @@ pub fn summary(report: &Report) -> Markup {
 /// The figures to quote, each beside its baseline.
 pub fn figures(report: &Report) -> Markup {
     html! {
-        h2 { "Results" }
+        h2 { "Ratios to the baselines" }
         div class="wide" { table class="figures" {
             tr { th { "metric" } th class="number" { "value" } th class="number" { "ratio" } th class="against" { "baseline" } }
             @for HeadlineRow { stretch, figure, ratio } in report.headline.rows() {
@@ -130,10 +147,12 @@ pub fn throughput(report: &Report) -> Markup {
         let consumed =
             |second: &Second| (second.consumed_mb_per_s > 0.0).then_some(second.consumed_mb_per_s);
         let lines = [
-            over_time(step, "offered", |second| second.offered_mb_per_s),
-            over_time(step, "acknowledged", |second| Some(second.acked_mb_per_s)),
-            over_time(step, "consumed", consumed),
-            over_time(step, "replayed", |second| second.replay_mb_per_s),
+            over_time(step, Known::Offered, |second| second.offered_mb_per_s),
+            over_time(step, Known::Acknowledged, |second| {
+                Some(second.acked_mb_per_s)
+            }),
+            over_time(step, Known::Consumed, consumed),
+            over_time(step, Known::Replayed, |second| second.replay_mb_per_s),
         ];
         second_by_second(&format!("Throughput at {}", step.rate), "MB/s", step, lines)
     });
@@ -141,33 +160,15 @@ pub fn throughput(report: &Report) -> Markup {
     let open = report.steps.iter().filter(|step| step.load == Loop::Open);
     let latency = open.map(|step| {
         let lines = [
-            over_time(step, "p50", |second| second.p50_ms),
-            over_time(step, "p99", |second| second.p99_ms),
-            over_time(step, "max", |second| second.max_ms),
+            over_time(step, Known::ProduceP50, |second| second.p50_ms),
+            over_time(step, Known::ProduceP99, |second| second.p99_ms),
+            over_time(step, Known::ProduceMax, |second| second.max_ms),
         ];
         second_by_second(&format!("Latency at {}", step.rate), "ms", step, lines)
     });
-    let replays = report.reads.iter().filter_map(|read| {
-        let replay = read.replay.as_ref()?;
-        let seconds = whole_seconds(&replay.timeline, |second| second.seconds).iter();
-        let read = Line {
-            name: "read".to_owned(),
-            points: seconds.map(|it| (it.at_s, it.mb_per_s)).collect(),
-        };
-        let axes = Axes {
-            x: "seconds since the start, including warm-up",
-            y: "MB/s",
-            shaded: &[],
-        };
-        Some(charts::lines(
-            &format!("Reading from {}", replay.from),
-            axes,
-            &[read],
-        ))
-    });
-    let charts = throughput.chain(latency).chain(replays);
+    let charts = throughput.chain(latency);
     html! {
-        h2 { "Timeline" }
+        @if !report.steps.is_empty() { h2 { "Timeline" } }
         div class="charts" { @for chart in charts { (chart) } }
         @if report.steps.iter().any(|step| !step.outages.is_empty()) {
             p class="soft" { "Shaded periods had errors or no acks." }
@@ -189,6 +190,26 @@ pub fn throughput(report: &Report) -> Markup {
     }
 }
 
+/// The chart of a run that only reads.
+pub fn replay(report: &Report) -> Option<Markup> {
+    let replay = report.reads.iter().find_map(|read| read.replay.as_ref())?;
+    let seconds = whole_seconds(&replay.timeline, |second| second.seconds).iter();
+    let read = Line::new(
+        Known::Replayed,
+        seconds.map(|second| (second.at_s, second.mb_per_s)),
+    );
+    let axes = Axes {
+        x: "seconds since the start, including warm-up",
+        y: "MB/s",
+        shaded: &[],
+    };
+    Some(charts::lines(
+        &format!("Reading from {}", replay.from),
+        axes,
+        &[read],
+    ))
+}
+
 /// What is left of a second at the load's end, when most of it is over, would look like a fall.
 fn whole_seconds<S>(timeline: &[S], length_s: impl Fn(&S) -> f64) -> &[S] {
     match timeline {
@@ -197,14 +218,12 @@ fn whole_seconds<S>(timeline: &[S], length_s: impl Fn(&S) -> f64) -> &[S] {
     }
 }
 
-fn over_time(step: &StepReport, name: &str, of: impl Fn(&Second) -> Option<f64>) -> Line {
+fn over_time(step: &StepReport, series: Known, of: impl Fn(&Second) -> Option<f64>) -> Line {
     let seconds = whole_seconds(&step.timeline, |second| second.seconds).iter();
-    Line {
-        name: name.to_owned(),
-        points: seconds
-            .filter_map(|second| Some((second.at_s, of(second)?)))
-            .collect(),
-    }
+    Line::new(
+        series,
+        seconds.filter_map(|second| Some((second.at_s, of(second)?))),
+    )
 }
 
 fn second_by_second(
@@ -251,7 +270,7 @@ fn outages(report: &Report) -> Markup {
     }
 }
 
-/// Percentiles of the open steps, and how they grow with the load. A closed loop hides the waiting, so it has no place here.
+/// Percentiles of the open steps. A closed loop hides the waiting, so it has no place here.
 pub fn latency(report: &Report, histograms: &[RawHistogram]) -> Markup {
     let open: Vec<(usize, &StepReport)> = report
         .steps
@@ -262,8 +281,7 @@ pub fn latency(report: &Report, histograms: &[RawHistogram]) -> Markup {
     if report.steps.is_empty() {
         return html! {};
     }
-    let by_load = load_points(report);
-    if by_load.is_empty() {
+    if open.is_empty() {
         return html! {
             h2 { "Latency" }
             p class="soft" { "This run had no fixed rate. Closed-loop latency omits queueing time, so it is not shown." }
@@ -272,11 +290,10 @@ pub fn latency(report: &Report, histograms: &[RawHistogram]) -> Markup {
     let line = |index: usize, kind: &str, name: String| {
         let tag = RawHistogram::tag_of(index, kind);
         let raw = histograms.iter().find(|raw| raw.tag == tag)?;
-        let points = curve(raw);
-        Some(Line { name, points })
+        Some((name, curve(raw)))
     };
     // A backlog's stages have a curve each, where the whole step would blur them.
-    let curves: Vec<Line> = open
+    let curves: Vec<(String, Vec<(f64, f64)>)> = open
         .iter()
         .flat_map(|(index, step)| match &step.backlog {
             None => vec![line(*index, "publish", step.rate.to_string())],
@@ -292,52 +309,18 @@ pub fn latency(report: &Report, histograms: &[RawHistogram]) -> Markup {
         })
         .flatten()
         .collect();
-    let against_load = |name: &str, of: fn(&LatencySummary) -> f64| {
-        let points = by_load
-            .iter()
-            .map(|(mb_per_s, latency)| (*mb_per_s, of(latency)));
-        Line {
-            name: name.to_owned(),
-            points: points.collect(),
-        }
-    };
-    let axes = Axes {
-        x: "MB/s offered",
-        y: "ms",
-        shaded: &[],
-    };
-    let over_load = [
-        against_load("p50", |latency| latency.p50_ms),
-        against_load("p99", |latency| latency.p99_ms),
-        against_load("p99.9", |latency| latency.p999_ms),
-    ];
+    let count = curves.len();
+    let curves = curves.into_iter().enumerate();
+    let curves: Vec<Line> = curves
+        .map(|(index, (name, points))| Line::new(Series::ordered(name, index, count), points))
+        .collect();
     html! {
         h2 { "Latency" }
         p class="soft" { "Measured from a record's intended send time to its ack, including any wait in the load generator." }
         div class="charts" {
             (charts::percentiles("Latency by percentile", &curves))
-            (charts::lines_log_y("Latency by offered load", axes, &over_load))
         }
     }
-}
-
-/// What was offered and how long it took, from the lowest rate on; a search's tries among them.
-fn load_points(report: &Report) -> Vec<(f64, LatencySummary)> {
-    let mut points: Vec<(f64, LatencySummary)> = match &report.search {
-        // The confirmed step is the last of the tries.
-        Some(search) => {
-            let tries = search.tries.iter();
-            let point = |tried: &TryReport| Some((tried.offered_mb_per_s?, tried.publish_latency?));
-            tries.filter_map(point).collect()
-        }
-        None => {
-            let open = report.steps.iter().filter(|step| step.load == Loop::Open);
-            let point = |step: &StepReport| Some((step.offered_mb_per_s?, step.publish_latency?));
-            open.filter_map(point).collect()
-        }
-    };
-    points.sort_by(|one, other| one.0.total_cmp(&other.0));
-    points
 }
 
 fn curve(raw: &RawHistogram) -> Vec<(f64, f64)> {
@@ -356,7 +339,7 @@ fn curve(raw: &RawHistogram) -> Vec<(f64, f64)> {
 
 pub fn baselines(report: &Report) -> Markup {
     html! {
-        h2 { "Baselines of this machine" }
+        @if report.baseline_before.is_some() { h2 { "Baselines of this machine" } }
         @for (when, baseline) in [("Before", &report.baseline_before), ("After", &report.baseline_after)] {
             @if let Some(baseline) = baseline {
                 h3 { (when) " the load" }
@@ -374,7 +357,6 @@ pub fn settings(report: &Report) -> Markup {
     let load = &report.workload;
     html! {
         h2 { "Settings" }
-        pre { (provenance.argv.join(" ")) }
         div class="wide" { table {
             (row("corelog-perf", &format!("{} {}, {} build, opt-level {}, {} {}", tool.version, tool.commit, tool.profile, tool.opt_level, tool.target, tool.rustflags)))
             (row("machine", &format!("{}, {} cores, {:.1} GiB, kernel {}, congestion control {}", machine.cpu_model, machine.cores, machine.memory_bytes as f64 / f64::from(1 << 30), machine.kernel, machine.congestion_control)))
@@ -385,7 +367,7 @@ pub fn settings(report: &Report) -> Markup {
                 (row(&format!("machine of broker {}", broker.node_id), &format!("{}, {:.1} GiB, disk of {:.0} GB", counted(broker.cores, "core"), broker.memory_bytes as f64 / f64::from(1 << 30), broker.disk_bytes as f64 / 1e9)))
             }
             @if let Some(process) = &provenance.broker.process {
-                (row("broker process", &format!("{}, cores {}", process.argv.join(" "), process.cores)))
+                (row("cores of the broker process", &process.cores))
             }
             @for (name, value) in &load.producer_config { (row(name, shown_config(name, value))) }
             @for (name, value) in &load.topic_config { (row(&format!("topic: {name}"), value)) }
@@ -395,6 +377,14 @@ pub fn settings(report: &Report) -> Markup {
         }
         details { summary { "The report as text" } pre { (text(report, Columns::OF_A_FILE)) } }
     }
+}
+
+pub fn commands(report: &Report) -> Markup {
+    let brokers = report.provenance.broker.process.iter();
+    let lines = [&report.provenance.argv]
+        .into_iter()
+        .chain(brokers.map(|process| &process.argv));
+    command_lines(lines.map(|argv| argv.join(" ")))
 }
 
 fn details(title: &str, settings: &Settings) -> Markup {

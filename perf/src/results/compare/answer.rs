@@ -1,0 +1,152 @@
+//! The answer of a comparison in a sentence, and the chart that shows it.
+
+use maud::Markup;
+
+use super::comparison::{Comparison, Row, Verdict};
+use super::metric::Metric;
+use super::table::letter;
+use crate::output::page::bars::{Bar, Group, Scale, bars};
+use crate::output::page::charts::{Line, latency_against_throughput};
+use crate::output::page::series::Series;
+use crate::results::report::number;
+
+/// A longer name is a list of paths, which a sentence calls by its letter.
+const NAME_CHARS_MAX: usize = 24;
+
+impl Comparison {
+    /// One for each side.
+    pub fn series(&self) -> Vec<Series> {
+        let mut all = Series::clusters(self.sides.iter().map(|side| side.name.as_str()));
+        let is_usable = |series: &Series| {
+            let namesakes = all.iter().filter(|other| other.name == series.name);
+            series.name.chars().count() <= NAME_CHARS_MAX && namesakes.count() == 1
+        };
+        if !all.iter().all(is_usable) {
+            for (side, series) in all.iter_mut().enumerate() {
+                series.name = letter(side).to_string();
+            }
+        }
+        all
+    }
+
+    fn throughput_of(&self, row: &Row, side: usize) -> Option<f64> {
+        let mut rows = self.rows.iter();
+        let row =
+            rows.find(|other| other.metric == Metric::Throughput && other.stretch == row.stretch)?;
+        Some(row.cells[side].as_ref()?.median)
+    }
+
+    /// Of the step with the highest throughput, among those that the most sides measured.
+    pub fn main_row(&self, metric: Metric) -> Option<&Row> {
+        let measured = |row: &Row| row.cells.iter().flatten().count();
+        let highest = |row: &Row| {
+            let rates = (0..row.cells.len()).filter_map(|side| self.throughput_of(row, side));
+            rates.fold(0.0, f64::max)
+        };
+        let rows = self.rows.iter().filter(|row| row.metric == metric);
+        rows.max_by(|one, other| {
+            measured(one)
+                .cmp(&measured(other))
+                .then(highest(one).total_cmp(&highest(other)))
+        })
+    }
+
+    /// Throughput, latency and CPU, each with its name in a sentence.
+    fn main_rows(&self) -> Vec<(String, &Row)> {
+        let rate = self
+            .main_row(Metric::Throughput)
+            .map(|row| ("throughput".to_owned(), row));
+        let rate = rate.or_else(|| Some(("read rate".to_owned(), self.main_row(Metric::Fetch)?)));
+        let latency = self.main_row(Metric::P99).map(|row| {
+            let rate = row.stretch.trim_start_matches("produce, ");
+            (format!("p99 latency at {rate}"), row)
+        });
+        let cpu = self
+            .main_row(Metric::BrokerCpu)
+            .map(|row| ("broker CPU per GB".to_owned(), row));
+        [rate, latency, cpu].into_iter().flatten().collect()
+    }
+
+    pub fn answer(&self) -> String {
+        let (series, rows) = (self.series(), self.main_rows());
+        if let [only] = &series[..] {
+            let medians = rows.iter().filter_map(|(name, row)| {
+                Some(format!(
+                    "{name} {} {}",
+                    number(row.cells[0].as_ref()?.median),
+                    row.unit
+                ))
+            });
+            let medians: Vec<String> = medians.collect();
+            if medians.is_empty() {
+                return format!("{} has no valid run.", only.name);
+            }
+            return format!("Medians: {}.", medians.join(", "));
+        }
+        let sentence = |side: usize| {
+            let ratios = rows.iter().filter_map(|(name, row)| {
+                let difference = row.cells[side].as_ref()?.against_first?;
+                let doubt = match difference.verdict {
+                    Verdict::WithinSpread => " (within the spread)",
+                    Verdict::Better | Verdict::Worse | Verdict::SpreadUnknown => "",
+                };
+                Some(format!("{:.2} times the {name}{doubt}", difference.ratio))
+            });
+            let ratios: Vec<String> = ratios.collect();
+            let (name, first) = (&series[side].name, &series[0].name);
+            if ratios.is_empty() {
+                return format!("{name} and {first} have no result in common.");
+            }
+            format!("Compared with {first}, {name} has {}.", ratios.join(", "))
+        };
+        let sentences: Vec<String> = (1..series.len()).map(sentence).collect();
+        sentences.join(" ")
+    }
+
+    /// Latency against throughput where a side has two fixed rates, or else the medians of the answer as bars.
+    pub fn chart(&self) -> Markup {
+        self.latency_chart(Metric::P99).unwrap_or_else(|| {
+            let rows = self.main_rows().into_iter();
+            let groups: Vec<Group> = rows.map(|(name, row)| self.group(name, row)).collect();
+            bars("Medians", &groups, Scale::PerGroup)
+        })
+    }
+
+    /// One bar for each side that measured the row.
+    pub fn group(&self, label: String, row: &Row) -> Group {
+        let cells = self.series().into_iter().zip(&row.cells);
+        let bars = cells.filter_map(|(series, cell)| {
+            let median = cell.as_ref()?.median;
+            Some(Bar::new(
+                series,
+                median,
+                format!("{} {}", number(median), row.unit),
+            ))
+        });
+        Group {
+            label,
+            bars: bars.collect(),
+        }
+    }
+
+    /// One line of medians for each side. None unless a side has two points.
+    pub fn latency_chart(&self, metric: Metric) -> Option<Markup> {
+        let line = |(side, series): (usize, Series)| {
+            let rows = self.rows.iter().filter(|row| row.metric == metric);
+            let point = |row: &Row| {
+                Some((
+                    self.throughput_of(row, side)?,
+                    row.cells[side].as_ref()?.median,
+                ))
+            };
+            let mut line = Line::new(series, rows.filter_map(point));
+            line.points.sort_by(|one, other| one.0.total_cmp(&other.0));
+            line
+        };
+        let lines: Vec<Line> = self.series().into_iter().enumerate().map(line).collect();
+        let has_curve = lines.iter().any(|line| line.points.len() > 1);
+        has_curve.then(|| {
+            latency_against_throughput(&format!("{metric} latency against throughput"), &lines)
+        })
+    }
+}

@@ -65,6 +65,7 @@ pub fn parse(text: &str) -> Result<Sheet, Problem> {
     }
     let header = with_units.as_ref().unwrap_or(header);
     Ok(Sheet {
+        other_keys: Vec::new(),
         title: title(&records[..index]),
         rows: body.iter().map(|record| cells(header, record)).collect(),
         prefers_decimal_point: separator == b',',

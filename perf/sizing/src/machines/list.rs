@@ -147,6 +147,10 @@ impl MachineList {
             title: sheet.title,
             ..Self::default()
         };
+        for key in &sheet.other_keys {
+            list.warnings
+                .push(format!("Ignored the key '{key}' beside the machines."));
+        }
         let mut headers = BTreeMap::new();
         for cell in sheet.rows.iter().flatten() {
             headers

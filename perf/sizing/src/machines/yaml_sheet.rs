@@ -43,7 +43,16 @@ pub fn parse(text: &str) -> Result<Sheet, Problem> {
             .collect(),
         _ => Err(Problem::at(Place::Yaml(path), EXPECTED)),
     };
+    let top_level = document
+        .as_mapping()
+        .filter(|_| entry("machines").is_some());
+    let used = [entry("machines"), entry("title")].map(|entry| entry.map(|(key, _)| key));
+    let keys = top_level.into_iter().flat_map(|entries| entries.keys());
     Ok(Sheet {
+        other_keys: keys
+            .filter(|key| !used.contains(&Some(key)))
+            .map(scalar)
+            .collect(),
         title: entry("title").map(|(_, title)| scalar(title)),
         rows: rows?,
         prefers_decimal_point: true,
@@ -123,5 +132,18 @@ impl<'de> Visitor<'de> for FailAt<'_> {
             }
         }
         Err(A::Error::custom("here"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_keys_beside_the_machines_are_listed() {
+        let other_keys = |text| parse(text).unwrap().other_keys;
+        let text = "Title: a\nCurrency: EUR\nMachines: [{name: a}]\nmachines: []";
+        assert_eq!(other_keys(text), ["Currency", "machines"]);
+        assert!(other_keys("small: {cores: 1}").is_empty());
     }
 }

@@ -32,7 +32,7 @@ impl AuditReport {
                 None => "",
             };
             remarks.push(format!(
-                "NOT VERIFIED: the broker deleted {} before anything read them. They count neither as verified nor as lost.{advice}",
+                "NOT VERIFIED: the broker deleted {} before the audit reached them. They count neither as verified nor as lost.{advice}",
                 counted(self.unverified_count(), "acknowledged record")
             ));
         }

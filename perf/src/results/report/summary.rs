@@ -421,13 +421,15 @@ fn write_audit(out: &mut String, report: &Report) -> std::fmt::Result {
             writeln!(out, "Audit: not run; nothing was produced.")
         }
         (AuditOutcome::NotRun, _) => writeln!(out, "Audit: not run; data loss was not checked."),
-        (AuditOutcome::Incomplete, Some(findings)) if findings.records_of_lost_producers > 0 => writeln!(
-            out,
-            "Audit: NOT COMPLETE ({}); {} of the {} records read back came from lost producers and could not be checked.",
-            audit.failure.as_deref().unwrap_or("interrupted"),
-            findings.records_of_lost_producers,
-            findings.records_read
-        ),
+        (AuditOutcome::Incomplete, Some(findings)) if findings.records_of_lost_producers > 0 => {
+            writeln!(
+                out,
+                "Audit: NOT COMPLETE ({}); {} of the {} records read back came from lost producers and could not be checked.",
+                audit.failure.as_deref().unwrap_or("interrupted"),
+                findings.records_of_lost_producers,
+                findings.records_read
+            )
+        }
         (AuditOutcome::Incomplete, Some(_)) => writeln!(
             out,
             "Audit: NOT COMPLETE ({}).",

@@ -79,16 +79,22 @@ pub enum Command {
 
 #[derive(Args)]
 pub struct ShowArgs {
-    /// Report directory of the run
+    /// Directory or JSON file of the report
     pub directory: PathBuf,
 }
 
 #[derive(Args)]
 pub struct CompareArgs {
     /// Report directories or report.json files, one argument per side; separate several runs of one side with commas. Each side is
-    /// compared with the first
-    #[arg(required = true, num_args = 2..)]
+    /// compared with the first. A versus report alone gives both sides
+    #[arg(required = true)]
     pub reports: Vec<String>,
+    /// The case to take from reports of versus and reproduce [default: the first case of the first such report]
+    #[arg(long, value_name = "NAME")]
+    pub case: Option<String>,
+    /// The cluster to take from each of several versus reports [default: cluster B]
+    #[arg(long, value_name = "NAME")]
+    pub side: Option<String>,
     /// Exit with code 3 if a metric is worse by more than this, such as p99:10%; may be repeated
     #[arg(long, value_name = "METRIC:PERCENT%", value_parser = compare::parse_fail_on)]
     pub fail_on: Vec<FailOn>,

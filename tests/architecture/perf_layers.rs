@@ -26,7 +26,7 @@ const PERF_LAYERS: &[(&str, &str)] = &[
         "offer workload driver run_flags command_config plan",
     ),
     ("baseline", ""),
-    ("results", "outage ramp report search compare"),
+    ("results", "outage ramp report collection search compare"),
     (
         "commands",
         "worker run rerun commits unit_costs sizing series local reproduce",

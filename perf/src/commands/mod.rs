@@ -7,5 +7,7 @@ pub mod rerun;
 pub mod run;
 pub mod series;
 pub mod sizing;
+#[cfg(test)]
+mod tests;
 pub mod unit_costs;
 pub mod worker;

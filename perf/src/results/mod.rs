@@ -1,5 +1,6 @@
 //! What a run found: outages, the report in each format, the rate search and comparisons.
 
+pub mod collection;
 pub mod compare;
 pub mod outage;
 pub mod ramp;

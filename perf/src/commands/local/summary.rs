@@ -155,7 +155,7 @@ mod tests {
     fn summary(report: &Report) -> String {
         text(
             report,
-            "line\n".repeat(8).trim(),
+            "line\n".repeat(6).trim(),
             Path::new("results/a"),
             Columns::OF_A_FILE,
         )

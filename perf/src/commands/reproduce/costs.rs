@@ -11,7 +11,8 @@ use super::plan::{BATCH_BYTES, MESSAGE_BYTES, Plan};
 use crate::commands::unit_costs::{self, CopyCost, UnitCostsArgs};
 use crate::input::interrupt::Interrupt;
 use crate::input::text_file;
-use crate::results::report::write_json;
+use crate::results::collection::{self, Collection, UNIT_COSTS, UNIT_COSTS_CASE};
+use crate::results::report::{write_json, write_text};
 
 const BATCH_HEADER_BYTES: u64 = 61;
 const RECORD_FRAMING_BYTES: u64 = 10;
@@ -136,11 +137,36 @@ impl UnitCosts {
         Self::load(path).map_err(StepError::UnitCosts)
     }
 
+    /// Copies earlier costs into a new report's directory, so that the directory is input for `size --from` too.
+    pub fn copy_to(&self, path: &Path) -> Result<(), StepError> {
+        let text =
+            text_file::read(&self.path).map_err(|error| StepError::UnitCosts(error.to_string()))?;
+        Ok(write_text(&text, path)?)
+    }
+
     pub fn read(path: &Path) -> Result<Self, ReproduceError> {
-        Self::load(path).map_err(|reason| ReproduceError::UnitCosts {
-            path: path.to_owned(),
-            reason,
-        })
+        Self::find(path)
+            .and_then(|file| Self::load(&file))
+            .map_err(|reason| ReproduceError::UnitCosts {
+                path: path.to_owned(),
+                reason,
+            })
+    }
+
+    /// The file of unit costs that `path` is or holds.
+    fn find(path: &Path) -> Result<PathBuf, String> {
+        let opened = Collection::open(path).map_err(|error| error.to_string())?;
+        let case = opened
+            .case(Some(UNIT_COSTS_CASE))
+            .map_err(|error| error.to_string())?;
+        let paths = case
+            .contenders
+            .iter()
+            .flat_map(|contender| &contender.reports);
+        let mut reports = paths.filter_map(|path| collection::read(path).ok());
+        let found = reports.find(|report| report.schema() == UNIT_COSTS);
+        let found = found.ok_or("not a JSON report of unit-costs or reproduce, and no other command measures the costs of replication")?;
+        Ok(found.path().to_owned())
     }
 
     fn load(path: &Path) -> Result<Self, String> {

@@ -60,7 +60,7 @@ pub struct ReproduceArgs {
     /// Include the full-load runs of this earlier report of 'corelog-perf reproduce', which may be of another cluster
     #[arg(long, value_name = "DIR", conflicts_with_all = ["full_load", "full_load_duration"])]
     pub full_load_from: Option<PathBuf>,
-    /// Use this JSON report of 'corelog-perf unit-costs' on the same cluster instead of measuring the costs
+    /// Take the costs from this report of 'unit-costs' or 'reproduce' on the same cluster, a file or a directory
     #[arg(long, value_name = "FILE")]
     pub unit_costs: Option<PathBuf>,
     /// Shell command that kills brokers with SIGKILL and keeps them down. {brokers} and $CORELOG_BROKERS are their node ids,

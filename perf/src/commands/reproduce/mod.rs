@@ -32,7 +32,7 @@ use std::path::PathBuf;
 pub use self::flags::ReproduceArgs;
 pub use self::render::terminal_text;
 
-use self::costs::UnitCosts;
+pub use self::costs::UnitCosts;
 use self::error::ReproduceError;
 use self::full_load::earlier::Earlier;
 use self::report::ReproduceReport;

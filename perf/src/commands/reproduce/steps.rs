@@ -123,11 +123,11 @@ impl<'a> Steps<'a> {
     fn predict(&mut self, earlier_costs: Option<UnitCosts>) -> Result<Prediction<'a>, StepError> {
         let survey = self.survey;
         let plan = &survey.plan;
+        let path = self.directory.join("unit-costs.json");
         let costs = match earlier_costs {
-            Some(costs) => costs,
+            Some(costs) => costs.copy_to(&path).map(|()| costs)?,
             None => {
                 eprintln!("unit costs: about 40 short runs on temporary topics");
-                let path = self.directory.join("unit-costs.json");
                 UnitCosts::measure(self.flags, plan, &path, self.interrupt)?
             }
         };

@@ -1,11 +1,11 @@
 //! Why a load cannot be sized.
 
-use std::io;
 use std::path::PathBuf;
 
 use corelog_sizing::groups::Groups;
 use corelog_sizing::machines::MachinesError;
 
+use crate::results::collection::CollectionError;
 use crate::results::report::StoredError;
 
 /// What cannot be sized.
@@ -58,10 +58,8 @@ pub enum SizeError {
 
 #[derive(Debug, thiserror::Error)]
 pub enum MeasuredError {
-    #[error("--from {path}: {source}")]
-    Io { path: PathBuf, source: io::Error },
-    #[error("--from {path}: the directory contains no report")]
-    NoReport { path: PathBuf },
+    #[error("--from {0}")]
+    Collection(#[from] CollectionError),
     #[error("--from {0}")]
     Report(#[from] StoredError),
     #[error(
@@ -77,19 +75,9 @@ pub enum MeasuredError {
     #[error("--from {path}: the report has no data for sizing: {missing}")]
     Nothing { path: PathBuf, missing: String },
     #[error(
-        "--from {archive}: cannot read the reports in it; unpack it in its directory: {source}"
-    )]
-    Archive { archive: PathBuf, source: io::Error },
-    #[error(
         "--from {path}: a versus report measured two brokers, so it must be the only --from; name one side's run directories instead"
     )]
     VersusNotAlone { path: PathBuf },
-    #[error("--case {case}: {path} has no such case; its cases are {known}")]
-    NoSuchCase {
-        path: PathBuf,
-        case: String,
-        known: String,
-    },
-    #[error("--case needs a versus report in --from")]
+    #[error("--case needs a report of versus or reproduce in --from")]
     CaseWithoutSeries,
 }

@@ -29,10 +29,11 @@ pub struct SizeArgs {
     pub broker: BrokerArgs,
     /// Read measured inputs from a report, or from all reports in a directory; may be repeated. A `run` report supplies the broker's
     /// throughput, machine and CPU costs. A `unit-costs` report supplies all CPU and partition costs, and the write factor
-    /// for --batch-bytes. A `versus` report sizes both sides. Flags override reports
+    /// for --batch-bytes. A `versus` report sizes both sides, and a `reproduce` report supplies its unit costs and its
+    /// run at full load. Flags override reports
     #[arg(long, value_name = "PATH", help_heading = "Broker")]
     pub from: Vec<PathBuf>,
-    /// The case of a `versus` report to size [default: its first case]
+    /// The case of a `versus` or `reproduce` report to size [default: its first case]
     #[arg(long, value_name = "NAME", requires = "from", help_heading = "Broker")]
     pub case: Option<String>,
     /// The most that a broker may use of each resource, also after the loss of a broker or a rack; 70% leaves 30% free [default: 70%]

@@ -57,7 +57,7 @@ impl Sizing {
         Summary::of(self).text(columns)
     }
 
-    /// Of the reference estimate: the broker counts and the first warnings, one on each line.
+    /// Of the reference estimate: the broker counts and the first warning, one on each line.
     pub fn reference_lines(&self) -> Option<String> {
         match self {
             Self::Walkthrough(walkthrough) => summary::reference_lines(walkthrough),
@@ -146,15 +146,15 @@ fn for_each_side(
     size: impl Fn(&Reported) -> Result<Sizing, SizeError>,
 ) -> Result<Sizing, SizeError> {
     match report_files::find(from, case)? {
-        Found::One(reports) => size(&Reported::of(&reports)?),
+        Found::One(reports) => size(&reports),
         Found::Sides {
             case,
             other_cases,
             sides,
         } => {
-            let sized = sides.into_iter().map(|(name, reports)| {
-                size(&Reported::of(&reports)?).map(|sizing| Side { name, sizing })
-            });
+            let sized = sides
+                .into_iter()
+                .map(|(name, reports)| size(&reports).map(|sizing| Side { name, sizing }));
             Ok(Sizing::Sides(Sides {
                 schema: "corelog-perf-sizing-versus",
                 schema_version: 1,

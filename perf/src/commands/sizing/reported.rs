@@ -38,6 +38,8 @@ pub struct Reported {
     pub units: Vec<(PathBuf, UnitCostReport)>,
     /// Whether the load generator lagged in a run.
     pub has_lagged: bool,
+    /// About the choice of the reports.
+    pub warnings: Vec<String>,
 }
 
 impl Reported {

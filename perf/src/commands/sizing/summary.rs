@@ -170,7 +170,6 @@ impl Summary {
 
 /// For a screen that has other results too. The derivation has all warnings. None without measured inputs.
 pub fn reference_lines(walkthrough: &Walkthrough) -> Option<String> {
-    const WARNINGS_MAX: usize = 2;
     let part = walkthrough.measured.as_ref()?;
     let estimate = part.estimate.as_ref()?;
     let mut lines = vec![
@@ -185,7 +184,7 @@ pub fn reference_lines(walkthrough: &Walkthrough) -> Option<String> {
             walkthrough.headroom_percent
         ),
     ];
-    lines.extend(part.warnings.iter().take(WARNINGS_MAX).cloned());
+    lines.extend(part.warnings.first().cloned());
     Some(lines.join("\n"))
 }
 

@@ -3,13 +3,7 @@
 use serde::Deserialize;
 
 use super::provenance::Provenance;
-use crate::commands::unit_costs::{self, CopyCost, WriteFactor};
-use crate::results::report::Schema;
-
-pub const SCHEMA: Schema = Schema {
-    name: unit_costs::SCHEMA,
-    version: unit_costs::SCHEMA_VERSION,
-};
+use crate::commands::unit_costs::{CopyCost, WriteFactor};
 
 /// A report of schema version 1, as far as sizing reads it.
 #[derive(Deserialize)]

@@ -26,6 +26,5 @@ pub use self::flags::UnitCostsArgs;
 pub use self::measure::measure;
 pub use self::page::page;
 pub use self::print::text;
-pub use self::report::{SCHEMA, SCHEMA_VERSION};
 pub use self::stretch::DISK_WRITES_MESSAGE_BYTES;
 pub use self::write_factor::WriteFactor;

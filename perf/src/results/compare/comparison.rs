@@ -6,12 +6,21 @@ use super::checks::StepChecks;
 use super::metric::{FailOn, Metric};
 use super::sample::{PairRatios, Sample};
 use super::side::{Key, Side, Unlike};
+use crate::results::collection::CollectionError;
 use crate::results::report::StoredError;
 
 #[derive(Debug, thiserror::Error)]
 pub enum CompareError {
     #[error(transparent)]
     Report(#[from] StoredError),
+    #[error(transparent)]
+    Collection(#[from] CollectionError),
+    #[error("{path} has only one side; name a second report to compare it with")]
+    OneSide { path: String },
+    #[error("{side} has no completed run of this case")]
+    NoRun { side: String },
+    #[error("--case and --side need a report of versus, reproduce or run --runs")]
+    NothingToSelect,
     #[error(
         "{first} and {second} are not comparable: they differ in {what} ({of_first} and {of_second}); use --anyway to compare them regardless"
     )]
@@ -99,11 +108,7 @@ pub struct Comparison {
 
 impl Comparison {
     /// Reads all sides; `anyway` lets those differ that do not compare.
-    pub fn read(reports: &[String], anyway: bool) -> Result<Self, CompareError> {
-        let sides: Vec<Side> = reports
-            .iter()
-            .map(|reports| Side::read(reports))
-            .collect::<Result<_, _>>()?;
+    pub(super) fn checked(sides: &[Side], anyway: bool) -> Result<Self, CompareError> {
         let (base, others) = sides.split_first().expect("the command line asks for two");
         let unlike = sides.iter().flat_map(|side| &side.unlike).next();
         if let Some(unlike) = unlike.filter(|_| !anyway) {
@@ -128,7 +133,7 @@ impl Comparison {
                 });
             }
         }
-        Ok(Self::of(&sides))
+        Ok(Self::of(sides))
     }
 
     /// `sides` is not empty.
@@ -318,11 +323,13 @@ mod tests {
         let base = three("a", [10.0, 12.0, 11.0]);
         let same = three("b", [11.0, 13.0, 12.0]);
         let worse = three("c", [20.0, 21.0, 20.5]);
-        let compared = Comparison::read(&[base.clone(), same], false).unwrap();
+        let compared =
+            Comparison::select(&[base.clone(), same], Default::default(), false).unwrap();
         assert_eq!(p99(&compared), (12.0, Verdict::WithinSpread));
-        let compared = Comparison::read(&[worse.clone(), base.clone()], false).unwrap();
+        let compared =
+            Comparison::select(&[worse.clone(), base.clone()], Default::default(), false).unwrap();
         assert_eq!(p99(&compared), (11.0, Verdict::Better));
-        let compared = Comparison::read(&[base, worse], false).unwrap();
+        let compared = Comparison::select(&[base, worse], Default::default(), false).unwrap();
         assert_eq!(p99(&compared), (20.5, Verdict::Worse));
     }
 
@@ -353,7 +360,9 @@ mod tests {
             side("a", [10.0, 12.5, 11.0]),
             side("b", [123.0, 0.456, 100.0]),
         ];
-        let mut compared = Comparison::read(&sides.map(|side| side.join(",")), false).unwrap();
+        let mut compared =
+            Comparison::select(&sides.map(|side| side.join(",")), Default::default(), false)
+                .unwrap();
         for (number, side) in compared.sides.iter_mut().enumerate() {
             side.name = format!("side{number}");
         }
@@ -370,7 +379,7 @@ mod tests {
         let run = |name, p99_ms| store(directory.path(), name, p99_ms);
         let base = format!("{},{}", run("a0", 10.0), run("a1", 10.1));
         let other = format!("{},{}", run("b0", 20.0), run("b1", 20.1));
-        let compared = Comparison::read(&[base, other], false).unwrap();
+        let compared = Comparison::select(&[base, other], Default::default(), false).unwrap();
         assert_eq!(p99(&compared).1, Verdict::SpreadUnknown);
         assert!(
             !super::super::text(&compared, crate::output::columns::Columns::WIDE).contains("WORSE")
@@ -402,10 +411,12 @@ mod tests {
                 [format!("{base},{unlike}"), same.clone()],
                 [same.clone(), format!("{base},{unlike}")],
             ] {
-                let refused = Comparison::read(&sides, false).expect_err(what).to_string();
+                let refused = Comparison::select(&sides, Default::default(), false)
+                    .expect_err(what)
+                    .to_string();
                 let names_both = [&base, &unlike].iter().all(|path| refused.contains(*path));
                 assert!(refused.contains(what) && names_both, "{refused}");
-                let shown = Comparison::read(&sides, true).expect("shown");
+                let shown = Comparison::select(&sides, Default::default(), true).expect("shown");
                 assert!(
                     shown.differing[0].starts_with(what),
                     "{:?}",
@@ -421,7 +432,9 @@ mod tests {
         let run = |name| store(directory.path(), name, 10.0);
         let (base, other) = (run("a"), run("b"));
         let check = |metric: &str| {
-            let compared = Comparison::read(&[base.clone(), other.clone()], false).unwrap();
+            let compared =
+                Comparison::select(&[base.clone(), other.clone()], Default::default(), false)
+                    .unwrap();
             let bound = [parse_fail_on(&format!("{metric}:10%")).unwrap()];
             compared.check_bounds(&bound).map_err(|it| it.to_string())
         };
@@ -449,7 +462,7 @@ mod tests {
             store(directory.path(), "a", 10.0),
             store(directory.path(), "b", 11.5),
         ];
-        let compared = Comparison::read(&reports, false).unwrap();
+        let compared = Comparison::select(&reports, Default::default(), false).unwrap();
         assert_eq!(p99(&compared), (11.5, Verdict::SpreadUnknown));
         let failures = |bound| {
             let bound = [parse_fail_on(bound).unwrap()];
@@ -470,9 +483,9 @@ mod tests {
         ];
         let text = fs::read_to_string(&reports[1]).unwrap();
         fs::write(&reports[1], text.replace("\"acks\":1", "\"acks\":-1")).unwrap();
-        let refused = Comparison::read(&reports, false).expect_err("refused");
+        let refused = Comparison::select(&reports, Default::default(), false).expect_err("refused");
         assert!(refused.to_string().contains("durability"), "{refused}");
-        assert!(Comparison::read(&reports, true).is_ok());
+        assert!(Comparison::select(&reports, Default::default(), true).is_ok());
     }
 
     #[test]
@@ -488,7 +501,8 @@ mod tests {
             ("{", "", "JSON"),
         ] {
             fs::write(&bad, text.replacen(from, to, 1)).unwrap();
-            let refused = Comparison::read(&[good.clone(), bad.clone()], true);
+            let refused =
+                Comparison::select(&[good.clone(), bad.clone()], Default::default(), true);
             let refused = refused.expect_err("refused").to_string();
             assert!(refused.contains(why), "{refused}");
         }

@@ -11,6 +11,7 @@ mod comparison;
 mod metric;
 mod page;
 mod sample;
+mod selection;
 mod side;
 mod table;
 

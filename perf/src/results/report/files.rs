@@ -64,21 +64,6 @@ pub fn write_text(text: &str, path: &Path) -> Result<(), WriteError> {
 }
 
 #[derive(Debug, thiserror::Error)]
-#[error("cannot read a report in {directory}: {source}")]
-pub struct NoReport {
-    directory: PathBuf,
-    source: io::Error,
-}
-
-/// The text of the report that `write_directory` left.
-pub fn read_text(directory: &Path) -> Result<String, NoReport> {
-    crate::input::text_file::read(&directory.join(TEXT_FILE)).map_err(|source| NoReport {
-        directory: directory.to_owned(),
-        source,
-    })
-}
-
-#[derive(Debug, thiserror::Error)]
 pub enum OccupiedError {
     #[error("--out {}: the directory is not empty, and reports are never overwritten; choose a new directory", .0.display())]
     Occupied(PathBuf),

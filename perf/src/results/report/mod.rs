@@ -24,7 +24,7 @@ pub use baseline_lines::BaselineLines;
 pub use deletion::Verifier;
 pub use files::{
     OccupiedError, RawHistogram, WriteError, check_free, default_directory, make_directory,
-    read_text, write_directory, write_files, write_json, write_text,
+    write_directory, write_files, write_json, write_text,
 };
 pub use groups::GroupsReport;
 pub use headline::Headline;

@@ -209,7 +209,9 @@ mod tests {
         let (mut report, _) = sample::search_report();
         report.search.as_mut().expect("a search").tries[1].generator_valid = false;
         write_json(&report, &path).expect("it is written");
-        let stored = StoredReport::read_valid(&path).expect("a valid report");
+        let stored = StoredReport::read(&path)
+            .and_then(StoredReport::valid)
+            .expect("a valid report");
         assert_eq!(stored.at("/search/hold/latency/quantile"), "p99");
         assert_eq!(stored.at("/search/found"), "10.0 MB/s");
         assert_eq!(

@@ -104,15 +104,14 @@ impl StoredReport {
         })
     }
 
-    /// The same, unless its figures must not be used: the run ended early, its audit found or proved nothing that it
+    /// This report, unless its figures must not be used: the run ended early, its audit found or proved nothing that it
     /// should, or the generator was late.
-    pub fn read_valid(path: &Path) -> Result<Self, StoredError> {
-        let report = Self::read(path)?;
-        let reason = report.why_not_whole().or_else(|| report.why_late());
-        report.unless(reason)
+    pub fn valid(self) -> Result<Self, StoredError> {
+        let reason = self.why_not_whole().or_else(|| self.why_late());
+        self.unless(reason)
     }
 
-    /// The same, unless the run ended early or its audit failed. Where the generator was late, the latencies of that
+    /// The report of a run, unless the run ended early or its audit failed. Where the generator was late, the latencies of that
     /// step are not the broker's; everything else is.
     pub fn read_whole(path: &Path) -> Result<Self, StoredError> {
         Self::read(path)?.whole()

@@ -120,7 +120,7 @@ fn a_run_that_did_not_saturate_the_broker_sets_no_limit_and_the_plan_says_why() 
         run["workload"]["producerConfig"] = json!({"max.in.flight.requests.per.connection": "1"});
         run["steps"][0]["produce_requests_per_s"] = json!(4_000.0);
         run["steps"][0]["wire_mb_per_s"] = json!(66.0);
-        run["steps"][0]["timeline"] = json!([{"requests_in_flight": 1}]);
+        run["steps"][0]["timeline"] = json!([{"requests_in_flight": 1}, {"requests_in_flight": 0}]);
     });
     for (report, kind) in [
         (offered(66.0, 66.0), LimitKind::Offer),

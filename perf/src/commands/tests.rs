@@ -1,0 +1,249 @@
+//! Each kind of report, as a file and as a directory, is input for each command that takes a report.
+
+use std::path::{Path, PathBuf};
+
+use clap::Parser;
+use serde_json::json;
+
+use super::{reproduce, rerun, sizing};
+use crate::cli::{Cli, Command};
+use crate::output::columns::Columns;
+use crate::results::collection::{self, Collection};
+use crate::results::compare::{self, Comparison, Selection};
+use crate::results::report::{sample, write_json};
+
+const REPRODUCE: &str = "2026-12-29-reproduce";
+const VERSUS: &str = "2026-12-30-versus-kafka-headline-cloud";
+
+fn stored(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("../results")
+        .join(name)
+}
+
+/// Reports that measured a broker's throughput and CPU.
+fn measurements() -> Vec<PathBuf> {
+    let parts = [
+        (REPRODUCE, ""),
+        (REPRODUCE, "report.json"),
+        (REPRODUCE, "report.html"),
+        (REPRODUCE, "unit-costs.json"),
+        (VERSUS, ""),
+        (VERSUS, "report.json"),
+        (VERSUS, "cloud/corelog-1"),
+    ];
+    parts
+        .map(|(directory, part)| stored(directory).join(part))
+        .into()
+}
+
+fn command(subcommand: &str, path: &Path, flags: &str) -> Command {
+    let words = subcommand
+        .split(' ')
+        .chain(path.to_str())
+        .chain(flags.split_whitespace());
+    Cli::parse_from(["corelog-perf"].into_iter().chain(words)).command
+}
+
+fn size(path: &Path) -> Result<String, String> {
+    let Command::Size(flags) = command(
+        "size --from",
+        path,
+        "--ingest 50MB/s --retention 1d --disk-space 20TB",
+    ) else {
+        panic!("another command");
+    };
+    let sizing = sizing::size(&flags).map_err(|error| error.to_string())?;
+    Ok(sizing.short_text(Columns::WIDE))
+}
+
+fn compare(paths: &[&Path], selection: Selection<'_>) -> Result<Comparison, String> {
+    let arguments: Vec<String> = paths
+        .iter()
+        .map(|path| path.display().to_string())
+        .collect();
+    let compared =
+        Comparison::select(&arguments, selection, false).map_err(|error| error.to_string())?;
+    assert!(!compared.rows.is_empty(), "{paths:?}");
+    assert!(
+        compare::page(&compared).contains("<table")
+            && !compare::text(&compared, Columns::WIDE).is_empty()
+    );
+    Ok(compared)
+}
+
+fn rerun(path: &Path, flags: &str) -> Result<String, String> {
+    let Command::Rerun(flags) = command("rerun", path, flags) else {
+        panic!("another command");
+    };
+    let argv = match rerun::other_command_line(&flags).map_err(|error| error.to_string())? {
+        Some(argv) => argv,
+        None => rerun::command_line(&flags).unwrap().1,
+    };
+    Cli::try_parse_from(&argv).map_err(|error| error.to_string())?;
+    Ok(argv[1..].join(" "))
+}
+
+fn commits_report(directory: &Path) -> PathBuf {
+    let path = directory.join("report.json");
+    let report = json!({
+        "schema": collection::COMMITS.name, "schema_version": 1, "complete": true, "argv": ["corelog-perf", "commits", "--json", "old.json"],
+        "commits_per_s": 1000.0, "latency": {"p99_ms": 2.0}
+    });
+    write_json(&report, &path).unwrap();
+    path
+}
+
+#[test]
+fn size_takes_each_measurement_of_a_broker() {
+    let packed = ["2026-12-29-sizing", "2026-12-30-versus-kafka-headline"].map(stored);
+    for path in measurements().iter().chain(&packed) {
+        let answer = size(path).unwrap_or_else(|error| panic!("{error}"));
+        assert!(answer.contains("You need"), "{path:?}: {answer}");
+    }
+    let directory = tempfile::tempdir().unwrap();
+    assert!(
+        size(&commits_report(directory.path()))
+            .unwrap_err()
+            .contains("offset commits")
+    );
+}
+
+#[test]
+fn compare_and_show_take_each_report() {
+    let (commits, run) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    write_json(&sample::report().0, &run.path().join("report.json")).unwrap();
+    let others = [
+        commits_report(commits.path()),
+        commits.path().to_owned(),
+        run.path().to_owned(),
+        stored("2026-12-29-sizing"),
+    ];
+    for path in measurements().iter().chain(&others) {
+        compare(&[path, path], Selection::default()).unwrap_or_else(|error| panic!("{error}"));
+        let table = || Comparison::within(&Collection::open(path).unwrap(), None).is_ok();
+        assert!(
+            collection::stored_text(path).is_some() || table(),
+            "{path:?}"
+        );
+    }
+    let mixed = compare(&[commits.path(), run.path()], Selection::default());
+    assert!(mixed.is_err_and(|error| error.contains("not comparable")));
+}
+
+#[test]
+fn show_takes_the_report_of_a_script() {
+    for name in [
+        "2026-12-29-outage/report.json",
+        "2026-12-30-groups",
+        "2026-12-31-java-cloud",
+    ] {
+        assert!(collection::stored_text(&stored(name)).is_some(), "{name}");
+    }
+}
+
+#[test]
+fn compare_takes_both_sides_of_one_versus_report_and_one_side_of_each_of_several() {
+    let versus = stored(VERSUS);
+    let names = |paths: &[&Path], side| {
+        let compared = compare(paths, Selection { case: None, side })?;
+        Ok::<_, String>(
+            compared
+                .sides
+                .into_iter()
+                .map(|side| side.name)
+                .collect::<Vec<_>>(),
+        )
+    };
+    assert_eq!(names(&[&versus], None).unwrap(), ["kafka", "corelog"]);
+    assert!(names(&[&versus, &versus], None).unwrap()[0].ends_with("(cloud, corelog)"));
+    assert!(names(&[&versus, &versus], Some("kafka")).unwrap()[1].ends_with("(cloud, kafka)"));
+    assert!(
+        names(&[&versus, &versus], Some("other"))
+            .unwrap_err()
+            .contains("kafka, corelog")
+    );
+    assert!(
+        names(&[&stored(REPRODUCE)], None)
+            .unwrap_err()
+            .contains("only one side")
+    );
+}
+
+#[test]
+fn rerun_repeats_each_measurement_but_no_program_that_it_names() {
+    let versus = rerun(&stored(VERSUS), "--out new").unwrap();
+    assert!(
+        versus.starts_with("versus")
+            && versus.contains("--out new -- ")
+            && !versus.contains("--switch"),
+        "{versus}"
+    );
+    assert!(
+        rerun(&stored(VERSUS), "-b a:1")
+            .unwrap_err()
+            .contains("two clusters")
+    );
+    assert!(
+        rerun(&stored(VERSUS).join("cloud/corelog-1"), "")
+            .unwrap()
+            .starts_with("run")
+    );
+    let costs = rerun(&stored(REPRODUCE).join("unit-costs.json"), "-b a:1").unwrap();
+    assert!(
+        costs.starts_with("unit-costs") && !costs.contains("23000"),
+        "{costs}"
+    );
+    assert!(
+        rerun(&stored(REPRODUCE), "")
+            .unwrap_err()
+            .contains("scripts/reproduce --binaries")
+    );
+    let elsewhere = rerun(&stored(REPRODUCE), "-b a:1 --broker-metrics http://a:2").unwrap();
+    assert!(
+        elsewhere.starts_with("reproduce --rate=30000000B/s --duration=60s"),
+        "{elsewhere}"
+    );
+    let directory = tempfile::tempdir().unwrap();
+    assert_eq!(
+        rerun(&commits_report(directory.path()), "").unwrap(),
+        "commits"
+    );
+}
+
+#[test]
+fn reproduce_takes_the_unit_costs_of_each_report_that_has_them() {
+    let costs = stored(REPRODUCE).join("unit-costs.json");
+    let directory = tempfile::tempdir().unwrap();
+    std::fs::copy(&costs, directory.path().join("report.json")).unwrap();
+    for path in [
+        costs,
+        stored(REPRODUCE),
+        stored(REPRODUCE).join("report.json"),
+        directory.path().to_owned(),
+    ] {
+        assert!(
+            reproduce::UnitCosts::read(&path)
+                .unwrap()
+                .produce_cpu_s_per_gb
+                > 0.0
+        );
+    }
+    assert!(reproduce::UnitCosts::read(&stored(VERSUS)).is_err());
+}
+
+#[test]
+fn json_of_another_kind_beside_a_report_is_left_out() {
+    let directory = tempfile::tempdir().unwrap();
+    std::fs::copy(
+        stored(REPRODUCE).join("unit-costs.json"),
+        directory.path().join("costs.json"),
+    )
+    .unwrap();
+    write_json(
+        &json!({"schema": "corelog-perf-sizing", "schema_version": 1}),
+        &directory.path().join("sizing.json"),
+    )
+    .unwrap();
+    assert!(size(directory.path()).is_ok());
+}

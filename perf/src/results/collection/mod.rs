@@ -1,0 +1,294 @@
+//! Finds the reports that a path stands for: a file, a directory, or a report that was made of several runs.
+//!
+//! Every command that takes a report opens it here, so that all accept the same paths.
+
+mod files;
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::report::{Schema, StoredError, StoredReport};
+
+const fn first_version(name: &'static str) -> Schema {
+    Schema { name, version: 1 }
+}
+
+pub const UNIT_COSTS: Schema = first_version("corelog-perf-unit-costs");
+pub const COMMITS: Schema = first_version("corelog-perf-commits");
+/// Of `versus` and of `run --runs`.
+pub const SERIES: Schema = first_version("corelog-perf-series");
+pub const REPRODUCE: Schema = first_version("corelog-perf-reproduce");
+const SCHEMAS: [Schema; 5] = [Schema::RUN, UNIT_COSTS, COMMITS, SERIES, REPRODUCE];
+
+const REPORT: &str = "report.json";
+
+/// The case of a `reproduce` report that has its unit costs.
+pub const UNIT_COSTS_CASE: &str = "unit-costs";
+/// The start of the names of its cases at the full load of a broker.
+pub const FULL_LOAD_CASES: &str = "full-load";
+
+#[derive(Debug, thiserror::Error)]
+pub enum CollectionError {
+    #[error(transparent)]
+    Report(#[from] StoredError),
+    #[error("{path}: the directory contains no report of corelog-perf")]
+    NoReport { path: PathBuf },
+    #[error(
+        "{path}: the runs of this report are missing; keep it in the directory that it was written to"
+    )]
+    NoRuns { path: PathBuf },
+    #[error("{path} has no {what} '{wanted}'; it has {known}")]
+    NoSuch {
+        path: PathBuf,
+        what: &'static str,
+        wanted: String,
+        known: String,
+    },
+}
+
+pub struct Collection {
+    /// The report at the path. None for a directory without a `report.json` of a known schema.
+    pub top: Option<StoredReport>,
+    /// At least one. A report without cases has one without a name.
+    pub cases: Vec<Case>,
+    path: PathBuf,
+}
+
+/// One load.
+#[derive(Deserialize)]
+pub struct Case {
+    pub name: String,
+    /// Two in a `versus` report, and otherwise one.
+    pub contenders: Vec<Contender>,
+}
+
+#[derive(Deserialize)]
+pub struct Contender {
+    pub name: String,
+    /// Paths for [`read`].
+    pub reports: Vec<PathBuf>,
+}
+
+impl Case {
+    fn of(name: &str, reports: Vec<PathBuf>) -> Self {
+        let contender = Contender {
+            name: String::new(),
+            reports,
+        };
+        Self {
+            name: name.to_owned(),
+            contenders: vec![contender],
+        }
+    }
+
+    /// Named after its file or directory.
+    fn of_one(report: PathBuf) -> Self {
+        let name = report
+            .file_stem()
+            .unwrap_or_default()
+            .to_string_lossy()
+            .into_owned();
+        Self::of(&name, vec![report])
+    }
+}
+
+impl Collection {
+    pub fn open(path: &Path) -> Result<Self, CollectionError> {
+        let top = match read(path) {
+            Ok(top) => Some(top),
+            // A script's directory has a summary of its own beside the reports.
+            Err(StoredError::Schema { .. }) if path.is_dir() => None,
+            Err(StoredError::Io { .. }) if path.is_dir() && !path.join(REPORT).exists() => None,
+            Err(error) => return Err(error.into()),
+        };
+        let cases = match &top {
+            Some(top) if top.schema() == SERIES => series_cases(top)?,
+            Some(top) if top.schema() == REPRODUCE => reproduce_cases(top)?,
+            _ if path.is_dir() => directory_cases(path)?,
+            _ => vec![Case::of("", vec![path.to_owned()])],
+        };
+        let path = path.to_owned();
+        match (cases.is_empty(), &top) {
+            (false, _) => Ok(Self { top, cases, path }),
+            (true, Some(_)) => Err(CollectionError::NoRuns { path }),
+            // The error of its summary says more, if it has one.
+            (true, None) if path.join(REPORT).is_file() => {
+                Err(read(&path).expect_err("it has no report").into())
+            }
+            (true, None) => Err(CollectionError::NoReport { path }),
+        }
+    }
+
+    pub fn is(&self, schema: Schema) -> bool {
+        self.top.as_ref().is_some_and(|top| top.schema() == schema)
+    }
+
+    pub fn has_cases(&self) -> bool {
+        !self.cases[0].name.is_empty()
+    }
+
+    /// The first case, unless `wanted` names another. A report without cases ignores `wanted`.
+    pub fn case(&self, wanted: Option<&str>) -> Result<&Case, CollectionError> {
+        match wanted.filter(|_| self.has_cases()) {
+            Some(wanted) => self.named("case", wanted, &self.cases, |case| &case.name),
+            None => Ok(&self.cases[0]),
+        }
+    }
+
+    pub fn contender<'a>(
+        &self,
+        case: &'a Case,
+        wanted: &str,
+    ) -> Result<&'a Contender, CollectionError> {
+        self.named("side", wanted, &case.contenders, |contender| {
+            &contender.name
+        })
+    }
+
+    fn named<'a, T>(
+        &self,
+        what: &'static str,
+        wanted: &str,
+        all: &'a [T],
+        name: fn(&T) -> &str,
+    ) -> Result<&'a T, CollectionError> {
+        let found = all.iter().find(|item| name(item) == wanted);
+        found.ok_or_else(|| CollectionError::NoSuch {
+            path: self.path.clone(),
+            what,
+            wanted: wanted.to_owned(),
+            known: all.iter().map(name).collect::<Vec<_>>().join(", "),
+        })
+    }
+}
+
+/// The JSON file that `path` names: itself, or the `report.json` of a directory, which may be in an archive.
+fn file_of(path: &Path) -> PathBuf {
+    if path.is_dir() || !path.exists() && path.extension().is_none_or(|suffix| suffix != "json") {
+        return path.join(REPORT);
+    }
+    // The page and the text of a report stand for its JSON.
+    let json = path.with_extension("json");
+    let is_for_readers = path
+        .extension()
+        .is_some_and(|suffix| suffix == "html" || suffix == "txt");
+    if is_for_readers && json.is_file() {
+        json
+    } else {
+        path.to_owned()
+    }
+}
+
+fn io_error(path: &Path) -> impl Fn(io::Error) -> StoredError {
+    move |source| StoredError::Io {
+        path: path.to_owned(),
+        source,
+    }
+}
+
+/// One report of any known schema.
+pub fn read(path: &Path) -> Result<StoredReport, StoredError> {
+    let file = file_of(path);
+    let text = files::read(&file).map_err(io_error(&file))?;
+    StoredReport::parse(file, &text, &SCHEMAS)
+}
+
+/// The command line in a report of any schema, also in that of a script.
+pub fn command_line(path: &Path) -> Option<Vec<String>> {
+    let text = files::read(&file_of(path)).ok()?;
+    let report = corelog_base::checked_json::value(text.as_bytes()).ok()?;
+    let argv: &Value = report.pointer("/provenance/argv").or(report.get("argv"))?;
+    Vec::deserialize(argv).ok()
+}
+
+/// The text that was written beside a report.
+pub fn stored_text(path: &Path) -> Option<String> {
+    let file = file_of(path);
+    let beside = ["txt", "md"].map(|suffix| file.with_extension(suffix));
+    let others = files::entries(path).unwrap_or_default();
+    let others = others.into_iter().filter(|other| {
+        other.extension().is_some_and(|suffix| suffix == "txt")
+            && other.with_extension("json").is_file()
+    });
+    beside
+        .into_iter()
+        .chain(others)
+        .find_map(|text| files::read(&text).ok())
+}
+
+fn directory_of(report: &StoredReport) -> &Path {
+    report.path().parent().unwrap_or(Path::new(""))
+}
+
+fn series_cases(series: &StoredReport) -> Result<Vec<Case>, StoredError> {
+    #[derive(Deserialize)]
+    struct Series {
+        cases: Vec<Case>,
+    }
+    let Series { mut cases } = series.fields()?;
+    let contenders = cases.iter_mut().flat_map(|case| &mut case.contenders);
+    for run in contenders.flat_map(|contender| &mut contender.reports) {
+        *run = directory_of(series).join(&run);
+    }
+    Ok(cases)
+}
+
+/// The runs at full load, the topics' runs, and then the unit costs.
+fn reproduce_cases(reproduce: &StoredReport) -> Result<Vec<Case>, StoredError> {
+    let files = loose_reports(directory_of(reproduce))?;
+    let parts = files.into_iter().filter(|(_, schema)| *schema != REPRODUCE);
+    let mut cases: Vec<Case> = parts.map(|(file, _)| Case::of_one(file)).collect();
+    cases.sort_by_key(|case| {
+        (
+            !case.name.starts_with(FULL_LOAD_CASES),
+            case.name.ends_with("java"),
+            case.name == UNIT_COSTS_CASE,
+        )
+    });
+    Ok(cases)
+}
+
+/// The loose reports are of one load. Without any, each report in the archive is a case.
+fn directory_cases(directory: &Path) -> Result<Vec<Case>, StoredError> {
+    let loose = loose_reports(directory)?;
+    if !loose.is_empty() {
+        return Ok(vec![Case::of(
+            "",
+            loose.into_iter().map(|(file, _)| file).collect(),
+        )]);
+    }
+    let members = files::archived(directory).map_err(io_error(directory))?;
+    let runs = members
+        .iter()
+        .filter(|member| member.ends_with(REPORT))
+        .filter_map(|report| report.parent());
+    Ok(runs
+        .filter(|run| *run != directory)
+        .map(|run| Case::of_one(run.to_owned()))
+        .collect())
+}
+
+/// A directory's `*.json` and the `report.json` of each directory in it. JSON of another kind, such as a saved sizing, is left out.
+fn loose_reports(directory: &Path) -> Result<Vec<(PathBuf, Schema)>, StoredError> {
+    let mut found = Vec::new();
+    for entry in files::entries(directory).map_err(io_error(directory))? {
+        let is_json = entry.is_file() && entry.extension().is_some_and(|suffix| suffix == "json");
+        if !is_json && !entry.join(REPORT).is_file() {
+            continue;
+        }
+        let is_known = |found: &str| {
+            SCHEMAS
+                .iter()
+                .any(|schema| found.starts_with(&format!("{},", schema.name)))
+        };
+        match read(&entry) {
+            Ok(report) => found.push((entry, report.schema())),
+            Err(StoredError::Schema { found, .. }) if !is_known(&found) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(found)
+}

@@ -29,7 +29,7 @@ const PERF_LAYERS: &[(&str, &str)] = &[
     ("results", "outage ramp report collection search compare"),
     (
         "commands",
-        "worker run rerun commits unit_costs sizing series local reproduce",
+        "worker run rerun commits unit_costs sizing series local reproduce tests",
     ),
     ("cli", ""),
 ];

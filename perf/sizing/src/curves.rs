@@ -8,6 +8,9 @@ use crate::source::Source;
 /// Each step takes a search of its own.
 const STEPS_TO_THE_INGEST: u64 = 10;
 
+/// More partitions spread almost evenly, and placing them at every step would take long.
+const PLACED_PARTITIONS_MAX: u64 = 2_000;
+
 /// The answer of an estimate, from no load up to twice its ingest.
 pub struct NeededBrokers {
     ingest_bytes_per_s: u64,
@@ -26,8 +29,12 @@ impl NeededBrokers {
             if demand.partitions.source != Source::Flag {
                 demand.partitions.value = demand.consumer_group_partitions().max(1);
             }
-            Planner::new(&demand, &estimate.broker)
-                .brokers_or_even(Target::planned(estimate.headroom_percent))
+            let planner = Planner::new(&demand, &estimate.broker);
+            let target = Target::planned(estimate.headroom_percent);
+            if demand.partitions.value > PLACED_PARTITIONS_MAX {
+                return planner.even_brokers(target);
+            }
+            planner.brokers_or_even(target)
         };
         Self {
             ingest_bytes_per_s,

@@ -20,8 +20,10 @@ pub fn framing_factor(message_bytes: u64, batch: BatchSize, compression_ratio: f
     let record_count = match batch {
         BatchSize::Payload(bytes) => bytes as f64 / message,
         BatchSize::Encoded(bytes) => {
-            bytes.saturating_sub(HEADER_BYTES) as f64 * compression_ratio
-                / record_bytes(message, 1.0)
+            // The size of a record grows a little with the count, so the count is estimated twice.
+            let records = bytes.saturating_sub(HEADER_BYTES) as f64 * compression_ratio;
+            let count_max = (records / record_bytes(message, 1.0)).max(1.0);
+            records / record_bytes(message, count_max)
         }
     };
     let record_count = record_count.floor().max(1.0);

@@ -39,6 +39,8 @@ pub struct Machine {
     pub ceilings: BTreeSet<Field>,
     /// The list says that the machine has no disk of its own.
     pub needs_volume: bool,
+    /// It has less than one core.
+    pub has_shared_core: bool,
     pub price_per_month: f64,
     /// In addition to the machine's price.
     pub storage_price_per_month: f64,
@@ -69,7 +71,8 @@ impl Machine {
                 self.ceilings.insert(field);
             }
             Amount::NoDisk => self.needs_volume = true,
-            Amount::Vague => {}
+            Amount::SharedCore => self.has_shared_core = true,
+            Amount::Vague => self.needs_volume |= field == Field::DiskSpace,
         }
     }
 
@@ -275,6 +278,10 @@ impl MachineList {
             }
         }
         let (mut machine, mut seen) = (Machine::default(), BTreeMap::new());
+        // `N/A` says that there is no disk, and an empty cell says nothing.
+        machine.needs_volume = known.iter().any(|(header, cell)| {
+            header.field == Field::DiskSpace && cell.is_blank() && !cell.text.is_empty()
+        });
         for (header, cell) in known.into_iter().filter(|(_, cell)| !cell.is_blank()) {
             let read = match (header.field, seen.insert(header.field, &cell.header)) {
                 (Field::Name, Some(_)) => Ok(()),

@@ -92,8 +92,15 @@ impl Ranking {
         let (mut incomplete, mut bursting, mut unpriced) = (Vec::new(), Vec::new(), Vec::new());
         for machine in &list.machines {
             let name = machine.name.clone();
-            let Some(estimate) = estimate(machine)? else {
-                let reason = if machine.needs_volume {
+            let sized = if machine.has_shared_core {
+                None
+            } else {
+                estimate(machine)?
+            };
+            let Some(estimate) = sized else {
+                let reason = if machine.has_shared_core {
+                    "It has less than one core."
+                } else if machine.needs_volume {
                     "It has no disk of its own: describe a volume with --disk-space, --disk-rate and --storage-price."
                 } else {
                     "Its disk size is unknown: fill in disk_space, or set --disk-space."

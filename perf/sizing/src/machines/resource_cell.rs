@@ -8,8 +8,8 @@ use super::price::words;
 const CEILING_PREFIXES: [&str; 5] = ["up to", "upto", "max", "burst", "≤"];
 
 /// Words that say what a disk is, and nothing about its size.
-const DISK_KINDS: [&str; 9] = [
-    "nvme", "ssd", "ssds", "hdd", "hdds", "local", "sata", "nitro", "titanium",
+const DISK_KINDS: [&str; 10] = [
+    "aws", "nvme", "ssd", "ssds", "hdd", "hdds", "local", "sata", "nitro", "titanium",
 ];
 
 /// A cell without a number that has one of these words describes a machine without a disk of its own: `EBS only`, `Remote Storage Only`.
@@ -47,6 +47,8 @@ pub enum Amount {
     AtMost(u64),
     /// The machine has no disk of its own.
     NoDisk,
+    /// Less than one core, which cannot run a broker.
+    SharedCore,
     /// Words such as `Moderate`.
     Vague,
 }
@@ -85,6 +87,9 @@ pub fn read(header: &Header, text: &str, mark: DecimalMark) -> Result<Amount, St
         value = value.min(mark.read(burst.digits)?);
         number = burst;
     }
+    if field == Field::Cores && value > 0.0 && value < 1.0 {
+        return Ok(Amount::SharedCore);
+    }
     if field == Field::DiskSpace && value == 0.0 {
         return Ok(Amount::NoDisk);
     }
@@ -100,6 +105,8 @@ pub fn read(header: &Header, text: &str, mark: DecimalMark) -> Result<Amount, St
 
 /// Without footnote marks, a remark in parentheses, and the burst time of `2 vCPUs for a 4h 48m burst`.
 fn without_notes(text: &str) -> &str {
+    let after_remark = text.strip_prefix('(').and_then(|rest| rest.split_once(')'));
+    let text = after_remark.map_or(text, |(_, amount)| amount);
     let end = [" (", " for a "]
         .iter()
         .filter_map(|note| text.find(note))

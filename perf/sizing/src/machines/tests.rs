@@ -264,6 +264,20 @@ fn the_cells_of_cloud_price_lists_give_their_amounts() {
             150 << 30,
             false,
         ),
+        (
+            "Storage",
+            "1 x 3750 AWS Nitro SSD",
+            Field::DiskSpace,
+            3_750_000_000_000,
+            false,
+        ),
+        (
+            "Local SSD",
+            "(12 x 3000 GiB) 36000 GiB",
+            Field::DiskSpace,
+            36_000 << 30,
+            false,
+        ),
         ("vCPU(s)", "8", Field::Cores, 8, false),
         (
             "vCPUs*",
@@ -289,6 +303,7 @@ fn a_machine_without_a_disk_needs_a_volume() {
         "No",
         "Not supported",
         "0 GiB",
+        "N/A",
     ] {
         let machine = with_cell("Storage", cell);
         assert!(

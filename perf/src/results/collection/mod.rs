@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::report::{Schema, StoredError, StoredReport};
+use crate::results::report::{Schema, StoredError, StoredReport};
 
 const fn first_version(name: &'static str) -> Schema {
     Schema { name, version: 1 }

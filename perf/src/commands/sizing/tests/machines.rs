@@ -197,3 +197,13 @@ fn a_volume_gets_its_size_and_price_from_the_flags_and_a_burst_rate_a_warning() 
         volume.brokers as f64 * 2_000.0
     );
 }
+
+#[test]
+fn a_fraction_of_a_core_cannot_run_a_broker() {
+    let ranking = ranking(
+        "name,vcpus,disk_space,price_per_month\nmicro,0.25,20TB,1\nbig,16,20TB,2",
+        &[],
+    );
+    assert_eq!(ranking.ranked[0].name, "big");
+    assert!(ranking.unsuitable[0].reason.contains("less than one core"));
+}

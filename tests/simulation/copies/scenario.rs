@@ -186,6 +186,9 @@ impl Scenario {
         if tombstones::is_used(seed, planted) {
             self.compact_with_lagging_cleaner(tombstones::Removal::Tombstones)?;
         }
+        if tombstones::restores_replica(seed, planted) {
+            self.restore_compacted_replica()?;
+        }
         if only_replica::is_used(seed, planted) {
             self.damage_only_replica()?;
         }

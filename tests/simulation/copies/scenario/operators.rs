@@ -185,18 +185,30 @@ impl Scenario {
 
     /// `node` returns with a snapshot of its disk, whose metadata points to manifests that later commits have replaced.
     fn restore_old_disk(&mut self, node: NodeId, end: i64) -> Option<i64> {
-        let at = node.0 as usize;
         // Fewer voters cannot replace the metadata that one of them has lost.
         if self.load.image().nodes().voters().count() < 3 {
             return Some(end);
         }
+        self.restore_disk_after(node, |scenario| {
+            scenario.set_side_config("local.retention.ms", "1", None)?;
+            scenario.append_numbered(end..end + 3, None)?;
+            scenario.await_upload(TOPIC, end + 3)?;
+            scenario.settle()
+        })?;
+        Some(end + 3)
+    }
+
+    /// Kills `node` and takes a snapshot of its disk. After `meanwhile`, the node starts from that snapshot.
+    pub(super) fn restore_disk_after(
+        &mut self,
+        node: NodeId,
+        meanwhile: impl FnOnce(&mut Self) -> Option<()>,
+    ) -> Option<()> {
+        let at = node.0 as usize;
         let directory = self.stage.machines[at].broker.view()?.directory;
         self.stage.kill(at);
         let snapshot = self.stage.world.copy_disk(self.stage.machines[at].host);
-        self.set_side_config("local.retention.ms", "1", None)?;
-        self.append_numbered(end..end + 3, None)?;
-        self.await_upload(TOPIC, end + 3)?;
-        self.settle()?;
+        meanwhile(self)?;
         self.stage
             .world
             .tell(format_args!("node {at} gets an old snapshot of its disk"));
@@ -208,7 +220,7 @@ impl Scenario {
         self.stage.pause(3_000)?;
         self.heal()?;
         self.stage.machines[at].excuses = excuses;
-        Some(end + 3)
+        Some(())
     }
 
     fn append_numbered(&mut self, offsets: Range<i64>, down: Option<NodeId>) -> Option<()> {

@@ -1,7 +1,9 @@
 //! Keys are deleted, or a transaction is aborted, while one replica's cleaner lags and the partition moves. No deleted key or aborted record
-//! may return. The tombstones or the marker must go once the cleaner has caught up, although nothing more is written.
+//! may return. The tombstones or the marker must go once the cleaner has caught up, although nothing more is written. Nor may a key
+//! return with a replica whose disk is restored from a snapshot.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::path::Path;
 
 use corelog_base::model::{NodeId, ProducerEpoch, ProducerId, Sequence};
@@ -35,6 +37,7 @@ const DIRECTORY: &str = "/data/tombstones-0";
 
 /// Key `k` has its value at offset `k`, and its tombstone at offset `KEY_COUNT + k`.
 const KEY_COUNT: i64 = 6;
+const RECORD_COUNT: i64 = 2 * KEY_COUNT + 1;
 const VALUE_BYTES: usize = 100_000;
 const PRODUCER: ProducerId = ProducerId(1 << 41);
 
@@ -78,6 +81,10 @@ pub fn is_used(seed: u64, planted: Option<Planted>) -> bool {
     })
 }
 
+pub fn restores_replica(seed: u64, planted: Option<Planted>) -> bool {
+    planted.is_none() && seed % 5 == 4
+}
+
 impl Scenario {
     /// Must run before any clock has jumped, because a delete horizon comes from the clock of whichever replica set it.
     pub(super) fn compact_with_lagging_cleaner(&mut self, removal: Removal) -> Option<()> {
@@ -88,7 +95,7 @@ impl Scenario {
         self.stage.run_for(500)?;
         let written = self.spawn(move |load| async move {
             match removal {
-                Removal::Tombstones => write_and_delete_keys(&load).await,
+                Removal::Tombstones => write_and_delete_keys(&load, 0..RECORD_COUNT).await,
                 Removal::AbortMarker => abort_and_commit(&load).await,
             }
         });
@@ -114,6 +121,36 @@ impl Scenario {
         self.watch_removal(removal, 3_000)?;
 
         self.set_compaction_lag(lagging, "0")?;
+        self.await_removal(removal)?;
+        self.delete_side_topic(TOPIC)
+    }
+
+    /// A replica returns with a snapshot that has the values, after all replicas have removed the tombstones.
+    pub(super) fn restore_compacted_replica(&mut self) -> Option<()> {
+        // Fewer voters cannot replace the metadata that one of them has lost.
+        if self.load.image().nodes().voters().count() < 3 {
+            return Some(());
+        }
+        self.create_side_topic(TOPIC, 3, &CONFIGS)?;
+        let replicas = self.tombstone_partition().replicas;
+        let node = replicas[self.stage.rng.random_range(0..replicas.len())];
+        self.write_keys(0..KEY_COUNT)?;
+        self.restore_disk_after(node, |scenario| {
+            scenario.heal()?;
+            scenario.write_keys(KEY_COUNT..RECORD_COUNT)?;
+            scenario.await_removal(Removal::Tombstones)
+        })?;
+        self.await_removal(Removal::Tombstones)?;
+        self.delete_side_topic(TOPIC)
+    }
+
+    fn write_keys(&mut self, offsets: Range<i64>) -> Option<()> {
+        let written =
+            self.spawn(move |load| async move { write_and_delete_keys(&load, offsets).await });
+        self.finish("the compacted topic is written", vec![written])
+    }
+
+    fn await_removal(&mut self, removal: Removal) -> Option<()> {
         let mut waited_ms = 0;
         while !self.check_removal(removal) {
             self.stage.run_for(CHECK_INTERVAL_MS)?;
@@ -125,7 +162,7 @@ impl Scenario {
                 self.stage.world.fail(why);
             }
         }
-        self.delete_side_topic(TOPIC)
+        Some(())
     }
 
     fn tombstone_partition(&self) -> Partition {
@@ -232,9 +269,9 @@ impl StoredLog {
 
 /// The producer is idempotent, so each record gets the offset of its sequence number.
 /// A record with another key follows the tombstones, because compaction never empties the last batch of a log.
-async fn write_and_delete_keys(load: &Load) {
+async fn write_and_delete_keys(load: &Load, offsets: Range<i64>) {
     let value = vec![7; VALUE_BYTES];
-    for offset in 0..=2 * KEY_COUNT {
+    for offset in offsets {
         let is_last = offset == 2 * KEY_COUNT;
         let key = [(if is_last {
             KEY_COUNT

@@ -13,6 +13,8 @@ use crate::results::compare::{
 };
 use crate::results::report::number;
 
+const STEP_AT_MAX: &str = "produce, max";
+
 /// What the overview shows of each stretch.
 const OVERVIEW: [Metric; 8] = [
     Metric::Throughput,
@@ -73,6 +75,8 @@ fn answer_of_all(cases: &[CaseReport]) -> String {
         let rows = cases
             .iter()
             .filter_map(|case| case.comparison.main_row(metric));
+        // A fixed rate that both clusters reach says nothing about their throughput.
+        let rows = rows.filter(|row| metric != Metric::Throughput || row.stretch == STEP_AT_MAX);
         let ratios = rows.filter_map(|row| Some(row.cells.last()?.as_ref()?.against_first?.ratio));
         let ratios: Vec<f64> = ratios.collect();
         let lowest = ratios.iter().copied().reduce(f64::min)?;
@@ -83,7 +87,7 @@ fn answer_of_all(cases: &[CaseReport]) -> String {
         })
     };
     let metrics = [
-        (Metric::Throughput, "throughput"),
+        (Metric::Throughput, "maximum throughput"),
         (Metric::P99, "p99 latency"),
         (Metric::BrokerCpu, "broker CPU per GB"),
     ];

@@ -45,10 +45,10 @@ pub fn page(report: &UnitCostsReport) -> String {
 fn sentence(report: &UnitCostsReport) -> String {
     let large = &report.at_large_batches;
     format!(
-        "With large batches, a broker spends {} CPU-s/GB to receive records and {} CPU-s/GB to serve them. A mixed load used {:+.0} % CPU against the prediction.",
+        "With large batches, a broker spends {} CPU-s/GB to receive records and {} CPU-s/GB to serve them. A mixed load used {:.0} % of the predicted CPU.",
         number(large.lead_cpu_s_per_gb),
         number(large.fetch_cpu_s_per_gb),
-        report.check.difference * 100.0
+        (1.0 + report.check.difference) * 100.0
     )
 }
 

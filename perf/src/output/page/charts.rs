@@ -53,7 +53,7 @@ pub fn lines(caption: &str, axes: Axes<'_>, lines: &[Line]) -> Markup {
         draw(
             svg,
             &axes,
-            0.0..x_max,
+            0.0..x_max.max(1.0),
             0.0..y_max * 1.05,
             lines,
             &x_label,
@@ -63,10 +63,10 @@ pub fn lines(caption: &str, axes: Axes<'_>, lines: &[Line]) -> Markup {
     drawn(caption, lines, svg)
 }
 
-/// Points are (acknowledged MB/s, ms). The latency axis is logarithmic, because latency grows a hundredfold near saturation.
-pub fn latency_against_throughput(caption: &str, lines: &[Line]) -> Markup {
+/// Points are (MB/s, ms), and `x` says which rate that is. The latency axis is logarithmic, because latency grows a hundredfold near saturation.
+pub fn latency_against_throughput(caption: &str, x: &str, lines: &[Line]) -> Markup {
     let axes = Axes {
-        x: "acknowledged MB/s",
+        x,
         y: "ms",
         shaded: &[],
     };

@@ -146,7 +146,11 @@ impl Comparison {
         let lines: Vec<Line> = self.series().into_iter().enumerate().map(line).collect();
         let has_curve = lines.iter().any(|line| line.points.len() > 1);
         has_curve.then(|| {
-            latency_against_throughput(&format!("{metric} latency against throughput"), &lines)
+            latency_against_throughput(
+                &format!("{metric} latency against throughput"),
+                "acknowledged MB/s",
+                &lines,
+            )
         })
     }
 }

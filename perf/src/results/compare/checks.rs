@@ -8,6 +8,9 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use serde_json::Value;
 
+use crate::output::plural::counted;
+use crate::results::report::LimitKind;
+
 /// Consumers keep up if they read this share of what is acknowledged in the window. The rest allows for the window's edges.
 const CONSUMED_SHARE_MIN: f64 = 0.95;
 
@@ -33,6 +36,8 @@ pub struct StepChecks {
     pub stretch: String,
     #[serde(flatten)]
     pub tallies: BTreeMap<Check, Tally>,
+    /// How many runs had each limit, other than the offered rate.
+    pub limits: BTreeMap<LimitKind, usize>,
 }
 
 impl StepChecks {
@@ -54,7 +59,14 @@ impl StepChecks {
                 count => format!("{failed} in {count} of {} runs", tally.runs),
             }
         });
-        format!("{}: {}", self.stretch, words.collect::<Vec<_>>().join("; "))
+        let limits = self.limits.iter().map(|(kind, runs)| {
+            if self.limits.len() == 1 {
+                return format!("limited by {}", kind.name());
+            }
+            format!("limited by {} in {}", kind.name(), counted(runs, "run"))
+        });
+        let words: Vec<String> = limits.chain(words).collect();
+        format!("{}: {}", self.stretch, words.join("; "))
     }
 }
 

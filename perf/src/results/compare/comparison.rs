@@ -343,6 +343,12 @@ mod tests {
             compared.answer(),
             "Compared with kafka, corelog has 1.00 times the throughput, 1.00 times the p99 latency at 20.0 MB/s."
         );
+        let limits: Vec<String> = compared.sides[0]
+            .checks
+            .iter()
+            .map(StepChecks::in_words)
+            .collect();
+        assert_eq!(limits, ["produce, max: limited by an unknown cause"]);
         let page = super::super::page;
         crate::output::page::assert_layout(&page(&compared), "p99 latency against throughput");
         compared.rows.retain(|row| row.stretch == "produce, max");

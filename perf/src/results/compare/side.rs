@@ -11,7 +11,7 @@ use super::metric::Metric;
 use super::sample::Sample;
 use crate::input::quantity::Bytes;
 use crate::results::collection::{COMMITS, UNIT_COSTS};
-use crate::results::report::{StoredError, StoredReport};
+use crate::results::report::{Limit, LimitKind, StoredError, StoredReport};
 
 /// Where a metric was measured: the steps of a run by their place, and its reads by their kind.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -52,6 +52,8 @@ pub struct Side {
     lagged_latencies: LaggedLatencies,
     /// By step.
     tallies: BTreeMap<usize, BTreeMap<Check, Tally>>,
+    /// By step: how many runs had each limit, other than the offered rate.
+    limits: BTreeMap<usize, BTreeMap<LimitKind, usize>>,
     /// The pair of the run that is being added, if the sides ran in alternation.
     pair: Option<u32>,
     /// What the side's own runs are unlike each other in.
@@ -131,6 +133,7 @@ impl Side {
             lagged: Vec::new(),
             lagged_latencies: LaggedLatencies::Exclude,
             tallies: BTreeMap::new(),
+            limits: BTreeMap::new(),
             pair: None,
             unlike: Vec::new(),
             conditions: BTreeMap::new(),
@@ -231,6 +234,13 @@ impl Side {
     }
 
     fn add_checks(&mut self, report: &StoredReport) {
+        for (step, limit) in Limit::of_steps(report.at("")).into_iter().enumerate() {
+            if limit.kind != LimitKind::Offer {
+                self.tallies.entry(step).or_default();
+                let limits = self.limits.entry(step).or_default();
+                *limits.entry(limit.kind).or_default() += 1;
+            }
+        }
         for (step, results) in checks::of_steps(report.at("")).into_iter().enumerate() {
             for (check, passed) in results {
                 let tally = self
@@ -249,6 +259,7 @@ impl Side {
         let steps = self.tallies.iter().map(|(step, tallies)| StepChecks {
             stretch: self.name_of(&Stretch::Step(*step)),
             tallies: tallies.clone(),
+            limits: self.limits.get(step).cloned().unwrap_or_default(),
         });
         steps.collect()
     }

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use super::headline::HeadlineRow;
-use super::{AuditOutcome, LimitKind, Loop, Report, StepReport, TryKind, WorkloadReport};
+use super::{AuditOutcome, LimitKind, Loop, Report, StepReport, WorkloadReport};
 use super::{backlog, groups, search, settings, workers};
 use crate::baseline::DiskOutcome;
 use crate::output::columns::{Column, Columns};
@@ -210,12 +210,11 @@ fn write_figures(out: &mut String, report: &Report, columns: Columns) -> std::fm
 
 /// Of each step that did not just get the rate that it offered.
 fn write_limits(out: &mut String, report: &Report) -> std::fmt::Result {
-    let tries = report.search.iter().flat_map(|search| &search.tries);
-    let closed = tries.filter(|tried| tried.kind == TryKind::ClosedLoop);
-    let closed = closed.map(|tried| (tried.rate, tried.acked_mb_per_s, &tried.limit));
+    let trial = report.limiting_trial().into_iter();
+    let trial = trial.map(|tried| (tried.rate, tried.acked_mb_per_s, &tried.limit));
     let steps = report.steps.iter();
     let steps = steps.map(|step| (step.rate, step.acked_mb_per_s, &step.limit));
-    for (rate, mb_per_s, limit) in closed.chain(steps) {
+    for (rate, mb_per_s, limit) in trial.chain(steps) {
         let Some(limit) = limit
             .as_ref()
             .filter(|limit| limit.kind != LimitKind::Offer)

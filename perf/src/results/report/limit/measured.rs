@@ -52,6 +52,7 @@ pub struct BrokerProcess {
 #[serde(default, rename_all = "camelCase")]
 pub struct Workload {
     pub topics: u32,
+    pub replication_factor: u16,
     pub producers_per_topic: u32,
     pub producer_config: BTreeMap<String, String>,
 }

@@ -14,12 +14,12 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use self::usage::{Usage, percent};
-use super::{Report, StepReport, TryKind};
+use super::{Report, StepReport, TryReport};
 
 /// A step that saturated the broker speaks for its run if it reached this share of the run's highest rate.
 const NEAR_HIGHEST: f64 = 0.9;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LimitKind {
     Offer,
@@ -114,7 +114,7 @@ impl Limit {
 
     /// What limited the highest rate in the JSON of a run's report. None if the run has no step.
     ///
-    /// A search keeps only the step that passed, so its limit is the stored one of its closed-loop trial.
+    /// A search keeps only the step that passed, so its limit is the stored one of its trials.
     pub fn of_run(report: &Value) -> Option<Self> {
         if report["search"].is_object() {
             let evidence = "the report does not have the resource use of the search's trials";
@@ -123,7 +123,11 @@ impl Limit {
         }
         let steps = report["steps"].as_array()?.iter();
         let rates = steps.map(|step| step["acked_mb_per_s"].as_f64().unwrap_or(0.0));
-        let limits: Vec<(f64, Self)> = rates.zip(Self::of_steps(report)).collect();
+        Self::of_highest_rate(rates.zip(Self::of_steps(report)).collect())
+    }
+
+    /// Each limit comes with its acknowledged rate.
+    fn of_highest_rate(limits: Vec<(f64, Self)>) -> Option<Self> {
         let highest = limits.iter().map(|(rate, _)| *rate).fold(0.0, f64::max);
         let rank = |(rate, limit): &(f64, Self)| {
             let is_near = *rate >= NEAR_HIGHEST * highest;
@@ -194,9 +198,15 @@ impl Report {
         for tried in &mut search.tries {
             tried.limit = Some(rules::limit(&run, &tried.measurements.0));
         }
-        let mut tries = search.tries.iter();
-        let closed = tries.find(|tried| tried.kind == TryKind::ClosedLoop);
-        self.limit = closed.and_then(|tried| tried.limit.clone());
+        let tries = search.tries.iter();
+        let limits = tries.filter_map(|tried| Some((tried.acked_mb_per_s, tried.limit.clone()?)));
+        self.limit = Limit::of_highest_rate(limits.collect());
         self
+    }
+
+    /// The trial from which a search has its limit.
+    pub(super) fn limiting_trial(&self) -> Option<&TryReport> {
+        let mut tries = self.search.iter().flat_map(|search| &search.tries);
+        tries.find(|tried| tried.limit == self.limit)
     }
 }

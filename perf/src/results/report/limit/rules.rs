@@ -35,8 +35,8 @@ const WINDOW_FULL: f64 = 0.3;
 /// No round trip on one machine takes this long, so such a request waited in the broker.
 const QUEUED_S_MIN: f64 = 0.1;
 
-/// With this many writes in progress per shard on average, writes queue at the disk.
-const WRITES_IN_PROGRESS_MIN: f64 = 2.0;
+/// If a broker has this many disk writes in progress per request, the requests spend most of their time at the disk.
+const WRITES_PER_REQUEST_MIN: f64 = 0.6;
 
 type Finding = Option<(LimitKind, String)>;
 
@@ -304,16 +304,15 @@ impl Evidence<'_> {
 
     /// Corelog's metrics page has the total time of its writes, which gives their mean number in progress.
     fn queue_at_remote_disk(&self) -> Finding {
-        let brokers = self.step.cpu.brokers().into_iter();
-        let waits_s = brokers.filter_map(|broker| broker.disk_write_wait_s);
-        let in_progress = waits_s.reduce(f64::max)? / self.step.seconds;
-        let machines = self.run.provenance.broker.machines.iter();
-        let shards = machines.map(|machine| machine.shards).max()?;
+        let brokers = self.step.cpu.brokers();
+        let waits_s = brokers.iter().filter_map(|broker| broker.disk_write_wait_s);
+        let writes = waits_s.reduce(f64::max)? / self.step.seconds;
+        let replicas = f64::from(self.run.workload.replication_factor.max(1));
+        let requests = self.requests_in_flight()? * replicas / brokers.len() as f64;
         let evidence = format!(
-            "a broker with {} had {in_progress:.1} disk writes in progress on average",
-            counted(shards, "shard")
+            "a broker had {writes:.1} disk writes in progress on average, for {requests:.1} requests in flight"
         );
-        (in_progress >= WRITES_IN_PROGRESS_MIN * f64::from(shards))
+        (writes >= WRITES_PER_REQUEST_MIN * requests.max(WINDOW_REQUESTS_MIN))
             .then_some((LimitKind::Disk, evidence))
     }
 

@@ -107,9 +107,9 @@ fn a_remote_broker_is_judged_by_its_metrics_page() {
         [("BROKER", page), ("/provenance/broker", cluster)]
     };
     assert_limit(&remote(19.0, 1.0), BrokerCpu, "of its 2 cores");
-    assert_limit(&remote(5.0, 90.0), Disk, "9.0 disk writes");
+    assert_limit(&remote(5.0, 40.0), Disk, "4.0 disk writes");
     // The baseline measured another machine's disk.
-    assert_limit(&remote(5.0, 1.0), Unknown, "");
+    assert_limit(&remote(5.0, 20.0), Unknown, "");
 }
 
 #[test]

@@ -8,12 +8,11 @@ use crate::output::page::charts::{Line, latency_against_throughput};
 use crate::output::page::series::Known;
 use crate::output::page::{answer, row};
 use crate::probe::histogram::LatencySummary;
-use crate::results::report::{Limit, LimitKind, Loop, Report, StepReport, TryKind, number};
+use crate::results::report::{Limit, LimitKind, Loop, Report, StepReport, number};
 
 /// A step or a trial at a fixed rate.
 struct LoadPoint {
     offered_mb_per_s: f64,
-    acked_mb_per_s: f64,
     produce: LatencySummary,
     end_to_end: Option<LatencySummary>,
 }
@@ -21,14 +20,12 @@ struct LoadPoint {
 pub fn opening(report: &Report) -> Markup {
     let limit = report.limit.as_ref();
     let limit = limit.filter(|limit| limit.kind != LimitKind::Offer);
-    let mut tries = report.search.iter().flat_map(|search| &search.tries);
-    let closed = tries.find(|tried| tried.kind == TryKind::ClosedLoop);
     html! {
         (answer(&sentence(report)))
         (sections::warnings(report))
         @if let Some(limit) = limit {
             p {
-                @if let Some(closed) = closed { "At the maximum rate: " (number(closed.acked_mb_per_s)) " MB/s. " }
+                @if let Some(tried) = report.limiting_trial() { "The trial at " (tried.rate) " reached " (number(tried.acked_mb_per_s)) " MB/s. " }
                 "Limited by " (limit) ". " (limit.conclusion())
             }
         }
@@ -110,7 +107,7 @@ fn latency_chart(report: &Report) -> Option<Markup> {
         let points = points.iter();
         Line::new(
             series,
-            points.filter_map(|point| Some((point.acked_mb_per_s, ms(point)?))),
+            points.filter_map(|point| Some((point.offered_mb_per_s, ms(point)?))),
         )
     };
     let lines = [
@@ -119,7 +116,8 @@ fn latency_chart(report: &Report) -> Option<Markup> {
         line(Known::ProduceP999, |point| Some(point.produce.p999_ms)),
         line(Known::EndToEndP99, |point| Some(point.end_to_end?.p99_ms)),
     ];
-    (points.len() > 1).then(|| latency_against_throughput("Latency against throughput", &lines))
+    (points.len() > 1)
+        .then(|| latency_against_throughput("Latency against throughput", "offered MB/s", &lines))
 }
 
 /// From the lowest offered rate on. The step of a search is the last of its trials.
@@ -128,7 +126,6 @@ fn load_points(report: &Report) -> Vec<LoadPoint> {
     let tries = tries.filter_map(|tried| {
         Some(LoadPoint {
             offered_mb_per_s: tried.offered_mb_per_s?,
-            acked_mb_per_s: tried.acked_mb_per_s,
             produce: tried.publish_latency?,
             end_to_end: None,
         })
@@ -138,7 +135,6 @@ fn load_points(report: &Report) -> Vec<LoadPoint> {
     let steps = steps.filter_map(|step| {
         Some(LoadPoint {
             offered_mb_per_s: step.offered_mb_per_s?,
-            acked_mb_per_s: step.acked_mb_per_s,
             produce: step.publish_latency?,
             end_to_end: step.end_to_end_latency,
         })

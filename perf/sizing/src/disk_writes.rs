@@ -13,6 +13,9 @@ const JOURNAL_BYPASS_BYTES: f64 = 24.0 * 1024.0;
 /// The same with `flush.messages=1`.
 const FLUSH_BYPASS_BYTES: f64 = 8.0 * JOURNAL_BYPASS_BYTES;
 
+/// Leaves a margin for partitions that receive less than the mean.
+const ADVISED_GATHER_BYTES: f64 = 2.0 * JOURNAL_BYPASS_BYTES;
+
 /// A batch that bypasses the journal still writes its last page there.
 const PAGE_BYTES: f64 = 4096.0;
 
@@ -83,12 +86,14 @@ impl DiskWrites {
             let writes = bytes / gathered * (gathered / OPERATION_BYTES_MAX).ceil();
             // Each partition that was written to is synced once in `flush.ms`.
             let syncs = partitions.min(bytes / gathered);
-            return Self::new(once, writes + syncs, None);
+            // Each write costs about a page more than its bytes. `PADDING_FACTOR` includes that page for the largest writes.
+            let pages = (PAGE_BYTES / gathered - PAGE_BYTES / OPERATION_BYTES_MAX).max(0.0);
+            return Self::new(once + pages, writes + syncs, None);
         }
         let spill = if in_time < JOURNAL_BYPASS_BYTES {
             Spill::SlowPartitions
         } else {
-            let needed = 2.0 * replicas * JOURNAL_BYPASS_BYTES / shards as f64;
+            let needed = 2.0 * replicas * ADVISED_GATHER_BYTES / shards as f64;
             Spill::SmallBuffer {
                 shard_bytes_needed: needed.ceil() as u64,
             }

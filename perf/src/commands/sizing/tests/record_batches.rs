@@ -55,13 +55,17 @@ fn the_write_path_decides_the_count_of_a_load_with_small_requests() {
 
 #[test]
 fn partitions_that_gather_too_little_are_written_twice_and_the_advice_helps() {
+    assert_eq!(
+        write_factor("--batch-bytes 16KiB --brokers 3 --partitions 300"),
+        1.17
+    );
     let many = "--batch-bytes 16KiB --brokers 3 --partitions 1000";
     assert_eq!(write_factor(many), 2.08);
     let estimate = estimate_of(&format!("--ingest 100MB/s --disk-space 350TB {many}"));
-    assert!(warns(&estimate, "--ack-buffer-bytes 3MiB"));
+    assert!(warns(&estimate, "--ack-buffer-bytes 6MiB"));
     assert_eq!(
-        write_factor(&format!("{many} --ack-buffer-bytes 3MiB")),
-        1.04
+        write_factor(&format!("{many} --ack-buffer-bytes 6MiB")),
+        1.1
     );
     assert_eq!(
         write_factor("--batch-bytes 16KiB --partitions 5000 --ack-buffer-bytes 1GiB"),

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use crate::cpu::UnitCosts;
+use crate::cpu::{CPU_UNITS_PER_CORE, UnitCosts};
 use crate::resource::Resource;
 use crate::source::{Source, Sourced};
 
@@ -18,9 +18,13 @@ pub struct BrokerCapacity {
     pub disk_bytes: Option<Sourced<u64>>,
     /// The most that a broker was seen to store, as leader and follower together.
     pub stored_bytes_per_s_max: Option<Sourced<u64>>,
+    /// The thousandths of a core that it used then, if its CPU was the limit.
+    pub saturated_millicores: Option<u64>,
     /// One way; a network card does it both ways at once.
     pub nic_bytes_per_s: Sourced<u64>,
     pub cores: Sourced<u64>,
+    /// A container's CPU limit, in thousandths of a core.
+    pub cpu_quota_millicores: Option<Sourced<u64>>,
     pub memory_bytes: Sourced<u64>,
     /// Copies of partitions, led and followed.
     pub partitions_max: Sourced<u64>,
@@ -36,13 +40,26 @@ pub struct BrokerCapacity {
 }
 
 impl BrokerCapacity {
+    /// None unless the quota is below the cores.
+    fn binding_quota(&self) -> Option<&Sourced<u64>> {
+        let quota = self.cpu_quota_millicores.as_ref();
+        quota.filter(|quota| quota.value < self.cores.value * 1000)
+    }
+
+    pub(crate) fn cpu_units(&self) -> u128 {
+        let millicores = self
+            .binding_quota()
+            .map_or(self.cores.value * 1000, |quota| quota.value);
+        u128::from(millicores) * CPU_UNITS_PER_CORE / 1000
+    }
+
     /// Where the amount of `resource` comes from.
     pub fn source_of(&self, resource: Resource) -> Option<&Source> {
         let amount = match resource {
             Resource::DiskBandwidth => &self.disk_bytes_per_s,
             Resource::DiskSpace => self.disk_bytes.as_ref()?,
             Resource::NetworkIn | Resource::NetworkOut => &self.nic_bytes_per_s,
-            Resource::Cpu => &self.cores,
+            Resource::Cpu => self.binding_quota().unwrap_or(&self.cores),
             Resource::Partitions => &self.partitions_max,
             Resource::Memory => &self.memory_bytes,
             Resource::DiskReads => self.disk_read_bytes_per_s.as_ref()?,

@@ -5,6 +5,7 @@ use serde::Serialize;
 
 use crate::broker_capacity::BrokerCapacity;
 use crate::cpu::CPU_UNITS_PER_CORE;
+use crate::cpu_curve::CpuCurve;
 use crate::demand::Demand;
 use crate::disk_writes::{DiskWrites, in_large_operations};
 use crate::resource::Resource;
@@ -20,6 +21,8 @@ pub struct Constraint {
     follower_needs: u128,
     pub cluster_needs: u128,
     pub broker_has: u128,
+    /// Turns the needs into a broker's use. Only CPU is not proportional.
+    curve: CpuCurve,
 }
 
 impl Constraint {
@@ -36,6 +39,7 @@ impl Constraint {
             follower_needs,
             cluster_needs: leader_needs.saturating_add(following),
             broker_has: broker_has.into(),
+            curve: CpuCurve::PROPORTIONAL,
         }
     }
 
@@ -99,12 +103,10 @@ impl Constraint {
                 &broker.nic_bytes_per_s,
             )),
             Some(of(Resource::NetworkOut, [sent, 0], &broker.nic_bytes_per_s)),
-            Some(Self::new(
-                Resource::Cpu,
-                demand,
-                cpu,
-                wide(&broker.cores) * CPU_UNITS_PER_CORE,
-            )),
+            Some(Self {
+                curve: broker.cost.curve(),
+                ..Self::new(Resource::Cpu, demand, cpu, broker.cpu_units())
+            }),
             Some(of(
                 Resource::Partitions,
                 [partitions; 2],
@@ -119,7 +121,7 @@ impl Constraint {
             known(Resource::DiskIops, operations, &broker.disk_iops),
             known(
                 Resource::BrokerThroughput,
-                [peak; 2],
+                throughput_needs(broker, cpu).unwrap_or([peak; 2]),
                 &broker.stored_bytes_per_s_max,
             ),
         ]
@@ -130,6 +132,10 @@ impl Constraint {
 
     /// The brokers that an even spread needs if each uses at most this share of what it has.
     pub fn brokers(&self, used: Percent) -> u64 {
+        if self.curve != CpuCurve::PROPORTIONAL {
+            let load_max = self.curve.load_at(f64::from(used.hundredths) / 10_000.0);
+            return ((self.brokers_exact() / load_max).ceil() as u64).max(1);
+        }
         let of_all = u128::from(Percent::ALL.hundredths);
         let brokers = self
             .cluster_needs
@@ -145,6 +151,15 @@ impl Constraint {
 
     /// The most that any broker uses of what it has, with all brokers up and after each failure up to `worst`: 1 is all.
     pub fn utilisation(&self, spread: &Spread, worst: Failure) -> f64 {
+        self.curve.use_at(self.load(spread, worst))
+    }
+
+    /// By how many times the load exceeds the one at which a broker uses `allowed` of what it has.
+    pub(crate) fn excess(&self, spread: &Spread, worst: Failure, allowed: f64) -> f64 {
+        self.load(spread, worst) / self.curve.load_at(allowed)
+    }
+
+    fn load(&self, spread: &Spread, worst: Failure) -> f64 {
         let needs = |share: Share| {
             self.leader_needs as f64 * share.led + self.follower_needs as f64 * share.followed
         };
@@ -155,6 +170,14 @@ impl Constraint {
     pub fn brokers_exact(&self) -> f64 {
         self.cluster_needs as f64 / self.broker_has as f64
     }
+}
+
+/// If CPU limited the measured broker, a byte counts with the CPU that it takes: one that a broker only follows counts less than a measured
+/// one, and one with many consumers counts more.
+fn throughput_needs(broker: &BrokerCapacity, cpu: [u128; 2]) -> Option<[u128; 2]> {
+    let reached = broker.stored_bytes_per_s_max.as_ref()?.value as f64;
+    let used = broker.saturated_millicores? as f64 * (CPU_UNITS_PER_CORE / 1000) as f64;
+    Some(cpu.map(|units| (units as f64 / used * reached).round() as u128))
 }
 
 /// A constraint at a number of brokers.

@@ -2,6 +2,7 @@
 
 use serde::Serialize;
 
+use crate::cpu_curve::CpuCurve;
 use crate::demand::Demand;
 use crate::source::Sourced;
 
@@ -28,6 +29,8 @@ pub struct UnitCosts {
     pub fetch_request_ns: Sourced<u64>,
     /// For each copy of a partition and second, whether it is used or not.
     pub partition_ns_per_s: Sourced<u64>,
+    /// None: CPU use is proportional to the load.
+    pub curve: Option<Sourced<CpuCurve>>,
 }
 
 /// CPU is counted in bytes/s * ns/GB, so that nothing is rounded: a core has 10^9 ns a second, a GB 10^9 bytes.
@@ -36,6 +39,12 @@ const CPU_UNITS_PER_NS_PER_S: u128 = 1_000_000_000;
 
 /// All results are for the load's peak, in `CPU_UNITS_PER_CORE`.
 impl UnitCosts {
+    pub fn curve(&self) -> CpuCurve {
+        self.curve
+            .as_ref()
+            .map_or(CpuCurve::PROPORTIONAL, |curve| curve.value)
+    }
+
     /// CPU of all brokers together.
     pub fn cluster_cpu(&self, demand: &Demand) -> u128 {
         let followers = u128::from(demand.copies.value - 1);

@@ -1,5 +1,6 @@
 //! What benchmarks have measured about a broker.
 
+use crate::cpu_curve::CpuCurve;
 use crate::source::Sourced;
 
 /// What was found. Each value is the median of the reports that have it.
@@ -10,6 +11,11 @@ pub struct Measured {
     pub disk_read_bytes_per_s: Option<Sourced<u64>>,
     /// What a saturated broker stored.
     pub stored_bytes_per_s_max: Option<Sourced<u64>>,
+    /// The thousandths of a core that it used then, if its CPU was the limit.
+    pub saturated_millicores: Option<u64>,
+    /// Only if the CPU costs are those of a run.
+    pub cpu_curve: Option<Sourced<CpuCurve>>,
+    pub cpu_quota_millicores: Option<Sourced<u64>>,
     /// What one broker stored, and the size of the requests, while `lead_ns_per_gb` was measured.
     pub cost_bytes_per_s: Option<u64>,
     pub cost_request_bytes: Option<u64>,

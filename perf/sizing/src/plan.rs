@@ -54,7 +54,7 @@ impl Target {
             Resource::DiskSpace => allowed.min(DISK_USAGE_MAX),
             _ => allowed,
         };
-        constraint.utilisation(spread, self.failure) / allowed
+        constraint.excess(spread, self.failure, allowed)
     }
 
     /// The constraint that is closest to its limit or furthest above it, and its [`Self::excess`].

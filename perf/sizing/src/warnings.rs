@@ -18,6 +18,9 @@ use crate::spread::Spread;
 /// A cost that is used further than this from where it was measured gets a warning.
 const EXTRAPOLATION_MAX: f64 = 10.0;
 
+/// The same for the rate of a run that did not saturate the broker, whose cost per GB falls quickly as the rate rises.
+const UNSATURATED_EXTRAPOLATION_MAX: f64 = 2.0;
+
 /// How far the fullest broker may be above the mean without a remark.
 const UNEVEN: f64 = 0.1;
 
@@ -65,7 +68,12 @@ pub fn of_inputs(
 pub fn extrapolated_rate(measured: &Measured, planned_bytes_per_s: f64) -> Option<String> {
     let measured_at = measured.cost_bytes_per_s? as f64;
     let factor = planned_bytes_per_s / measured_at;
-    (factor > EXTRAPOLATION_MAX).then(|| {
+    let factor_max = if measured.cpu_curve.is_some() && measured.stored_bytes_per_s_max.is_none() {
+        UNSATURATED_EXTRAPOLATION_MAX
+    } else {
+        EXTRAPOLATION_MAX
+    };
+    (factor > factor_max).then(|| {
         format!(
             "CPU costs are extrapolated {}-fold, from {} to {} per broker, and are probably too high. Measure near that rate.",
             number(factor.round()),

@@ -43,6 +43,9 @@ pub struct BrokerArgs {
     /// Cores per broker [default: 16]
     #[arg(long, value_name = "COUNT", value_parser = value_parser!(u64).range(1..=100_000), allow_hyphen_values = true)]
     pub cores: Option<u64>,
+    /// CPU limit of a broker's container, in cores, such as 1.5 or 500m [default: that of the --from runs, unless --cores is set]
+    #[arg(long, value_name = "CORES", value_parser = millicores, allow_hyphen_values = true)]
+    pub cpu_quota: Option<u64>,
     /// Memory per broker; half of it is the cache, which serves lagging consumers [default: 64GB]
     #[arg(long, value_name = "SIZE", value_parser = quantity::bytes_with_unit, allow_hyphen_values = true)]
     pub memory: Option<Bytes>,
@@ -106,6 +109,16 @@ fn ack_buffer_bytes(text: &str) -> Result<u64, String> {
     }
 }
 
+fn millicores(text: &str) -> Result<u64, String> {
+    let (number, scale) = text
+        .strip_suffix('m')
+        .map_or((text, 1e3), |number| (number, 1.0));
+    match number.parse::<f64>().map(|number| (number * scale).round()) {
+        Ok(millicores) if (1.0..=1e8).contains(&millicores) => Ok(millicores as u64),
+        _ => Err("expected a number of cores above 0, such as 1.5 or 500m".to_owned()),
+    }
+}
+
 impl BrokerArgs {
     /// The values of a machine list replace the flags, which fill its gaps.
     pub fn with_machine(&self, machine: &Machine) -> Self {
@@ -163,12 +176,20 @@ impl BrokerArgs {
             .disk_read_bytes_per_s
             .clone()
             .filter(|_| self.disk_rate.is_none());
+        let measured_quota = measured
+            .cpu_quota_millicores
+            .clone()
+            .filter(|_| self.cores.is_none());
         BrokerCapacity {
             disk_bytes_per_s: chosen(self.disk_rate, &measured.disk_bytes_per_s, DISK_BYTES_PER_S),
             disk_read_bytes_per_s: known(self.disk_read_rate, &measured_reads),
             disk_iops: known(self.disk_iops, &None),
             disk_bytes: known(self.disk_space.map(|size| size.0), &measured.disk_bytes),
             stored_bytes_per_s_max: known(self.broker_rate, &measured.stored_bytes_per_s_max),
+            saturated_millicores: measured
+                .saturated_millicores
+                .filter(|_| self.broker_rate.is_none() && self.c_lead.is_none()),
+            cpu_quota_millicores: known(self.cpu_quota, &measured_quota),
             nic_bytes_per_s: Sourced::flag_or(self.nic, NIC_BYTES_PER_S),
             cores: chosen(self.cores, &measured.cores, CORES),
             memory_bytes: chosen(
@@ -226,6 +247,7 @@ impl BrokerArgs {
 
     fn unit_costs(&self, measured: &Measured) -> UnitCosts {
         UnitCosts {
+            curve: measured.cpu_curve.clone().filter(|_| self.c_lead.is_none()),
             lead_ns_per_gb: chosen(self.c_lead, &measured.lead_ns_per_gb, LEAD_NS_PER_GB),
             fetch_ns_per_gb: chosen(self.c_fetch, &measured.fetch_ns_per_gb, FETCH_NS_PER_GB),
             send_ns_per_gb: chosen(self.c_send, &measured.send_ns_per_gb, FETCH_NS_PER_GB),

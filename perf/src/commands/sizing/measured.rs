@@ -8,6 +8,7 @@ use corelog_sizing::measured::Measured;
 use corelog_sizing::notation;
 
 use super::error::MeasuredError;
+use super::measured_cpu;
 use super::provenance::{Machine, Provenance};
 use super::reported::{Reported, median, median_with_zeros};
 use super::run_report::RunReport;
@@ -31,8 +32,13 @@ pub fn read(reports: &Reported, demand: &Demand) -> Result<Measured, MeasuredErr
     let mut measured = unit_costs(&reports.units, demand);
     if let Some(first) = reports.first_path() {
         add_throughput(&mut measured, &reports.runs, demand);
-        add_run_costs(&mut measured, &reports.runs, demand);
         add_machine(&mut measured, reports);
+        measured_cpu::add_quota(&mut measured, &reports.runs);
+        if measured.lead_ns_per_gb.is_none() {
+            add_run_costs(&mut measured, &reports.runs, demand);
+            measured_cpu::add_replication_costs(&mut measured);
+            measured_cpu::add_use(&mut measured, &reports.runs);
+        }
         let missing = missing(&measured);
         if measured.disk_bytes_per_s.is_none()
             && measured.lead_ns_per_gb.is_none()
@@ -91,9 +97,6 @@ fn add_throughput(measured: &mut Measured, runs: &[(PathBuf, RunReport)], demand
 
 /// Fills in the CPU costs that no report of unit costs has.
 fn add_run_costs(measured: &mut Measured, runs: &[(PathBuf, RunReport)], demand: &Demand) {
-    if measured.lead_ns_per_gb.is_some() {
-        return;
-    }
     let rate = median(runs, "", 1e6, |run| {
         run.stored_at_ratio_mb_per_s(demand.compression_ratio.value)
     });

@@ -11,6 +11,7 @@ mod flags;
 mod fullest_broker;
 mod load_flags;
 mod measured;
+mod measured_cpu;
 mod measured_load;
 mod measured_writes;
 mod outcome;

@@ -162,6 +162,19 @@ pub fn broker_rows(estimate: &Estimate) -> Vec<Row> {
         ),
         known("disk space", &broker.disk_bytes, bytes),
         known("ack buffer per shard", &broker.ack_buffer_bytes, bytes),
+        known(
+            "CPU quota, cores",
+            &broker.cpu_quota_millicores,
+            |millicores| number(millicores / 1e3),
+        ),
+        costs.curve.as_ref().map(|curve| {
+            let text = format!(
+                "load^{:.2} below {}",
+                curve.value.exponent,
+                corelog_sizing::notation::share(curve.value.measured_use)
+            );
+            row("CPU use", text, &curve.source)
+        }),
         known("disk IOPS", &broker.disk_iops, number),
         known("disk read rate", &broker.disk_read_bytes_per_s, bytes_per_s),
     ];

@@ -106,11 +106,14 @@ struct Read {
 struct Cpu {
     broker_cpu_s_per_gb: Option<f64>,
     broker: Option<Process>,
+    #[serde(default)]
+    brokers: Vec<Process>,
 }
 
 #[derive(Deserialize)]
 struct Process {
     disk_read_bytes: Option<f64>,
+    cpu_quota_cores: Option<f64>,
 }
 
 /// Rates and costs count payload after compression, unless they say otherwise.
@@ -124,13 +127,40 @@ impl RunReport {
 
     /// What one broker stored at the run's highest rate, as leader and follower together.
     pub fn stored_mb_per_s(&self) -> Option<f64> {
+        let stored = self.busiest_step()?.acked_mb_per_s * self.compressed_share();
+        Some(stored * self.workload.replication_factor as f64 / self.used_brokers() as f64)
+    }
+
+    fn used_brokers(&self) -> u64 {
         let replicas = self.workload.replication_factor;
         let brokers = self.provenance.broker_count().max(replicas);
-        let used_brokers = self
-            .partitions()
-            .map_or(brokers, |count| brokers.min(count * replicas));
-        let stored = self.busiest_step()?.acked_mb_per_s * self.compressed_share();
-        Some(stored * replicas as f64 / used_brokers as f64)
+        self.partitions()
+            .map_or(brokers, |count| brokers.min(count * replicas))
+    }
+
+    /// The rate of each step in MB/s, and the cores that the average broker used. Steps with a replay or a backlog are left out.
+    pub fn cores_by_rate(&self) -> Vec<(f64, f64)> {
+        let steps = self.steps.iter().filter(|step| step.acked_mb_per_s > 0.0);
+        let point = |step: &Step| Some((step.acked_mb_per_s, self.cores_in(step)?));
+        steps.filter_map(point).collect()
+    }
+
+    /// The cores that the average broker used at the highest rate.
+    pub fn used_cores(&self) -> Option<f64> {
+        self.cores_in(self.busiest_step()?)
+    }
+
+    fn cores_in(&self, step: &Step) -> Option<f64> {
+        let cores = step.cpu.broker_cpu_s_per_gb? * step.acked_mb_per_s / 1e3;
+        (step.replay_mb_per_s.is_none() && step.backlog.is_none())
+            .then(|| cores / self.used_brokers() as f64)
+    }
+
+    /// The smallest CPU quota of a broker.
+    pub fn quota_cores(&self) -> Option<f64> {
+        let brokers = self.busiest_step()?.cpu.brokers.iter();
+        let quotas = brokers.filter_map(|broker| broker.cpu_quota_cores);
+        quotas.reduce(f64::min)
     }
 
     /// The same for the run's uncompressed rate, had its records compressed by `ratio`.

@@ -12,6 +12,7 @@ fn run(codec: &str, ratio: f64) -> Value {
     let mut report = saturated();
     report["workload"]["producerConfig"]["compression.type"] = json!(codec);
     report["steps"][0]["sent_mb_per_s"] = json!(66.0);
+    report["steps"][0]["consumed_mb_per_s"] = json!(0.0);
     report["steps"][0]["wire_mb_per_s"] = json!(66.0 / ratio);
     report["steps"][0]["cpu"]["broker_cpu_s_per_gb"] = json!(1.45);
     report

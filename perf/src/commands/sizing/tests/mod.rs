@@ -6,6 +6,7 @@ mod batch_size;
 mod cache;
 mod capacity;
 mod compression;
+mod cpu;
 mod cross_rack;
 mod load;
 mod lost_broker;

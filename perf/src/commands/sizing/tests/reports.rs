@@ -76,7 +76,7 @@ fn disk_and_costs_come_from_a_report_and_name_it() {
         panic!("not from a report");
     };
     assert_eq!(reports.files, [path]);
-    assert_eq!(estimate.broker.cost.send_ns_per_gb.source, Source::Default);
+    assert_eq!(estimate.broker.cost.send_ns_per_gb.source, Source::Derived);
 }
 
 #[test]
@@ -122,11 +122,11 @@ fn the_walkthrough_is_repeated_with_the_measured_disk() {
     // 3 GB/s over 800 MB/s would be 4, but then two of the three racks have one broker, which writes all of the ingest.
     let brokers = measured.brokers;
     assert_eq!((brokers.at_full, brokers.one_lost), (6, 6));
-    // 1.5 + 2 * (0.5 + 1.2) + 0.5 CPU-s/GB.
+    // 1.5 + 2 * (0.5 + 1.5) + 0.5 CPU-s/GB.
     let cpu = |what| measured.cpu.iter().find(|line| line.what == what).unwrap();
     assert_eq!(cpu("c_lead").value, 1.5);
-    assert_eq!(cpu("cores of all brokers").value, 5.4);
-    assert_eq!(cpu("cores of each broker").value, 0.9);
+    assert_eq!(cpu("cores of all brokers").value, 6.0);
+    assert_eq!(cpu("cores of each broker").value, 1.0);
 }
 
 #[test]

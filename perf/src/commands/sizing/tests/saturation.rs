@@ -18,7 +18,7 @@ pub fn saturated() -> Value {
         report[baseline]["disk"]["measured"]["sustained_write"] = json!({"mb_per_s": 125.0});
     }
     report["steps"] = json!([{
-        "load": "closed", "seconds": 10.0, "acked_mb_per_s": 66.0, "consumed_mb_per_s": 0.0, "produce_requests_per_s": 66.0,
+        "load": "closed", "seconds": 10.0, "acked_mb_per_s": 66.0, "consumed_mb_per_s": 66.0, "produce_requests_per_s": 66.0,
         "generator": {"valid": true},
         "cpu": {"broker_cpu_s_per_gb": 2.0,
             "broker": {"cpu_s": 9.8, "threads": [{"name": "shard-0", "user_s": 5.0, "system_s": 4.8}]},
@@ -156,6 +156,7 @@ fn the_cpu_of_a_replicated_run_is_planned_in_full() {
     let mut cluster = saturated();
     cluster["workload"]["replicationFactor"] = json!(3);
     cluster["steps"][0]["cpu"]["broker_cpu_s_per_gb"] = json!(23.0);
+    cluster["steps"][0]["consumed_mb_per_s"] = json!(0.0);
     let estimate = from(&cluster, "--ingest 100MB/s --disk-space 350TB --readers 0");
     assert!((constraint(&estimate, Resource::Cpu).cluster_needs - 2.3).abs() < 1e-6);
 }
@@ -174,14 +175,14 @@ fn invalid_latencies_do_not_prevent_sizing() {
 }
 
 #[test]
-fn a_cost_that_is_extrapolated_more_than_tenfold_gets_a_warning() {
+fn a_cost_that_is_extrapolated_far_gets_a_warning() {
     let is_warned = |mb_per_s, flags| {
         let flags = format!("--ingest 60MB/s --disk-space 350TB {flags}");
         let mut report = offered(mb_per_s, mb_per_s);
         report["steps"][0]["produce_requests_per_s"] = json!(mb_per_s);
         warns(&from(&report, &flags), "extrapolated")
     };
-    assert!(is_warned(5.0, "") && !is_warned(7.0, ""));
+    assert!(is_warned(25.0, "") && !is_warned(35.0, ""));
     assert!(is_warned(60.0, "--request-size 50KB") && !is_warned(60.0, "--request-size 200KB"));
 }
 

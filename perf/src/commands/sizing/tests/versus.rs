@@ -15,6 +15,7 @@ fn write_series(directory: &Path, sides: &[(&str, f64)]) {
         let contender = |(name, mb_per_s): &(&str, f64)| {
             let mut run = saturated();
             run["steps"][0]["acked_mb_per_s"] = json!(mb_per_s * factor);
+            run["steps"][0]["consumed_mb_per_s"] = json!(mb_per_s * factor);
             run["provenance"]["broker"]["settings"] = match *name {
                 "corelog" => json!({"admin.listener": ""}),
                 _ => json!({"num.io.threads": "8"}),
@@ -76,7 +77,7 @@ fn only_corelog_is_limited_to_64_brokers() {
     let sizing = json_from(directory.path(), "--ingest 1GB/s --disk-space 350TB").unwrap();
     assert_eq!(
         of_sides(&sizing, "/sizing/answer/brokers"),
-        json!([144, null])
+        json!([162, null])
     );
 }
 

@@ -112,7 +112,9 @@ impl Series {
     pub fn ordered(name: String, index: usize, count: usize) -> Self {
         let position = index as f64 / count.saturating_sub(1).max(1) as f64;
         let hue = HUE_FIRST + (HUE_LAST - HUE_FIRST) * position;
-        let (red, green, blue) = HSLColor(hue, 0.45, 0.5).rgb();
+        // Neighbours have similar hues, so they alternate between light and dark.
+        let lightness = [0.6, 0.38][index % 2];
+        let (red, green, blue) = HSLColor(hue, 0.55, lightness).rgb();
         let colour = RGBColor(red, green, blue);
         Self { name, colour }
     }

@@ -36,6 +36,15 @@ pub struct Following {
     pub scans: Arc<Scans>,
 }
 
+impl Following {
+    /// Since the start of the load. None before that is set.
+    pub fn elapsed(&self) -> Option<Duration> {
+        let start_ns = self.begun.get()?.start_ns;
+        let elapsed_ns = self.clock.now_ns().saturating_sub(start_ns);
+        Some(Duration::from_nanos(elapsed_ns))
+    }
+}
+
 /// When the load began, and what of it is measured, on the crew's clock.
 #[derive(Clone, Copy, Debug)]
 pub struct Begun {

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use super::desk::Desk;
 use super::protocol::Membership;
+use super::rotation::Rotation;
 use super::{MemberPlan, Shared};
 use crate::kafka::client::coordinator::Coordinator;
 use crate::kafka::client::error::{ClientError, ErrorCode};
@@ -68,7 +69,7 @@ pub struct Attendance<'a> {
     pub(super) desk: &'a Desk,
     pub(super) shared: &'a Shared,
     pub(super) commits: &'a mut Commits,
-    pub(super) absences: u32,
+    pub(super) rotation: Option<&'a Rotation>,
     pub(super) member: &'a mut Membership,
     pub(super) complete: &'a AtomicBool,
 }
@@ -126,18 +127,9 @@ impl Attendance<'_> {
     }
 
     fn is_to_be_away(&self) -> bool {
-        let Some((every, begun)) = self
-            .plan
-            .settings
-            .rebalance_every
-            .zip(self.following.begun.get())
-        else {
-            return false;
-        };
-        let now_ns = self.following.clock.now_ns();
-        let elapsed = Duration::from_nanos(now_ns.saturating_sub(begun.start_ns));
-        let turns = self.absences * self.plan.members + self.plan.number + 1;
-        elapsed >= every * turns
+        self.rotation
+            .zip(self.following.elapsed())
+            .is_some_and(|(rotation, elapsed)| rotation.is_due(elapsed))
     }
 
     fn uncommitted(&self) -> Vec<(usize, i64)> {

@@ -10,6 +10,7 @@ use super::assignor::Share;
 use super::attendance::{Attendance, Commits, End, refusal};
 use super::desk::Desk;
 use super::protocol::Membership;
+use super::rotation::Rotation;
 use super::{Handed, MemberPlan, Seen, Shared};
 use crate::kafka::client::cluster::BrokerAddress;
 use crate::kafka::client::coordinator::Coordinator;
@@ -51,8 +52,8 @@ pub struct Member {
     complete: Arc<AtomicBool>,
     member: Membership,
     paused_at: Option<Instant>,
-    /// How often it has been away.
-    absences: u32,
+    /// Only with forced rebalances.
+    rotation: Option<Rotation>,
     read: TailResult,
     streak: RetryStreak,
     generations: BTreeSet<i32>,
@@ -67,7 +68,9 @@ impl Member {
         seen: Arc<Seen>,
         shared: Arc<Shared>,
     ) -> Self {
+        let rotation = |interval| Rotation::new(interval, plan.number, plan.members);
         Self {
+            rotation: plan.settings.rebalance_every.map(rotation),
             desk: Desk::new(seen, &plan.starts),
             commits: Commits::new(),
             member: Membership::new(&plan),
@@ -76,7 +79,6 @@ impl Member {
             shared,
             complete: Arc::new(AtomicBool::new(false)),
             paused_at: None,
-            absences: 0,
             read: TailResult::new(),
             streak: RetryStreak::default(),
             generations: BTreeSet::new(),
@@ -157,7 +159,7 @@ impl Member {
                 End::Rebalance => self.paused_at = Some(Instant::now()),
                 End::Away => {
                     self.member.leave(&mut coordinator)?;
-                    self.absences += 1;
+                    self.rotation.iter_mut().for_each(Rotation::on_left);
                     self.stay_away();
                 }
                 End::Done => break,
@@ -182,6 +184,9 @@ impl Member {
                 self.pause.record_ns(since.elapsed().as_nanos() as u64);
             }
         }
+        if let Some(rotation) = &mut self.rotation {
+            rotation.on_assigned(self.following.elapsed().unwrap_or_default());
+        }
         self.partitions = share.partitions.len();
         self.complete
             .store(share.members == self.plan.members, Relaxed);
@@ -193,7 +198,7 @@ impl Member {
             desk,
             shared: &self.shared,
             commits: &mut self.commits,
-            absences: self.absences,
+            rotation: self.rotation.as_ref(),
             member: &mut self.member,
             complete: &self.complete,
         };

@@ -10,6 +10,7 @@ mod desk;
 mod handed;
 mod member;
 mod protocol;
+mod rotation;
 #[cfg(test)]
 mod tests;
 

@@ -174,7 +174,7 @@ impl RunArgs {
                 mix.largest_bytes() as u64,
                 MESSAGE_BYTES_MAX,
             )?;
-            // A refused batch would stop an idempotent producer, and with it the smaller records too.
+            // A refused batch would fail the smaller records in it too.
             let largest_batch_bytes = mix.largest_bytes() as u64 + BATCH_FRAMING_BYTES;
             if largest_batch_bytes > TOPIC_MESSAGE_BYTES_DEFAULT {
                 let limit = topic_settings.entry("max.message.bytes".to_owned());

@@ -1,12 +1,13 @@
 //! A broker for tests: speaks ApiVersions and Produce on a real socket and does to each batch what the test says.
 
+use std::collections::HashMap;
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
 use kafka_protocol::messages::api_versions_response::ApiVersion;
 use kafka_protocol::messages::produce_response::{PartitionProduceResponse, TopicProduceResponse};
 use kafka_protocol::messages::{
@@ -14,9 +15,13 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::{Decodable, Encodable};
 
+use super::error::ErrorCode;
+
 /// What becomes of a request.
 pub enum Reaction {
     Append,
+    /// Appends the batches that continue their producer's sequence, or start a higher epoch at 0.
+    AppendInSequence,
     AppendAfter(Duration),
     Refuse(i16),
     /// Closes the connection without an answer; whether the batches were appended is the test's choice.
@@ -48,7 +53,8 @@ impl FakeBroker {
             react: Box::new(react),
             append,
             request_count: 0,
-            next_offsets: Default::default(),
+            next_offsets: HashMap::new(),
+            next_sequences: HashMap::new(),
         };
         thread::spawn(move || {
             for stream in listener.incoming().flatten() {
@@ -64,7 +70,9 @@ struct Server {
     react: Box<dyn FnMut(usize) -> Reaction + Send>,
     append: Sender<Appended>,
     request_count: usize,
-    next_offsets: std::collections::HashMap<i32, i64>,
+    next_offsets: HashMap<i32, i64>,
+    /// By partition, with their epoch.
+    next_sequences: HashMap<i32, (i16, i32)>,
 }
 
 impl Server {
@@ -108,6 +116,17 @@ impl Server {
         }
     }
 
+    fn takes_sequence(&mut self, partition: i32, batch: &[u8]) -> bool {
+        let mut fields = &batch[51..];
+        let (epoch, sequence, count) = (fields.get_i16(), fields.get_i32(), fields.get_i32());
+        let next = self.next_sequences.entry(partition).or_default();
+        let is_next = (epoch, sequence) == *next || (epoch > next.0 && sequence == 0);
+        if is_next {
+            *next = (epoch, sequence + count);
+        }
+        is_next
+    }
+
     /// None: hang up.
     fn produce(&mut self, request: ProduceRequest) -> Option<ProduceResponse> {
         let reaction = (self.react)(self.request_count);
@@ -129,6 +148,13 @@ impl Server {
         for part in &topic.partition_data {
             let records = part.records.clone().expect("records");
             let mut base_offset = -1;
+            let (appends, error_code) = match reaction {
+                Reaction::AppendInSequence if self.takes_sequence(part.index, &records) => {
+                    (true, 0)
+                }
+                Reaction::AppendInSequence => (false, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER.0),
+                _ => (appends, error_code),
+            };
             if appends {
                 let next = self.next_offsets.entry(part.index).or_default();
                 base_offset = *next;

@@ -55,8 +55,8 @@ impl ProducerIdentity {
 pub struct BatchHeader {
     identity: ProducerIdentity,
     attributes: i16,
-    /// By partition, the record that has the sequence 0 on the wire. Empty without transactions.
-    epoch_starts: Vec<u64>,
+    /// By partition, its identity and the record that has the sequence 0 on the wire. A missing entry means `identity` and record 0.
+    epochs: Vec<(ProducerIdentity, u64)>,
 }
 
 impl BatchHeader {
@@ -64,7 +64,7 @@ impl BatchHeader {
         Self {
             identity,
             attributes: 0,
-            epoch_starts: Vec::new(),
+            epochs: Vec::new(),
         }
     }
 
@@ -75,16 +75,38 @@ impl BatchHeader {
         sent_counts: impl Iterator<Item = u64>,
     ) {
         (self.identity, self.attributes) = (identity, TRANSACTIONAL_BIT);
-        self.epoch_starts.clear();
-        self.epoch_starts.extend(sent_counts);
+        self.epochs.clear();
+        let epochs = sent_counts.map(|count| (identity, count));
+        self.epochs.extend(epochs);
+    }
+
+    /// From the record `first_sequence` on, the batches of one partition have this identity.
+    pub fn begin_partition_epoch(
+        &mut self,
+        partition: usize,
+        identity: ProducerIdentity,
+        first_sequence: u64,
+    ) {
+        let count = self.epochs.len().max(partition + 1);
+        self.epochs.resize(count, (self.identity, 0));
+        self.epochs[partition] = (identity, first_sequence);
+    }
+
+    pub fn identity_in(&self, partition: usize) -> ProducerIdentity {
+        self.epoch_of(partition).0
+    }
+
+    fn epoch_of(&self, partition: usize) -> (ProducerIdentity, u64) {
+        let epoch = self.epochs.get(partition).copied();
+        epoch.unwrap_or((self.identity, 0))
     }
 
     /// Writes all fields but the CRC. `batch` has the batch's size.
     pub fn write(&self, batch: &mut [u8], span: &BatchSpan, schedule: &Schedule, clock: &Clock) {
         let (count, size_bytes) = (span.record_count, batch.len());
         let built_ms = clock.unix_ns(span.intended_ns(schedule, 0)) / 1_000_000;
-        let epoch_start = self.epoch_starts.get(span.partition).unwrap_or(&0);
-        let base_sequence = match self.identity {
+        let (identity, epoch_start) = self.epoch_of(span.partition);
+        let base_sequence = match identity {
             ProducerIdentity::NONE => -1,
             _ => ((span.first_sequence - epoch_start) & i32::MAX as u64) as i32,
         };
@@ -96,8 +118,8 @@ impl BatchHeader {
         batch[23..27].copy_from_slice(&(count as i32 - 1).to_be_bytes());
         batch[27..35].copy_from_slice(&built_ms.to_be_bytes());
         batch[35..43].copy_from_slice(&built_ms.to_be_bytes());
-        batch[43..51].copy_from_slice(&self.identity.id.to_be_bytes());
-        batch[51..53].copy_from_slice(&self.identity.epoch.to_be_bytes());
+        batch[43..51].copy_from_slice(&identity.id.to_be_bytes());
+        batch[51..53].copy_from_slice(&identity.epoch.to_be_bytes());
         batch[53..57].copy_from_slice(&base_sequence.to_be_bytes());
         batch[57..61].copy_from_slice(&(count as i32).to_be_bytes());
     }

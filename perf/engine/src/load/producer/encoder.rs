@@ -1,8 +1,8 @@
 //! Makes a batch's bytes in a request's slot: patched in place, or patched aside and compressed into it.
 
 use super::batch::{
-    ATTRIBUTES_AT, BATCH_HEADER_BYTES, BatchTemplate, CRC_AT, CRC_COVERS_FROM, LENGTH_AT,
-    LENGTH_COUNTS_FROM, ProducerIdentity,
+    ATTRIBUTES_AT, BATCH_HEADER_BYTES, BatchHeader, BatchTemplate, CRC_AT, CRC_COVERS_FROM,
+    LENGTH_AT, LENGTH_COUNTS_FROM, ProducerIdentity,
 };
 use super::batch_limit::BatchLimit;
 use super::ledger::Ledger;
@@ -111,11 +111,14 @@ impl BatchEncoder {
     /// For a transactional producer, whose sequences start at 0 in each epoch.
     pub fn begin_epoch(&mut self, identity: ProducerIdentity, ledger: &Ledger) {
         let sent_counts = ledger.streams.iter().map(|stream| stream.sent_count);
-        let header = match &mut self.records {
+        self.header().begin_epoch(identity, sent_counts);
+    }
+
+    pub fn header(&mut self) -> &mut BatchHeader {
+        match &mut self.records {
             Records::OneSize { template, .. } => &mut template.header,
             Records::Mixed(batches) => &mut batches.header,
-        };
-        header.begin_epoch(identity, sent_counts);
+        }
     }
 
     /// With compression, each encoded batch may change it.

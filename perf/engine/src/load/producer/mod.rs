@@ -21,6 +21,7 @@ mod plan;
 mod record_sums;
 pub mod retry;
 mod routes;
+mod sequence_gaps;
 mod size_estimate;
 pub mod span;
 #[cfg(test)]
@@ -227,7 +228,8 @@ impl Producer {
             self.expire_requests(now_ns);
             self.follow_leaders(now_ns);
             self.reconnect(now_ns);
-            let next = if self.outcomes.has_resends() {
+            let has_gap = self.outcomes.partition_with_gap().is_some();
+            let next = if has_gap || self.outcomes.has_resends() {
                 self.resend(now_ns)
             } else if self.transactions.is_some() {
                 self.send_in_transaction(now_ns)
@@ -316,6 +318,12 @@ impl Producer {
     fn resend(&mut self, now_ns: u64) -> Next {
         if !self.paths.iter().all(Path::is_idle) {
             return Next::WhenSocketStirs;
+        }
+        if !self.close_sequence_gaps() {
+            return Next::At(now_ns + RECONNECT_DELAY_NS);
+        }
+        if !self.outcomes.has_resends() {
+            return Next::At(now_ns);
         }
         if now_ns < self.outcomes.resend_from_ns() {
             return Next::At(self.outcomes.resend_from_ns());

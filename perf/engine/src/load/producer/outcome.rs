@@ -1,6 +1,6 @@
 //! What becomes of each batch: acked, refused, to be sent again, or never known.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::batch::ProducerIdentity;
 use super::frame::ack_of;
@@ -52,6 +52,8 @@ pub struct Outcomes {
     errors: BTreeMap<String, u64>,
     resends: Vec<BatchSpan>,
     resend_from_ns: u64,
+    /// The partitions in which a batch of an idempotent producer has failed for good. Empty with transactions.
+    gaps: BTreeSet<usize>,
     was_refused: bool,
     resent: BTreeMap<String, u64>,
     unsent_records: u64,
@@ -77,6 +79,7 @@ impl Outcomes {
             errors: BTreeMap::new(),
             resends: Vec::new(),
             resend_from_ns: 0,
+            gaps: BTreeSet::new(),
             was_refused: false,
             resent: BTreeMap::new(),
             unsent_records: 0,
@@ -252,6 +255,8 @@ impl Outcomes {
             // Even if the batch was written, its transaction will not commit.
             self.ledger.refuse(span);
             self.fail_transaction(failure, live);
+        } else if self.is_idempotent {
+            self.gaps.insert(span.partition);
         }
         self.count_error(span, failure, detail, live);
     }
@@ -290,8 +295,31 @@ impl Outcomes {
         }
         *self.resent.entry(reason.to_string()).or_default() += u64::from(span.record_count);
         live.will_be_resent(reason, u64::from(span.record_count));
+        // A new epoch closes a gap at once.
+        let is_after_gap = reason == Failure::Code(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER)
+            && self.gaps.contains(&span.partition);
+        if !is_after_gap {
+            self.resend_from_ns = now_ns + RESEND_DELAY_NS;
+        }
         self.resends.push(span);
-        self.resend_from_ns = now_ns + RESEND_DELAY_NS;
+    }
+
+    pub fn partition_with_gap(&self) -> Option<usize> {
+        self.gaps.first().copied()
+    }
+
+    /// Gives new sequences to the partition's batches that wait to be sent again, and returns the first sequence after the gap. If an earlier
+    /// attempt was written after all, the audit counts it as present without an ack.
+    pub fn close_gap(&mut self, partition: usize) -> u64 {
+        self.gaps.remove(&partition);
+        let first_sequence = self.ledger.streams[partition].sent_count;
+        self.resends.sort_by_key(|span| span.first_sequence);
+        for span in &mut self.resends {
+            if span.partition == partition {
+                span.first_sequence = self.ledger.send(partition, span.record_count);
+            }
+        }
+        first_sequence
     }
 
     /// The first batch of each of the wanted partitions that is to be sent again.

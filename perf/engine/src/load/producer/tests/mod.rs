@@ -266,6 +266,30 @@ fn an_idempotent_producer_sends_again_in_order_what_a_broker_could_not_take() {
 }
 
 #[test]
+fn an_idempotent_producer_continues_after_a_refused_batch() {
+    let keys = Keys::new(KeyDistributor::Uniform, 50, 1.0).map(Arc::new);
+    for (in_flight_max, keys) in [(1, None), (5, None), (5, keys)] {
+        let broker = FakeBroker::start(|number| match number {
+            // Later requests pile up after the slow one.
+            1 | 3 => {
+                std::thread::sleep(Duration::from_millis(100));
+                Reaction::Refuse(10)
+            }
+            _ => Reaction::AppendInSequence,
+        });
+        let result = produce(&broker, |plan| {
+            plan.identity = ProducerIdentity { id: 1, epoch: 0 };
+            (plan.in_flight_max, plan.keys) = (in_flight_max, keys);
+        });
+        let findings = audit(&broker, &result);
+        let refused = result.errors["MESSAGE_TOO_LARGE"];
+        assert_eq!(findings.records_acked + refused, RECORDS);
+        assert_eq!(findings.records_read, findings.records_acked);
+        assert!(findings.anomalies.is_empty(), "{findings:?}");
+    }
+}
+
+#[test]
 fn without_idempotence_a_leader_change_fails_no_record_unless_retries_are_off() {
     for (retries, fails) in [(Retries::LeaderChanges, false), (Retries::Never, true)] {
         let broker = FakeBroker::start(|number| match number {

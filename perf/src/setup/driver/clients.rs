@@ -70,7 +70,7 @@ impl Clients {
         Ok(Self {
             producer: ProducerConfig {
                 acks: producer.acks()?,
-                linger: producer.milliseconds("linger.ms")?,
+                linger: producer.linger()?,
                 batch_bytes: producer.whole("batch.size")?,
                 request_bytes: producer.whole("max.request.size")?,
                 in_flight_max: producer.whole("max.in.flight.requests.per.connection")?,

@@ -87,6 +87,13 @@ impl<'a> Properties<'a> {
         Ok(self.whole(name)?.map(Duration::from_millis))
     }
 
+    /// librdkafka allows fractions of a millisecond.
+    pub fn linger(&mut self) -> Result<Option<Duration>, FileError> {
+        self.take("linger.ms", "a number of milliseconds", |value| {
+            Duration::try_from_secs_f64(value.parse::<f64>().ok()? / 1e3).ok()
+        })
+    }
+
     /// By its name in the protocol, or by Kafka's class. Of a list the first applies, as in a group whose members all have that list.
     pub fn assignor(&mut self) -> Result<Option<Assignor>, FileError> {
         let expected = "range or roundrobin (RangeAssignor, RoundRobinAssignor)";

@@ -67,6 +67,18 @@ fn flags_override_properties_then_the_file_then_the_driver() {
 }
 
 #[test]
+fn a_linger_may_be_a_fraction_of_a_millisecond() {
+    for (text, linger_us) in [("0.5", 500), ("7", 7000), ("59999", 59_999_000)] {
+        let plan = with_properties(&format!("linger.ms={text}"), "").unwrap();
+        assert_eq!(plan.linger, Duration::from_micros(linger_us));
+        assert_eq!(plan.producer_config()["linger.ms"], text);
+    }
+    for text in ["-1", "NaN", "1e300"] {
+        assert!(with_properties(&format!("linger.ms={text}"), "").is_err());
+    }
+}
+
+#[test]
 fn a_file_that_only_connects_changes_no_default() {
     let [with_file, without] = [
         with_properties("security.protocol=PLAINTEXT", ""),

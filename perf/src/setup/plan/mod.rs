@@ -114,7 +114,10 @@ impl LoadPlan {
             ("acks", self.acks.on_wire().to_string()),
             ("batch.size", self.batch_bytes_max.to_string()),
             ("max.request.size", self.request_bytes_max.to_string()),
-            ("linger.ms", self.linger.as_millis().to_string()),
+            (
+                "linger.ms",
+                (self.linger.as_nanos() as f64 / 1e6).to_string(),
+            ),
             (
                 "max.in.flight.requests.per.connection",
                 self.in_flight_max.to_string(),

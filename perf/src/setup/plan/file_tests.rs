@@ -99,6 +99,26 @@ fn idempotence_and_retries_of_a_file_work_without_further_properties() {
 }
 
 #[test]
+fn flags_override_the_properties_that_contradict_their_idempotence() {
+    for (text, flags, is_idempotent) in [
+        ("enable.idempotence=true", "--acks 1", false),
+        ("enable.idempotence=true", "--in-flight 8", false),
+        ("enable.idempotence=false", "--transaction-records 5", true),
+        ("acks=1", "--transaction-duration 1s", true),
+        ("retries=0", "--idempotence --acks all", true),
+        (
+            "max.in.flight.requests.per.connection=9",
+            "--idempotence --acks all",
+            true,
+        ),
+    ] {
+        let plan = with_properties(text, flags).unwrap();
+        assert_eq!(plan.idempotence, is_idempotent, "{text}");
+        assert_reported(&plan, &[text.split_once('=').unwrap().0]);
+    }
+}
+
+#[test]
 fn the_other_properties_are_reported_without_their_values() {
     let text = "ACKS=all\nbasic.auth.user.info=a:hunter2\nsession.timeout.ms=9000\n\
                 partition.assignment.strategy=CooperativeStickyAssignor\ntransactional.id=a";

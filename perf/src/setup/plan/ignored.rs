@@ -1,10 +1,14 @@
 //! The settings of the user's files that a plan does not follow. Each one is reported before the run.
 
 use super::LoadPlan;
+use super::check::IDEMPOTENT_IN_FLIGHT_MAX;
 use crate::load::consumer::group::GroupProtocol;
+use crate::load::producer::frame::Acks;
 use crate::setup::command_config::CommandConfig;
 use crate::setup::driver::{COMMIT_LINGER, Clients, RETRIES_UNLIMITED};
-use crate::setup::run_flags::{ClientFileUse, GroupAssignmentArg, GroupProtocolArg, RunArgs};
+use crate::setup::run_flags::{
+    AcksArg, ClientFileUse, GroupAssignmentArg, GroupProtocolArg, RunArgs,
+};
 
 /// The names of one file's settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -149,6 +153,7 @@ impl RunArgs {
                 config.drop_property(name, "a flag overrides it");
             }
         }
+        self.drop_idempotence_conflicts(config);
         let servers = config.connection.get("bootstrap.servers");
         let flag = self.bootstrap.as_ref();
         if flag
@@ -172,6 +177,38 @@ impl RunArgs {
             ] {
                 config.drop_property(name, "only for group.protocol=classic");
             }
+        }
+    }
+
+    /// Flags also override the properties that contradict them.
+    fn drop_idempotence_conflicts(&self, config: &mut CommandConfig) {
+        // An invalid value is refused later.
+        let Ok(Clients { producer, .. }) = config.clients() else {
+            return;
+        };
+        let is_too_many = |in_flight: usize| in_flight > IDEMPOTENT_IN_FLIGHT_MAX;
+        let flags_need_it = self.idempotence == Some(true)
+            || self.transaction_records.is_some()
+            || self.transaction_duration.is_some();
+        if flags_need_it {
+            for (name, conflicts) in [
+                ("acks", producer.acks.is_some_and(|acks| acks != Acks::All)),
+                ("enable.idempotence", producer.idempotence == Some(false)),
+                (
+                    "max.in.flight.requests.per.connection",
+                    is_too_many(producer.in_flight_max.unwrap_or(0) as usize),
+                ),
+                ("retries", producer.retries == Some(0)),
+            ] {
+                if conflicts {
+                    config.drop_property(name, "a flag needs idempotence");
+                }
+            }
+        }
+        let flags_forbid_it = self.acks.is_some_and(|acks| acks != AcksArg::All)
+            || self.in_flight.is_some_and(is_too_many);
+        if flags_forbid_it && producer.idempotence == Some(true) {
+            config.drop_property("enable.idempotence", "--acks or --in-flight rules it out");
         }
     }
 }

@@ -96,6 +96,7 @@ pub struct Step {
     pub seconds: f64,
     pub offered_mb_per_s: Option<f64>,
     pub acked_mb_per_s: f64,
+    pub acked_records_per_s: f64,
     pub wire_mb_per_s: f64,
     pub produce_requests_per_s: f64,
     pub unsent_records: u64,

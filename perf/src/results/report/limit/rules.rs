@@ -4,6 +4,7 @@
 use super::measured::{Process, Run, Step, Thread, mean};
 use super::usage::{Resource, Usage, is_disk_shared, percent};
 use super::{Limit, LimitKind};
+use crate::kafka::client::failure::Failure;
 use crate::output::plural::counted;
 
 /// A step that acknowledges this share of the offered rate kept up.
@@ -12,6 +13,9 @@ const OFFER_MET: f64 = 0.99;
 /// So did a step that sent every record and ended this little behind: the edges of a short window explain the gap.
 const EDGE_SHARE_MAX: f64 = 0.1;
 const EDGE_S_MAX: f64 = 1.0;
+
+/// If this share of the records failed, the acknowledged rate leaves out much of the broker's work.
+const FAILED_SHARE_MIN: f64 = 0.05;
 
 /// A smaller share of all cores can be the kernel's own work for the load.
 const OTHERS_MIN: f64 = 0.2;
@@ -55,6 +59,7 @@ pub fn limit(run: &Run, step: &Step) -> Limit {
     };
     let (kind, evidence) = evidence
         .offer()
+        .or_else(|| evidence.many_failures())
         .or_else(|| evidence.saturated(Resource::BrokerQuota, LimitKind::BrokerCpu))
         .or_else(|| evidence.saturated(Resource::BrokerCores, LimitKind::BrokerCpu))
         .or_else(|| evidence.saturated(Resource::BrokerThread, LimitKind::BrokerCpu))
@@ -253,6 +258,19 @@ impl Evidence<'_> {
             LimitKind::SharedCores,
             shortage + &split.unwrap_or_default(),
         ))
+    }
+
+    /// Records that were still unanswered at the end are a sign of saturation, so they do not count.
+    fn many_failures(&self) -> Finding {
+        let never_answered = Failure::NeverAnswered.to_string();
+        let errors = self.step.errors.iter();
+        let failed: f64 = errors
+            .filter(|(error, _)| **error != never_answered)
+            .map(|(_, count)| *count as f64)
+            .sum();
+        let acked = self.step.acked_records_per_s * self.step.seconds;
+        self.failures()
+            .filter(|_| failed > FAILED_SHARE_MIN * (failed + acked))
     }
 
     fn failures(&self) -> Finding {

@@ -13,7 +13,7 @@ fn idle() -> Value {
         "workload": {"topics": 1, "producersPerTopic": 1, "producerConfig": {"max.in.flight.requests.per.connection": "5"}},
         "baseline_before": {"disk": {"measured": {"o_direct": true, "sustained_write": {"mb_per_s": 500.0}}}},
         "steps": [{
-            "seconds": 10.0, "acked_mb_per_s": 100.0, "wire_mb_per_s": 100.0, "produce_requests_per_s": 100.0,
+            "seconds": 10.0, "acked_mb_per_s": 100.0, "acked_records_per_s": 1e5, "wire_mb_per_s": 100.0, "produce_requests_per_s": 100.0,
             "timeline": [{"requests_in_flight": 5}, {"requests_in_flight": 0}],
             "network": {"interface": {"name": "eth0", "sent_bytes": 1e9}},
             "cpu": {
@@ -97,6 +97,15 @@ fn the_brokers_cpu_is_its_cores_its_busiest_thread_or_its_quota() {
     let quota = ("BROKER/cpu_quota_cores", json!(0.2));
     let waits = ("BROKER/threads/0/runnable_s", json!(8.0));
     assert_limit(&[quota, waits, busy_machine()], BrokerCpu, "quota of 0.20");
+}
+
+#[test]
+fn a_broker_that_is_busy_refusing_records_does_not_show_its_limit() {
+    let busy = |errors| [("BROKER/cpu_s", json!(38.0)), ("errors", errors)];
+    let many = json!({"MESSAGE_TOO_LARGE": 500_000});
+    assert_limit(&busy(many), Failures, "failed records");
+    assert_limit(&busy(json!({"MESSAGE_TOO_LARGE": 500})), BrokerCpu, "");
+    assert_limit(&busy(json!({"NEVER_ANSWERED": 500_000})), BrokerCpu, "");
 }
 
 #[test]

@@ -474,12 +474,13 @@ fn refill(demand: &Demand, broker: &BrokerCapacity, spread: &Spread) -> Refill {
         Some(_) => retained_bytes.min((demand.unsealed_bytes() as f64 * spread.held_max()).round()),
         None => retained_bytes,
     };
-    Refill::of(
-        copied_bytes,
-        rates.map(|rate| rate.value).fold(u64::MAX, u64::min),
-        new_writes,
-        demand.retention_s.value,
-    )
+    let rate = rates.map(|rate| rate.value).fold(u64::MAX, u64::min);
+    let gain =
+        crate::catch_up::bytes_per_s(rate as f64, new_writes, broker.cores.value) - new_writes;
+    Refill {
+        seconds_beside_new_writes: (gain > 0.0).then_some(copied_bytes / gain),
+        ..Refill::of(copied_bytes, rate, new_writes, demand.retention_s.value)
+    }
 }
 
 fn impossible(spread: &Spread) -> String {

@@ -11,8 +11,10 @@
 pub mod broker_capacity;
 pub mod bucket;
 pub mod capacity;
+pub mod catch_up;
 pub mod constraint;
 pub mod cpu;
+pub mod cpu_curve;
 pub mod cross_rack;
 pub mod curves;
 pub mod defaults;

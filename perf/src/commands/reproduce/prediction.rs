@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use corelog_sizing::catch_up;
+
 use super::costs::UnitCosts;
 use super::plan::Plan;
 use super::report::{BrokerLoad, BrokerLoads};
@@ -102,13 +104,21 @@ impl Prediction<'_> {
         self.costs.max_bytes_per_s / disk_count as f64
     }
 
-    /// A broker catches up at its disk's rate, less what other brokers write to the same disk.
-    pub fn catch_up_bytes_per_s(&self, node: i32, shares_disk: bool) -> f64 {
+    /// The rate of a broker's disk, less what other brokers write to the same disk.
+    pub fn spare_disk_bytes_per_s(&self, node: i32, shares_disk: bool) -> f64 {
         let others = self.loads(&[node], &self.leaders(&[node]));
         let writes = others
             .values()
             .filter(|_| shares_disk)
             .map(|load| load.disk_writes);
         (self.disk_bytes_per_s(shares_disk) - writes.sum::<f64>()).max(0.0)
+    }
+
+    /// Only the shards that have a replica take part.
+    pub fn catch_up_bytes_per_s(&self, node: i32, shards: usize, shares_disk: bool) -> f64 {
+        let load = self.loads(&[], &self.leaders(&[]))[&node];
+        let shards = (shards as u64).min((load.leaders + load.followers).into());
+        let spare = self.spare_disk_bytes_per_s(node, shares_disk);
+        catch_up::bytes_per_s(spare, load.disk_writes, shards)
     }
 }

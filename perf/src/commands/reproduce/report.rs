@@ -137,7 +137,8 @@ pub struct BrokerLoad {
 pub struct CatchUp {
     /// What the broker missed while it was down.
     pub bytes: f64,
-    /// In bytes per second.
+    /// The bandwidth that other brokers leave of its disk, in bytes per second like the next two.
+    pub spare_disk: f64,
     pub predicted: f64,
     /// None if the catch-up was too short to measure.
     pub measured: Option<f64>,

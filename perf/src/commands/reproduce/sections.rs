@@ -457,16 +457,21 @@ fn shares(before: &Window, after: &Window) -> Section<'static> {
 }
 
 fn catch_up(catch_up: CatchUp, shares_disk: bool) -> Section<'static> {
-    let text = if shares_disk {
-        "The predicted rate is the disk's write rate, measured with the unit costs, minus the other brokers' concurrent writes."
+    let spare = if shares_disk {
+        "the disk's write rate, measured with the unit costs, minus the other brokers' concurrent writes"
     } else {
-        "The predicted rate is one broker's share of the highest rate measured with the unit costs."
+        "one broker's share of the highest rate measured with the unit costs"
     };
+    let text = format!(
+        "The spare bandwidth is {spare}. Catch-up uses only a part of it, because it yields to clients: each shard writes 512 KiB at a \
+         time and syncs. The prediction assumes a fixed pause for each such round."
+    );
     let mut section = Section::new(
         "Catch-up after the restart",
         text,
         &[
             "backlog",
+            "spare bandwidth",
             "predicted",
             "measured",
             "from restart to in sync",
@@ -478,6 +483,7 @@ fn catch_up(catch_up: CatchUp, shares_disk: bool) -> Section<'static> {
     section.row(
         bytes(catch_up.bytes),
         [
+            rate(catch_up.spare_disk),
             rate(catch_up.predicted),
             measured,
             format!("{:.1} s", catch_up.in_sync_after_s),

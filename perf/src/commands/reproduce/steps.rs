@@ -317,9 +317,11 @@ impl<'a> Steps<'a> {
             (to - from >= CATCH_UP_MEASURED_MIN)
                 .then(|| after.saturating_sub(before) as f64 / (to - from).as_secs_f64())
         });
+        let shards = survey.brokers[&node].machine.shards;
         self.report.refill = Some(CatchUp {
             bytes,
-            predicted: prediction.catch_up_bytes_per_s(node, survey.shares_disk),
+            spare_disk: prediction.spare_disk_bytes_per_s(node, survey.shares_disk),
+            predicted: prediction.catch_up_bytes_per_s(node, shards, survey.shares_disk),
             measured,
             in_sync_after_s: began.elapsed().as_secs_f64(),
         });

@@ -160,7 +160,17 @@ fn the_predicted_loads_add_up_to_the_reference_estimate() {
     };
     assert_eq!(totals(&[]), [24, 48, 1000, 3120, 3000, 3000, 3000, 7]);
     assert_eq!(totals(&[3, 6]), [24, 24, 1000, 2080, 2000, 2000, 2000, 5]);
-    assert_eq!(prediction.catch_up_bytes_per_s(2, false), 1e9);
+    assert_eq!(prediction.spare_disk_bytes_per_s(2, false), 1e9);
+}
+
+/// The run of results/2026-12-29-reproduce, whose prediction was twice the measurement.
+#[test]
+fn the_predicted_catch_up_allows_for_yielding_to_clients() {
+    let plan = Plan::new(30e6, 6, 60.0, "", 0);
+    let mut prediction = prediction(&plan);
+    prediction.costs.max_bytes_per_s = 461.7e6;
+    let predicted = prediction.catch_up_bytes_per_s(2, 1, true);
+    assert!((predicted / 193e6 - 1.0).abs() < 0.1, "{predicted}");
 }
 
 #[test]

@@ -1,0 +1,41 @@
+//! How fast a follower catches up while clients are active.
+//!
+//! Catch-up then yields to the clients: each shard keeps two writes of 256 KiB in flight and syncs after each (see the broker's
+//! `disk_scheduler`). A round of two writes costs its transfer time and a pause, so the rate is well below that of a fast disk.
+
+const ROUND_BYTES: f64 = 2.0 * 256.0 * 1024.0;
+
+/// Fitted to the two runs of the first test below, which had one shard. A volume whose syncs take longer pauses longer.
+const ROUND_PAUSE_S: f64 = 0.0012;
+
+/// Catch-up stops yielding if it is not this many times as fast as the logs grow.
+const GAIN_MIN: f64 = 2.0;
+
+/// The follower's write rate, including its share of the new records. `available_bytes_per_s` is its rate without clients.
+pub fn bytes_per_s(available_bytes_per_s: f64, new_bytes_per_s: f64, shards: u64) -> f64 {
+    let pause_s_per_byte = ROUND_PAUSE_S / ROUND_BYTES / shards.max(1) as f64;
+    let yielding = 1.0 / (1.0 / available_bytes_per_s + pause_s_per_byte);
+    yielding.max(available_bytes_per_s.min(GAIN_MIN * new_bytes_per_s))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `scripts/reproduce` on 2026-12-29, and `scripts/bench-refill` on 2026-12-27.
+    #[test]
+    fn the_model_matches_the_runs_on_a_slow_and_on_a_fast_disk() {
+        for (available, new, measured) in [(384e6, 15e6, 193e6), (1588e6, 10e6, 362e6)] {
+            let predicted = bytes_per_s(available, new, 1);
+            assert!((predicted / measured - 1.0).abs() < 0.1, "{predicted}");
+        }
+    }
+
+    #[test]
+    fn catch_up_that_would_not_gain_stops_yielding_but_never_exceeds_the_disk() {
+        assert_eq!(bytes_per_s(500e6, 200e6, 1), 400e6);
+        assert_eq!(bytes_per_s(500e6, 400e6, 1), 500e6);
+        assert!(bytes_per_s(500e6, 0.0, 64) < 500e6);
+        assert_eq!(bytes_per_s(0.0, 10e6, 1), 0.0);
+    }
+}

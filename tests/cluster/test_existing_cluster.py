@@ -58,6 +58,14 @@ def test_reproduce_lists_every_problem_and_changes_nothing(perf, cluster, folder
     assert topics(cluster) == before and not out.exists()
 
 
+@pytest.mark.parametrize(("interval_ms", "code"), [(500, 0), (86_400_000, 2)])
+def test_a_long_full_load_fits_on_the_disk_only_if_the_brokers_check_retention_often(perf, optimized_binary, folder, interval_ms, code):
+    with LocalCluster(optimized_binary, folder / "cluster", 3, [f"log.retention.check.interval.ms={interval_ms}"]) as cluster:
+        cluster.await_whole()
+        said = run(perf, "reproduce", *flags(cluster), "--full-load", "only", "--full-load-duration", "24h", "--check", code=code)
+    assert ("log.retention.check.interval.ms" in said) == (code == 2)
+
+
 @pytest.mark.long
 @pytest.mark.alone
 def test_reproduce_kills_only_through_commands_and_cleans_up_after_an_interruption(perf, cluster, folder):

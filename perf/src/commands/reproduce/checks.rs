@@ -188,7 +188,7 @@ fn full_load_doubts(run: &FullLoadRun) -> Vec<String> {
             format!("retention deleted {unverified} records before the consumer could verify them")
         }),
         (has_passed && audit.records_deleted == 0).then(|| {
-            "retention deleted nothing; raise --full-load-duration, or lower the brokers' log.retention.check.interval.ms".to_owned()
+            "retention deleted nothing; the run was too short for its rate, or log.retention.check.interval.ms is too long".to_owned()
         }),
     ];
     let batches = run.batches.name();

@@ -169,8 +169,8 @@ fn add_full_load(verdict: &mut Verdict, full_load: &FullLoad) {
         let scaled = run.broker_at_full_load(brokers);
         if let Some(scaled) = scaled.filter(|_| !run.has_reached_rate()) {
             verdict.extrapolated.push(format!(
-                "From {} to the full load with {}: one broker needs {}.",
-                percent(run.share),
+                "From the {} acknowledged with {} to the full load: one broker needs {}.",
+                rate(run.acked_bytes_per_s),
                 run.batches.name(),
                 resources(scaled)
             ));

@@ -67,7 +67,15 @@ impl Reported {
             compare(first, report, &SAME_IN_ALL)?;
         }
         if let (Some(run), Some(units)) = (first_run, first_units) {
-            compare(run, units, &SAME_IN_BOTH)?;
+            // A broker that was measured through its metrics page has no executable, as in the unit costs of `reproduce`.
+            let is_known = |pointer: &&str| {
+                *pointer != SAME_IN_ALL[3]
+                    || [run, units]
+                        .iter()
+                        .all(|report| !report.at(pointer).is_null())
+            };
+            let same: Vec<_> = SAME_IN_BOTH.into_iter().filter(is_known).collect();
+            compare(run, units, &same)?;
         }
         Ok(reports)
     }

@@ -14,7 +14,7 @@ use crate::setup::run_flags::RunArgs;
 
 /// Of a partition. At the full rate it lasts 3 s, which is how far the consumer may fall behind.
 pub const RETENTION_BYTES: u64 = 128 << 20;
-pub const SEGMENT_BYTES: u64 = 64 << 20;
+pub const SEGMENT_BYTES: u64 = 32 << 20;
 
 /// Long enough for retention to begin deleting at the full rate.
 const WARMUP_S: f64 = 5.0;
@@ -43,12 +43,15 @@ pub struct TimeConfig {
 impl TimeConfig {
     /// Of all brokers. A broker that does not describe its configs has the default.
     pub fn longest(&self, cluster: &Cluster) -> Duration {
-        let of_broker = |node| {
-            let ms = cluster.broker_settings(node).ok()?.remove(self.name)??;
+        // A broker describes only its own configs.
+        let of_broker = |node, address: &str| {
+            let broker = Cluster::connect(address).ok()?;
+            let ms = broker.broker_settings(node).ok()?.remove(self.name)??;
             Some(Duration::from_millis(ms.parse().ok()?))
         };
         let brokers = cluster.brokers().unwrap_or_default().into_iter();
-        let times = brokers.map(|(node, _)| of_broker(node).unwrap_or(self.default));
+        let times =
+            brokers.map(|(node, address)| of_broker(node, &address.0).unwrap_or(self.default));
         times.max().unwrap_or(self.default)
     }
 }
@@ -128,7 +131,8 @@ impl FullLoadPlan {
         let replication_factor = f64::from(REPLICATION_FACTOR);
         let bytes_per_s = DISK_BYTES_PER_BYTE * replication_factor * full_bytes_per_s(self.brokers);
         let replicas = replication_factor * f64::from(self.partitions());
-        let retained = replicas * (RETENTION_BYTES + SEGMENT_BYTES) as f64;
+        // Retention deletes whole segments, and the active one is preallocated.
+        let retained = replicas * (RETENTION_BYTES + 2 * SEGMENT_BYTES) as f64;
         let overdue = bytes_per_s * (retention_check.as_secs_f64() + DELETION_S);
         (retained + overdue).min(bytes_per_s * (WARMUP_S + self.seconds))
     }

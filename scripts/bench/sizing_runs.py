@@ -89,6 +89,8 @@ class Runs:
         run(self.binary, "topic", "create", topic, f"-p{case.partitions}", f"-r{REPLICATION_FACTOR}", "-b", cluster.bootstrap)
         cluster.script("kill", lost)
         del cluster.clients[lost]
+        # Until the broker is fenced, the commands would try to reach it.
+        cluster.await_whole()
         for action in ("drain", "unregister"):
             run(self.binary, "cluster", action, lost, "--yes", "-b", cluster.bootstrap)
         return topic

@@ -1,64 +1,105 @@
-//! A lightly loaded broker spends more CPU on each byte than a busy one: it wakes up for each request, and its batches are smaller.
+//! A lightly loaded broker spends more CPU on each byte than a busy one: it wakes up for each request, and its requests are smaller.
 
 use serde::Serialize;
 
-/// For a report with only one rate.
-pub const ASSUMED_EXPONENT: f64 = 0.5;
+/// For a report with fewer than two light loads.
+const ASSUMED_EXPONENT: f64 = 0.5;
 
 /// Noise between two close rates can give any exponent.
 const EXPONENT_MIN: f64 = 0.2;
 
-/// Rates above this share of the highest one say too little about the curve.
+/// A rate above this share of another one says too little about the curve.
 const DISTINCT_RATE_MAX: f64 = 0.8;
 
-/// Below the measured load, CPU use is a power of the load. Above it, use is proportional to the load, which errs towards more cores.
-///
 /// A "load" is the share of a broker's CPU that the unit costs predict, and a "use" is the share that monitoring shows.
+///
+/// ```text
+///  use
+///   |                    /     proportional: the unit costs
+///   |        .----------o      measured_use: requests grow, and their number does not
+///   |       /                  proportional: the cost of the light load
+///   |     o                    light_load, light_use
+///   |  .'                      a power of the load
+///   +------------------------ load
+/// ```
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct CpuCurve {
-    /// The share of its CPU that the broker used while the unit costs were measured.
+    /// At the highest rate, where the unit costs were measured. Load and use are equal there.
     pub measured_use: f64,
-    /// 1 is proportional.
+    pub light_load: f64,
+    pub light_use: f64,
     pub exponent: f64,
+}
+
+/// One step of a run.
+#[derive(Clone, Copy, Debug)]
+pub struct CpuSample {
+    pub mb_per_s: f64,
+    /// The share of the broker's CPU.
+    pub used: f64,
 }
 
 impl CpuCurve {
     pub const PROPORTIONAL: Self = Self {
         measured_use: 0.0,
+        light_load: 0.0,
+        light_use: 0.0,
         exponent: 1.0,
     };
 
+    /// None if no sample has a rate and a use.
+    pub fn through(samples: &[CpuSample]) -> Option<Self> {
+        let highest = highest_up_to(samples, f64::INFINITY)?;
+        let next_lower =
+            |sample: CpuSample| highest_up_to(samples, DISTINCT_RATE_MAX * sample.mb_per_s);
+        let light = next_lower(highest).unwrap_or(highest);
+        let exponent = next_lower(light).map_or(ASSUMED_EXPONENT, |lighter| {
+            (lighter.used / light.used).log(lighter.mb_per_s / light.mb_per_s)
+        });
+        let light_load = highest.used * (light.mb_per_s / highest.mb_per_s);
+        Some(Self {
+            measured_use: highest.used,
+            light_load,
+            light_use: light.used.max(light_load),
+            exponent: exponent.clamp(EXPONENT_MIN, 1.0),
+        })
+    }
+
+    pub fn has_one_rate(self) -> bool {
+        self.light_load == self.measured_use
+    }
+
     pub fn use_at(self, load: f64) -> f64 {
-        self.below_measured(load, self.exponent)
-    }
-
-    pub fn load_at(self, used: f64) -> f64 {
-        self.below_measured(used, self.exponent.recip())
-    }
-
-    fn below_measured(self, share: f64, exponent: f64) -> f64 {
-        if share >= self.measured_use {
-            return share;
+        if load >= self.plateau() {
+            load
+        } else if load >= self.light_load {
+            (self.light_use * load / self.light_load).min(self.plateau())
+        } else {
+            self.light_use * (load / self.light_load).powf(self.exponent)
         }
-        self.measured_use * (share / self.measured_use).powf(exponent)
+    }
+
+    /// The highest load with that use.
+    pub fn load_at(self, used: f64) -> f64 {
+        if used >= self.plateau() {
+            used
+        } else if used >= self.light_use {
+            self.light_load * used / self.light_use
+        } else {
+            self.light_load * (used / self.light_use).powf(self.exponent.recip())
+        }
+    }
+
+    /// Half of the maximum rate can take more CPU than the maximum rate with its larger requests.
+    fn plateau(self) -> f64 {
+        self.measured_use.max(self.light_use)
     }
 }
 
-/// The least-squares fit of logarithms through the point of the highest rate. A point is a rate and the cores used at that rate.
-/// None without a clearly lower rate.
-pub fn fitted_exponent(points: &[(f64, f64)]) -> Option<f64> {
-    let highest = points
-        .iter()
-        .max_by(|one, other| one.0.total_cmp(&other.0))?;
-    let logarithms = points
-        .iter()
-        .filter(|(rate, cores)| *rate <= DISTINCT_RATE_MAX * highest.0 && *cores > 0.0)
-        .map(|(rate, cores)| ((rate / highest.0).ln(), (cores / highest.1).ln()));
-    let (products, squares) = logarithms.fold((0.0, 0.0), |(products, squares), (x, y)| {
-        (products + x * y, squares + x * x)
-    });
-    let exponent: f64 = products / squares;
-    exponent
-        .is_finite()
-        .then(|| exponent.clamp(EXPONENT_MIN, 1.0))
+fn highest_up_to(samples: &[CpuSample], mb_per_s_max: f64) -> Option<CpuSample> {
+    let is_usable = |sample: &&CpuSample| {
+        sample.used > 0.0 && sample.mb_per_s > 0.0 && sample.mb_per_s <= mb_per_s_max
+    };
+    let usable = samples.iter().filter(is_usable).copied();
+    usable.max_by(|one, other| one.mb_per_s.total_cmp(&other.mb_per_s))
 }

@@ -36,7 +36,7 @@ pub fn read(reports: &Reported, demand: &Demand) -> Result<Measured, MeasuredErr
         measured_cpu::add_quota(&mut measured, &reports.runs);
         if measured.lead_ns_per_gb.is_none() {
             add_run_costs(&mut measured, &reports.runs, demand);
-            measured_cpu::add_replication_costs(&mut measured);
+            measured_cpu::add_replication_costs(&mut measured, &reports.runs);
             measured_cpu::add_use(&mut measured, &reports.runs);
         }
         let missing = missing(&measured);

@@ -2,16 +2,22 @@
 
 use std::path::PathBuf;
 
-use corelog_sizing::cpu_curve::{ASSUMED_EXPONENT, CpuCurve, fitted_exponent};
+use corelog_sizing::cpu_curve::CpuCurve;
 use corelog_sizing::measured::Measured;
-use corelog_sizing::source::{Source, Sourced};
+use corelog_sizing::source::{Reports, Source, Sourced};
 
 use super::reported::median;
 use super::run_report::RunReport;
 use crate::results::report::LimitKind;
 
-/// `median` returns whole numbers.
-const PRECISION: f64 = 1e6;
+/// What a follower costs, and sending to it, as a share of a leader and a consumer. It was 0.6 to 1 in the runs of `scripts/bench-sizing`.
+const REPLICATION_COST_PERCENT: u64 = 75;
+
+/// The leader's cost in a compressed run includes decompression, which a follower does not repeat.
+const COMPRESSED_FOLLOW_COST_PERCENT: u64 = 40;
+
+/// A broker below this share of its CPU was limited by one thread, and a plan stays within the bytes that it stored.
+const ALL_CPU_MIN: f64 = 0.85;
 
 const ONE_RATE: &str = "The reports have one rate, so the CPU use at a lower load is assumed. Measure it with a run such as --rate max,10%.";
 
@@ -20,48 +26,64 @@ pub fn add_quota(measured: &mut Measured, runs: &[(PathBuf, RunReport)]) {
     measured.cpu_quota_millicores = median(runs, what, 1e3, RunReport::quota_cores);
 }
 
-/// A run without replicas does not show what they cost. A follower writes as a leader does, and a leader sends to it as to a consumer.
-pub fn add_replication_costs(measured: &mut Measured) {
-    let derived =
-        |cost: &Option<Sourced<u64>>| Some(Sourced::new(cost.as_ref()?.value, Source::Derived));
-    if measured.follow_ns_per_gb.is_none() {
-        measured.follow_ns_per_gb = derived(&measured.lead_ns_per_gb);
-        measured.send_ns_per_gb = derived(&measured.fetch_ns_per_gb);
+/// A run without replicas does not show what they cost. They cost less than clients, because replication has no requests to decode.
+pub fn add_replication_costs(measured: &mut Measured, runs: &[(PathBuf, RunReport)]) {
+    if measured.follow_ns_per_gb.is_some() {
+        return;
     }
+    let is_compressed = runs
+        .iter()
+        .all(|(_, run)| run.compression_ratio().is_some());
+    let (follow_percent, send_percent) = if measured.is_other_product {
+        (100, 100)
+    } else if is_compressed {
+        (COMPRESSED_FOLLOW_COST_PERCENT, REPLICATION_COST_PERCENT)
+    } else {
+        (REPLICATION_COST_PERCENT, REPLICATION_COST_PERCENT)
+    };
+    let part = |cost: &Option<Sourced<u64>>, percent: u64| {
+        Some(Sourced::new(
+            cost.as_ref()?.value * percent / 100,
+            Source::Derived,
+        ))
+    };
+    measured.follow_ns_per_gb = part(&measured.lead_ns_per_gb, follow_percent);
+    measured.send_ns_per_gb = part(&measured.fetch_ns_per_gb, send_percent);
 }
 
-/// Only for costs that come from `runs`. Needs the machine's cores.
+/// Only for costs that come from `runs`.
 pub fn add_use(measured: &mut Measured, runs: &[(PathBuf, RunReport)]) {
     let is_limit = |run: &RunReport| {
         let limit = run.limit.as_ref();
         limit.is_some_and(|limit| limit.kind == LimitKind::BrokerCpu)
+            && CpuCurve::through(&run.cpu_samples())
+                .is_some_and(|curve| curve.measured_use >= ALL_CPU_MIN)
     };
     if runs.iter().all(|(_, run)| is_limit(run)) {
         let used = median(runs, "", 1e3, RunReport::used_cores);
         measured.saturated_millicores = used.map(|used| used.value);
     }
-    let used_share = |run: &RunReport| {
-        let cores = run.provenance.broker_machine()?.cores as f64;
-        let available = run.quota_cores().map_or(cores, |quota| quota.min(cores));
-        Some((run.used_cores()? / available).min(1.0))
-    };
-    let Some(measured_use) = median(runs, "", PRECISION, used_share) else {
+    // The curve of the run with the median use.
+    let curves = runs
+        .iter()
+        .filter_map(|(path, run)| Some((path, CpuCurve::through(&run.cpu_samples())?)));
+    let mut curves: Vec<_> = curves.collect();
+    curves.sort_by(|one, other| one.1.measured_use.total_cmp(&other.1.measured_use));
+    let Some(&(path, curve)) = curves.get(curves.len() / 2) else {
         return;
     };
-    let fitted = median(runs, "broker CPU at several rates", PRECISION, |run| {
-        fitted_exponent(&run.cores_by_rate())
-    });
-    let (exponent, source) = match fitted {
-        Some(fitted) => (fitted.value as f64 / PRECISION, fitted.source),
-        None if measured.is_other_product => return,
-        None => {
-            measured.remarks.push(ONE_RATE.to_owned());
-            (ASSUMED_EXPONENT, Source::Default)
-        }
-    };
-    let curve = CpuCurve {
-        measured_use: measured_use.value as f64 / PRECISION,
-        exponent,
+    let source = if !curve.has_one_rate() {
+        Source::Report(Reports {
+            what: "broker CPU at several rates".to_owned(),
+            files: vec![path.clone()],
+            least: curve.light_use,
+            most: curve.measured_use,
+        })
+    } else if measured.is_other_product {
+        return;
+    } else {
+        measured.remarks.push(ONE_RATE.to_owned());
+        Source::Default
     };
     measured.cpu_curve = Some(Sourced::new(curve, source));
 }

@@ -168,12 +168,13 @@ pub fn broker_rows(estimate: &Estimate) -> Vec<Row> {
             |millicores| number(millicores / 1e3),
         ),
         costs.curve.as_ref().map(|curve| {
-            let text = format!(
-                "load^{:.2} below {}",
-                curve.value.exponent,
-                corelog_sizing::notation::share(curve.value.measured_use)
-            );
-            row("CPU use", text, &curve.source)
+            let factor = curve.value.light_use / curve.value.light_load;
+            let text = if curve.value.has_one_rate() {
+                "higher".to_owned()
+            } else {
+                format!("{factor:.1} times")
+            };
+            row("CPU per GB at light load", text, &curve.source)
         }),
         known("disk IOPS", &broker.disk_iops, number),
         known("disk read rate", &broker.disk_read_bytes_per_s, bytes_per_s),

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use corelog_sizing::cpu_curve::CpuSample;
 use corelog_sizing::defaults::{FETCH_NS_PER_GB, LEAD_NS_PER_GB};
 use corelog_sizing::demand::WritePath;
 use corelog_sizing::disk_writes::PADDING_FACTOR;
@@ -138,11 +139,17 @@ impl RunReport {
             .map_or(brokers, |count| brokers.min(count * replicas))
     }
 
-    /// The rate of each step in MB/s, and the cores that the average broker used. Steps with a replay or a backlog are left out.
-    pub fn cores_by_rate(&self) -> Vec<(f64, f64)> {
-        let steps = self.steps.iter().filter(|step| step.acked_mb_per_s > 0.0);
-        let point = |step: &Step| Some((step.acked_mb_per_s, self.cores_in(step)?));
-        steps.filter_map(point).collect()
+    /// Of the average broker. Steps with a replay or a backlog are left out.
+    pub fn cpu_samples(&self) -> Vec<CpuSample> {
+        let sample = |step: &Step| {
+            let cores = self.provenance.broker_machine()?.cores as f64;
+            let available = self.quota_cores().map_or(cores, |quota| quota.min(cores));
+            Some(CpuSample {
+                mb_per_s: step.acked_mb_per_s,
+                used: (self.cores_in(step)? / available).min(1.0),
+            })
+        };
+        self.steps.iter().filter_map(sample).collect()
     }
 
     /// The cores that the average broker used at the highest rate.

@@ -50,7 +50,14 @@ fn the_cpu_use_at_each_rate_of_a_run_is_predicted_as_measured() {
     let report = run_with(&[(900.0, 1.2), (100.0, 5.2)]);
     assert_eq!(used_cores(&report, "--ingest 900MB/s"), 1.08);
     assert_eq!(used_cores(&report, "--ingest 100MB/s"), 0.52);
-    assert_eq!(used_cores(&report, "--ingest 300MB/s"), 0.749);
+}
+
+#[test]
+fn the_cost_of_the_light_load_holds_until_the_broker_uses_as_much_cpu_as_at_its_highest_rate() {
+    let report = run_with(&[(900.0, 1.2), (100.0, 5.2), (25.0, 10.4)]);
+    assert_eq!(used_cores(&report, "--ingest 150MB/s"), 0.78);
+    assert_eq!(used_cores(&report, "--ingest 500MB/s"), 1.08);
+    assert_eq!(used_cores(&report, "--ingest 25MB/s"), 0.26);
 }
 
 #[test]
@@ -100,8 +107,9 @@ fn a_broker_that_cpu_limited_carries_less_with_more_consumers_and_more_with_comp
             &format!("--brokers 3 --cores 8 {flags}"),
         ))
     };
-    assert_eq!(highest(""), 100);
-    assert!(highest("--readers 5") < 90);
+    // Each byte costs 1 on its leader and 0.75 for each follower.
+    assert_eq!(highest(""), 120);
+    assert!(highest("--readers 5") < 100);
     // Only the leader handles uncompressed bytes.
     assert!((150..300).contains(&highest("--compression-ratio 4")));
 }

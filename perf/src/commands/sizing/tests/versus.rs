@@ -77,7 +77,7 @@ fn only_corelog_is_limited_to_64_brokers() {
     let sizing = json_from(directory.path(), "--ingest 1GB/s --disk-space 350TB").unwrap();
     assert_eq!(
         of_sides(&sizing, "/sizing/answer/brokers"),
-        json!([162, null])
+        json!([144, null])
     );
 }
 

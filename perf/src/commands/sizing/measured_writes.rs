@@ -62,7 +62,13 @@ pub fn add_write_factor(measured: &mut Measured, reports: &Reported, demand: &De
     let what = "disk writes per replica in a run";
     measured.written_bytes_per_mb = of_table.or_else(|| match &demand.batch_bytes {
         Some(size) => of_run(what, &|run| run.write_factor(size.value)),
-        None => of_cluster().or_else(|| of_run(what, &RunReport::written_per_byte)),
+        None => of_cluster().or_else(|| match batch_bytes {
+            // Without an ack buffer, smaller requests than the run's may be written twice.
+            Some(size) if planned != WritePath::AckBuffer => {
+                of_run(what, &|run| run.write_factor(size))
+            }
+            _ => of_run(what, &RunReport::written_per_byte),
+        }),
     });
 }
 

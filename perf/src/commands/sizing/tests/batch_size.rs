@@ -165,6 +165,16 @@ fn a_run_supplies_the_factor_per_replica_only_for_batches_at_least_as_large_as_i
 }
 
 #[test]
+fn a_run_with_large_batches_does_not_hide_the_second_write_of_small_requests() {
+    let mut large = run(3.15);
+    large["workload"]["producerConfig"]["batch.size"] = json!("1000000");
+    large["provenance"]["broker"]["settings"] = json!({"admin.listener": ""});
+    large["workload"]["durability"]["flush_messages"] = json!("1");
+    assert_eq!(factor(&from(&large, &[])), 1.05);
+    assert_eq!(factor(&from(&large, &["--request-size", "16KiB"])), 2.08);
+}
+
+#[test]
 fn a_run_too_short_for_any_write_back_counts_each_byte_once_more() {
     let mut short = run(3.375);
     short["steps"][0]["seconds"] = json!(0.1);

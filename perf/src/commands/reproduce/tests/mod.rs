@@ -1,3 +1,5 @@
+//! The tests of `reproduce`, and the sample reports that they share.
+
 mod verdicts;
 
 use clap::Parser;

@@ -135,6 +135,8 @@ fn with_java_names(mut entries: Entries) -> Entries {
 }
 
 fn take_supported(entries: &mut Entries) -> Entries {
-    let supported = entries.extract_if(.., |name, value| Clients::supports(name, value));
-    supported.collect()
+    let all = std::mem::take(entries).into_iter();
+    let (supported, others) = all.partition(|(name, value)| Clients::supports(name, value));
+    *entries = others;
+    supported
 }

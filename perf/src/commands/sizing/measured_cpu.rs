@@ -4,20 +4,23 @@ use std::path::PathBuf;
 
 use corelog_sizing::cpu_curve::CpuCurve;
 use corelog_sizing::measured::Measured;
-use corelog_sizing::source::{Reports, Source, Sourced};
+use corelog_sizing::source::{Source, Sourced};
 
 use super::reported::median;
 use super::run_report::RunReport;
 use crate::results::report::LimitKind;
 
 /// What a follower costs, and sending to it, as a share of a leader and a consumer. It was 0.6 to 1 in the runs of `scripts/bench-sizing`.
-const REPLICATION_COST_PERCENT: u64 = 75;
+const REPLICATION_COST_PERCENT: u64 = 80;
 
 /// The leader's cost in a compressed run includes decompression, which a follower does not repeat.
-const COMPRESSED_FOLLOW_COST_PERCENT: u64 = 40;
+const COMPRESSED_FOLLOW_COST_PERCENT: u64 = 35;
 
 /// A broker below this share of its CPU was limited by one thread, and a plan stays within the bytes that it stored.
 const ALL_CPU_MIN: f64 = 0.85;
+
+/// `median` returns whole numbers.
+const PRECISION: f64 = 1e9;
 
 const ONE_RATE: &str = "The reports have one rate, so the CPU use at a lower load is assumed. Measure it with a run such as --rate max,10%.";
 
@@ -63,22 +66,29 @@ pub fn add_use(measured: &mut Measured, runs: &[(PathBuf, RunReport)]) {
         let used = median(runs, "", 1e3, RunReport::used_cores);
         measured.saturated_millicores = used.map(|used| used.value);
     }
-    // The curve of the run with the median use.
-    let curves = runs
-        .iter()
-        .filter_map(|(path, run)| Some((path, CpuCurve::through(&run.cpu_samples())?)));
-    let mut curves: Vec<_> = curves.collect();
-    curves.sort_by(|one, other| one.1.measured_use.total_cmp(&other.1.measured_use));
-    let Some(&(path, curve)) = curves.get(curves.len() / 2) else {
+    let part = |of: fn(CpuCurve) -> f64| {
+        let what = "broker CPU at several rates";
+        median(runs, what, PRECISION, |run| {
+            CpuCurve::through(&run.cpu_samples()).map(of)
+        })
+    };
+    let (Some(measured_use), Some(light_load), Some(light_use), Some(exponent)) = (
+        part(|curve| curve.measured_use),
+        part(|curve| curve.light_load),
+        part(|curve| curve.light_use),
+        part(|curve| curve.exponent),
+    ) else {
         return;
     };
+    let share = |median: &Sourced<u64>| median.value as f64 / PRECISION;
+    let curve = CpuCurve {
+        measured_use: share(&measured_use),
+        light_load: share(&light_load),
+        light_use: share(&light_use),
+        exponent: share(&exponent),
+    };
     let source = if !curve.has_one_rate() {
-        Source::Report(Reports {
-            what: "broker CPU at several rates".to_owned(),
-            files: vec![path.clone()],
-            least: curve.light_use,
-            most: curve.measured_use,
-        })
+        light_use.source
     } else if measured.is_other_product {
         return;
     } else {

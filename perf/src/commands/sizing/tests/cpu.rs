@@ -107,8 +107,8 @@ fn a_broker_that_cpu_limited_carries_less_with_more_consumers_and_more_with_comp
             &format!("--brokers 3 --cores 8 {flags}"),
         ))
     };
-    // Each byte costs 1 on its leader and 0.75 for each follower.
-    assert_eq!(highest(""), 120);
+    // Each byte costs 1 on its leader and 0.8 for each follower.
+    assert_eq!(highest(""), 115);
     assert!(highest("--readers 5") < 100);
     // Only the leader handles uncompressed bytes.
     assert!((150..300).contains(&highest("--compression-ratio 4")));

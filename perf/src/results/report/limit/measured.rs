@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
-use serde::de::IgnoredAny;
 
 use crate::probe::cpu::VolumeUse;
 
@@ -102,7 +101,7 @@ pub struct Step {
     pub unsent_records: u64,
     pub generator: Option<Generator>,
     pub errors: BTreeMap<String, u64>,
-    pub outages: Vec<IgnoredAny>,
+    pub outages: Vec<Outage>,
     pub cpu: Cpu,
     pub network: Network,
     pub workers: Vec<Worker>,
@@ -113,6 +112,13 @@ pub struct Step {
 #[serde(default)]
 pub struct Generator {
     pub valid: bool,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct Outage {
+    pub acks_stopped: Option<bool>,
+    pub errors: BTreeMap<String, u64>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]

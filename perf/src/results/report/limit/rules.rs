@@ -1,7 +1,9 @@
 //! Decides what limited a step. The first rule that applies wins, so the rules are ordered by the strength of their evidence: a
 //! hard limit that was reached is the limit even on a busy machine, but a baseline that was measured beside other work is not.
 
-use super::measured::{Process, Run, Step, Thread, mean};
+use std::collections::BTreeMap;
+
+use super::measured::{Outage, Process, Run, Step, Thread, mean};
 use super::usage::{Resource, Usage, is_disk_shared, percent};
 use super::{Limit, LimitKind};
 use crate::kafka::client::failure::Failure;
@@ -79,6 +81,13 @@ pub fn limit(run: &Run, step: &Step) -> Limit {
         .or_else(|| evidence.late_generator())
         .unwrap_or_else(|| (LimitKind::Unknown, evidence.nothing_saturated()));
     Limit::new(kind, evidence, usage)
+}
+
+/// Records that were still unanswered at the end are a sign of saturation, so they do not count.
+fn failed_count(errors: &BTreeMap<String, u64>) -> u64 {
+    let never_answered = Failure::NeverAnswered.to_string();
+    let failed = errors.iter().filter(|(error, _)| **error != never_answered);
+    failed.fold(0, |sum, (_, count)| sum.saturating_add(*count))
 }
 
 impl Evidence<'_> {
@@ -260,26 +269,26 @@ impl Evidence<'_> {
         ))
     }
 
-    /// Records that were still unanswered at the end are a sign of saturation, so they do not count.
     fn many_failures(&self) -> Finding {
-        let never_answered = Failure::NeverAnswered.to_string();
-        let errors = self.step.errors.iter();
-        let failed: f64 = errors
-            .filter(|(error, _)| **error != never_answered)
-            .map(|(_, count)| *count as f64)
-            .sum();
+        let failed = failed_count(&self.step.errors) as f64;
         let acked = self.step.acked_records_per_s * self.step.seconds;
         self.failures()
             .filter(|_| failed > FAILED_SHARE_MIN * (failed + acked))
     }
 
     fn failures(&self) -> Finding {
-        let failed = self
+        let failed = failed_count(&self.step.errors);
+        let is_backlog = |outage: &&Outage| {
+            outage.acks_stopped == Some(false)
+                && !outage.errors.is_empty()
+                && failed_count(&outage.errors) == 0
+        };
+        let outages = self
             .step
-            .errors
-            .values()
-            .fold(0, |sum: u64, count| sum.saturating_add(*count));
-        let outages = self.step.outages.len();
+            .outages
+            .iter()
+            .filter(|outage| !is_backlog(outage))
+            .count();
         let evidence = format!(
             "{} and {}",
             counted(failed, "failed record"),
@@ -362,6 +371,13 @@ impl Evidence<'_> {
                 "; the broker's CPU and disk were not measured (see --broker-metrics)"
             }
         };
-        format!("no measured resource was saturated{missing}")
+        let fullest = self
+            .usage
+            .iter()
+            .max_by(|one, other| one.share.total_cmp(&other.share));
+        let closest = fullest.map_or_else(String::new, |used| {
+            format!(" (the closest: {})", used.evidence)
+        });
+        format!("no measured resource was saturated{closest}{missing}")
     }
 }

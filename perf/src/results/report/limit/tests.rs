@@ -233,6 +233,18 @@ fn a_stall_is_not_saturation() {
 }
 
 #[test]
+fn records_that_are_unanswered_at_the_end_do_not_hide_a_busy_disk() {
+    let unanswered = json!({"NEVER_ANSWERED": 74_250});
+    let outages = json!([{"acks_stopped": false, "errors": unanswered}]);
+    let changes = [
+        ("errors", unanswered),
+        ("outages", outages),
+        ("BROKER/volumes/0/busy_s", json!(8.0)),
+    ];
+    assert_limit(&changes, Disk, "busy 80 %");
+}
+
+#[test]
 fn a_run_has_the_limit_of_its_highest_rate() {
     let mut report = changed(&[("BROKER/cpu_s", json!(38.0))]);
     let other = json!({"seconds": 10.0, "offered_mb_per_s": 102.0, "acked_mb_per_s": 102.0});

@@ -35,15 +35,14 @@ impl Resource {
     }
 
     /// The share from which the resource counts as saturated. A broker does not quite reach the rate of a sequential benchmark,
-    /// and a throttle loses some of each period.
+    /// and a throttle loses some of each period. A disk that sets the rate is idle while responses and new requests travel.
     fn saturated_share(self) -> f64 {
         match self {
             Self::BrokerQuota | Self::DiskThrottle | Self::DiskBandwidth | Self::Network => 0.85,
-            Self::BrokerCores
-            | Self::BrokerThread
-            | Self::DiskTime
-            | Self::GeneratorThread
-            | Self::MachineCpu => 0.9,
+            Self::BrokerCores | Self::BrokerThread | Self::GeneratorThread | Self::MachineCpu => {
+                0.9
+            }
+            Self::DiskTime => 0.75,
         }
     }
 }

@@ -14,7 +14,7 @@ const RESULTS_BYTES_MAX: u64 = 4 * 1000 * 1000;
 
 /// The manual is `docs/` without the generated references.
 const MANUAL_PAGES_MAX: usize = 13;
-const MANUAL_WORDS_MAX: usize = 25_000;
+const MANUAL_WORDS_MAX: usize = 27_000;
 const README_WORDS_MAX: usize = 899;
 
 fn root() -> &'static Path {

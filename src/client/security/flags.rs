@@ -89,6 +89,7 @@ impl SecurityArguments {
     }
 
     /// As `load`, for a command that uses the file only to connect. `warn` gets a message if the file has other properties.
+    #[doc(hidden)]
     pub fn load_and_warn(&self, warn: impl FnOnce(&str)) -> Result<Security, SecurityConfigError> {
         let properties = self.properties(BTreeMap::new())?;
         let file = self.command_config.as_deref();

@@ -17,7 +17,9 @@ pub fn unused_properties(entries: &BTreeMap<String, String>) -> Vec<String> {
     });
     let (mut names, mut hidden_count) = (Vec::new(), 0);
     for (name, value) in entries {
-        if name.starts_with("config.providers") {
+        // A token endpoint is always used as librdkafka's method `oidc` does.
+        let is_implied = name == "sasl.oauthbearer.method" && value.eq_ignore_ascii_case("oidc");
+        if is_implied || name.starts_with("config.providers") {
             continue;
         }
         if !is_read(name) {

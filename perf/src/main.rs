@@ -87,13 +87,18 @@ fn execute(command: Command, argv: Vec<String>) -> ExitCode {
     }
 }
 
-/// Made from the same definitions as the flags. A reader that has seen enough is no error.
+/// Made from the same definitions as the flags.
 fn completions(shell: Shell) -> ExitCode {
     let mut command = Cli::command();
     let name = command.get_name().to_owned();
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut command, name, &mut script);
-    match std::io::stdout().write_all(&script) {
+    print_last(&script)
+}
+
+/// A reader that has seen enough, such as `head`, is no error.
+fn print_last(output: &[u8]) -> ExitCode {
+    match std::io::stdout().write_all(output) {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => fail(EXIT_FAILED, &error),
         _ => ExitCode::SUCCESS,
     }
@@ -269,17 +274,14 @@ fn size(arguments: &SizeArgs) -> ExitCode {
         return fail(EXIT_FAILED, &error);
     }
     if arguments.json {
-        println!(
-            "{}",
-            serde_json::to_string_pretty(&WithTool::new(&sizing)).expect("a sizing is plain data")
-        );
-        return ExitCode::SUCCESS;
+        let json = serde_json::to_string_pretty(&WithTool::new(&sizing));
+        return print_last((json.expect("a sizing is plain data") + "\n").as_bytes());
     }
-    print!("{}", sizing.text(Columns::of_stdout()));
+    let mut text = sizing.text(Columns::of_stdout());
     if let Some(path) = &arguments.html {
-        println!("\nPage: {}", path.display());
+        text += &format!("\nPage: {}\n", path.display());
     }
-    ExitCode::SUCCESS
+    print_last(text.as_bytes())
 }
 
 fn unit_costs(arguments: &UnitCostsArgs) -> ExitCode {

@@ -13,6 +13,9 @@ use crate::commands::unit_costs::{DISK_WRITES_MESSAGE_BYTES, WriteFactor};
 use crate::input::quantity::Bytes;
 use crate::output::plural::counted;
 
+/// Below this rate per broker, checkpoints and the kernel's write-back of the ack buffers are a large part of the writes.
+const STORED_MB_PER_S_MIN: f64 = 5.0;
+
 /// Each measured factor includes the framing of its own records, which is exchanged for that of `demand`.
 pub fn add_write_factor(measured: &mut Measured, reports: &Reported, demand: &Demand) {
     let planned = demand.write_path.value;
@@ -42,6 +45,8 @@ pub fn add_write_factor(measured: &mut Measured, reports: &Reported, demand: &De
     let of_table = batch_bytes.and_then(|size| of_table(measured, reports, demand, size));
     let of_run = |what: &str, factor: &dyn Fn(&RunReport) -> Option<f64>| {
         median(&reports.runs, what, 1e6, |run| {
+            run.stored_mb_per_s()
+                .filter(|rate| *rate >= STORED_MB_PER_S_MIN)?;
             let framing = run
                 .framing_factor()
                 .map_or(1.0, |own| demand.framing_factor.value / own);

@@ -185,3 +185,12 @@ fn a_run_too_short_for_any_write_back_counts_each_byte_once_more() {
 fn the_reference_estimate_has_no_batch_size() {
     assert!(parse(&["--reference", "--batch-bytes", "16KiB"]).is_err());
 }
+
+#[test]
+fn a_nearly_idle_run_supplies_no_write_factor() {
+    let mut idle = run(90.0);
+    idle["steps"] = json!([idle["steps"][0]]);
+    idle["steps"][0]["acked_mb_per_s"] = json!(0.4);
+    let factor = from(&idle, &[]).broker.written_bytes_per_mb;
+    assert_eq!(factor.source, Source::Derived);
+}

@@ -35,6 +35,9 @@ const OTHER_WRITES_MB_PER_S_MIN: f64 = 20.0;
 const WINDOW_REQUESTS_MIN: f64 = 3.0;
 const WINDOW_BYTES_MIN: f64 = 2e6;
 
+/// This many requests keep a broker's queue filled, however small they are.
+const WINDOW_REQUESTS_ENOUGH: f64 = 16.0;
+
 /// The requests in flight are sampled once a second, so a full window of one request often shows none.
 const WINDOW_FULL: f64 = 0.3;
 
@@ -319,7 +322,8 @@ impl Evidence<'_> {
     fn small_window(&self) -> Finding {
         let requests = self.window_requests()?;
         let bytes = requests * self.step.wire_mb_per_s * 1e6 / self.step.produce_requests_per_s;
-        let is_small = requests < WINDOW_REQUESTS_MIN || bytes < WINDOW_BYTES_MIN;
+        let is_small = requests < WINDOW_REQUESTS_MIN
+            || (requests < WINDOW_REQUESTS_ENOUGH && bytes < WINDOW_BYTES_MIN);
         let is_full = self.requests_in_flight()? >= WINDOW_FULL * requests;
         let evidence = format!(
             "the producers waited for responses with at most {} ({:.0} kB) in flight per broker",

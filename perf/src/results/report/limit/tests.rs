@@ -245,6 +245,17 @@ fn records_that_are_unanswered_at_the_end_do_not_hide_a_busy_disk() {
 }
 
 #[test]
+fn many_small_requests_in_flight_do_not_hide_a_busy_disk() {
+    let changes = [
+        ("/workload/producersPerTopic", json!(5)),
+        ("produce_requests_per_s", json!(2_000.0)),
+        ("timeline/0/requests_in_flight", json!(25)),
+        ("BROKER/volumes/0/busy_s", json!(9.9)),
+    ];
+    assert_limit(&changes, Disk, "busy 99 %");
+}
+
+#[test]
 fn a_run_has_the_limit_of_its_highest_rate() {
     let mut report = changed(&[("BROKER/cpu_s", json!(38.0))]);
     let other = json!({"seconds": 10.0, "offered_mb_per_s": 102.0, "acked_mb_per_s": 102.0});

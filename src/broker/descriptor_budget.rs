@@ -33,6 +33,9 @@ const TURNOVER_DESCRIPTORS: u64 = 8;
 /// The ring and the ack buffer of one shard.
 const JOURNAL_DESCRIPTORS: u64 = 2;
 
+/// Of one shard: the source and the target of two moves between log directories.
+const MOVE_DESCRIPTORS: u64 = 4;
+
 /// To leaders and from followers: enough for 33 brokers with equal numbers of shards. More come out of what the other parts leave unused.
 const STREAMS_PER_SHARD: usize = 64;
 
@@ -100,8 +103,12 @@ impl Demand {
         } else {
             0
         };
+        // Each further directory has a lock and a journal for each shard.
+        let further_count = config.log_dirs().len() as u64 - 1;
+        let of_log_dirs = further_count * (1 + shard_count as u64 * JOURNAL_DESCRIPTORS)
+            + further_count.min(1) * shard_count as u64 * MOVE_DESCRIPTORS;
         Self {
-            already_open: already_open + of_peers + of_store,
+            already_open: already_open + of_peers + of_store + of_log_dirs,
             shard_count,
             listener_count: config.listeners.len(),
             connections_max: u64::from(config.connections_max),

@@ -7,8 +7,12 @@ use std::time::Duration;
 use corelog_base::config::BrokerConfig;
 use corelog_controller::{ClusterWatch, METADATA_DIRECTORY};
 use corelog_io::clock::Clock;
+use corelog_io::file_error::FileError;
 use corelog_io::fs::File;
 use corelog_io::{blocking, executor};
+use corelog_shard::log_dir::LogDir;
+use corelog_shard::log_dirs::LogDirIndex;
+use corelog_shard::runtime::Shard;
 
 const FILE_NAME: &str = "probe";
 
@@ -16,49 +20,82 @@ const PROBES_PER_TIMEOUT: u32 = 5;
 
 pub struct DiskProbe {
     path: PathBuf,
+    /// With the name under which it is timed. `None` for the home directory.
+    log_dir: Option<(LogDir, String)>,
     interval: Duration,
     cluster: ClusterWatch,
     clock: Clock,
 }
 
 impl DiskProbe {
-    pub fn new(config: &BrokerConfig, cluster: ClusterWatch, clock: Clock) -> Self {
+    pub fn of_home(config: &BrokerConfig, cluster: ClusterWatch, clock: Clock) -> Self {
         Self {
             path: config.log_dir.join(METADATA_DIRECTORY).join(FILE_NAME),
+            log_dir: None,
             interval: Duration::from_millis(config.disk_hang_timeout_ms) / PROBES_PER_TIMEOUT,
             cluster,
             clock,
         }
     }
 
-    /// Runs until it is dropped. One probe is in flight at a time.
+    /// `None` for the home directory, which the controller's executor probes.
+    pub fn of_log_dir(shard: &Shard, index: LogDirIndex, cluster: ClusterWatch) -> Option<Self> {
+        let (log_dir, name) = (
+            shard.log_dirs().get(index),
+            shard.log_dirs().timed_as(index)?,
+        );
+        Some(Self {
+            path: log_dir.path().join(format!(".{FILE_NAME}")),
+            log_dir: Some((log_dir.clone(), name)),
+            ..Self::of_home(&shard.config(), cluster, shard.clock().clone())
+        })
+    }
+
+    /// Runs until it is dropped or its log directory is offline. One probe is in flight at a time.
     pub async fn run(self) {
         let Self {
             path,
+            log_dir,
             interval,
             cluster,
             clock,
         } = self;
+        let (log_dir, name) = log_dir.unzip();
         let health = cluster.disk_health();
-        let activity = health.new_activity(clock.clone());
+        let activity = health.new_activity_in(name.clone(), clock.clone());
+        let mut may_create = true;
         loop {
             executor::sleep(interval).await;
+            if log_dir.as_ref().is_some_and(|dir| dir.failure().is_some()) {
+                return;
+            }
             // No other node could take over from a single node, so its idle disk is left alone.
             let is_in_cluster = cluster
                 .view()
                 .is_some_and(|view| view.image.nodes().members().count() > 1);
+            let idle_for = clock.monotonic().since(health.written_at_in(&name));
             // Only a recent write stands in for the probe, or a hang would be noticed a whole interval later.
-            if is_in_cluster && clock.monotonic().since(health.written_at()) >= interval / 4 {
-                let path = path.clone();
-                // An error is a response too. Full and failed disks have their own rules.
-                let _responded = activity.sync(blocking::run(move || probe(&path))).await;
+            if !is_in_cluster || idle_for < interval / 4 {
+                continue;
+            }
+            let file = path.clone();
+            let probed = activity.sync(blocking::run(move || probe(&file, may_create)));
+            // An error is a response too. In the home directory, the metadata log's own writes find a failed disk.
+            match (
+                probed.await.map_err(FileError::of("write", &path)),
+                &log_dir,
+            ) {
+                // The file must not appear under the mount point of a disk that was unmounted.
+                (Ok(()), Some(_)) => may_create = false,
+                (Err(error), Some(log_dir)) if error.is_of_the_device() => log_dir.fail(&error),
+                _ => {}
             }
         }
     }
 }
 
-fn probe(path: &Path) -> io::Result<()> {
-    let file = File::options().write(true).create(true).open(path)?;
+fn probe(path: &Path, may_create: bool) -> io::Result<()> {
+    let file = File::options().write(true).create(may_create).open(path)?;
     file.write_all_at(b"\n", 0)?;
     file.sync_data()
 }

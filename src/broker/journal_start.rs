@@ -22,11 +22,13 @@ pub fn report_losses(
     journal: &StoredJournal,
     image: &MetadataImage,
     node: NodeId,
+    is_in_directory: impl Fn(TopicPartition) -> bool,
 ) -> Vec<(TopicPartition, Loss)> {
     let mut doubtful = Vec::new();
     for JournalLoss { path, damage, ring } in journal.losses() {
         let was_in_ring = |partition| {
             journal.may_cover(partition)
+                && is_in_directory(partition)
                 && ring.is_none_or(|(shard, count)| placement::owner_of(partition, count) == shard)
         };
         let (mut unreplicated, count_before) = (Vec::new(), doubtful.len());
@@ -49,14 +51,7 @@ pub fn report_losses(
     doubtful
 }
 
-/// Voids the entries of the earlier process, and returns a ring for each shard, or none if the broker runs without a journal. Blocks.
-pub fn restart(
-    log_dir: &LogDir,
-    recovered: &RecoveredAll,
-    config: &BrokerConfig,
-    shard_count: u16,
-) -> Result<PreparedJournal, JournalError> {
-    let (data, stored) = (log_dir.path(), log_dir.stored_journal());
+pub fn report_cached_writes(recovered: &RecoveredAll) {
     let cached = recovered.partitions.iter();
     let partitions = cached.filter(|it| it.had_cached_writes()).count();
     if partitions > 0 {
@@ -65,10 +60,19 @@ pub fn restart(
             "the broker did not stop cleanly: replicas with write.caching=true may have lost their newest records"
         );
     }
-    let unopened: BTreeSet<_> = recovered.unopened.iter().map(|it| it.partition).collect();
+}
+
+/// Voids the entries of the earlier process, and returns a ring for each shard, or none if the directory is to have no journal. Blocks.
+pub fn restart(
+    log_dir: &LogDir,
+    unopened: &BTreeSet<TopicPartition>,
+    config: &BrokerConfig,
+    (shard_count, log_dir_count): (u16, usize),
+) -> Result<PreparedJournal, JournalError> {
+    let (data, stored) = (log_dir.path(), log_dir.stored_journal());
     Reached::ReplayedWithOtherShardCount
         .count_if(stored.waiting_count() > 0 && stored.ring_count() != shard_count);
-    stored.hold_only(&unopened)?;
+    stored.hold_only(unopened)?;
     if stored.waiting_count() > 0 {
         Reached::EntriesHeld.count();
         tracing::warn!(
@@ -91,8 +95,9 @@ pub fn restart(
                 "the journal would be too small: until the next start the broker runs without one, so small batches are slower"
             );
         }
+        let counts = (shard_count, log_dir_count);
         let buffer_bytes =
-            ack_buffers::size_bytes(data, config.ack_buffer_bytes(), shard_count, size_bytes);
+            ack_buffers::size_bytes(data, config.ack_buffer_bytes(), counts, size_bytes);
         rings::prepare_with_ack_buffers(data, shard_count, size_bytes, buffer_bytes)
     };
     match prepare() {

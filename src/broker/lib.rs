@@ -1,4 +1,4 @@
-//! Runs a node as a process: determines its resource limits, locks the data directory, starts the HTTP listeners, and starts and stops
+//! Runs a node as a process: determines its resource limits, locks its directories, starts the HTTP listeners, and starts and stops
 //! the node.
 //!
 //! Owns: the order in which components start and stop.
@@ -10,10 +10,12 @@ mod bootstrap_name;
 mod controller_executor;
 pub mod core_plan;
 pub mod descriptor_budget;
+mod directory_locks;
 mod disk_probe;
 mod initial_users;
 mod journal_start;
 mod leftovers;
+mod log_start;
 pub mod memory_budget;
 mod memory_watch;
 mod metadata_publisher;
@@ -33,7 +35,6 @@ use corelog_base::config::{BrokerConfig, HostPort};
 use corelog_base::metrics::MetricsRegistry;
 use corelog_controller::ControllerError;
 use corelog_io::answer::Answer;
-use corelog_io::dir;
 use corelog_io::dir_lock::{DirLock, DirLockError};
 use corelog_io::executor::ExecutorError;
 use corelog_io::file_error::FileError;
@@ -43,6 +44,7 @@ use corelog_io::periodic_thread::PeriodicThread;
 use corelog_io::tls::TlsError;
 use corelog_registry::{RegistryError, RegistryServer, SchemaBackup};
 use corelog_server::connection_rules::RulesError;
+use corelog_shard::log_dirs::LogDirsError;
 use corelog_storage::cache::CacheBudget;
 use corelog_storage::journal::stored::JournalError;
 use corelog_tiering::{OpenError, Store, StoreResources};
@@ -50,6 +52,7 @@ use corelog_tiering::{OpenError, Store, StoreResources};
 use bootstrap_name::SharedBootstrapName;
 use core_plan::CorePlan;
 use descriptor_budget::{DescriptorBudget, TooFewDescriptors};
+use directory_locks::DirectoryLocks;
 pub use initial_users::InitialUsersError;
 use memory_budget::{MemoryBudget, TooLittleMemory};
 use node::{JoiningNode, Node, NodeParts};
@@ -104,6 +107,9 @@ pub enum StartError {
     Descriptors(#[from] TooFewDescriptors),
     #[error(transparent)]
     Memory(#[from] TooLittleMemory),
+    #[doc(hidden)]
+    #[error(transparent)]
+    LogDirs(#[from] LogDirsError),
 }
 
 /// A running broker.
@@ -122,7 +128,7 @@ struct Running {
     admin: AdminServer,
     registry: Option<RegistryServer>,
     schema_backup: Option<SchemaBackup>,
-    lock: DirLock,
+    locks: Vec<DirLock>,
     ended: Answer<Result<(), StopError>>,
 }
 
@@ -132,9 +138,7 @@ impl Broker {
     pub fn start(mut config: BrokerConfig, progress: &dyn Progress) -> Result<Self, StartError> {
         let cluster = tls_stores::load(&config)?;
         let tls_reload = tls_stores::watch(&config, &cluster)?;
-        let data = config.log_dir.clone();
-        dir::create_dir_all(&data)?;
-        let lock = DirLock::acquire(&data)?;
+        let locks = DirectoryLocks::of_existing(&mut config)?;
         let (plan, shortage) = CorePlan::with_shortage(&config)?;
         if let Some(shortage) = shortage {
             tracing::info!("cores: {}; {shortage}", plan.describe());
@@ -230,9 +234,7 @@ impl Broker {
             .open(progress)?;
         // The metadata may name other stores than the file does.
         tls_stores::reload(&static_config, &cluster);
-        let locks = [lock];
-        DirLock::tie_to_rings(&locks)?;
-        let [lock] = locks;
+        let locks = locks.complete(&node.log_dirs())?;
         let (node, events) = node.serve();
         events.serving.wait().expect("the controller answers")?;
         if let Some(registry) = &registry {
@@ -250,7 +252,7 @@ impl Broker {
                 admin,
                 registry,
                 schema_backup,
-                lock,
+                locks,
                 ended: events.ended,
             })),
             shard_count,
@@ -293,7 +295,7 @@ impl Broker {
             admin,
             registry,
             schema_backup,
-            lock,
+            locks,
             ended,
         }) = running
         else {
@@ -302,7 +304,7 @@ impl Broker {
         let stopped = ended.wait().expect("the controller answers");
         drop((admin, registry, schema_backup));
         stopped?;
-        drop(lock);
+        drop(locks);
         Ok(())
     }
 }

@@ -13,8 +13,8 @@ use corelog_base::metrics::MetricsRegistry;
 use corelog_base::model::limits::{MEMBERS_MAX, METADATA_UPDATES_IN_FLIGHT_MAX};
 use corelog_base::model::{BrokerEpoch, ShardId};
 use corelog_controller::{
-    ClusterWatch, Controller, ControllerCommand, ControllerError, MetadataLog, ScramChange,
-    write_meta_properties,
+    ClusterWatch, Controller, ControllerCommand, ControllerError, DataDirectoryError, MetadataLog,
+    ScramChange, write_meta_properties,
 };
 use corelog_io::answer::{Answer, AnswerSender, answer};
 use corelog_io::boot;
@@ -24,29 +24,25 @@ use corelog_io::executor::{self, Core, ExecutorThread};
 use corelog_io::mesh::{self, ForeignReceiver, ForeignSender, foreign_lane};
 use corelog_io::net::{self, BoundListener, NetError};
 use corelog_metadata::quota::Budgets;
-use corelog_metadata::{DirectoryId, MetadataImage, Registration};
+use corelog_metadata::{DirectoryId, Loss, MetadataImage, Registration};
 use corelog_server::connection_rules::ConnectionRules;
 use corelog_shard::shared_budgets::SharedBudgets;
 use corelog_storage::cache::CacheBudget;
 
-use corelog_shard::lifecycle::created_replicas::CreatedReplicas;
 use corelog_shard::lifecycle::opening;
-use corelog_shard::lifecycle::recovered_set::RecoveredSet;
-use corelog_shard::log_dir::LogDir;
+use corelog_shard::log_dirs::{self, LogDirs};
 use corelog_shard::memory_share::MemoryShare;
 use corelog_shard::placement;
 use corelog_shard::runtime::PartitionsAtStart;
-use corelog_shard::upkeep::strays::tell_of_strays;
-use corelog_storage::journal::rings::PreparedJournal;
-use corelog_storage::journal::stored::StoredJournal;
 use corelog_tiering::Store;
 
 use super::controller_executor::{ControllerExecutor, ControllerSeat};
+use super::log_start::LogStart;
 use super::node_life::{NodeLife, Service, StartedShards};
-use super::recovery::{self, Progress, RecoveredAll};
+use super::recovery::{Progress, RecoveredAll};
 use super::shard_executor::{self, ShardSeat};
 use super::shard_lanes::ShardLanes;
-use super::{StartError, StopError, disk_probe, initial_users, journal_start, leftovers};
+use super::{StartError, StopError, disk_probe, initial_users};
 
 /// Messages from outside the mesh that wait for a shard: the updates of the metadata, one preview, and one each to start, hand over, stop and end.
 const FOREIGN_MESSAGES_MAX: usize = METADATA_UPDATES_IN_FLIGHT_MAX + 5;
@@ -79,6 +75,8 @@ pub struct NodeParts {
 pub struct JoiningNode {
     joined: Answer<Result<Arc<MetadataImage>, ControllerError>>,
     directory: DirectoryId,
+    /// Whether the node has, or has had, several directories.
+    has_table: bool,
     /// One for the controller and the shards, since a lease is a time of it.
     clock: Clock,
     parts: NodeParts,
@@ -103,6 +101,8 @@ pub struct OpenedNode {
 /// A node that runs until it is stopped or dropped.
 pub struct Node {
     addresses: Vec<SocketAddr>,
+    /// `None` on a node that is no broker.
+    log_dirs: Option<LogDirs>,
     commands: ForeignSender<ControllerCommand>,
     stop: ForeignSender<()>,
     executors: Vec<ExecutorThread<()>>,
@@ -122,7 +122,14 @@ type SocketsByShard = Vec<Vec<BoundListener>>;
 impl JoiningNode {
     /// Opens the metadata in the data directory, which must be this process's alone, and starts the controller.
     pub fn start(mut parts: NodeParts) -> Result<Self, StartError> {
-        let (log, image) = MetadataLog::open(&parts.config).map_err(ControllerError::from)?;
+        parts.config.log_dir = log_dirs::find_home(&parts.config)?;
+        let (mut log, image) = MetadataLog::open(&parts.config).map_err(ControllerError::from)?;
+        if parts.config.has_several_directories() && parts.config.cluster.roles.is_broker() {
+            log_dirs::check(&parts.config, image.as_ref().map(MetadataImage::cluster_id))?;
+            let marked = log.mark_several_directories();
+            marked.map_err(|error| ControllerError::from(DataDirectoryError::from(error)))?;
+        }
+        let has_table = log.has_several_directories();
         let (state, boot_id) = (log.saved().state, boot::id());
         if image.is_none() {
             super::bootstrap_name::check(&parts.config.cluster, parts.peer_listener)?;
@@ -180,7 +187,8 @@ impl JoiningNode {
             joined: has_joined,
             service: awaited_service,
         };
-        let probe = disk_probe::DiskProbe::new(&parts.config, parts.cluster.clone(), clock.clone());
+        let probe =
+            disk_probe::DiskProbe::of_home(&parts.config, parts.cluster.clone(), clock.clone());
         let executor =
             executor::spawn_small("controller", parts.controller_core, move || async move {
                 futures_lite::future::or(life.lead(&ControllerExecutor::start(seat)), probe.run())
@@ -192,6 +200,7 @@ impl JoiningNode {
         Ok(Self {
             joined,
             directory: state.directory,
+            has_table,
             clock,
             parts,
             bound,
@@ -241,6 +250,7 @@ impl JoiningNode {
         let (asks_to_stop, stop) = foreign_lane(1);
         let mut node = Node {
             addresses: Vec::new(),
+            log_dirs: None,
             commands: self.commands,
             stop: asks_to_stop,
             executors: self.executors,
@@ -255,7 +265,11 @@ impl JoiningNode {
                     image,
                     self.bound,
                     &self.connection_rules,
-                    (self.clock, SharedBudgets::with_store(self.store)),
+                    (
+                        self.clock,
+                        SharedBudgets::with_store(self.store),
+                        self.has_table,
+                    ),
                     progress,
                 )
             })
@@ -271,6 +285,12 @@ impl JoiningNode {
 }
 
 impl OpenedNode {
+    /// The log directories that are online.
+    pub(crate) fn log_dirs(&self) -> Vec<PathBuf> {
+        let all = self.node.log_dirs.iter().flat_map(LogDirs::in_use);
+        all.map(|(_, log_dir)| log_dir.path().to_owned()).collect()
+    }
+
     pub fn serve(self) -> (Node, NodeEvents) {
         let ((serves, serving), (ends, ended)) = (answer(), answer());
         self.service.send(Service {
@@ -306,56 +326,40 @@ impl Node {
         image: Arc<MetadataImage>,
         bound: Option<SocketsByShard>,
         connection_rules: &ConnectionRules,
-        (clock, budgets): (Clock, SharedBudgets),
+        (clock, budgets, has_table): (Clock, SharedBudgets, bool),
         progress: &dyn Progress,
     ) -> Result<StartedShards, StartError> {
         let threads = parts.shard_cores.len();
         let shard_count = u16::try_from(threads).expect("cores are bounded");
-        let data = parts.config.log_dir.clone();
         let mut config = image
             .config_of(&parts.config)
             .map_err(ControllerError::from)?;
-        let mut strays = leftovers::clear(&data, &image, config.node_id);
-        // Before anything can end this start: the next one removes them.
-        tell_of_strays(&strays.found);
-
-        let readiness = &parts.readiness;
-        let created = CreatedReplicas::read(&data)?;
-        let log_dir = LogDir::with_journal(data.clone(), StoredJournal::read(&data)?);
-        let mut doubtful =
-            journal_start::report_losses(log_dir.stored_journal(), &image, config.node_id);
-        log_dir.high_watermarks().load(log_dir.path())?;
-        let opened = RecoveredSet::new(
-            parts.cache.size_bytes(),
-            parts.memory,
-            threads,
-            &config,
-            clock.now(),
-        );
-        let limits = (threads, opened);
-        let mut recovered = recovery::recover_all(
-            &log_dir, &config, &image, &created, limits, readiness, progress,
-        )?;
-        tell_of_strays(&recovered.displaced);
-        strays.found.append(&mut recovered.displaced);
-        opening::sync_opened(&data, &recovered.partitions)?;
-        CreatedReplicas::write_at_start(&config, &image, shard_count)?;
-        let PreparedJournal { rings, ack_buffers } =
-            journal_start::restart(&log_dir, &recovered, &config, shard_count)?;
-        let ring_bytes = rings.first().map_or(0, |first| first.ring.size_bytes());
-        config.note_in_force("log.journal.bytes", ring_bytes);
-        let buffer_bytes = ack_buffers
-            .first()
-            .map_or(0, |first| first.ring.size_bytes());
-        config.note_in_force("log.ack.buffer.bytes", buffer_bytes);
-        let mut ack_buffers = ack_buffers.into_iter();
+        let logs = LogStart {
+            parts,
+            config: &config,
+            image: &image,
+            has_table,
+            clock: &clock,
+            progress,
+        };
+        let logs = logs.open()?;
+        let rings = logs.journals.iter().flat_map(|journal| &journal.rings);
+        let ring_bytes = rings.map(|prepared| prepared.ring.size_bytes()).max();
+        config.note_in_force("log.journal.bytes", ring_bytes.unwrap_or(0));
+        let buffers = (logs.journals.iter()).flat_map(|journal| &journal.ack_buffers);
+        let buffer_bytes = buffers.map(|prepared| prepared.ring.size_bytes()).max();
+        config.note_in_force("log.ack.buffer.bytes", buffer_bytes.unwrap_or(0));
         config.note_in_force(SHARD_COUNT, shard_count);
-        let (config, mut rings) = (Arc::new(config), rings.into_iter());
-        let strays = [strays.found, strays.earlier].concat();
+        let config = Arc::new(config);
+        let mut journals: Vec<_> = (logs.journals.into_iter())
+            .map(|journal| (journal.rings.into_iter(), journal.ack_buffers.into_iter()))
+            .collect();
         // One request for each replica, with the larger loss.
-        doubtful.extend(recovered.doubtful());
+        let mut doubtful = logs.doubtful;
+        doubtful.sort_by_key(|(_, loss)| *loss == Loss::Everything);
         let doubtful = BTreeMap::from_iter(doubtful).into_iter().collect();
-        let partitions = by_owner(recovered, shard_count, strays);
+        let partitions = by_owner(logs.recovered, shard_count, logs.strays);
+        self.log_dirs = Some(logs.log_dirs.clone());
 
         let mut listeners = bound.map_or_else(|| bind_all(parts), Ok)?;
         self.addresses = listeners[0].iter().map(BoundListener::local_addr).collect();
@@ -388,12 +392,13 @@ impl Node {
                 config: config.clone(),
                 image: image.clone(),
                 partitions,
-                ring: rings.next(),
-                ack_buffer: ack_buffers.next(),
+                journals: (journals.iter_mut())
+                    .map(|(rings, ack_buffers)| Some((rings.next()?, ack_buffers.next())))
+                    .collect(),
                 listeners: std::mem::take(&mut listeners[index]),
                 clock: clock.clone(),
                 metrics: parts.metrics.clone(),
-                log_dir: log_dir.clone(),
+                log_dirs: logs.log_dirs.clone(),
                 cache_budget: cache_budget.clone(),
                 memory: parts.memory,
                 budgets: budgets.clone(),
@@ -412,6 +417,7 @@ impl Node {
         Ok(StartedShards {
             image,
             doubtful,
+            log_dirs: logs.log_dirs,
             lanes: ShardLanes::new(lanes),
             streams,
             ended: all_ended,

@@ -26,6 +26,7 @@ use corelog_metadata::{
 use corelog_peer::ShardStream;
 use corelog_shard::call::ReplyTo;
 use corelog_shard::command::{Command, Message};
+use corelog_shard::log_dirs::LogDirs;
 
 use super::StopError;
 use super::controller_executor::ControllerExecutor;
@@ -71,6 +72,7 @@ pub struct StartedShards {
     pub image: Arc<MetadataImage>,
     /// Copies that must not be elected for what they had before this start.
     pub doubtful: Vec<(TopicPartition, Loss)>,
+    pub log_dirs: LogDirs,
     pub lanes: ShardLanes,
     pub streams: Vec<ForeignSender<ShardStream>>,
     pub ended: Vec<Answer<()>>,
@@ -132,7 +134,7 @@ impl NodeLife {
                     .map_err(StopError::Controller);
             }
             result = result.and(stop_shards(shards.lanes, shards.ended).await);
-            if result.is_ok() {
+            if result.is_ok() && shards.log_dirs.mark_stopped().await.is_ok() {
                 // Without the mark the next registration only claims less than is true.
                 let _unmarked = controller
                     .unless_failed(mark(controller, Life::Stopped))
@@ -201,6 +203,9 @@ async fn join(
 /// Completes when the shards lead their partitions and have been told to take clients.
 async fn serve(controller: &ControllerExecutor, shards: &StartedShards, boot_id: u128) {
     let withdrawn = withdraw(controller, &shards.doubtful).await;
+    shards.log_dirs.clear_stale_marks();
+    // If this fails, a shard repeats it. Until then, another start would only withdraw the replicas once more.
+    let _repeated_later = shards.log_dirs.save().await;
     mark(controller, Life::Running { boot_id }).await;
     let publisher = MetadataPublisher::start(
         shards.image.clone(),

@@ -1,9 +1,10 @@
 //! Opens all partitions in parallel at startup, and reports the progress.
 
 use std::path::PathBuf;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
 
+use super::log_start::offline_if_failed;
 use corelog_admin::{Phase, Readiness};
 use corelog_base::config::BrokerConfig;
 use corelog_base::model::TopicPartition;
@@ -13,11 +14,12 @@ use corelog_shard::command::UnopenedPartition;
 use corelog_shard::lifecycle::created_replicas::CreatedReplicas;
 use corelog_shard::lifecycle::opening::{self, OpenError, PartitionToOpen, RecoveredPartition};
 use corelog_shard::lifecycle::recovered_set::RecoveredSet;
-use corelog_shard::log_dir::LogDir;
+use corelog_shard::log_dirs::LogDirs;
 use corelog_storage::recovery::recover::Recovered;
 
 /// Recovery mostly waits for the disk, so even a small machine uses this many threads.
 const THREADS_MIN: usize = 8;
+const THREADS_PER_LOG_DIR: usize = 2;
 
 const NO_PANIC: &str = "a panic in a recovery thread ends the start";
 
@@ -55,6 +57,20 @@ pub struct RecoveredAll {
 }
 
 impl RecoveredAll {
+    /// Counts as unopened whatever was found in a directory that has gone offline since.
+    pub fn close_offline(&mut self, log_dirs: &LogDirs) {
+        let mut stays_open = |partition| match log_dirs.directory_to_open(partition) {
+            Ok(_) => true,
+            Err(why) => {
+                self.unopened.push(UnopenedPartition { partition, why });
+                false
+            }
+        };
+        self.partitions
+            .retain(|opened| stays_open(opened.partition()));
+        self.lost.retain(|(partition, _)| stays_open(*partition));
+    }
+
     /// Those that may lack something which the broker had written.
     pub fn doubtful(&self) -> Vec<(TopicPartition, Loss)> {
         let cut = self
@@ -73,9 +89,9 @@ impl RecoveredAll {
 
 /// Recovers the directories of all partitions that `image` gives this broker, on at least `thread_count` threads. Blocks; the log directory is
 /// then to be synced. A full disk keeps a partition waiting.
-/// Any other error ends it: a broker that cannot read a partition does not start.
+/// Any other error takes the partition's log directory offline, or ends the start if that is the home directory.
 pub fn recover_all(
-    log_dir: &LogDir,
+    log_dirs: &LogDirs,
     config: &BrokerConfig,
     image: &MetadataImage,
     created: &CreatedReplicas,
@@ -95,13 +111,18 @@ pub fn recover_all(
                 })
         })
         .collect();
-    opening::replay_journal(to_open.iter(), log_dir, thread_count);
+    for (index, log_dir) in log_dirs.in_use() {
+        let is_here =
+            |to_open: &&PartitionToOpen| log_dirs.directory_to_open(to_open.partition) == Ok(index);
+        opening::replay_journal(to_open.iter().filter(is_here), log_dir, thread_count);
+    }
+    let thread_count = thread_count.max(THREADS_PER_LOG_DIR * log_dirs.all().len());
     let all_count = to_open.len();
     let done_count = AtomicUsize::new(0);
     let partitions = Mutex::new(partitions);
     let opened = parallel::for_all(to_open, thread_count.max(THREADS_MIN), |to_open| {
         let mut found = RecoveredAll::default();
-        let recovered = open(log_dir, config, &to_open, &mut found)?;
+        let recovered = open(log_dirs, config, &to_open, &mut found)?;
         let done = done_count.fetch_add(1, Ordering::Relaxed) + 1;
         readiness.advance(Phase::Recovering {
             partitions_done: done,
@@ -128,7 +149,7 @@ pub fn recover_all(
 
 /// What recovery found, if the partition is open.
 fn open<'a>(
-    log_dir: &LogDir,
+    log_dirs: &LogDirs,
     config: &BrokerConfig,
     to_open: &PartitionToOpen,
     found: &'a mut RecoveredAll,
@@ -143,6 +164,15 @@ fn open<'a>(
                 topic: topic.name.to_string(),
                 reason: error.to_string(),
             })?;
+    let mut leave_unopened = |why| {
+        let partition = *partition;
+        found.unopened.push(UnopenedPartition { partition, why });
+        Ok(None)
+    };
+    let log_dir = match log_dirs.directory_to_open(*partition) {
+        Ok(index) => log_dirs.get(index),
+        Err(why) => return leave_unopened(why),
+    };
     let opened = to_open.open(log_dir, topic_config, 0, &mut found.displaced);
     // At once, so that the uncommitted transaction changes of all partitions are never in memory together.
     let opened = opened.and_then(|mut recovered| {
@@ -158,17 +188,16 @@ fn open<'a>(
             found.lost.push((*partition, error));
             Ok(None)
         }
-        Err(error) if error.leaves_the_rest_sound() => {
-            found.unopened.push(UnopenedPartition {
-                partition: *partition,
-                why: Arc::from(error.to_string()),
-            });
-            Ok(None)
+        Err(error) if error.leaves_the_rest_sound() => leave_unopened(error.to_string().into()),
+        Err(source) => {
+            let error = RecoverAllError::Partition {
+                topic: topic.name.to_string(),
+                partition: partition.partition.0,
+                source,
+            };
+            let why = error.to_string().into();
+            offline_if_failed::<(), _>(log_dirs, log_dir, Err(error))?;
+            leave_unopened(why)
         }
-        Err(source) => Err(RecoverAllError::Partition {
-            topic: topic.name.to_string(),
-            partition: partition.partition.0,
-            source,
-        }),
     }
 }

@@ -5,6 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::disk_probe::DiskProbe;
 use corelog_api::context::ApiContext;
 use corelog_api::fetch_session_cache::{SessionCache, SessionSlots};
 use corelog_api::gate::GateState;
@@ -30,8 +31,9 @@ use corelog_peer::ShardStream;
 use corelog_server::accept::Server;
 use corelog_server::connection_rules::ConnectionRules;
 use corelog_shard::command::Message;
-use corelog_shard::context::ShardSetup;
+use corelog_shard::context::{ShardLogDirs, ShardSetup};
 use corelog_shard::log_dir::LogDir;
+use corelog_shard::log_dirs::{LogDirIndex, LogDirs};
 use corelog_shard::memory_share::MemoryShare;
 use corelog_shard::open_ring::OpenRing;
 use corelog_shard::router::Router;
@@ -53,13 +55,13 @@ pub struct ShardSeat {
     pub config: Arc<BrokerConfig>,
     pub image: Arc<MetadataImage>,
     pub partitions: PartitionsAtStart,
-    pub ring: Option<PreparedRing>,
-    pub ack_buffer: Option<PreparedAckBuffer>,
+    /// In the order of `log_dirs`. `None`: the shard has no journal there.
+    pub journals: Vec<Option<(PreparedRing, Option<PreparedAckBuffer>)>>,
     /// In the order of the settings.
     pub listeners: Vec<BoundListener>,
     pub clock: Clock,
     pub metrics: MetricsRegistry,
-    pub log_dir: LogDir,
+    pub log_dirs: LogDirs,
     pub cache_budget: CacheBudget,
     pub memory: MemoryShare,
     pub budgets: SharedBudgets,
@@ -77,27 +79,49 @@ pub async fn run(seat: ShardSeat) {
     let mesh = seat.seat.join().await;
     let commands = seat.commands;
     let controller = ControllerClient::new(move |command| commands.try_send(command));
-    let ring = match seat.ring {
-        Some(prepared) => OpenRing::open(prepared).await,
-        None => None,
+    let mut rings = Vec::with_capacity(seat.journals.len());
+    for journal in seat.journals {
+        rings.push(match journal {
+            Some((ring, buffer)) => {
+                (OpenRing::open(ring).await).map(|ring| ring.with_ack_buffer(buffer))
+            }
+            None => None,
+        });
+    }
+    let log_dirs = ShardLogDirs {
+        all: seat.log_dirs,
+        rings,
     };
     let setup = ShardSetup {
-        ring: ring.map(|ring| ring.with_ack_buffer(seat.ack_buffer)),
+        ring: None,
         controller: controller.clone(),
         cluster: seat.cluster.clone(),
         image: seat.image,
         router: Router::new(seat.shard, seat.shard_count, mesh.outbox),
         clock: seat.clock,
         metrics: seat.metrics.shard(seat.shard),
-        log_dir: seat.log_dir,
+        log_dir: log_dirs.all.get(LogDirIndex::FIRST).clone(),
         config: seat.config,
         cache_budget: seat.cache_budget,
         memory: seat.memory,
         open_files_max: seat.open_files_max,
     };
-    let is_direct = is_direct(&setup.log_dir, seat.shard).await;
-    setup.metrics.set_gauge(Gauge::DirectIo, is_direct.into());
-    let shard = Shard::start_sharing(setup, seat.budgets, seat.partitions);
+    let mut are_all_direct = true;
+    for (_, log_dir) in log_dirs.all.in_use() {
+        are_all_direct &= is_direct(log_dir, seat.shard).await;
+    }
+    setup
+        .metrics
+        .set_gauge(Gauge::DirectIo, are_all_direct.into());
+    let shard = Shard::start_in(setup, log_dirs, seat.budgets, seat.partitions);
+    for (index, _) in shard.log_dirs().in_use() {
+        // A hung probe keeps a blocking thread, so the probes are spread over the shards.
+        if index.position() % usize::from(seat.shard_count) == seat.shard.index()
+            && let Some(probe) = DiskProbe::of_log_dir(&shard, index, seat.cluster.clone())
+        {
+            executor::spawn_local(probe.run()).detach();
+        }
+    }
     for mut inbox in mesh.inboxes {
         let shard = shard.clone();
         executor::spawn_local(async move {

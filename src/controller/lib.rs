@@ -56,7 +56,7 @@ pub use healing::{HealingState, HealingWatch};
 pub use lease::Grant;
 pub use log::{
     DataDirectoryError, Life, METADATA_DIRECTORY, MetadataLog, MetadataLogError, Save, SaveFailure,
-    write_meta_properties,
+    check_identity, evidence_of_use, write_meta_properties,
 };
 #[cfg(any(test, feature = "testing"))]
 pub use plan::LonePlanner;

@@ -9,6 +9,7 @@ use std::time::Duration;
 use crate::attention::Attention;
 use crate::follower_reads::FollowerReads;
 use crate::lease::ShardLease;
+use crate::log_dirs::LogDirs;
 use crate::lost_objects::LostObjects;
 use crate::memory_share::{CacheLoans, MemoryShare};
 use crate::pinned_buffers::PinnedBuffers;
@@ -51,6 +52,22 @@ pub struct ShardSetup {
     pub open_files_max: usize,
     /// `None`: the shard writes without a journal.
     pub ring: Option<OpenRing>,
+}
+
+/// The broker's log directories, with this shard's journal in each. They take the place of a `ShardSetup`'s `log_dir` and `ring`.
+pub struct ShardLogDirs {
+    pub all: LogDirs,
+    /// In the order of `all`. `None`: the shard writes there without a journal.
+    pub rings: Vec<Option<OpenRing>>,
+}
+
+impl ShardLogDirs {
+    pub(super) fn only(setup: &mut ShardSetup) -> Self {
+        Self {
+            all: LogDirs::only(setup.log_dir.clone()),
+            rings: vec![setup.ring.take()],
+        }
+    }
 }
 
 impl ShardSetup {
@@ -103,6 +120,7 @@ pub struct ShardContext {
     pinned: PinnedBuffers,
     unanswered: UnansweredBatches,
     buffers: Buffers,
+    log_dirs: LogDirs,
     disk: Rc<DiskScheduler>,
     send_turns: SendTurns,
     follower_reads: FollowerReads,
@@ -114,6 +132,7 @@ impl ShardContext {
         setup: ShardSetup,
         budgets: SharedBudgets,
         buffers: Buffers,
+        log_dirs: LogDirs,
         disk: &Rc<DiskScheduler>,
     ) -> Rc<Self> {
         let cache_loans = setup.cache_loans();
@@ -138,6 +157,7 @@ impl ShardContext {
             retention_clock: RefCell::default(),
             send_turns: SendTurns::new(clock.clone()),
             follower_reads: FollowerReads::default(),
+            log_dirs,
             disk: disk.clone(),
             config: RefCell::new(setup.config),
             image: RefCell::new(setup.image),
@@ -223,8 +243,13 @@ impl ShardContext {
         Some((bounds, self.budgets.large_decompression.reserve_all().await))
     }
 
+    /// The first log directory. A partition's own is `partition.writer().log_dir()`.
     pub fn log_dir(&self) -> &LogDir {
         self.disk.log_dir()
+    }
+
+    pub(super) fn log_dirs(&self) -> &LogDirs {
+        &self.log_dirs
     }
 
     pub fn config(&self) -> Arc<BrokerConfig> {
@@ -367,6 +392,7 @@ impl ShardContext {
         self.is_stopping.set(true);
     }
 
+    /// For the rates and counters, which all log directories share.
     pub(super) fn disk(&self) -> &DiskScheduler {
         &self.disk
     }

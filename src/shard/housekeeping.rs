@@ -11,6 +11,7 @@ use corelog_base::metrics::{Counter, Gauge};
 use corelog_io::clock::Monotonic;
 use corelog_io::executor;
 use corelog_io::reached::Reached;
+use corelog_writer::Writer;
 
 /// How often a shard looks after its partitions.
 const HOUSEKEEPING_MS: u64 = 100;
@@ -49,8 +50,8 @@ pub struct Housekeeping {
     disk_bytes: Last,
     index_memory: Last,
     shortage_line: Last,
-    /// Those who waited were told that the log directory is offline.
-    has_given_up: bool,
+    /// The offline log directories whose pending requests have been failed.
+    given_up_count: usize,
 }
 
 impl Housekeeping {
@@ -62,7 +63,9 @@ impl Housekeeping {
             // The tick starts the syncs that are due.
             let now = parts.context.clock().monotonic();
             let interval = Duration::from_millis(HOUSEKEEPING_MS);
-            executor::sleep(parts.context.disk().shared_wait(interval, now)).await;
+            let schedulers = parts.writers.iter().map(|writer| writer.scheduler());
+            let waits = schedulers.map(|scheduler| scheduler.shared_wait(interval, now));
+            executor::sleep(waits.min().unwrap_or(interval)).await;
             self.tick(&parts).await;
         }
     }
@@ -71,14 +74,18 @@ impl Housekeeping {
         let context = &parts.context;
         context.metrics().count(Counter::Ticks, 1);
         context.watch_clock();
-        parts.writer.tick();
+        parts.writers.iter().for_each(|writer| writer.tick());
+        Writer::publish_gauges(&parts.writers);
+        parts.mover.start_due();
         self.give_up_if_offline(parts);
         parts.polls.report_lost_contact();
         context.cache().evict_excess();
         context.pool().trim();
         publish_gauges(parts);
         self.tell_of_refusals(context);
-        parts.writer.maintain().await;
+        for writer in &parts.writers {
+            writer.maintain().await;
+        }
         let now = context.clock().monotonic();
         if self.retention.take_due(now, parts.retention.interval()) {
             parts.retention.expire_everywhere().await;
@@ -90,7 +97,8 @@ impl Housekeeping {
             parts.groups.publish_gauges();
             parts.transactions.publish_gauges();
         }
-        if parts.writer.is_active() && self.index_memory.take_due(now, INDEX_MEMORY_INTERVAL) {
+        let is_active = parts.writers.iter().any(|writer| writer.is_active());
+        if is_active && self.index_memory.take_due(now, INDEX_MEMORY_INTERVAL) {
             let limit_bytes = context.cache_loans().active_index_bytes;
             index_memory::enforce(&parts.table.all(), limit_bytes).await;
         }
@@ -110,15 +118,18 @@ impl Housekeeping {
         }
     }
 
-    /// Once the log directory is offline nothing in it is appended or confirmed any more: whoever waits, on whatever partition, is told.
+    /// Nothing in an offline log directory is appended or acknowledged any more, so the requests that wait for its partitions fail.
     fn give_up_if_offline(&mut self, parts: &Parts) {
-        if let Some(why) = parts.context.log_dir().failure()
-            && !self.has_given_up
-        {
-            self.has_given_up = true;
+        if parts.context.log_dirs().is_broker_offline() {
             parts.context.cluster().disk_health().set_offline();
-            let why = PartitionError::LogDirOffline(why);
-            for partition in parts.table.all() {
+        }
+        let count = offline_count(&parts.context);
+        if std::mem::replace(&mut self.given_up_count, count) == count {
+            return;
+        }
+        for partition in parts.table.all() {
+            if let Some(why) = partition.writer().log_dir().failure() {
+                let why = PartitionError::LogDirOffline(why);
                 parts.replies.give_up(&partition, &why);
             }
         }
@@ -181,14 +192,18 @@ fn publish_transaction_gauges(parts: &Parts) {
     metrics.set_gauge(Gauge::AbortedIndexBytes, index_bytes);
 }
 
+fn offline_count(context: &ShardContext) -> usize {
+    let all = context.log_dirs().all().iter();
+    all.filter(|log_dir| log_dir.failure().is_some()).count()
+}
+
 fn publish_gauges(parts: &Parts) {
     let context = &parts.context;
     context.cache().publish_gauges();
-    let is_offline = context.log_dir().failure().is_some();
     for (gauge, value) in [
         (Gauge::SegmentsOpen, context.files().len()),
         (Gauge::FilesOpen, context.files().len()),
-        (Gauge::LogDirectoriesOffline, is_offline.into()),
+        (Gauge::LogDirectoriesOffline, offline_count(context)),
         (Gauge::MeshQueueMessages, context.router().untaken_count()),
         (Gauge::Partitions, parts.table.open_count()),
         (Gauge::PartitionsNotOpen, parts.table.pending_count()),

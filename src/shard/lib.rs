@@ -2,13 +2,13 @@
 //!
 //! Owns: its partitions with their open files, chunks and reads, the coordinators, the writer, and the tasks that clean up logs.
 //! Must never know: API versions, Kafka error codes, sockets.
-//! Runs on: its own core, in one executor. Shards talk through messages and share little else: the log directory's state, memory budgets,
+//! Runs on: its own core, in one executor. Shards talk through messages and share little else: the log directories' state, memory budgets,
 //! the rates of background work, the counters of long polls and the high watermark file.
 //! After a crash: the partition directories and the journal remain. Records that were only in memory had not been acknowledged, except
 //! with `write.caching`.
 //!
-//! `runtime` executes commands with the `parts`. The parts are grouped in folders, and each folder uses only those before it: `hosted`,
-//! `write`, `remote`, `read`, `upkeep`, `coordinators`, `groups`, `transactions`, `lifecycle`, `replication`, `tiering`.
+//! `runtime` executes commands with the `parts`. The parts are grouped in folders, and each folder uses only those before it: `log_dirs`,
+//! `hosted`, `write`, `remote`, `read`, `upkeep`, `coordinators`, `groups`, `transactions`, `lifecycle`, `replication`, `tiering`.
 //!
 //! A borrow of a partition's replica is never held across an await.
 
@@ -25,6 +25,7 @@ mod hosted;
 mod housekeeping;
 mod lease;
 pub mod lifecycle;
+pub mod log_dirs;
 pub mod long_poll;
 mod lost_objects;
 pub mod memory_share;

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use crate::command::PartitionError;
-use crate::context::{ShardContext, ShardSetup};
+use crate::context::{ShardContext, ShardLogDirs, ShardSetup};
 use crate::continuing_producers::ContinuingProducers;
 use crate::groups::host::GroupHost;
 use crate::hosted::partition::HostedPartition;
@@ -12,8 +12,10 @@ use crate::hosted::table::PartitionTable;
 use crate::lifecycle::applier::MetadataApplier;
 use crate::lifecycle::deleter::ReplicaDeleter;
 use crate::lifecycle::hosting::Hosting;
+use crate::lifecycle::moving::mover::Mover;
 use crate::lifecycle::roles::Roles;
 use crate::lifecycle::truncator::Truncator;
+use crate::log_dirs::LogDirs;
 use crate::read::lookups::Lookups;
 use crate::read::polls::Polls;
 use crate::read::reader::Reader;
@@ -34,14 +36,16 @@ use crate::upkeep::retention::Retention;
 use crate::upkeep::strays::Strays;
 use crate::upkeep::swapper::Swapper;
 use crate::write::intake::Intake;
-use corelog_writer::{Writer, WriterSetup};
+use corelog_writer::open_ring::OpenRing;
+use corelog_writer::{Buffers, Writer, WriterSetup};
 
 pub struct Parts {
     pub context: Rc<ShardContext>,
     pub table: Rc<PartitionTable>,
     pub replies: Rc<Replies>,
     pub transaction_calls: TransactionCalls,
-    pub writer: Rc<Writer>,
+    /// One for each log directory, in their order.
+    pub writers: Vec<Rc<Writer>>,
     pub intake: Rc<Intake>,
     pub reader: Rc<Reader>,
     pub polls: Rc<Polls>,
@@ -57,6 +61,7 @@ pub struct Parts {
     pub roles: Rc<Roles>,
     pub hosting: Rc<Hosting>,
     pub truncator: Rc<Truncator>,
+    pub mover: Rc<Mover>,
     pub applier: Rc<MetadataApplier>,
     pub truncations: Rc<Truncations>,
     pub follower_connections: Rc<FollowerConnections>,
@@ -67,24 +72,11 @@ pub struct Parts {
 }
 
 impl Parts {
-    pub fn new(mut setup: ShardSetup, budgets: SharedBudgets) -> Rc<Self> {
+    pub fn new(setup: ShardSetup, log_dirs: ShardLogDirs, budgets: SharedBudgets) -> Rc<Self> {
         let buffers = setup.new_buffers();
-        let writer = Writer::new(WriterSetup {
-            log_dir: setup.log_dir.clone(),
-            ring: setup.ring.take(),
-            config: setup.config.clone(),
-            clock: setup.clock.clone(),
-            metrics: setup.metrics.clone(),
-            buffers: buffers.clone(),
-            disk_activity: setup
-                .cluster
-                .disk_health()
-                .new_activity(setup.clock.clone()),
-            shard_count: setup.router.shard_count(),
-            write_back_bytes: setup.memory.write_back_bytes,
-            unacknowledged_bytes: setup.memory.request_bytes,
-        });
-        let context = ShardContext::new(setup, budgets, buffers, writer.scheduler());
+        let writers = new_writers(&setup, &log_dirs.all, log_dirs.rings, &buffers);
+        let scheduler = writers[0].scheduler();
+        let context = ShardContext::new(setup, budgets, buffers, log_dirs.all, scheduler);
         let table = Rc::new(PartitionTable::default());
         let continuing = Rc::new(ContinuingProducers::new(context.image().next_producer_id()));
         let replies = Replies::new(&context, &continuing);
@@ -108,9 +100,10 @@ impl Parts {
         let groups = GroupHost::new(&context, &table, &intake);
         let transactions = TransactionHost::new(&context, &table, &intake, &transaction_calls);
         let roles = Roles::new(&context, &replies, &retention, &groups, &transactions);
-        let hosting = Hosting::new(&context, &table, &writer, &replies, &roles, &strays);
+        let hosting = Hosting::new(&context, &table, &writers, &replies, &roles, &strays);
         let deleter = ReplicaDeleter::new(&context, &table, &hosting, &remover);
         let truncator = Truncator::new(&context, &table, &hosting);
+        let mover = Mover::new(&context, &table, &hosting, &roles, &remover);
         let applier = MetadataApplier::new(
             &context,
             &continuing,
@@ -144,7 +137,7 @@ impl Parts {
             table,
             replies,
             transaction_calls,
-            writer,
+            writers,
             intake,
             reader,
             polls,
@@ -160,6 +153,7 @@ impl Parts {
             roles,
             hosting,
             truncator,
+            mover,
             applier,
             truncations,
             follower_connections,
@@ -172,7 +166,8 @@ impl Parts {
     /// Completes when every partition's appended batches are on disk, synced and checkpointed.
     pub async fn stop(&self) -> Result<(), String> {
         self.context.set_stopping();
-        self.writer.begin_stop();
+        self.mover.until_no_switch().await;
+        self.writers.iter().for_each(|writer| writer.begin_stop());
         for partition in self.table.all() {
             let hands_over = partition
                 .replica()
@@ -185,8 +180,11 @@ impl Parts {
         self.groups.stop().await;
         self.transactions.stop().await;
         let mut first_failure = Ok(());
-        if let Err(error) = self.writer.close_journal().await {
-            tracing::warn!(%error, "the journal is not empty: the next start replays it");
+        for writer in &self.writers {
+            if let Err(error) = writer.close_journal().await {
+                let directory = writer.log_dir().path().display();
+                tracing::warn!(%directory, %error, "the journal is not empty: the next start replays it");
+            }
         }
         for partition in self.table.all() {
             // What is being prepared or deleted changes files, and what is being checked may be the broker's own; it ends soon, since nothing
@@ -209,6 +207,38 @@ impl Parts {
         }
         first_failure
     }
+}
+
+/// The writers divide the shard's memory, so that a slow disk cannot take that of the others.
+fn new_writers(
+    setup: &ShardSetup,
+    log_dirs: &LogDirs,
+    rings: Vec<Option<OpenRing>>,
+    buffers: &Buffers,
+) -> Vec<Rc<Writer>> {
+    assert_eq!(
+        rings.len(),
+        log_dirs.all().len(),
+        "each directory has a ring or none"
+    );
+    let (load, count) = (Rc::default(), log_dirs.in_use().count().max(1));
+    let writers = log_dirs.iter().zip(rings).map(|((index, log_dir), ring)| {
+        let (health, timed_as) = (setup.cluster.disk_health(), log_dirs.timed_as(index));
+        Writer::new(WriterSetup {
+            log_dir: log_dir.clone(),
+            ring,
+            config: setup.config.clone(),
+            clock: setup.clock.clone(),
+            metrics: setup.metrics.clone(),
+            buffers: buffers.clone(),
+            load: Rc::clone(&load),
+            disk_activity: health.new_activity_in(timed_as, setup.clock.clone()),
+            shard_count: setup.router.shard_count(),
+            write_back_bytes: setup.memory.write_back_bytes / count,
+            unacknowledged_bytes: setup.memory.request_bytes / count,
+        })
+    });
+    writers.collect()
 }
 
 #[cfg(test)]

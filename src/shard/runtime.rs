@@ -10,11 +10,12 @@ use crate::call::{Call, ReplyTo};
 use crate::command::{
     Command, ListOffsetsItem, ListOffsetsReply, Message, PartitionError, UnopenedPartition,
 };
-use crate::context::ShardSetup;
+use crate::context::{ShardLogDirs, ShardSetup};
 use crate::hosted::table::Occasion;
 use crate::housekeeping::{Housekeeping, evict_on_demand};
 use crate::lifecycle::opening::RecoveredPartition;
 use crate::lifecycle::test_role::TestRole;
+use crate::log_dirs::LogDirs;
 use crate::memory_share::MemoryShare;
 use crate::parts::Parts;
 use crate::replication::repair::scrubber::Scrubber;
@@ -57,14 +58,26 @@ impl Shard {
         Self::start_sharing(setup, SharedBudgets::default(), found)
     }
 
-    /// Hosts the partitions, and starts the tasks that run as long as the shard does.
+    /// Starts a shard with one log directory.
     #[doc(hidden)]
     pub fn start_sharing(
-        setup: ShardSetup,
+        mut setup: ShardSetup,
         budgets: SharedBudgets,
         found: PartitionsAtStart,
     ) -> Rc<Self> {
-        let parts = Parts::new(setup, budgets);
+        let log_dirs = ShardLogDirs::only(&mut setup);
+        Self::start_in(setup, log_dirs, budgets, found)
+    }
+
+    /// Hosts the partitions, and starts the tasks that run as long as the shard does.
+    #[doc(hidden)]
+    pub fn start_in(
+        setup: ShardSetup,
+        log_dirs: ShardLogDirs,
+        budgets: SharedBudgets,
+        found: PartitionsAtStart,
+    ) -> Rc<Self> {
+        let parts = Parts::new(setup, log_dirs, budgets);
         for partition in found.recovered {
             parts.hosting.host(partition, Occasion::Start);
         }
@@ -77,11 +90,8 @@ impl Shard {
             parts.table.set_lost(partition, Occasion::Start);
         }
         parts.strays.remove_later(found.strays);
-        parts
-            .writer
-            .start()
-            .into_iter()
-            .for_each(executor::Task::detach);
+        let writer_tasks = parts.writers.iter().flat_map(|writer| writer.start());
+        writer_tasks.for_each(executor::Task::detach);
         executor::spawn_local(parts.applier.clone().run()).detach();
         executor::spawn_local(Housekeeping::default().run(parts.clone())).detach();
         executor::spawn_local(evict_on_demand(parts.context.clone())).detach();
@@ -113,8 +123,10 @@ impl Shard {
         if parts.context.is_first() {
             let shard = shard.clone();
             let replica_sizes = async move || shard.replica_sizes().await;
-            executor::spawn_local(DiskWatch::new(&parts.context, &parts.writer).run(replica_sizes))
-                .detach();
+            executor::spawn_local(
+                DiskWatch::new(&parts.context, &parts.writers).run(replica_sizes),
+            )
+            .detach();
         }
         if let Some(interval) = exercise::truncation_interval() {
             let role = TestRole::new(
@@ -331,8 +343,14 @@ impl Shard {
         self.parts.context.memory()
     }
 
+    /// The first log directory.
     pub fn log_dir(&self) -> &LogDir {
         self.parts.context.log_dir()
+    }
+
+    #[doc(hidden)]
+    pub fn log_dirs(&self) -> &LogDirs {
+        self.parts.context.log_dirs()
     }
 
     #[doc(hidden)]

@@ -13,9 +13,10 @@ use crate::call::ReplyTo;
 use crate::command::{
     AppendItem, AppendRequest, MetadataApplied, PartitionError, ReadBounds, ReadItem, ReadRequest,
 };
-use crate::context::ShardSetup;
+use crate::context::{ShardLogDirs, ShardSetup};
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::table::Occasion;
+use crate::log_dirs::{self, LogDirs};
 use crate::memory_share::MemoryShare;
 use crate::parts::Parts;
 use crate::router::Router;
@@ -28,7 +29,7 @@ use corelog_base::model::{
 };
 use corelog_base::record::encode::BatchBuilder;
 use corelog_base::record::header::RecordBatchHeader;
-use corelog_controller::{ClusterWatch, ControllerClient};
+use corelog_controller::{ClusterWatch, ControllerClient, METADATA_DIRECTORY};
 use corelog_io::clock::{Clock, Monotonic};
 use corelog_io::simulation::{TestDisk, run_alone};
 use corelog_io::{dir, executor, fs, mesh, random};
@@ -60,6 +61,7 @@ pub struct TestShard {
     sent: RefCell<(MetadataVersion, Arc<MetadataImage>)>,
     /// They end with this shard, so that they do not write to the files of the next one.
     writer_tasks: Vec<executor::Task<()>>,
+    directories: &'static str,
 }
 
 impl TestShard {
@@ -71,57 +73,61 @@ impl TestShard {
     pub const LARGE_BYTES: usize = 600_000;
 
     pub fn run(test: impl AsyncFnOnce(Self) + Copy + 'static) {
+        Self::run_in(DATA, test);
+    }
+
+    /// The first of `log_dirs` must be `/data`. They share one simulated disk.
+    pub fn run_in(log_dirs: &'static str, test: impl AsyncFnOnce(Self) + Copy + 'static) {
         run_alone(async move |disk| {
             dir::create_dir_all(Path::new(DATA)).unwrap();
-            test(
-                Self::start(
-                    disk,
-                    SimulatedStore::new(1),
-                    Arc::new(MetadataImage::new(ClusterId::from_bits(1))),
-                )
-                .await,
-            )
-            .await;
+            let image = Arc::new(MetadataImage::new(ClusterId::from_bits(1)));
+            test(Self::start(disk, SimulatedStore::new(1), image, log_dirs).await).await;
         });
     }
 
-    async fn start(disk: TestDisk, store: SimulatedStore, image: Arc<MetadataImage>) -> Self {
+    async fn start(
+        disk: TestDisk,
+        store: SimulatedStore,
+        image: Arc<MetadataImage>,
+        directories: &'static str,
+    ) -> Self {
         let syncfs_count = Self::SYNCFS_PARTITION_COUNT.to_string();
         let settings = [
             ("node.id", "1"),
+            ("log.dirs", directories),
             ("log.segment.bytes", "1048576"),
             ("log.journal.syncfs.partitions", &syncfs_count),
         ];
+        let config = BrokerConfig::from_file_settings(settings.into_iter().collect()).unwrap();
         let metrics = MetricsRegistry::new(1);
         let plenty = 8 << 20;
         let data = Path::new(DATA);
-        let log_dir = LogDir::with_journal(data.into(), StoredJournal::read(data).unwrap());
-        log_dir.high_watermarks().load(data).unwrap();
-        let mut recovered = Vec::new();
-        for topic in image.topics() {
-            for (partition, _) in topic.partitions_from(0) {
-                let dir = PartitionDirectory::new(data, &topic.name, partition);
-                if fs::is_dir(dir.path()) {
-                    let journal = log_dir.stored_journal();
-                    journal.replay(partition, dir.path()).unwrap();
-                }
-                recovered.push(partition);
-            }
+        let all = if config.has_several_directories() {
+            dir::create_dir_all(&data.join(METADATA_DIRECTORY)).unwrap();
+            let started = log_dirs::start(&config, &image, Monotonic::ZERO);
+            started.unwrap().log_dirs
+        } else {
+            LogDirs::only(LogDir::with_journal(
+                data.into(),
+                StoredJournal::read(data).unwrap(),
+            ))
+        };
+        let mut rings = Vec::new();
+        for log_dir in all.all() {
+            rings.push(Self::replay_and_open_ring(log_dir, &image).await);
         }
-        log_dir.stored_journal().hold_only(&[].into()).unwrap();
-        let ring = rings::prepare(data, 1, Self::RING_BYTES).unwrap().remove(0);
+        let recovered = image.topics().flat_map(|topic| topic.partitions_from(0));
+        let recovered: Vec<_> = recovered.map(|(id, _)| id).collect();
         let setup = ShardSetup {
-            ring: OpenRing::open(ring).await,
+            ring: None,
             router: Router::new(ShardId(0), 1, mesh::seats(1).remove(0).join().await.outbox),
             controller: ControllerClient::new(|_| Ok(())),
             cluster: ClusterWatch::default(),
             clock: Clock::system(),
             metrics: metrics.shard(ShardId(0)),
-            log_dir,
+            log_dir: all.all()[0].clone(),
             image: image.clone(),
-            config: Arc::new(
-                BrokerConfig::from_file_settings(settings.into_iter().collect()).unwrap(),
-            ),
+            config: Arc::new(config),
             cache_budget: CacheBudget::new(Self::CACHE_BYTES, 1),
             memory: MemoryShare {
                 write_back_bytes: plenty,
@@ -138,7 +144,11 @@ impl TestShard {
             },
             open_files_max: 32,
         };
-        let parts = Parts::new(setup, SharedBudgets::with_store(Some(store.connect())));
+        let parts = Parts::new(
+            setup,
+            ShardLogDirs { all, rings },
+            SharedBudgets::with_store(Some(store.connect())),
+        );
         for id in recovered {
             parts
                 .table
@@ -147,13 +157,33 @@ impl TestShard {
         parts.hosting.open_pending().await;
         executor::spawn_local(parts.applier.clone().run()).detach();
         Self {
-            writer_tasks: parts.writer.start(),
+            writer_tasks: parts
+                .writers
+                .iter()
+                .flat_map(|writer| writer.start())
+                .collect(),
+            directories,
             parts,
             disk,
             store,
             figures: metrics.shards()[0].clone(),
             sent: RefCell::new((MetadataVersion::default(), image)),
         }
+    }
+
+    async fn replay_and_open_ring(log_dir: &LogDir, image: &MetadataImage) -> Option<OpenRing> {
+        let (data, journal) = (log_dir.path(), log_dir.stored_journal());
+        log_dir.high_watermarks().load(data).unwrap();
+        for topic in image.topics() {
+            for (partition, _) in topic.partitions_from(0) {
+                let dir = PartitionDirectory::new(data, &topic.name, partition);
+                if fs::is_dir(dir.path()) {
+                    journal.replay(partition, dir.path()).unwrap();
+                }
+            }
+        }
+        journal.hold_only(&[].into()).unwrap();
+        OpenRing::open(rings::prepare(data, 1, Self::RING_BYTES).unwrap().remove(0)).await
     }
 
     /// Stops it, and starts another on the same directory.
@@ -165,7 +195,13 @@ impl TestShard {
     /// Starts another on the same directory, without a stop. This one must have nothing in flight.
     pub async fn restart_after_kill(self) -> Self {
         drop(self.writer_tasks);
-        Self::start(self.disk, self.store, self.parts.context.image()).await
+        Self::start(
+            self.disk,
+            self.store,
+            self.parts.context.image(),
+            self.directories,
+        )
+        .await
     }
 
     pub fn set_room(&self, room: Room) {

@@ -4,7 +4,7 @@ use std::cell::{Cell, Ref, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use crate::disk_scheduler::DiskScheduler;
+use crate::disk_scheduler::{DiskScheduler, ShardLoad};
 use crate::error::WriteError;
 use crate::log_dir::LogDir;
 use crate::open_ring::OpenRing;
@@ -25,6 +25,7 @@ pub struct WriterSetup {
     pub clock: Clock,
     pub metrics: ShardMetrics,
     pub buffers: Buffers,
+    pub load: Rc<ShardLoad>,
     /// Lets the watchdog see a disk that hangs.
     pub disk_activity: DiskActivity,
     /// How many shards write to this directory.
@@ -58,14 +59,16 @@ pub struct WriterContext {
 
 impl WriterContext {
     pub fn new(setup: WriterSetup) -> Rc<Self> {
+        let disk = DiskScheduler::new(
+            setup.clock.clone(),
+            setup.log_dir.clone(),
+            setup.config.disk_rates,
+            setup.config.remote_log.rates,
+            setup.shard_count,
+        );
+        disk.set_move_rate(setup.config.move_bytes_per_second());
         Rc::new(Self {
-            disk: Rc::new(DiskScheduler::new(
-                setup.clock.clone(),
-                setup.log_dir.clone(),
-                setup.config.disk_rates,
-                setup.config.remote_log.rates,
-                setup.shard_count,
-            )),
+            disk: Rc::new(disk.with_load(setup.load)),
             log_dir: setup.log_dir,
             config: RefCell::new(setup.config),
             clock: setup.clock,
@@ -101,6 +104,7 @@ impl WriterContext {
     pub fn set_config(&self, config: Arc<BrokerConfig>) {
         self.disk.set_rates(config.disk_rates);
         self.disk.set_remote_rates(config.remote_log.rates);
+        self.disk.set_move_rate(config.move_bytes_per_second());
         self.config.replace(config);
     }
 

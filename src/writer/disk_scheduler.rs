@@ -9,6 +9,7 @@
 //! scrubbing     1 read                replica.scrub.bytes.per.second
 //! deletion      1 step per removal    log.delete.bytes.per.second
 //! upload        1 read per upload     remote.log.manager.copy.max.bytes.per.second; beside appends see `tiering::upload_pace`
+//! move          1 operation per move  replica.alter.log.dirs.io.max.bytes.per.second
 //! download      no disk access        remote.log.manager.fetch.max.bytes.per.second
 //! ```
 //!
@@ -16,11 +17,12 @@
 //! so that both speed up with the producers. No configured rate depends on the disk's speed.
 
 use std::cell::{Cell, RefCell};
+use std::rc::Rc;
 use std::time::Duration;
 
 use crate::disk_limit::DiskLimit;
 use crate::log_dir::LogDir;
-use crate::paid_until::Background;
+use crate::paid_until::{Background, Throttle};
 use crate::sync_interval::SyncInterval;
 use corelog_base::config::{DiskRates, RemoteRates, ThrottleSide};
 use corelog_io::clock::{Clock, Monotonic};
@@ -53,11 +55,22 @@ const COST_SECONDS_MAX: f64 = 60.0;
 /// A wait for a replication throttle rereads the rate this often.
 const THROTTLE_RECHECK_SECONDS: f64 = 0.1;
 
-/// Bytes that were charged to a replication throttle. A throttle pays its debts in the order in which all shards charged them.
+/// Bytes that were charged to a throttle. A throttle pays its debts in the order in which all shards charged them.
 #[derive(Clone, Copy, Debug)]
 pub struct ThrottleDebt {
-    side: ThrottleSide,
+    throttle: Throttle,
     total_bytes: u64,
+}
+
+/// What clients ask of a shard. Its writers share one, because the background work that depends on it has one rate for all directories.
+#[derive(Default)]
+pub struct ShardLoad {
+    appended_bytes: Cell<u64>,
+    earned_compaction_bytes: Cell<u64>,
+    earned_deletion_bytes: Cell<u64>,
+    served_count: Cell<u64>,
+    /// The last `served_count` that `is_busy` saw, and when it first saw it.
+    last_served: Cell<Option<(u64, Monotonic)>>,
 }
 
 pub struct DiskScheduler {
@@ -67,14 +80,10 @@ pub struct DiskScheduler {
     remote_rates: Cell<RemoteRates>,
     write_back_bytes: Cell<usize>,
     catch_up_writes: Slots,
-    appended_bytes: Cell<u64>,
-    earned_compaction_bytes: Cell<u64>,
-    earned_deletion_bytes: Cell<u64>,
+    move_rate: Cell<f64>,
+    load: Rc<ShardLoad>,
     sync_interval: RefCell<SyncInterval>,
     limit: RefCell<DiskLimit>,
-    served_count: Cell<u64>,
-    /// The last `served_count` that `is_busy` saw, and when it first saw it.
-    last_served: Cell<Option<(u64, Monotonic)>>,
 }
 
 impl DiskScheduler {
@@ -92,14 +101,19 @@ impl DiskScheduler {
             remote_rates: Cell::new(remote_rates),
             write_back_bytes: Cell::new(0),
             catch_up_writes: Slots::new(CATCH_UP_WRITES_MAX),
-            appended_bytes: Cell::new(0),
-            earned_compaction_bytes: Cell::new(0),
-            earned_deletion_bytes: Cell::new(0),
+            move_rate: Cell::new(f64::MAX),
+            load: Rc::default(),
             sync_interval: RefCell::new(SyncInterval::new()),
             limit: RefCell::new(DiskLimit::new(shard_count)),
-            served_count: Cell::new(0),
-            last_served: Cell::new(None),
         }
+    }
+
+    pub(crate) fn with_load(self, load: Rc<ShardLoad>) -> Self {
+        Self { load, ..self }
+    }
+
+    pub(crate) fn set_move_rate(&self, bytes_per_second: f64) {
+        self.move_rate.set(bytes_per_second);
     }
 
     pub fn log_dir(&self) -> &LogDir {
@@ -116,28 +130,29 @@ impl DiskScheduler {
 
     /// The requests of clients since the start, including live batches that a leader has passed on.
     pub fn served_count(&self) -> u64 {
-        self.served_count.get()
+        self.load.served_count.get()
     }
 
     pub fn on_served(&self) {
-        self.served_count.update(|count| count + 1);
+        self.load.served_count.update(|count| count + 1);
     }
 
     /// Since the start, as leader and as follower.
     pub fn appended_bytes(&self) -> u64 {
-        self.appended_bytes.get()
+        self.load.appended_bytes.get()
     }
 
     pub(crate) fn on_appended(&self, size_bytes: usize, is_compacted: bool) {
-        self.appended_bytes
+        self.load
+            .appended_bytes
             .update(|bytes| bytes + size_bytes as u64);
         let earn = |earned: &Cell<u64>, bytes: u64| {
             earned.update(|before| (before + bytes).min(EARNED_BYTES_MAX));
         };
-        earn(&self.earned_deletion_bytes, size_bytes as u64);
+        earn(&self.load.earned_deletion_bytes, size_bytes as u64);
         if is_compacted {
             let bytes = COMPACTION_BYTES_PER_APPENDED_BYTE * size_bytes as u64;
-            earn(&self.earned_compaction_bytes, bytes);
+            earn(&self.load.earned_compaction_bytes, bytes);
         }
     }
 
@@ -212,10 +227,28 @@ impl DiskScheduler {
     }
 
     pub fn charge_throttle(&self, side: ThrottleSide, size_bytes: usize) -> ThrottleDebt {
-        let (rate, now) = (self.throttle_rate(side), self.clock.monotonic());
+        self.charge_to(Throttle::Replication(side), size_bytes)
+    }
+
+    /// Counts bytes that a move between log directories copies.
+    pub fn charge_move(&self, size_bytes: usize) -> ThrottleDebt {
+        self.charge_to(Throttle::Moves, size_bytes)
+    }
+
+    fn rate_of(&self, throttle: Throttle) -> f64 {
+        match throttle {
+            Throttle::Replication(side) => self.throttle_rate(side),
+            Throttle::Moves => self.move_rate.get().max(1.0),
+        }
+    }
+
+    fn charge_to(&self, throttle: Throttle, size_bytes: usize) -> ThrottleDebt {
+        let (rate, now) = (self.rate_of(throttle), self.clock.monotonic());
         let budgets = self.log_dir.throttle_budgets();
-        let total_bytes = budgets.charge(side, size_bytes as u64, rate, now);
-        ThrottleDebt { side, total_bytes }
+        ThrottleDebt {
+            throttle,
+            total_bytes: budgets.charge(throttle, size_bytes as u64, rate, now),
+        }
     }
 
     pub async fn until_paid(&self, debt: ThrottleDebt) {
@@ -226,12 +259,12 @@ impl DiskScheduler {
     }
 
     /// How long to wait before checking `debt` again. `None` if it is paid.
-    fn throttle_wait(&self, debt: ThrottleDebt) -> Option<Duration> {
-        let (rate, now) = (self.throttle_rate(debt.side), self.clock.monotonic());
+    pub fn throttle_wait(&self, debt: ThrottleDebt) -> Option<Duration> {
+        let (rate, now) = (self.rate_of(debt.throttle), self.clock.monotonic());
         let paid_bytes = self
             .log_dir
             .throttle_budgets()
-            .paid_bytes(debt.side, rate, now);
+            .paid_bytes(debt.throttle, rate, now);
         let seconds = (debt.total_bytes as f64 - paid_bytes) / rate;
         (seconds >= WAIT_MIN.as_secs_f64())
             .then(|| Duration::from_secs_f64(seconds.min(THROTTLE_RECHECK_SECONDS)))
@@ -258,7 +291,7 @@ impl DiskScheduler {
         let cost_seconds = match work {
             Background::CatchUp => seconds(size_bytes, rates.catch_up_busy),
             Background::Compaction if self.is_busy(now) => {
-                let unearned_bytes = unearned(&self.earned_compaction_bytes);
+                let unearned_bytes = unearned(&self.load.earned_compaction_bytes);
                 seconds(unearned_bytes, rates.compaction_busy)
                     .max(seconds(size_bytes, rates.compaction_max))
             }
@@ -268,7 +301,9 @@ impl DiskScheduler {
             Background::Scrubbing => seconds(size_bytes, rates.scrubbing),
             Background::Upload => seconds(size_bytes, self.remote_rates.get().upload),
             Background::RemoteFetch => seconds(size_bytes, self.remote_rates.get().fetch),
-            Background::Deletion => seconds(unearned(&self.earned_deletion_bytes), rates.deletion),
+            Background::Deletion => {
+                seconds(unearned(&self.load.earned_deletion_bytes), rates.deletion)
+            }
         };
         let cost = Duration::from_secs_f64(cost_seconds.min(COST_SECONDS_MAX));
         // Free work does not wait for the debt of other shards.
@@ -279,11 +314,11 @@ impl DiskScheduler {
     }
 
     fn is_busy(&self, now: Monotonic) -> bool {
-        let seen_count = self.last_served.get().map_or(0, |(count, _)| count);
+        let seen_count = self.load.last_served.get().map_or(0, |(count, _)| count);
         if seen_count != self.served_count() {
-            self.last_served.set(Some((self.served_count(), now)));
+            self.load.last_served.set(Some((self.served_count(), now)));
         }
-        let last_served = self.last_served.get();
+        let last_served = self.load.last_served.get();
         last_served.is_some_and(|(_, at)| now.since(at) < BUSY_FOR)
     }
 }

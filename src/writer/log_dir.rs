@@ -2,11 +2,12 @@
 //! level, in contrast, can both worsen and recover.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use crate::disk_guard::{DiskGuard, Room};
 use crate::paid_until::{PaidUntil, ThrottleBudgets};
 use crate::shared_high_watermarks::SharedHighWatermarks;
+use corelog_base::metrics::DirectorySpace;
 use corelog_storage::journal::stored::StoredJournal;
 
 /// An offline directory accepts and acknowledges nothing until the broker restarts. After a failed fsync the disk's contents are unknown,
@@ -23,6 +24,14 @@ struct Inner {
     guard: DiskGuard,
     high_watermarks: SharedHighWatermarks,
     journal: StoredJournal,
+    space: Mutex<DirectorySpace>,
+    is_only: bool,
+    rates: Arc<BrokerRates>,
+}
+
+/// The configured rates hold for all log directories together.
+#[derive(Debug, Default)]
+struct BrokerRates {
     paid_until: PaidUntil,
     throttle_budgets: ThrottleBudgets,
 }
@@ -33,6 +42,24 @@ impl LogDir {
     }
 
     pub fn with_journal(path: PathBuf, journal: StoredJournal) -> Self {
+        Self::sharing(path, journal, true, Arc::default())
+    }
+
+    /// The log directories of one broker.
+    #[doc(hidden)]
+    pub fn of_broker(directories: Vec<(PathBuf, StoredJournal)>) -> Vec<Self> {
+        let (is_only, rates) = (directories.len() == 1, Arc::default());
+        let all = directories.into_iter();
+        all.map(|(path, journal)| Self::sharing(path, journal, is_only, Arc::clone(&rates)))
+            .collect()
+    }
+
+    fn sharing(
+        path: PathBuf,
+        journal: StoredJournal,
+        is_only: bool,
+        rates: Arc<BrokerRates>,
+    ) -> Self {
         Self {
             inner: Arc::new(Inner {
                 path,
@@ -40,8 +67,9 @@ impl LogDir {
                 guard: DiskGuard::default(),
                 high_watermarks: SharedHighWatermarks::default(),
                 journal,
-                paid_until: PaidUntil::default(),
-                throttle_budgets: ThrottleBudgets::default(),
+                space: Mutex::default(),
+                is_only,
+                rates,
             }),
         }
     }
@@ -64,6 +92,21 @@ impl LogDir {
         &self.inner.guard
     }
 
+    /// The file system, as last measured.
+    #[doc(hidden)]
+    pub fn space(&self) -> DirectorySpace {
+        *(self.inner.space.lock()).unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn set_space(&self, space: DirectorySpace) {
+        *(self.inner.space.lock()).unwrap_or_else(PoisonError::into_inner) = space;
+    }
+
+    /// Whether the broker has no other log directory.
+    pub(crate) fn is_only(&self) -> bool {
+        self.inner.is_only
+    }
+
     /// The entries of an earlier process that wait for their partitions to be opened.
     pub fn stored_journal(&self) -> &StoredJournal {
         &self.inner.journal
@@ -74,11 +117,11 @@ impl LogDir {
     }
 
     pub(crate) fn paid_until(&self) -> &PaidUntil {
-        &self.inner.paid_until
+        &self.inner.rates.paid_until
     }
 
     pub(crate) fn throttle_budgets(&self) -> &ThrottleBudgets {
-        &self.inner.throttle_budgets
+        &self.inner.rates.throttle_budgets
     }
 
     /// Takes the directory offline. Only the first failure is kept and logged.

@@ -46,9 +46,16 @@ impl PaidUntil {
     }
 }
 
-/// The budgets of the two replication throttles. They count bytes instead of time, so a new rate also applies to bytes that already wait.
+#[derive(Clone, Copy, Debug)]
+pub enum Throttle {
+    Replication(ThrottleSide),
+    /// Between log directories.
+    Moves,
+}
+
+/// The budgets of the throttles. They count bytes instead of time, so a new rate also applies to bytes that already wait.
 #[derive(Debug, Default)]
-pub struct ThrottleBudgets(Mutex<[Budget; 2]>);
+pub struct ThrottleBudgets(Mutex<[Budget; 3]>);
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Budget {
@@ -59,27 +66,30 @@ struct Budget {
 
 impl ThrottleBudgets {
     /// Adds `size_bytes`, and returns the total charged so far. The bytes are paid for when `paid_bytes` reaches that total.
-    pub fn charge(&self, side: ThrottleSide, size_bytes: u64, rate: f64, now: Monotonic) -> u64 {
-        self.with(side, rate, now, |budget| {
+    pub fn charge(&self, throttle: Throttle, size_bytes: u64, rate: f64, now: Monotonic) -> u64 {
+        self.with(throttle, rate, now, |budget| {
             budget.charged_bytes += size_bytes;
             budget.charged_bytes
         })
     }
 
     /// The total that has been paid for by `now`. The time since the previous call pays at `rate`, in bytes per second.
-    pub fn paid_bytes(&self, side: ThrottleSide, rate: f64, now: Monotonic) -> f64 {
-        self.with(side, rate, now, |budget| budget.paid_bytes)
+    pub fn paid_bytes(&self, throttle: Throttle, rate: f64, now: Monotonic) -> f64 {
+        self.with(throttle, rate, now, |budget| budget.paid_bytes)
     }
 
     fn with<T>(
         &self,
-        side: ThrottleSide,
+        throttle: Throttle,
         rate: f64,
         now: Monotonic,
         work: impl FnOnce(&mut Budget) -> T,
     ) -> T {
         let mut budgets = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let budget = &mut budgets[side as usize];
+        let budget = &mut budgets[match throttle {
+            Throttle::Replication(side) => side as usize,
+            Throttle::Moves => 2,
+        }];
         let earned_bytes = rate * now.since(budget.paid_at).as_secs_f64();
         let paid_bytes_max = budget.charged_bytes as f64 + rate * THROTTLE_CREDIT_SECONDS_MAX;
         budget.paid_bytes = paid_bytes_max.min(budget.paid_bytes + earned_bytes);

@@ -2,8 +2,11 @@
 
 use crate::context::WriterContext;
 use crate::disk_guard::{DiskMarks, Room};
+use crate::log_dir::LogDir;
+use corelog_base::config::BrokerConfig;
 use corelog_base::metrics::DirectorySpace;
 use corelog_io::blocking;
+use corelog_io::clock::Monotonic;
 use corelog_io::disk::FileSystemSpace;
 
 /// Returns `None` if the measurement failed.
@@ -11,7 +14,11 @@ pub async fn check_space(context: &WriterContext) -> Option<FileSystemSpace> {
     let directory = context.log_dir().path().to_owned();
     match blocking::run(move || FileSystemSpace::of(&directory)).await {
         Ok(space) => {
-            on_measured(context, space);
+            let (log_dir, now) = (context.log_dir(), context.clock().monotonic());
+            note_space(log_dir, space, &context.config(), now);
+            if log_dir.is_only() {
+                context.metrics().record_directory(log_dir.space());
+            }
             Some(space)
         }
         Err(error) => {
@@ -22,15 +29,14 @@ pub async fn check_space(context: &WriterContext) -> Option<FileSystemSpace> {
     }
 }
 
-fn on_measured(context: &WriterContext, space: FileSystemSpace) {
-    let config = context.config();
+/// Updates the directory's disk guard, and logs a change of its level.
+pub fn note_space(log_dir: &LogDir, space: FileSystemSpace, config: &BrokerConfig, now: Monotonic) {
     let marks = DiskMarks {
         high: config.disk_high_watermark,
         reserve: config.disk_reserve_watermark,
     };
-    let (guard, now) = (context.log_dir().guard(), context.clock().monotonic());
-    let (before, room) = guard.on_measured(space, marks, now);
-    context.metrics().record_directory(DirectorySpace {
+    let (before, room) = log_dir.guard().on_measured(space, marks, now);
+    log_dir.set_space(DirectorySpace {
         used_bytes: space.used_bytes,
         free_bytes: space.free_bytes,
         refused_from_bytes: (space.total_bytes() as f64 * marks.high) as u64,
@@ -39,7 +45,7 @@ fn on_measured(context: &WriterContext, space: FileSystemSpace) {
     if room == before {
         return;
     }
-    let directory = context.log_dir().path().display();
+    let directory = log_dir.path().display();
     let used_percent = (space.used_ratio() * 1_000.0).round() / 10.0;
     match room {
         Room::Free => {

@@ -38,6 +38,7 @@ use crate::error::WriteError;
 use crate::events::WriteEvents;
 use crate::flusher::{Flusher, FlusherParts};
 use crate::journal::Journal;
+use crate::log_dir::LogDir;
 use crate::partition::{OpenPartition, PartitionSetup};
 use crate::partition_writer::PartitionWriter;
 use crate::preallocation::Preallocation;
@@ -163,6 +164,10 @@ impl Writer {
         PartitionWriter::new(self, partition)
     }
 
+    pub fn log_dir(&self) -> &LogDir {
+        self.context.log_dir()
+    }
+
     pub fn scheduler(&self) -> &Rc<DiskScheduler> {
         self.context.disk()
     }
@@ -171,26 +176,18 @@ impl Writer {
         self.context.set_config(config);
     }
 
-    /// Starts the writes and syncs for which `flush.ms` has expired, and publishes the gauges. Call this every 100 ms.
+    /// Starts the writes and syncs for which `flush.ms` has expired. Call this every 100 ms.
     pub fn tick(&self) {
         self.caching.write_what_is_due();
         self.syncer.sync_what_is_due();
         self.buffer_flush.flush_what_is_due();
         self.write_back.remove_closed();
-        let metrics = self.context.metrics();
-        metrics.set_gauge(Gauge::FlushAheadBytes, self.syncer.ahead_bytes());
-        metrics.set_gauge(Gauge::WriteBackBytes, self.write_back.held_bytes() as u64);
         if let Some(journal) = &self.journal {
-            metrics.set_gauge(Gauge::JournalSizeBytes, journal.ring().size_bytes());
-            metrics.set_gauge(Gauge::JournalUsedBytes, journal.ring().used_bytes());
-            if let Some(buffer) = &self.ack_buffer {
-                let ring = buffer.ring();
-                metrics.set_gauge(Gauge::AckBufferSizeBytes, ring.size_bytes());
-                metrics.set_gauge(Gauge::AckBufferUsedBytes, buffer.used_bytes());
-                // After a failed store, the buffer's header may lack the newest block.
-                if self.context.check_online().is_ok() {
-                    journal.report_buffered(ring.progress().written_below);
-                }
+            // After a failed store, the buffer's header may lack the newest block.
+            if let Some(buffer) = &self.ack_buffer
+                && self.context.check_online().is_ok()
+            {
+                journal.report_buffered(buffer.ring().progress().written_below);
             }
             // Another shard may have taken the directory offline.
             if self.context.check_online().is_err() {
@@ -200,6 +197,25 @@ impl Writer {
                     .for_each(|buffer| buffer.on_offline());
             }
         }
+    }
+
+    /// Publishes the gauges of all writers of one shard.
+    pub fn publish_gauges(writers: &[Rc<Self>]) {
+        let metrics = writers[0].context.metrics();
+        let ahead_bytes = writers.iter().map(|writer| writer.syncer.ahead_bytes());
+        metrics.set_gauge(Gauge::FlushAheadBytes, ahead_bytes.min().unwrap_or(0));
+        let held = writers.iter().map(|writer| writer.write_back.held_bytes());
+        metrics.set_gauge(Gauge::WriteBackBytes, held.sum::<usize>() as u64);
+        let journals = || writers.iter().flat_map(|writer| &writer.journal);
+        let sizes = journals().map(|journal| journal.ring().size_bytes());
+        metrics.set_gauge(Gauge::JournalSizeBytes, sizes.sum());
+        let used = journals().map(|journal| journal.ring().used_bytes());
+        metrics.set_gauge(Gauge::JournalUsedBytes, used.sum());
+        let buffers = || writers.iter().flat_map(|writer| &writer.ack_buffer);
+        let sizes = buffers().map(|buffer| buffer.ring().size_bytes());
+        metrics.set_gauge(Gauge::AckBufferSizeBytes, sizes.sum());
+        let used = buffers().map(|buffer| buffer.used_bytes());
+        metrics.set_gauge(Gauge::AckBufferUsedBytes, used.sum());
     }
 
     /// Starts the checkpoints that are due, and releases the resources of idle partitions. Unlike `tick`, this may wait for the disk.

@@ -13,7 +13,7 @@ use super::cores::Cores;
 use super::disk_rates::DiskRates;
 use super::error::ConfigError;
 use super::group_settings::ConsumerGroupConfig;
-use super::healing::{HealingConfig, check_not_cordoned};
+use super::healing::{HealingConfig, check_cordoned_among};
 use super::layers::Layers;
 use super::listener::{HostName, HostPort, Listener, ListenerConfigs, inter_broker_listener};
 use super::overrides::Overrides;
@@ -84,6 +84,7 @@ pub struct BrokerConfig {
     pub listeners: Vec<Listener>,
     /// In the order of `listeners`.
     pub listener_limits: Vec<ListenerLimits>,
+    /// Holds the metadata log. On a broker with one directory, it also holds all replicas.
     pub log_dir: PathBuf,
     pub log_format: LogFormat,
     /// For each shard. `None`: it depends on the free space.
@@ -158,12 +159,12 @@ impl BrokerConfig {
         for (name, value) in file.iter() {
             check_broker_value(name, value)?;
         }
-        check_not_cordoned(&file)?;
         let config = Self::from_layers(Layers {
             file,
             host_name,
             ..Layers::default()
         })?;
+        check_cordoned_among(&config.layers.file, &config.log_dirs())?;
         super::remote_store::read(&Values::new(&config.layers))?;
         for listener in &config.listeners {
             if listener.protocol.uses_tls() {
@@ -183,6 +184,8 @@ impl BrokerConfig {
         Ok(Self {
             // It is read-only, and may have been lowered at start.
             request_max_bytes: self.request_max_bytes,
+            // The start may have found the metadata log in another of the log directories.
+            log_dir: self.log_dir.clone(),
             ..Self::from_layers(layers)?
         })
     }
@@ -341,7 +344,7 @@ impl BrokerConfig {
                 .map(|listener| ListenerLimits::read(&values.for_listener(&listener.name)))
                 .collect(),
             listeners,
-            log_dir: values.text("log.dirs").unwrap_or_default().into(),
+            log_dir: super::log_dirs::default_home(&values)?,
             log_format: match values.text("log.format").as_deref() {
                 Some("json") => LogFormat::Json,
                 _ => LogFormat::Human,

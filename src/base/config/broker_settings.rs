@@ -1,10 +1,11 @@
 //! The definitions of the broker configs that have no table of their own. `broker_table` joins the tables.
 
-use super::check::{Check, check_directory, check_idle_time, check_rate};
+use super::check::{Check, check_idle_time, check_rate};
 use super::cluster::{ProcessRoles, parse_bootstrap_servers, parse_voters};
 use super::connection_limits::parse_overrides;
 use super::cores::{self, SHARD_COUNT};
 use super::listener;
+use super::log_dirs::check_directories;
 use super::replication::parse_selector;
 use super::setting::{Setting, Synonym, Unit};
 use super::topic_settings::{
@@ -91,7 +92,7 @@ pub(super) const GENERAL_SETTINGS: &[Setting] = &[
          voter.",
     ),
     Setting::list("cordoned.log.dirs", "").online()
-        .doc("With * or its log directory, the broker is draining and gets no new replicas. Unlike in Kafka, it must be a dynamic config."),
+        .doc("The log directories that get no new replicas, or * for all. A broker whose online directories are all cordoned is draining."),
     Setting::string("corelog.record.validation", "full")
         .check(Check::OneOf(&["full", "header"]))
         .online()
@@ -105,7 +106,8 @@ pub(super) const GENERAL_SETTINGS: &[Setting] = &[
     ),
     Setting::boolean("cores.pinned", "true")
         .doc("Whether each shard's thread is pinned to its core. Set it to false when several \
-             brokers share a machine. It has no effect when cores=auto follows a CPU quota or \
+             brokers share a machine. In a Kubernetes pod, shards are pinned only if it is set \
+             explicitly. It has no effect when cores=auto follows a CPU quota or \
              another limit. Kafka has no such config."),
     Setting::int("default.replication.factor", "")
         .unset()
@@ -221,14 +223,18 @@ pub(super) const GENERAL_SETTINGS: &[Setting] = &[
     ),
     Setting::list("log.dir", "./corelog-data")
         .high()
-        .check(Check::Form(check_directory))
+        .check(Check::Form(check_directories))
         .doc("The data directory. Kafka's default is /tmp/kafka-logs."),
+    Setting::string("metadata.log.dir", "").unset().high().doc(
+        "The directory of the metadata log. If it is not in log.dirs, it holds no replicas. By default, the log directory that has the \
+         metadata log already, or else the first.",
+    ),
     Setting::list("log.dirs", "")
         .unset()
         .high()
-        .check(Check::Form(check_directory))
+        .check(Check::Form(check_directories))
         .synonyms(&[Synonym::of("log.dir")])
-        .doc("The data directory; overrides log.dir. Only one directory is supported."),
+        .doc("The log directories, usually one for each disk; overrides log.dir. Their order means nothing."),
     Setting::int("log.dirs.hang.timeout.ms", "5000").at_least(2000).ms().doc(
         "Time without progress after which a disk counts as hung, and its broker gives up leadership. Kafka has no such config.",
     ),
@@ -499,7 +505,7 @@ pub(super) const GENERAL_SETTINGS: &[Setting] = &[
         .doc("Time for which a partition remembers an idempotent producer, counted from the \
              timestamp of the producer's last batch."),
     Setting::long("replica.alter.log.dirs.io.max.bytes.per.second", "9223372036854775807").low().at_least(0).bytes().online().doc(
-        "Has no effect, because a broker has one log directory. kafka-reassign-partitions sets and deletes it with the other throttles.",
+        "Bytes per second that this broker copies between its log directories, over all moves.",
     ),
     Setting::long("replica.catchup.busy.bytes.per.second", "9223372036854775807").at_least(10000000).bytes().online().doc(
         "Bytes per second that this broker writes for catch-up while clients are active, over all shards. On a throttled volume, set it to \

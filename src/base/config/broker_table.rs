@@ -98,12 +98,4 @@ mod tests {
             }
         }
     }
-
-    #[test]
-    fn one_data_directory_is_served() {
-        let setting = broker_setting("log.dirs").unwrap();
-        assert!(setting.check_value("/data/a").is_ok());
-        assert!(setting.check_value("/data/a,/data/b").is_err());
-        assert!(setting.check_value("").is_err());
-    }
 }

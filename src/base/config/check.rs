@@ -168,14 +168,6 @@ pub(super) fn check_idle_time(raw: &str) -> Result<(), String> {
     }
 }
 
-pub(super) fn check_directory(raw: &str) -> Result<(), String> {
-    match raw {
-        "" => Err("must not be empty".into()),
-        _ if raw.contains(',') => Err("only one directory is supported".into()),
-        _ => Ok(()),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

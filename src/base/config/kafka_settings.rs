@@ -2,7 +2,7 @@
 //!
 //! A config is accepted and ignored only if no client or operator can rely on the difference. A config that limits, secures, places or
 //! extends something is rejected unless its value requests nothing. Names are listed one by one, so that a misspelt name is rejected too.
-//! `metadata.log.dir` and `controller.quorum.auto.join.enable` depend on other configs, so `load` checks them.
+//! `controller.quorum.auto.join.enable` depends on other configs, so `load` checks it.
 
 /// What becomes of a config that is not in `BROKER_SETTINGS`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

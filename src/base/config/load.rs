@@ -224,6 +224,9 @@ impl Given {
 
     fn take(&mut self, entry: Entry) {
         match named(&entry.name) {
+            _ if entry.name == "metadata.log.dir" => {
+                self.metadata_log_dir = Some(entry).filter(|entry| !entry.value.is_empty());
+            }
             Ok(Some(setting)) if no_effect_setting(setting.name).is_some() => {
                 self.take_without_effect(setting, entry)
             }
@@ -281,10 +284,6 @@ impl Given {
     }
 
     fn take_unsupported(&mut self, entry: Entry) {
-        if entry.name == "metadata.log.dir" {
-            self.metadata_log_dir = Some(entry).filter(|entry| !entry.value.is_empty());
-            return;
-        }
         if entry.name == "controller.quorum.auto.join.enable" {
             self.auto_join = Some(entry).filter(|entry| !entry.value.eq_ignore_ascii_case("false"));
             return;
@@ -418,7 +417,7 @@ impl Given {
         }
     }
 
-    /// The metadata log is always in the one data directory. A controller stores nothing else, so it may name the directory either way.
+    /// A controller stores only the metadata log, so it may name its directory either way. `--data` with one directory overrides both.
     fn place_metadata_log(&mut self, has_data_flag: bool) {
         let Some(entry) = self.metadata_log_dir.take() else {
             return;
@@ -426,12 +425,21 @@ impl Given {
         // A controller with `peer.listener` may have run on an earlier release, which kept its metadata in `log.dirs`.
         let is_kafkas_controller = self.settings.get("process.roles") == Some("controller")
             && self.settings.get("peer.listener").is_none();
-        match self.settings.get("log.dirs").or(self.settings.get("log.dir")) {
-            _ if is_kafkas_controller && !has_data_flag => self.settings.set("log.dirs", &entry.value),
-            Some(data) if has_data_flag || Path::new(&entry.value).starts_with(data) => {
+        match self
+            .settings
+            .get("log.dirs")
+            .or(self.settings.get("log.dir"))
+        {
+            _ if is_kafkas_controller && !has_data_flag => {
+                self.settings.set("log.dirs", &entry.value)
+            }
+            Some(data)
+                if has_data_flag && !data.contains(',')
+                    || Path::new(&entry.value).starts_with(data) =>
+            {
                 self.without_effect.push(entry.name);
             }
-            _ => self.refuse(entry, "the metadata log is kept in log.dirs: remove this config, or set both to one directory".into()),
+            _ => self.settings.set(&entry.name, &entry.value),
         }
     }
 

@@ -21,13 +21,15 @@ mod disk_rates;
 mod environment;
 mod error;
 mod group_settings;
-mod healing;
+#[doc(hidden)]
+pub mod healing;
 mod java_pattern;
 mod kafka_settings;
 mod layers;
 mod listener;
 mod listener_override;
 mod load;
+pub mod log_dirs;
 mod no_effect_settings;
 mod overrides;
 mod peer_listener;

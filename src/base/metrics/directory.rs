@@ -1,14 +1,32 @@
-//! The disk usage metrics of the log directory.
+//! The disk usage metrics of the log directories.
+
+use std::sync::{Arc, Mutex, PoisonError};
 
 use super::single_writer::SingleWriterU64;
 
-/// The file system of the log directory, as last measured. The values are only ever set, so any shard may write them.
+/// The file system of the fullest log directory, as last measured. The values are only ever set, so any shard may write them.
 #[derive(Debug, Default)]
 pub struct DirectoryFigures {
     used_bytes: SingleWriterU64,
     free_bytes: SingleWriterU64,
     refused_from_bytes: SingleWriterU64,
     guard_level: SingleWriterU64,
+    each: Mutex<Vec<LogDirStatus>>,
+}
+
+/// One log directory, as last seen.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LogDirStatus {
+    /// Absolute.
+    pub path: String,
+    /// Why the directory is offline, if it is.
+    pub failure: Option<Arc<str>>,
+    pub is_cordoned: bool,
+    /// All zero before the first measurement, and for a directory that was offline at the start.
+    pub space: DirectorySpace,
+    pub replica_count: usize,
+    /// The replicas that are being moved into this directory.
+    pub incoming_count: usize,
 }
 
 /// One look at the file system.
@@ -28,6 +46,17 @@ impl DirectoryFigures {
         self.free_bytes.set(space.free_bytes);
         self.refused_from_bytes.set(space.refused_from_bytes);
         self.guard_level.set(space.guard_level);
+    }
+
+    pub(super) fn record_each(&self, statuses: Vec<LogDirStatus>) {
+        *self.each.lock().unwrap_or_else(PoisonError::into_inner) = statuses;
+    }
+
+    /// In the order of `log.dirs`. Empty until the shards run.
+    #[doc(hidden)]
+    pub fn each(&self) -> Vec<LogDirStatus> {
+        let each = self.each.lock().unwrap_or_else(PoisonError::into_inner);
+        each.clone()
     }
 
     /// All zero before the first look.

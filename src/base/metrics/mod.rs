@@ -19,7 +19,7 @@ mod single_writer;
 
 pub use api::ApiFigures;
 pub use catalogue::{Counter, Deletion, Gauge, Latency, Stage};
-pub use directory::{DirectoryFigures, DirectorySpace};
+pub use directory::{DirectoryFigures, DirectorySpace, LogDirStatus};
 pub use histogram::LatencyHistogram;
 pub use log_lines::{LOG_LINES_DROPPED, LOG_LINES_SUPPRESSED, LineCount};
 pub use registry::{BudgetPart, MetricsRegistry};

@@ -8,7 +8,7 @@ use std::thread::{self, ThreadId};
 
 use super::api::ApiFigures;
 use super::catalogue::{Counter, Deletion, Gauge, Latency, Stage};
-use super::directory::{DirectoryFigures, DirectorySpace};
+use super::directory::{DirectoryFigures, DirectorySpace, LogDirStatus};
 use super::histogram::LatencyHistogram;
 use super::sample::{SampleReply, SampleRequests, ShardSample};
 use super::single_writer::SingleWriterU64;
@@ -171,6 +171,11 @@ impl ShardMetrics {
     /// What the log directory's file system holds. Any shard may say so.
     pub fn record_directory(&self, space: DirectorySpace) {
         self.directory.record(space);
+    }
+
+    #[doc(hidden)]
+    pub fn record_log_dirs(&self, statuses: Vec<LogDirStatus>) {
+        self.directory.record_each(statuses);
     }
 
     #[inline]

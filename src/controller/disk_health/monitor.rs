@@ -22,6 +22,7 @@ pub struct DiskMonitor {
     timeout: Duration,
     rule: SteppingAside,
     hangs: bool,
+    stalled_directory: String,
 }
 
 impl DiskMonitor {
@@ -35,6 +36,7 @@ impl DiskMonitor {
             timeout,
             rule: SteppingAside::new(timeout, now),
             hangs: false,
+            stalled_directory: String::new(),
         }
     }
 
@@ -54,8 +56,15 @@ impl DiskMonitor {
         now: Monotonic,
         actions: &mut Vec<Action>,
     ) {
-        let (waits_since, written_at) = (self.health.waits_since(), self.health.written_at());
-        let stall = self.rule.measure(waits_since, written_at, now);
+        let (stall, directory) = (self.health).longest_stall(|waits_since, written_at| {
+            self.rule.measure(waits_since, written_at, now)
+        });
+        // During the probation no directory stalls, and the one that did is still the cause.
+        if stall >= self.timeout / 5 {
+            self.stalled_directory = directory;
+        } else if !self.hangs {
+            self.stalled_directory = self.health.directory();
+        }
         // Below this level no node reports its disk, so a stall of all disks would look like a stall of this one.
         if membership.nodes().level().allows(ClusterLevel::DiskFaults)
             && !Planted::HungDiskKeepsLeading.is_here()
@@ -74,7 +83,7 @@ impl DiskMonitor {
             self.health.is_offline().then_some(BrokerFault::DiskOffline)
         };
         let trouble = (fault.is_some() || stall >= self.timeout / 5).then(|| DiskTrouble {
-            directory: self.health.directory(),
+            directory: self.stalled_directory.clone(),
             fault,
             stall_ms: stall.as_millis() as u64,
             has_stepped_aside: self.rule.is_aside(),
@@ -134,13 +143,13 @@ impl DiskMonitor {
         let hangs = stall >= self.timeout || self.rule.is_aside();
         if hangs && !self.hangs {
             tracing::error!(
-                directory = %self.health.directory(),
+                directory = %self.stalled_directory,
                 stall_ms = stall.as_millis() as u64,
                 gives_up_leadership = self.rule.is_aside(),
                 "the disk hangs: it has made no progress for log.dirs.hang.timeout.ms"
             );
         } else if self.hangs && !hangs {
-            tracing::info!(directory = %self.health.directory(), "the disk responds again");
+            tracing::info!(directory = %self.stalled_directory, "the disk responds again");
         }
         self.hangs = hangs;
     }

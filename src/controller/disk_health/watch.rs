@@ -1,5 +1,6 @@
 //! The part of the disk's health that other threads see or report.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -24,8 +25,8 @@ struct Shared {
 
 #[derive(Debug, Default)]
 struct Locked {
-    /// One for each executor.
-    activities: Vec<Arc<ActivityTimes>>,
+    /// One for each executor, by directory. `None` is the directory of the metadata log.
+    activities: BTreeMap<Option<String>, Vec<Arc<ActivityTimes>>>,
     relayed_image: Option<Arc<MetadataImage>>,
     directory: String,
     stall: Duration,
@@ -35,8 +36,15 @@ struct Locked {
 impl DiskHealth {
     /// Call this once for each executor.
     pub fn new_activity(&self, clock: Clock) -> DiskActivity {
+        self.new_activity_in(None, clock)
+    }
+
+    /// Each directory is timed by itself, because the writes of another disk would hide a hang. `None`: that of the metadata log.
+    #[doc(hidden)]
+    pub fn new_activity_in(&self, directory: Option<String>, clock: Clock) -> DiskActivity {
         let (activity, times) = ActivityTimes::with_activity(clock);
-        self.lock().activities.push(times);
+        let mut locked = self.lock();
+        locked.activities.entry(directory).or_default().push(times);
         activity
     }
 
@@ -46,9 +54,13 @@ impl DiskHealth {
 
     /// When a write of log data last completed.
     pub fn written_at(&self) -> Monotonic {
+        self.written_at_in(&None)
+    }
+
+    #[doc(hidden)]
+    pub fn written_at_in(&self, directory: &Option<String>) -> Monotonic {
         let locked = self.lock();
-        let times = locked.activities.iter().map(|times| times.written_at());
-        times.max().unwrap_or(Monotonic::ZERO)
+        last_write(locked.activities.get(directory).map_or(&[], Vec::as_slice))
     }
 
     /// The absolute path of this node's data directory.
@@ -89,11 +101,22 @@ impl DiskHealth {
         self.0.is_offline.load(SeqCst)
     }
 
-    /// The earliest time since which an executor's writes or syncs have made no progress.
-    pub(super) fn waits_since(&self) -> Option<Monotonic> {
+    /// The longest stall that `measure` finds in any directory, and that directory. `measure` gets the earliest time since which an
+    /// executor's operations have made no progress, and the time of the last completed write.
+    pub(super) fn longest_stall(
+        &self,
+        mut measure: impl FnMut(Option<Monotonic>, Monotonic) -> Duration,
+    ) -> (Duration, String) {
         let locked = self.lock();
-        let all = locked.activities.iter();
-        all.filter_map(|times| times.waits_since()).min()
+        let mut longest = (measure(None, Monotonic::ZERO), &locked.directory);
+        for (directory, all) in &locked.activities {
+            let waits_since = all.iter().filter_map(|times| times.waits_since()).min();
+            let stall = measure(waits_since, last_write(all));
+            if stall > longest.0 {
+                longest = (stall, directory.as_ref().unwrap_or(&locked.directory));
+            }
+        }
+        (longest.0, longest.1.clone())
     }
 
     pub(super) fn revoke_lease(&self, until: Monotonic) {
@@ -115,4 +138,9 @@ impl DiskHealth {
     fn lock(&self) -> MutexGuard<'_, Locked> {
         self.0.locked.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+fn last_write(activities: &[Arc<ActivityTimes>]) -> Monotonic {
+    let times = activities.iter().map(|times| times.written_at());
+    times.max().unwrap_or(Monotonic::ZERO)
 }

@@ -83,7 +83,7 @@ fn format(data: &Path, directory: &Path, first: &[u8]) -> Result<(), DataDirecto
 }
 
 /// Returns a path that shows that a broker has used the directory, if there is one.
-fn evidence_of_use(data: &Path) -> Result<Option<PathBuf>, DataDirectoryError> {
+pub fn evidence_of_use(data: &Path) -> Result<Option<PathBuf>, DataDirectoryError> {
     let entries = match fs::read_dir(data) {
         Ok(entries) => entries,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -139,7 +139,7 @@ pub fn write_meta_properties(
 
 /// Checks `meta.properties` against the node id and against the cluster id in the metadata. This prevents starting a directory as another
 /// node, or combining it with another cluster's metadata. `cluster` is `None` if the node has not joined a cluster yet.
-pub(super) fn check_identity(
+pub fn check_identity(
     data: &Path,
     node: NodeId,
     cluster: Option<ClusterId>,

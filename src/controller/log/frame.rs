@@ -6,6 +6,9 @@ use corelog_io::checksum_frame::{BrokenFrame, NumberedFrame};
 /// A frame of this version holds a `Save`. Frames of versions 1 and 2 predate Raft and hold records in the layout of the same version.
 pub(super) const FRAME_VERSION: u8 = 3;
 
+/// The same content, on a node that has had several directories. Releases that know only one directory refuse it.
+pub(super) const SEVERAL_DIRECTORIES_VERSION: u8 = 4;
+
 /// Why the bytes at a position are not a valid frame.
 #[derive(Debug, thiserror::Error)]
 pub enum FrameDefect {
@@ -15,9 +18,9 @@ pub enum FrameDefect {
     Sequence { expected: u64, found: u64 },
 }
 
-pub(super) fn encode(sequence: u64, body: &[u8]) -> Vec<u8> {
+pub(super) fn encode(version: u8, sequence: u64, body: &[u8]) -> Vec<u8> {
     NumberedFrame {
-        version: FRAME_VERSION,
+        version,
         sequence,
         body,
     }

@@ -46,6 +46,8 @@ pub(super) struct FrameLog {
     /// The end of the preallocated zeros.
     reserved_bytes: u64,
     sequence: u64,
+    /// Of new frames.
+    version: u8,
     snapshot_interval_bytes: u64,
     snapshot_at_bytes: u64,
     offline: bool,
@@ -117,7 +119,7 @@ impl FrameLog {
     /// Creates a log with one batch. `directory` must exist and be empty.
     pub(super) fn create(directory: &Path, body: &[u8]) -> Result<(), MetadataLogError> {
         let path = directory.join(LOG);
-        let first = frame::encode(1, body);
+        let first = frame::encode(frame::FRAME_VERSION, 1, body);
         atomic_file::replace_through(&path, UNFINISHED_SUFFIX, &first)
             .map_err(io_error(&path, "create it"))?;
         let end_path = directory.join(END);
@@ -156,6 +158,7 @@ impl FrameLog {
             length_bytes: replayed.length_bytes,
             reserved_bytes: bytes.len() as u64,
             sequence: replayed.sequence,
+            version: frame::FRAME_VERSION,
             snapshot_interval_bytes,
             snapshot_at_bytes: snapshot_interval_bytes,
             offline: false,
@@ -172,7 +175,7 @@ impl FrameLog {
         if self.offline {
             return Err(MetadataLogError::Offline { path });
         }
-        let bytes = frame::encode(self.sequence + 1, body);
+        let bytes = frame::encode(self.version, self.sequence + 1, body);
         self.reserve(bytes.len() as u64);
         if let Err(source) = self.file.write_all_at(&bytes, self.length_bytes) {
             // A full disk is not a permanent failure. Erase the partial frame, and a smaller change may still succeed.
@@ -227,7 +230,7 @@ impl FrameLog {
     /// emptied.
     fn compact(&mut self, body: &[u8]) -> Result<(), MetadataLogError> {
         let snapshot_path = self.directory.join(SNAPSHOT);
-        let bytes = frame::encode(self.sequence, body);
+        let bytes = frame::encode(self.version, self.sequence, body);
         atomic_file::replace_through(&snapshot_path, UNFINISHED_SUFFIX, &bytes)
             .map_err(io_error(&snapshot_path, "replace it"))?;
         let path = self.path();
@@ -292,6 +295,10 @@ impl FrameLog {
         if self.file.write_all_at(&zeros, self.reserved_bytes).is_ok() {
             self.reserved_bytes = wanted_bytes;
         }
+    }
+
+    pub fn set_version(&mut self, version: u8) {
+        self.version = version;
     }
 
     pub fn path(&self) -> PathBuf {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::change::{founded, snapshot_of};
 use super::data_directory::{self, DataDirectoryError};
-use super::frame::FRAME_VERSION;
+use super::frame::{FRAME_VERSION, SEVERAL_DIRECTORIES_VERSION};
 use super::frame_log::{FrameLog, MetadataLogError, Unusable};
 use super::save::{Life, NodeState, Save};
 use corelog_base::config::BrokerConfig;
@@ -17,6 +17,7 @@ use corelog_metadata::{LevelSupport, Member, MetadataImage, MetadataRecord, Seat
 pub struct MetadataLog {
     file: FrameLog,
     saved: Save,
+    has_several_directories: bool,
 }
 
 /// A failed save. The caller must treat the save as not written.
@@ -33,6 +34,7 @@ pub struct SaveFailure {
 struct Replay {
     before_raft: Vec<MetadataRecord>,
     saved: Option<Save>,
+    has_several_directories: bool,
 }
 
 impl MetadataLog {
@@ -67,13 +69,44 @@ impl MetadataLog {
                 configured: node,
             });
         }
+        let has_several_directories = replay.has_several_directories;
+        if has_several_directories {
+            file.set_version(SEVERAL_DIRECTORIES_VERSION);
+        }
         if is_from_before_raft {
             file.append(&archive::encode(&saved))?;
         }
         if Planted::VoteForgotten.is_here() {
             saved.state.vote = 0;
         }
-        Ok((Self { file, saved }, image))
+        let log = Self {
+            file,
+            saved,
+            has_several_directories,
+        };
+        Ok((log, image))
+    }
+
+    /// Whether this node has ever had several directories.
+    #[doc(hidden)]
+    pub fn has_several_directories(&self) -> bool {
+        self.has_several_directories
+    }
+
+    /// Durably keeps out the releases that would take the replicas in other directories for lost.
+    #[doc(hidden)]
+    pub fn mark_several_directories(&mut self) -> Result<(), MetadataLogError> {
+        if !self.has_several_directories {
+            let unchanged = Save {
+                state: self.saved.state,
+                snapshot: None,
+                entries: Vec::new(),
+            };
+            self.file.set_version(SEVERAL_DIRECTORIES_VERSION);
+            self.file.append(&archive::encode(&unchanged))?;
+            self.has_several_directories = true;
+        }
+        Ok(())
     }
 
     pub fn saved(&self) -> &Save {
@@ -83,7 +116,7 @@ impl MetadataLog {
     /// Appends and syncs `save`, then returns the index of the stored snapshot. If the log has grown too long, `applied` becomes the new
     /// snapshot.
     pub fn save(&mut self, save: Save, applied: &MetadataImage) -> Result<u64, SaveFailure> {
-        let Self { file, saved } = self;
+        let Self { file, saved, .. } = self;
         if let Err(error) = file.append(&archive::encode(&save)) {
             return Err(SaveFailure {
                 error: Arc::new(error),
@@ -114,7 +147,8 @@ impl MetadataLog {
 impl Replay {
     fn take(&mut self, frame: NumberedFrame<'_>) -> Result<(), Unusable> {
         match frame.version {
-            FRAME_VERSION => {
+            FRAME_VERSION | SEVERAL_DIRECTORIES_VERSION => {
+                self.has_several_directories |= frame.version == SEVERAL_DIRECTORIES_VERSION;
                 let next: Save = archive::decode(frame.body)?;
                 self.saved
                     .get_or_insert(Save {
@@ -129,7 +163,7 @@ impl Replay {
                 .extend(decode_records(frame.version, frame.body)?),
             other => {
                 return Err(format!(
-                    "it has format version {other}; this program writes version {FRAME_VERSION}"
+                    "it has format version {other}; this program reads versions up to {SEVERAL_DIRECTORIES_VERSION}"
                 )
                 .into());
             }

@@ -17,7 +17,9 @@ mod save;
 pub use change::{
     BadChange, CHANGE_BYTES_MAX, Change, LevelViolation, founded, image_of, snapshot_of,
 };
-pub use data_directory::{DataDirectoryError, METADATA_DIRECTORY, write_meta_properties};
+pub use data_directory::{
+    DataDirectoryError, METADATA_DIRECTORY, check_identity, evidence_of_use, write_meta_properties,
+};
 pub use frame_log::MetadataLogError;
 pub use metadata_log::{MetadataLog, SaveFailure};
 pub use save::{Life, NodeState, Save};

@@ -15,6 +15,7 @@ pub(super) mod remote_end;
 pub(super) mod replication;
 pub(super) mod replies;
 mod streams;
+mod switch;
 pub(super) mod table;
 pub(super) mod token;
 mod uploads;

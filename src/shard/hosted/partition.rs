@@ -11,9 +11,11 @@ use crate::hosted::remote_end::ResetState;
 use crate::hosted::replication::Replication;
 use crate::hosted::replies::Replies;
 use crate::hosted::streams::Streams;
+use crate::hosted::switch::Switch;
 use crate::hosted::token::AppendToken;
 use crate::hosted::uploads::Uploads;
 use crate::hosted::write_events::PartitionEvents;
+use crate::log_dirs::LogDirIndex;
 use crate::long_poll::DataWaiter;
 use crate::topic_traffic::TopicTraffic;
 use corelog_base::config::TopicConfig;
@@ -37,6 +39,8 @@ pub struct HostedPartition {
     topic: TopicName,
     replica: Rc<RefCell<HostedReplica>>,
     writer: PartitionWriter,
+    log_dir_index: LogDirIndex,
+    switch: Switch,
     replication: Replication,
     streams: Streams,
     health: Health,
@@ -56,7 +60,7 @@ impl HostedPartition {
         setup: PartitionSetup,
         replica: HostedReplica,
         traffic: Rc<TopicTraffic>,
-        writer: &Rc<Writer>,
+        (log_dir_index, writer): (LogDirIndex, &Rc<Writer>),
         replies: &Rc<Replies>,
     ) -> Rc<Self> {
         let log_id = replica.log().id();
@@ -78,6 +82,8 @@ impl HostedPartition {
                 changes: setup.changes.clone(),
                 why_gone: OnceCell::new(),
                 log_id,
+                log_dir_index,
+                switch: Switch::default(),
                 traffic,
                 writer: writer.open(setup, replica.clone(), events),
                 replica,
@@ -122,6 +128,23 @@ impl HostedPartition {
 
     pub fn writer(&self) -> &PartitionWriter {
         &self.writer
+    }
+
+    pub fn log_dir_index(&self) -> LogDirIndex {
+        self.log_dir_index
+    }
+
+    pub fn switch(&self) -> &Switch {
+        &self.switch
+    }
+
+    /// Whether this replica leads, and all in-sync replicas have its whole log.
+    pub fn is_drained(&self) -> bool {
+        let replica = self.replica();
+        let end = replica.log().end().offset;
+        let leader = replica.leader();
+        replica.durable_end() >= end
+            && leader.is_ok_and(|leader| leader.followers().all_in_sync_have(end))
     }
 
     /// Completes when a checkpoint of everything appended so far is on disk.

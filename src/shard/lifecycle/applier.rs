@@ -204,7 +204,9 @@ impl MetadataApplier {
         match image.config_of(&self.context.config()) {
             Ok(config) => {
                 self.context.set_config(Arc::new(config));
-                self.hosting.writer().set_config(self.context.config());
+                for writer in self.hosting.writers() {
+                    writer.set_config(self.context.config());
+                }
             }
             Err(error) => {
                 tracing::error!(%error, "the dynamic broker configs are inconsistent; keeping the previous values")

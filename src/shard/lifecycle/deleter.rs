@@ -11,6 +11,7 @@
 //! A reassignment can bring a partition back under the same topic id. So a removed replica's journal entries are revoked before its
 //! directory is renamed. If the broker crashes first, the next start deletes the directory and drops the entries.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -76,14 +77,19 @@ impl ReplicaDeleter {
 
     async fn delete(&self, replicas: Vec<(&Arc<Topic>, TopicPartition)>, reason: Deletion) {
         let is_reassigned = reason == Deletion::Reassigned;
-        let mut directories = Vec::new();
+        let log_dirs = self.context.log_dirs();
+        let mut directories = BTreeMap::<_, Vec<_>>::new();
         let mut closed = Vec::new();
         let no_truncation = self.hosting.turn().await;
         for (topic, id) in replicas {
             let open = self.table.get(id);
-            if self.table.remove(id) {
-                let log_dir = self.context.log_dir();
-                directories.push(PartitionDirectory::new(log_dir.path(), &topic.name, id));
+            if self.table.remove(id)
+                && let Some(index) = log_dirs.index_of(id)
+            {
+                let log_dir = log_dirs.get(index);
+                let directory = PartitionDirectory::new(log_dir.path(), &topic.name, id);
+                directories.entry(index).or_default().push(directory);
+                log_dirs.forget(id);
                 if is_reassigned {
                     Reached::ReplicaRemoved.count();
                     log_dir.high_watermarks().forget(id);
@@ -116,36 +122,22 @@ impl ReplicaDeleter {
                 ClosedPartition::revoke_all(&locked).await;
             }
             tracing::info!(
-                replicas = directories.len(),
+                replicas = directories.values().map(Vec::len).sum::<usize>(),
                 "deleting replicas that a reassignment has removed from this broker"
             );
         }
         drop(closed);
-        let paths: Vec<PathBuf> = directories.iter().map(|it| it.path().to_owned()).collect();
-        let log_dir = self.context.log_dir().clone();
+        let paths = directories.values().flatten();
+        let paths: Vec<PathBuf> = paths.map(|directory| directory.path().to_owned()).collect();
+        let log_dirs = log_dirs.clone();
         let set_aside = blocking::run(move || {
-            let set_aside: Vec<PathBuf> = directories
-                .iter()
-                .filter_map(|directory| {
-                    let renamed = if is_reassigned {
-                        set_aside_reassigned(directory, &log_dir)
-                    } else {
-                        directory.set_aside()
-                    };
-                    renamed.unwrap_or_else(|error| {
-                        tracing::warn!(%error, "cannot rename a deleted partition's directory; retrying at the next \
-                             start, or when another partition needs the name");
-                        None
-                    })
-                })
-                .collect();
-            while let Err(error) = dir::sync_dir(log_dir.path()) {
-                if error.shortage().is_none() || log_dir.failure().is_some() {
-                    log_dir.fail(&error);
-                    break;
+            let mut set_aside = Vec::new();
+            for (index, directories) in directories {
+                // The start at which an abandoned directory returns removes what is left in it.
+                let log_dir = log_dirs.get(index);
+                if !log_dirs.is_abandoned(log_dir) {
+                    set_aside.extend(set_all_aside(&directories, log_dir, reason));
                 }
-                // Nothing was asked of the disk yet.
-                blocking::pause(Duration::from_millis(SHORTAGE_RETRY_MS));
             }
             set_aside
         });
@@ -167,6 +159,40 @@ impl ReplicaDeleter {
         self.context
             .metrics()
             .count_deleted(reason, log.segment_count() as u64, log.size_bytes());
+    }
+}
+
+/// Renames the directories for their deletion, syncs the log directory, and returns the new paths. Blocks.
+pub(super) fn set_all_aside(
+    directories: &[PartitionDirectory],
+    log_dir: &LogDir,
+    reason: Deletion,
+) -> Vec<PathBuf> {
+    let set_aside = directories.iter().filter_map(|directory| {
+        let renamed = if reason == Deletion::Reassigned {
+            set_aside_reassigned(directory, log_dir)
+        } else {
+            directory.set_aside()
+        };
+        renamed.unwrap_or_else(|error| {
+            tracing::warn!(%error, "cannot rename a deleted partition's directory; retrying at the next \
+                 start, or when another partition needs the name");
+            None
+        })
+    });
+    let set_aside = set_aside.collect();
+    repeat_or_fail(log_dir, || dir::sync_dir(log_dir.path()));
+    set_aside
+}
+
+/// Repeats `work` while something is short. Any other error takes the log directory offline. Blocks.
+pub(super) fn repeat_or_fail(log_dir: &LogDir, mut work: impl FnMut() -> Result<(), FileError>) {
+    while let Err(error) = work() {
+        if error.shortage().is_none() || log_dir.failure().is_some() {
+            return log_dir.fail(&error);
+        }
+        // Nothing was asked of the disk yet.
+        blocking::pause(Duration::from_millis(SHORTAGE_RETRY_MS));
     }
 }
 

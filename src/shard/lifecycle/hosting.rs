@@ -1,6 +1,7 @@
 //! Adds partitions to the shard's partition table, and closes them when they leave it.
 
 use std::cell::Cell;
+use std::path::PathBuf;
 use std::rc::Rc;
 
 use crate::command::{PartitionError, UnopenedPartition};
@@ -9,11 +10,11 @@ use crate::hosted::partition::HostedPartition;
 use crate::hosted::replies::Replies;
 use crate::hosted::table::{Occasion, PartitionTable};
 use crate::lifecycle::created_replicas::TopicList;
-use crate::lifecycle::opening::{
-    OpenError, Opened, PartitionToOpen, RecoveredPartition, open_all, tell_of_losses,
-};
+use crate::lifecycle::open_batch::{Opened, open_all};
+use crate::lifecycle::opening::{OpenError, PartitionToOpen, RecoveredPartition, tell_of_losses};
 use crate::lifecycle::roles::Roles;
 use crate::upkeep::strays::{Strays, tell_of_strays};
+use corelog_base::model::TopicPartition;
 use corelog_io::turns::{Turn, Turns};
 use corelog_io::{blocking, executor};
 use corelog_metadata::Loss;
@@ -23,7 +24,7 @@ use corelog_writer::Writer;
 pub struct Hosting {
     context: Rc<ShardContext>,
     table: Rc<PartitionTable>,
-    writer: Rc<Writer>,
+    writers: Vec<Rc<Writer>>,
     replies: Rc<Replies>,
     roles: Rc<Roles>,
     strays: Rc<Strays>,
@@ -35,7 +36,7 @@ impl Hosting {
     pub fn new(
         context: &Rc<ShardContext>,
         table: &Rc<PartitionTable>,
-        writer: &Rc<Writer>,
+        writers: &[Rc<Writer>],
         replies: &Rc<Replies>,
         roles: &Rc<Roles>,
         strays: &Rc<Strays>,
@@ -43,7 +44,7 @@ impl Hosting {
         Rc::new(Self {
             context: context.clone(),
             table: table.clone(),
-            writer: writer.clone(),
+            writers: writers.to_vec(),
             replies: replies.clone(),
             roles: roles.clone(),
             strays: strays.clone(),
@@ -52,8 +53,8 @@ impl Hosting {
         })
     }
 
-    pub fn writer(&self) -> &Writer {
-        &self.writer
+    pub fn writers(&self) -> &[Rc<Writer>] {
+        &self.writers
     }
 
     /// Truncations hold this lock, so that their partitions are not deleted, reconfigured or opened by another task meanwhile. Other
@@ -68,7 +69,18 @@ impl Hosting {
         let damaged_from = found.damaged_from();
         let (setup, replica) = found.into_replica(id, &self.context);
         let traffic = self.table.traffic().of(setup.id.topic);
-        let partition = HostedPartition::open(setup, replica, traffic, &self.writer, &self.replies);
+        let index = self.context.log_dirs().index_of(setup.id);
+        let index = index.expect("an opened replica has a log directory");
+        let writer = &self.writers[index.position()];
+        assert!(
+            replica
+                .log()
+                .directory()
+                .starts_with(writer.log_dir().path()),
+            "a replica is opened in its own log directory"
+        );
+        let partition =
+            HostedPartition::open(setup, replica, traffic, (index, writer), &self.replies);
         if let Some(from) = damaged_from {
             partition.report_damage(from, &self.context);
         }
@@ -90,6 +102,18 @@ impl Hosting {
         }
         let (config, image) = (self.context.config(), self.context.image());
         let newest_image = self.context.newest_image();
+        let log_dirs = self.context.log_dirs().clone();
+        log_dirs.place(
+            &Vec::from_iter(wanted.iter().map(PartitionToOpen::placing)),
+            &config,
+        );
+        if !wanted
+            .iter()
+            .all(|wanted| log_dirs.is_saved(wanted.partition))
+            && let Err(error) = log_dirs.save().await
+        {
+            tracing::warn!(%error, "cannot store the locations of new replicas");
+        }
         let wanted = wanted.into_iter().map(|it| {
             let it = it.with_remote_log(&newest_image);
             // Later updates reconfigure by their difference from the applied image. A config that only a preview had would stay for ever.
@@ -98,7 +122,6 @@ impl Hosting {
             (it, topic_config.map_err(OpenError::from))
         });
         let wanted: Vec<_> = wanted.collect();
-        let log_dir = self.context.log_dir().clone();
         let now_ns = self.context.clock().monotonic().as_ns();
         let router = self.context.router();
         let (shard, shard_count) = (router.me(), router.shard_count());
@@ -110,7 +133,7 @@ impl Hosting {
                 .then(|| TopicList::of(&config, &image, shard_count))
                 .flatten()
                 .map(|list| (shard, list));
-            open_all(wanted, created, &log_dir, now_ns)
+            open_all(wanted, created, &log_dirs, now_ns)
         });
         let Opened {
             hosted,
@@ -118,8 +141,7 @@ impl Hosting {
             failed,
             displaced,
         } = opened.await;
-        tell_of_strays(&displaced);
-        self.strays.remove_later(displaced);
+        self.remove_displaced(displaced);
         for (it, found) in hosted {
             self.host(found, it.occasion);
             executor::yield_if_needed().await;
@@ -144,6 +166,32 @@ impl Hosting {
         unopened.collect()
     }
 
+    /// Opens a partition again that was closed under `_turn`, the lock of [`Self::turn`].
+    pub async fn reopen(&self, id: TopicPartition, occasion: Occasion, _turn: &Turn) {
+        // The applied image may be far behind; the newest one may lack a replica whose deletion is queued.
+        let is_hosted = |state| self.context.hosts_assigned_replica(id, state);
+        let images = [self.context.newest_image(), self.context.image()];
+        let topic = images
+            .iter()
+            .filter(|image| image.partition(id).is_some_and(is_hosted))
+            .find_map(|image| image.topic_by_id(id.topic).cloned())
+            .expect("no replica is deleted while this lock is held");
+        let wanted = PartitionToOpen {
+            topic,
+            partition: id,
+            node: self.context.me(),
+            occasion,
+            remote: None,
+        };
+        self.open(vec![wanted]).await;
+    }
+
+    /// Has directories removed that an opening or a move has renamed.
+    pub fn remove_displaced(&self, displaced: Vec<PathBuf>) {
+        tell_of_strays(&displaced);
+        self.strays.remove_later(displaced);
+    }
+
     /// Tries those that wait once more.
     pub async fn open_pending(&self) {
         self.open_pending_if(|it| !(self.is_lost(it) && it.is_counted_on()))
@@ -166,7 +214,7 @@ impl Hosting {
         }
         // A partition is also pending while it is truncated. Only open ones are truncated, so the lock is not needed after the choice.
         let turn = self.turn().await;
-        if self.context.log_dir().failure().is_some() || self.context.is_stopping() {
+        if self.context.is_stopping() {
             return;
         }
         let image = self.context.image();
@@ -180,7 +228,9 @@ impl Hosting {
                 remote: None,
             })
         });
-        let wanted: Vec<_> = wanted.filter(is_wanted).collect();
+        let has_chance =
+            |wanted: &PartitionToOpen| !self.context.log_dirs().is_stranded(&wanted.placing());
+        let wanted: Vec<_> = wanted.filter(has_chance).filter(is_wanted).collect();
         drop(turn);
         let ids: Vec<_> = wanted.iter().map(|wanted| wanted.partition).collect();
         self.open(wanted).await;

@@ -1,4 +1,4 @@
-//! The lifecycle of a partition on a shard: opening, role changes, truncation and deletion. `applier` applies metadata updates, using the
+//! The lifecycle of a partition on a shard: opening, role changes, truncation, moves and deletion. `applier` applies metadata updates, using the
 //! other modules.
 //!
 //! Owns: which partitions are open, and in which role.
@@ -10,6 +10,8 @@ pub(super) mod applier;
 pub mod created_replicas;
 pub(super) mod deleter;
 pub(super) mod hosting;
+pub(super) mod moving;
+mod open_batch;
 pub mod opening;
 mod queue;
 #[doc(hidden)]

@@ -15,16 +15,15 @@ use crate::context::ShardContext;
 use crate::hosted::partition::HostedReplica;
 use crate::hosted::remote_end::remote_log;
 use crate::hosted::table::Occasion;
-use crate::lifecycle::created_replicas::{CreatedReplicas, TopicList};
+use crate::lifecycle::created_replicas::CreatedReplicas;
+use crate::log_dirs::Placing;
 use crate::placement;
 use corelog_base::config::{ConfigError, TopicConfig};
 use corelog_base::model::internal_topic::TRANSACTION_STATE_TOPIC;
 use corelog_base::model::limits::PAGE_BYTES;
-use corelog_base::model::{
-    AssignmentEpoch, LogMark, NodeId, Offset, ShardId, TopicName, TopicPartition,
-};
+use corelog_base::model::{AssignmentEpoch, LogMark, NodeId, Offset, TopicName, TopicPartition};
 use corelog_io::event::Event;
-use corelog_io::file_error::{FileError, SALVAGE};
+use corelog_io::file_error::FileError;
 use corelog_io::planted::Planted;
 use corelog_io::reached::Reached;
 use corelog_io::{dir, fs};
@@ -104,7 +103,7 @@ pub enum OpenError {
 }
 
 impl OpenError {
-    fn file_error(&self) -> Option<&FileError> {
+    pub(super) fn file_error(&self) -> Option<&FileError> {
         match self {
             Self::Claim(ClaimError::File(error))
             | Self::Recovery(RecoveryError::File(error))
@@ -181,6 +180,16 @@ impl PartitionToOpen {
 
     pub(super) fn state(&self) -> &Partition {
         &self.topic.partitions[self.partition.partition.0 as usize]
+    }
+
+    /// What the choice of its log directory needs.
+    #[doc(hidden)]
+    pub fn placing(&self) -> Placing<'_> {
+        let is_new = matches!(
+            self.occasion,
+            Occasion::Creation | Occasion::UnfinishedCreation
+        );
+        Placing::of(&self.topic.name, self.partition, self.state(), self.node).never_served(is_new)
     }
 
     fn directory(&self, log_dir: &LogDir) -> PartitionDirectory {
@@ -508,93 +517,4 @@ fn read_tail_page(directory: &Path, recovered: &Recovered) -> Result<Box<[u8]>, 
             .map_err(FileError::of("read", &path))?;
     }
     Ok(page)
-}
-
-/// What became of several partitions that were to be opened.
-pub(super) struct Opened {
-    pub hosted: Vec<(PartitionToOpen, RecoveredPartition)>,
-    pub lost: Vec<(PartitionToOpen, OpenError)>,
-    pub failed: Vec<(PartitionToOpen, Arc<str>)>,
-    pub displaced: Vec<PathBuf>,
-}
-
-/// Blocks. `created` is written when the directories are synced. A shortage that one partition has met is not looked for again by the others.
-pub(super) fn open_all(
-    wanted: Vec<(PartitionToOpen, Result<TopicConfig, OpenError>)>,
-    created: Option<(ShardId, TopicList)>,
-    log_dir: &LogDir,
-    now_ns: u64,
-) -> Opened {
-    let mut opened = Opened {
-        hosted: Vec::new(),
-        lost: Vec::new(),
-        failed: Vec::new(),
-        displaced: Vec::new(),
-    };
-    let mut hosted = Vec::with_capacity(wanted.len());
-    let mut hosted_of = Vec::with_capacity(wanted.len());
-    let mut shortage: Option<Arc<str>> = None;
-    replay_journal(wanted.iter().map(|(partition, _)| partition), log_dir, 1);
-    for (partition, config) in wanted {
-        if let Some(why) = &shortage {
-            opened.failed.push((partition, why.clone()));
-            continue;
-        }
-        let found = config.and_then(|config| {
-            let mut found = partition.open(log_dir, config, now_ns, &mut opened.displaced);
-            if matches!(found, Err(OpenError::StaleJournal)) && log_dir.failure().is_none() {
-                log_dir
-                    .stored_journal()
-                    .release(&[partition.partition].into())?;
-                found = partition.open(log_dir, config, now_ns, &mut opened.displaced);
-            }
-            let mut found = found?;
-            found.restore_high_watermark(log_dir)?;
-            Ok(found)
-        });
-        match found {
-            Ok(found) => {
-                hosted.push(found);
-                hosted_of.push(partition);
-            }
-            Err(error) if error.is_loss() => opened.lost.push((partition, error)),
-            Err(error) => {
-                let why: Arc<str> = error.to_string().into();
-                if error.is_of_a_broken_disk() {
-                    log_dir.fail(&error);
-                } else if error.is_shortage()
-                    && error
-                        .file_error()
-                        .is_none_or(|error| error.operation != SALVAGE)
-                {
-                    shortage = Some(why.clone());
-                }
-                opened.failed.push((partition, why));
-            }
-        }
-    }
-    let has_changed = !(hosted.is_empty() && opened.displaced.is_empty());
-    let make_durable = || {
-        sync_opened(log_dir.path(), &hosted)?;
-        let replayed = hosted.iter().map(RecoveredPartition::partition).collect();
-        log_dir.stored_journal().release(&replayed)?;
-        created.map_or(Ok(()), |(shard, list)| {
-            list.write_for_shard(log_dir.path(), shard)
-        })
-    };
-    if has_changed
-        && log_dir.failure().is_none()
-        && let Err(error) = make_durable()
-    {
-        // In a shortage nothing was asked of the disk: they are tried again.
-        if error.shortage().is_none() {
-            log_dir.fail(&error);
-        }
-        let why: Arc<str> = error.to_string().into();
-        let failed = hosted_of.into_iter().map(|it| (it, why.clone()));
-        opened.failed.extend(failed);
-    } else {
-        opened.hosted = hosted_of.into_iter().zip(hosted).collect();
-    }
-    opened
 }

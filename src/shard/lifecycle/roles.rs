@@ -75,7 +75,10 @@ impl Roles {
 
     /// A new epoch is a new role, also for a copy that led before.
     pub fn assume(&self, partition: &Rc<HostedPartition>, state: &Partition) {
-        if !self.context.hosts_assigned_replica(partition.id(), state) {
+        partition.switch().on_epoch(state.leader_epoch);
+        if !self.context.hosts_assigned_replica(partition.id(), state)
+            || partition.switch().is_suspended()
+        {
             return self.resign(partition, &PartitionError::NotLeader);
         }
         let was_replicated = partition.replication().is_replicated();

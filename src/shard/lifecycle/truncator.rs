@@ -19,7 +19,6 @@ use crate::hosted::health::Damage;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::table::{Occasion, PartitionTable};
 use crate::lifecycle::hosting::Hosting;
-use crate::lifecycle::opening::PartitionToOpen;
 use corelog_base::metrics::Counter;
 use corelog_base::model::{LeaderEpoch, Offset};
 use corelog_io::turns::Turn;
@@ -59,7 +58,7 @@ impl Truncator {
     }
 
     /// Completes when the log ends at `to`, or as near below as it can, also after a power loss; returns that end. If anything was
-    /// cut, the table has another `HostedPartition` for it, or it is pending. `_turn` is that of [`Hosting::turn`]. Panics if the copy leads.
+    /// cut, the table has another `HostedPartition` for it, or it is pending. `turn` is that of [`Hosting::turn`]. Panics if the copy leads.
     pub async fn truncate_to(
         &self,
         partition: &Rc<HostedPartition>,
@@ -75,9 +74,9 @@ impl Truncator {
         partition: &Rc<HostedPartition>,
         to: Offset,
         verified_from: Option<Offset>,
-        _turn: &Turn,
+        turn: &Turn,
     ) -> Result<Offset, NotTruncated> {
-        self.truncate(partition, to, verified_from, Removed::Discard)
+        self.truncate(partition, to, verified_from, Removed::Discard, turn)
             .await
     }
 
@@ -86,13 +85,15 @@ impl Truncator {
         &self,
         partition: &Rc<HostedPartition>,
         to: Option<Offset>,
-        _turn: &Turn,
+        turn: &Turn,
     ) -> Result<Offset, NotTruncated> {
         if let Some(to) = to {
-            return self.truncate(partition, to, None, Removed::SetAside).await;
+            return self
+                .truncate(partition, to, None, Removed::SetAside, turn)
+                .await;
         }
         let id = partition.id();
-        self.cut(partition, Offset::ZERO, move |dir| {
+        self.cut(partition, Offset::ZERO, turn, move |dir| {
             truncation::set_segments_aside(dir, Offset::ZERO)?;
             truncation::start_over(dir, id, Offset::ZERO)
         })
@@ -105,6 +106,7 @@ impl Truncator {
         to: Offset,
         verified_from: Option<Offset>,
         removed: Removed,
+        turn: &Turn,
     ) -> Result<Offset, NotTruncated> {
         assert!(
             partition.leader_epoch().is_err(),
@@ -120,7 +122,7 @@ impl Truncator {
             is_compacted: config.cleanup_policy.compact,
             verified_from,
         };
-        self.cut(partition, Offset::ZERO, move |dir| {
+        self.cut(partition, Offset::ZERO, turn, move |dir| {
             truncation::truncate(dir, to, producers, rules, removed)
         })
         .await
@@ -131,10 +133,10 @@ impl Truncator {
         &self,
         partition: &Rc<HostedPartition>,
         at: Offset,
-        _turn: &Turn,
+        turn: &Turn,
     ) -> Result<Offset, NotTruncated> {
         let id = partition.id();
-        self.cut(partition, at, move |dir| {
+        self.cut(partition, at, turn, move |dir| {
             truncation::start_over(dir, id, at)
         })
         .await
@@ -144,10 +146,10 @@ impl Truncator {
     pub async fn remove_local_records(
         &self,
         partition: &Rc<HostedPartition>,
-        _turn: &Turn,
+        turn: &Turn,
     ) -> Result<Offset, NotTruncated> {
         let (id, start) = (partition.id(), partition.replica().log().start());
-        self.cut(partition, Offset::ZERO, move |dir| {
+        self.cut(partition, Offset::ZERO, turn, move |dir| {
             truncation::remove_local_records(dir, id, start)
         })
         .await
@@ -160,7 +162,7 @@ impl Truncator {
         partition: &Rc<HostedPartition>,
         start: LocalStart,
         evicted: Removed,
-        _turn: &Turn,
+        turn: &Turn,
     ) -> Result<Offset, NotTruncated> {
         // In a repair, the leader has read the records that follow.
         let is_repair = partition.follower().is_some()
@@ -171,7 +173,7 @@ impl Truncator {
             Removed::Discard if is_repair => None,
             Removed::Discard => self.first_unstored_segment(partition, &start),
         };
-        let reset = self.cut(partition, start.log_start, move |dir| {
+        let reset = self.cut(partition, start.log_start, turn, move |dir| {
             if let Some(from) = set_aside_from {
                 truncation::set_segments_aside(dir, from)?;
             }
@@ -221,6 +223,7 @@ impl Truncator {
         &self,
         partition: &Rc<HostedPartition>,
         start: Offset,
+        turn: &Turn,
         cut_files: impl FnOnce(&Path) -> Result<Offset, TruncationError> + Send + 'static,
     ) -> Result<Offset, NotTruncated> {
         let epoch_now = || {
@@ -268,7 +271,7 @@ impl Truncator {
                 tracing::info!(%topic, partition = %index, from = %end, %to, "truncated a log");
             }
             Err(TruncationError::File(error)) if error.shortage().is_none() => {
-                self.context.log_dir().fail(error)
+                partition.writer().log_dir().fail(error)
             }
             Err(error) => {
                 tracing::warn!(%topic, partition = %index, %error, "cannot truncate a log")
@@ -276,27 +279,11 @@ impl Truncator {
         }
         let is_left = |damage: &Damage| !cut.as_ref().is_ok_and(|end| *end <= damage.from);
         let occasion = occasion(damage.filter(is_left));
-        if let Some(why) = self.context.log_dir().failure() {
+        if let Some(why) = partition.writer().log_dir().failure() {
             self.table
                 .set_pending(id, occasion, PartitionError::LogDirOffline(why));
         } else {
-            // The applied image may be far behind; the newest one may lack a replica whose deletion is queued.
-            let is_hosted = |state| self.context.hosts_assigned_replica(id, state);
-            let images = [self.context.newest_image(), self.context.image()];
-            let topic = images
-                .iter()
-                .filter(|image| image.partition(id).is_some_and(is_hosted))
-                .find_map(|image| image.topic_by_id(id.topic).cloned())
-                .expect("no replica is deleted while this lock is held");
-            self.hosting
-                .open(vec![PartitionToOpen {
-                    topic,
-                    partition: id,
-                    node: self.context.me(),
-                    occasion,
-                    remote: None,
-                }])
-                .await;
+            self.hosting.reopen(id, occasion, turn).await;
         }
         Ok(cut?)
     }

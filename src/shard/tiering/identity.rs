@@ -33,7 +33,7 @@ pub async fn run(access: Rc<StoreAccess>) {
     }
     let interval = (access.config().sweep_interval / 4).clamp(INTERVAL_MIN, INTERVAL_MAX);
     // Not the data directory itself, which may be a mount point.
-    let path = context.log_dir().path().join(METADATA_DIRECTORY);
+    let path = context.log_dirs().home().join(METADATA_DIRECTORY);
     let stamp =
         blocking::run(move || fs::metadata(path).map_or(0, |found| found.creation_stamp())).await;
     let mut check = IdentityCheck::new(access.store.clone(), context.me(), stamp, interval);

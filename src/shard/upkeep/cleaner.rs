@@ -283,7 +283,7 @@ impl Cleaner {
                 self.context.metrics().count(Counter::CleanerFailures, 1);
                 tracing::error!(%topic, partition = %index, %error, "compaction failed; retrying later");
                 if error.is_device_failure() {
-                    self.context.log_dir().fail(&error);
+                    partition.writer().log_dir().fail(&error);
                 }
                 self.leave_alone(partition, CLEANING_RETRY_MS);
             }

@@ -37,9 +37,12 @@ impl DeletedFiles {
         self.waiting.retain(|_, it| it.directory != directory);
     }
 
-    /// All of them, because their space is needed now.
-    pub fn take_all(&mut self) -> Vec<DeletedSegment> {
-        std::mem::take(&mut self.waiting).into_values().collect()
+    /// All in this log directory, because their space is needed now.
+    pub fn take_all(&mut self, log_dir: &Path) -> Vec<DeletedSegment> {
+        let waiting = std::mem::take(&mut self.waiting).into_iter();
+        let taken: BTreeMap<_, _>;
+        (taken, self.waiting) = waiting.partition(|(_, due)| due.directory.starts_with(log_dir));
+        taken.into_values().collect()
     }
 }
 
@@ -64,8 +67,8 @@ mod tests {
         files.push(at(5), segment(3));
         assert_eq!(files.take_due(at(4)), []);
         assert_eq!(files.take_due(at(5)), [segment(2), segment(3)]);
-        assert_eq!(files.take_all(), [segment(1)]);
-        assert_eq!(files.take_all(), []);
+        assert_eq!(files.take_all(Path::new("")), [segment(1)]);
+        assert_eq!(files.take_all(Path::new("")), []);
     }
 
     #[test]
@@ -76,6 +79,6 @@ mod tests {
         files.push(Monotonic::ZERO, segment(2));
         assert_eq!(files.waiting.len(), 2);
         files.forget(Path::new("d"));
-        assert_eq!(files.take_all(), []);
+        assert_eq!(files.take_all(Path::new("")), []);
     }
 }

@@ -8,7 +8,6 @@ use std::path::Path;
 use std::rc::Rc;
 
 use crate::command::PartitionError;
-use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use corelog_base::model::Offset;
 use corelog_io::blocking;
@@ -16,6 +15,7 @@ use corelog_io::disk::FileSystemSpace;
 use corelog_io::fs::File;
 use corelog_storage::directory::partition_files;
 use corelog_writer::disk_guard::Room;
+use corelog_writer::log_dir::LogDir;
 
 const RESERVE_FILE: &str = ".deletion-reserve";
 
@@ -29,8 +29,7 @@ const RELEASE_STEP_BYTES: u64 = 128 << 10;
 
 /// Creates the reserve, or restores its size. On a full disk the reserve grows only to half of the free space, because other checkpoints and
 /// the metadata log need the rest. After an error, the next call tries again.
-pub async fn refill(context: &ShardContext, space: FileSystemSpace) {
-    let log_dir = context.log_dir();
+pub async fn refill(log_dir: &LogDir, space: FileSystemSpace) {
     let mut size_bytes = RESERVE_BYTES_MAX.min(space.total_bytes() / FILE_SYSTEM_DIVISOR);
     if log_dir.room() == Room::Full {
         size_bytes = size_bytes.min(space.free_bytes / 2 / RELEASE_STEP_BYTES * RELEASE_STEP_BYTES);
@@ -47,7 +46,6 @@ pub async fn refill(context: &ShardContext, space: FileSystemSpace) {
 /// Like [`HostedPartition::checkpoint`], but fails for lack of space only once the reserve is used up. `bases` are the sealed segments below
 /// the planned log start offset.
 pub async fn checkpoint(
-    context: &ShardContext,
     partition: &Rc<HostedPartition>,
     bases: Vec<Offset>,
 ) -> Result<(), PartitionError> {
@@ -59,15 +57,15 @@ pub async fn checkpoint(
         }
         if let Some(bases) = bases.take() {
             remove_indexes(partition, bases).await;
-        } else if !release(context).await {
+        } else if !release(partition).await {
             return stored;
         }
     }
 }
 
-/// Frees one step of the reserve. Returns whether it had space left.
-pub async fn release(context: &ShardContext) -> bool {
-    let path = context.log_dir().path().join(RESERVE_FILE);
+/// Frees one step of the reserve in the partition's log directory. Returns whether it had space left.
+pub async fn release(partition: &HostedPartition) -> bool {
+    let path = partition.writer().log_dir().path().join(RESERVE_FILE);
     matches!(blocking::run(move || release_step(&path)).await, Ok(true))
 }
 
@@ -121,7 +119,7 @@ mod tests {
             shard.append(&partition, records).await.unwrap();
             let delete = async || {
                 shard.disk.set_full(true);
-                shard.parts.writer.check_space().await;
+                shard.parts.writers[0].check_space().await;
                 let retention = &shard.parts.retention;
                 retention
                     .delete_before(partition.id(), DeleteBefore::HighWatermark)
@@ -129,7 +127,11 @@ mod tests {
             };
             let refilled_bytes = async || {
                 shard.disk.set_full(false);
-                refill(context, shard.parts.writer.check_space().await.unwrap()).await;
+                refill(
+                    context.log_dir(),
+                    shard.parts.writers[0].check_space().await.unwrap(),
+                )
+                .await;
                 let path = context.log_dir().path().join(RESERVE_FILE);
                 fs::metadata(path).unwrap().size_bytes()
             };
@@ -154,7 +156,7 @@ mod tests {
             };
             let now = context.clock().monotonic();
             context.log_dir().guard().set_room(Room::Full, now);
-            refill(context, space).await;
+            refill(context.log_dir(), space).await;
             let path = context.log_dir().path().join(RESERVE_FILE);
             assert_eq!(fs::metadata(path).unwrap().size_bytes(), 512 << 10);
         });

@@ -1,13 +1,15 @@
-//! Measures the log directory's file system periodically, to notice deletions and the writes of other programs. One shard does this for the
+//! Measures the log directories' file systems periodically, to notice deletions and the writes of other programs. One shard does this for the
 //! whole broker, makes the disk report when the controller asks for one, and reports a missing remote store.
 
 use std::rc::Rc;
 use std::time::Duration;
 
 use crate::context::ShardContext;
+use crate::log_dirs::LogDirIndex;
 use crate::upkeep::deletion_reserve;
 use corelog_base::metrics::Gauge;
 use corelog_base::model::TopicPartition;
+use corelog_io::disk::FileSystemSpace;
 use corelog_io::{blocking, executor};
 use corelog_peer::DiskReport;
 use corelog_storage::set_aside;
@@ -24,31 +26,35 @@ const SIZES_WAIT_MAX: Duration = Duration::from_millis(500);
 
 pub struct DiskWatch {
     context: Rc<ShardContext>,
-    writer: Rc<Writer>,
+    writers: Vec<Rc<Writer>>,
 }
 
 impl DiskWatch {
-    pub fn new(context: &Rc<ShardContext>, writer: &Rc<Writer>) -> Self {
+    pub fn new(context: &Rc<ShardContext>, writers: &[Rc<Writer>]) -> Self {
         Self {
             context: context.clone(),
-            writer: writer.clone(),
+            writers: writers.to_vec(),
         }
     }
 
     /// Runs as long as the shard does. `replica_sizes` collects the sizes of the replicas of all shards.
     pub async fn run(self, replica_sizes: impl AsyncFn() -> Vec<(TopicPartition, u64)>) {
-        let healing = self.context.cluster().healing();
+        let (healing, log_dirs) = (self.context.cluster().healing(), self.context.log_dirs());
         for round in 0_u64.. {
-            let space = self.writer.check_space().await;
-            if let Some(space) = space
+            let spaces = self.measure().await;
+            self.publish();
+            if !spaces.is_empty()
                 && healing.wants_report()
                 && let Ok(sizes) = executor::timeout(SIZES_WAIT_MAX, replica_sizes()).await
             {
-                healing.set_report(DiskReport::new(
-                    space.total_bytes(),
-                    space.used_bytes,
-                    sizes,
-                ));
+                let total = |bytes: fn(FileSystemSpace) -> u64| {
+                    let all = spaces.iter();
+                    all.map(|(index, space)| bytes(*space) / log_dirs.sharer_count(*index))
+                        .sum()
+                };
+                let used_bytes = total(|space| space.used_bytes);
+                let total_bytes = total(FileSystemSpace::total_bytes);
+                healing.set_report(DiskReport::new(total_bytes, used_bytes, sizes));
             }
             // With a store, the identity check sets this gauge.
             if self.context.store().is_none() {
@@ -59,18 +65,48 @@ impl DiskWatch {
             }
             if round.is_multiple_of(FILE_CHECK_INTERVAL) {
                 self.count_set_aside_files().await;
-                if let Some(space) = space {
-                    deletion_reserve::refill(&self.context, space).await;
+                for (index, space) in spaces {
+                    deletion_reserve::refill(log_dirs.get(index), space).await;
                 }
+                // Deletions and cancelled moves do not wait for a save.
+                let _repeated_later = log_dirs.save().await;
             }
             executor::sleep(Duration::from_millis(DISK_GUARD_MS)).await;
         }
     }
 
+    /// Leaves out the directories that could not be measured.
+    async fn measure(&self) -> Vec<(LogDirIndex, FileSystemSpace)> {
+        let log_dirs = self.context.log_dirs();
+        if log_dirs.has_table() {
+            let all = log_dirs.clone();
+            blocking::run(move || all.all().iter().for_each(|dir| all.check_present(dir))).await;
+        }
+        let mut spaces = Vec::new();
+        for (index, _) in log_dirs.in_use() {
+            let space = self.writers[index.position()].check_space().await;
+            spaces.extend(space.map(|space| (index, space)));
+        }
+        spaces
+    }
+
+    fn publish(&self) {
+        let (log_dirs, metrics) = (self.context.log_dirs(), self.context.metrics());
+        metrics.record_log_dirs(log_dirs.statuses(&self.context.config()));
+        let spaces = log_dirs.in_use().map(|(_, log_dir)| log_dir.space());
+        if let Some(fullest) = spaces.max_by(|a, b| a.used_ratio().total_cmp(&b.used_ratio())) {
+            metrics.record_directory(fullest);
+        }
+    }
+
     /// After an error the gauge keeps its value.
     async fn count_set_aside_files(&self) {
-        let log_dir = self.context.log_dir().path().to_owned();
-        if let Ok(count) = blocking::run(move || set_aside::file_count(&log_dir)).await {
+        let log_dirs = self.context.log_dirs().clone();
+        let count = move || -> std::io::Result<u64> {
+            let all = log_dirs.in_use();
+            all.map(|(_, dir)| set_aside::file_count(dir.path())).sum()
+        };
+        if let Ok(count) = blocking::run(count).await {
             self.context
                 .metrics()
                 .set_gauge(Gauge::SetAsideFiles, count);
@@ -90,7 +126,7 @@ mod tests {
         TestShard::run(async |shard| {
             let partition = shard.create("t", &[]).await;
             let _watch = executor::spawn_local(
-                DiskWatch::new(&shard.parts.context, &shard.parts.writer).run(async || Vec::new()),
+                DiskWatch::new(&shard.parts.context, &shard.parts.writers).run(async || Vec::new()),
             );
             shard.disk.set_full(true);
             shard.pass(1).await;

@@ -44,7 +44,7 @@ pub fn evictable_end(partition: &HostedPartition, context: &ShardContext) -> Off
     let held_from = partition
         .reset()
         .held_from(context.clock().monotonic())
-        .filter(|_| context.log_dir().room() == Room::Free);
+        .filter(|_| partition.writer().log_dir().room() == Room::Free);
     let end = pointer.end.min(partition.replica().high_watermark());
     held_from.map_or(end, |held_from| held_from.min(end))
 }
@@ -85,14 +85,14 @@ impl Evictor {
         };
         let producers = sealed_state::producers_at(context, partition, end).await?;
         if partition.writer().status().recovery_point <= end {
-            deletion_reserve::checkpoint(context, partition, Vec::new()).await?;
+            deletion_reserve::checkpoint(partition, Vec::new()).await?;
         }
         let evicted = loop {
             match self.move_local_start(partition, end, &producers).await {
                 Err(StateError::File(error))
-                    if error.is_disk_full() && deletion_reserve::release(context).await => {}
+                    if error.is_disk_full() && deletion_reserve::release(partition).await => {}
                 Err(StateError::File(error)) if error.shortage().is_none() => {
-                    context.log_dir().fail(&error);
+                    partition.writer().log_dir().fail(&error);
                     return Err(error.into());
                 }
                 moved => break moved?,

@@ -13,7 +13,7 @@ pub(super) mod eviction;
 pub(super) mod remover;
 pub(super) mod retention;
 pub(super) mod sealed_state;
-mod single_start;
+pub(super) mod single_start;
 pub(super) mod slow_removal;
 pub mod strays;
 pub(super) mod swapper;

@@ -48,10 +48,15 @@ impl Remover {
     /// Removes the files whose delay is over; all of them where space is short.
     pub fn remove_due(&self) {
         let mut files = self.waiting.borrow_mut();
-        let due = match self.context.log_dir().room() {
-            Room::Free => files.take_due(self.context.clock().monotonic()),
-            Room::Reserve | Room::Full => files.take_all(),
-        };
+        let log_dirs = self.context.log_dirs();
+        let mut due = files.take_due(self.context.clock().monotonic());
+        for (_, log_dir) in log_dirs
+            .in_use()
+            .filter(|(_, dir)| dir.room() != Room::Free)
+        {
+            due.extend(files.take_all(log_dir.path()));
+        }
+        due.retain(|due| !log_dirs.is_abandoned(log_dirs.containing(&due.directory)));
         if due.is_empty() {
             return;
         }

@@ -32,6 +32,7 @@ use corelog_storage::reading::retired_files::Retired;
 use corelog_storage::retention::{Due, DueSegments, RetentionRules, oldest_newest};
 use corelog_storage::segment::sealed_segment::SealedSegment;
 use corelog_writer::disk_guard::Room;
+use corelog_writer::log_dir::LogDir;
 
 /// How often what is due is looked for while the disk guard refuses produce, if `log.retention.check.interval.ms` is longer.
 const GUARDED_RETENTION_MS: u64 = 5_000;
@@ -72,7 +73,7 @@ impl Retention {
     /// How long after one look for what is due the next one follows.
     pub fn interval(&self) -> Duration {
         let interval_ms = self.context.config().retention_check_interval_ms;
-        Duration::from_millis(match self.context.log_dir().room() {
+        Duration::from_millis(match self.context.log_dirs().least_room(LogDir::room) {
             Room::Free if !self.is_follower_short_of_space.get() => interval_ms,
             Room::Free | Room::Reserve | Room::Full => interval_ms.min(GUARDED_RETENTION_MS),
         })
@@ -178,7 +179,7 @@ impl Retention {
             let deleted = sealed.take_while(|segment| segment.next_offset() <= start);
             deleted.map(|segment| segment.base_offset()).collect()
         };
-        deletion_reserve::checkpoint(&self.context, &partition, bases).await?;
+        deletion_reserve::checkpoint(&partition, bases).await?;
         let start = {
             let mut replica = partition.replica_mut();
             replica.log_mut().raise_start(start);
@@ -338,7 +339,7 @@ impl Retention {
         };
         let log = replica.log();
         let due = self.due_below(partition, below);
-        if self.context.log_dir().room() != Room::Free
+        if partition.writer().log_dir().room() != Room::Free
             || partition.writer().status().is_out_of_space
         {
             due.with_emptied_active(log)
@@ -381,7 +382,7 @@ impl Retention {
     /// Completes when the planned start would survive a crash; false where it never will. `bases` are the segments that lie below it.
     async fn store_start(&self, partition: &Rc<HostedPartition>, bases: &[Offset]) -> bool {
         loop {
-            match deletion_reserve::checkpoint(&self.context, partition, bases.to_vec()).await {
+            match deletion_reserve::checkpoint(partition, bases.to_vec()).await {
                 Ok(()) => return true,
                 Err(PartitionError::Checkpoint(error))
                     if error.shortage().is_some() && !self.context.is_stopping() =>

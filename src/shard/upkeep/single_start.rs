@@ -21,7 +21,7 @@ pub fn request(partition: &HostedPartition, context: &ShardContext) -> Option<Pe
     let start = replica.log().start();
     if partition.replication().is_replicated()
         || start <= replica.log().base() && !partition.config().tiering.is_enabled
-        || context.log_dir().room() == Room::Full
+        || partition.writer().log_dir().room() == Room::Full
     {
         return None;
     }

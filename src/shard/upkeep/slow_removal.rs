@@ -28,7 +28,8 @@ enum Step {
 /// Truncates a file that is about to be removed, until little is left of it. A reader then finds the file's end, and looks for the records
 /// elsewhere. Does nothing if the file is small, missing or has a second name. Stops when space is short, so that the rest goes at once.
 pub(super) async fn shrink(path: PathBuf, context: &ShardContext) -> io::Result<()> {
-    while context.log_dir().room() == Room::Free {
+    let log_dir = context.log_dirs().containing(&path);
+    while log_dir.room() == Room::Free {
         let file = path.clone();
         let step = blocking::run(move || cut(&file)).await?;
         let (Step::Truncated { freed_bytes } | Step::Last { freed_bytes }) = step;
@@ -54,7 +55,7 @@ async fn shrink_all(directory: PathBuf, context: &ShardContext) -> io::Result<()
 
 /// Removes a directory that is no partition's any more, with all that is in it. What cannot be removed stays until the next start.
 pub async fn remove_directory(path: PathBuf, context: &ShardContext) {
-    if context.log_dir().failure().is_some() {
+    if context.log_dirs().containing(&path).failure().is_some() {
         // Its new name may not be synced. Back under its old name and without its id, it would pass for the next topic's.
         return;
     }

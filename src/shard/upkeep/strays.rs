@@ -72,8 +72,9 @@ impl Strays {
 
     pub fn remove_due(self: &Rc<Self>) {
         let now = self.context.clock().monotonic();
-        let due = self.waiting.borrow_mut().take_due(now);
-        if due.is_empty() || self.context.log_dir().failure().is_some() {
+        let mut due = self.waiting.borrow_mut().take_due(now);
+        due.retain(|path| self.context.log_dirs().containing(path).failure().is_none());
+        if due.is_empty() {
             return;
         }
         let (strays, image) = (self.clone(), self.context.image());

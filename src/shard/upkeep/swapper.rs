@@ -49,7 +49,9 @@ impl Swapper {
         let may = !self.context.is_stopping()
             && !partition.is_gone()
             && partition.config().cleanup_policy.compact
-            && self.context.log_dir().failure().is_none();
+            && partition.writer().log_dir().failure().is_none()
+            // A move could never catch up with a log whose segments are replaced again and again.
+            && self.context.log_dirs().target_of(partition.id()).is_none();
         may.then_some(()).ok_or(CleaningError::Ended)
     }
 
@@ -84,7 +86,7 @@ impl Swapper {
         if let Err(error) = stored.await {
             // Before the clean-up, during which another sync of the directory could report success.
             if error.is_of_a_broken_disk() && !partition.is_gone() {
-                self.context.log_dir().fail(&error);
+                partition.writer().log_dir().fail(&error);
             }
             self.give_up_swap(partition, group, turn).await;
             return Err(error.into());

@@ -68,7 +68,10 @@ impl Checker {
             return Err(PartitionError::Stopping);
         }
         partition.check_usable()?;
-        match self.context.log_dir().room() {
+        if !is_own && partition.switch().refuses_producers() {
+            return Err(PartitionError::NotLeader);
+        }
+        match partition.writer().log_dir().room() {
             room if room.takes(is_own) => Ok(()),
             room => Err(PartitionError::NoRoom(room)),
         }

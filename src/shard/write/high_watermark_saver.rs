@@ -2,6 +2,7 @@
 //!
 //! A restarted leader below `min.insync.replicas` cannot advance its high watermark, so it serves only up to the stored high watermark.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -10,6 +11,7 @@ use crate::hosted::table::PartitionTable;
 use corelog_io::{blocking, executor};
 use corelog_metadata::Partition;
 use corelog_storage::high_watermarks::{self, StoredHighWatermark};
+use corelog_writer::log_dir::LogDir;
 
 /// A change waits for one round of its own shard and one of the writing shard. The rest of the interval is left for the leader's message
 /// to its followers and for the write.
@@ -37,32 +39,39 @@ impl HighWatermarkSaver {
         let round = (Duration::from_millis(interval_ms) / ROUNDS_PER_INTERVAL).max(ROUND_MIN);
         loop {
             executor::sleep(round).await;
-            if self.context.is_stopping() || self.context.log_dir().failure().is_some() {
+            let all = self.context.log_dirs().all();
+            if self.context.is_stopping() || all.iter().all(|dir| dir.failure().is_some()) {
                 return;
             }
             self.collect().await;
             if self.context.is_first() {
-                self.save().await;
+                for (_, log_dir) in self.context.log_dirs().in_use() {
+                    self.save(log_dir).await;
+                }
             }
         }
     }
 
     async fn collect(&self) {
-        let mut entries = Vec::new();
+        let mut entries = BTreeMap::<_, Vec<_>>::new();
         for partition in self.table.all() {
             if partition.replication().is_replicated() && !partition.is_gone() {
                 let replica = partition.replica();
                 let entry =
                     StoredHighWatermark::new(replica.confirmed_end(), replica.log().epochs());
-                entries.push((partition.id(), entry));
+                let of_directory = entries.entry(partition.log_dir_index()).or_default();
+                of_directory.push((partition.id(), entry));
             }
             executor::yield_if_needed().await;
         }
-        self.context.log_dir().high_watermarks().update(&entries);
+        for (index, entries) in entries {
+            let log_dir = self.context.log_dirs().get(index);
+            log_dir.high_watermarks().update(&entries);
+        }
     }
 
-    async fn save(&self) {
-        let (log_dir, image) = (self.context.log_dir(), self.context.newest_image());
+    async fn save(&self, log_dir: &LogDir) {
+        let image = self.context.newest_image();
         let shared = log_dir.high_watermarks();
         let is_assigned = |state: &Partition| state.replicas.contains(&self.context.me());
         let exists = |id| image.partition(id).is_some_and(is_assigned);

@@ -5,6 +5,9 @@
 //! Runs on: blocking threads.
 //! After a crash: a directory belongs to the topic whose id it stores. Stray and partly deleted directories are recognized by their names.
 
+pub mod batch_check;
+pub mod future_directory;
+pub mod move_count;
 pub mod partition_dir;
 pub mod partition_directory;
 pub mod partition_files;

@@ -1,6 +1,6 @@
 use std::fmt;
 
-use corelog_base::model::{PartitionIndex, TopicId, TopicName};
+use corelog_base::model::{PartitionIndex, TopicId, TopicName, TopicPartition};
 use corelog_io::random;
 
 /// The longest name of a directory entry (NAME_MAX).
@@ -129,6 +129,54 @@ impl fmt::Display for RemovedDirName {
             self.unique.simple(),
             self.removal.suffix()
         )
+    }
+}
+
+/// The copy of a replica that is moving between log directories: `<topic>-<partition>.<topic id>-future`, as in Kafka.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FutureDirName {
+    pub id: TopicPartition,
+    topic_shown: String,
+}
+
+impl FutureDirName {
+    /// As long as the suffix of a deleted directory, so that the same part of the topic's name fits.
+    const SUFFIX: &str = "-future";
+
+    pub fn new(topic: &TopicName, id: TopicPartition) -> Self {
+        let topic_shown = RemovedDirName::deleted(topic, id.topic, id.partition).topic_shown;
+        Self { id, topic_shown }
+    }
+
+    /// `None` for every other directory.
+    pub fn parse(name: &str) -> Option<Self> {
+        let stem = name.strip_suffix(Self::SUFFIX)?;
+        let like = RemovedDirName::parse(&format!("{stem}{}", Removal::Deleted.suffix()))?;
+        let id = TopicPartition {
+            topic: TopicId(like.unique),
+            partition: like.partition,
+        };
+        Some(Self {
+            id,
+            topic_shown: like.topic_shown,
+        })
+    }
+
+    /// Another name at each call.
+    pub fn for_deletion(&self) -> RemovedDirName {
+        RemovedDirName {
+            removal: Removal::Deleted,
+            partition: self.id.partition,
+            unique: random::uuid(),
+            topic_shown: self.topic_shown.clone(),
+        }
+    }
+}
+
+impl fmt::Display for FutureDirName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (topic, unique) = (&self.topic_shown, self.id.topic.0.simple());
+        write!(f, "{topic}-{}.{unique}{}", self.id.partition, Self::SUFFIX)
     }
 }
 

@@ -257,7 +257,9 @@ impl PartitionDirectory {
         }
     }
 
-    fn displace(&self) -> Result<PathBuf, FileError> {
+    /// Renames whatever has this name to a stray directory. Blocks; the log directory is then to be synced.
+    #[doc(hidden)]
+    pub fn displace(&self) -> Result<PathBuf, FileError> {
         let name = RemovedDirName::stray(&self.topic, self.partition.partition);
         let to = self.path.with_file_name(name.to_string());
         fault_point::growth(|| fs::rename(&self.path, &to))

@@ -22,7 +22,7 @@ use corelog_io::{atomic_file, page_cache};
 
 const EXTENSION: &str = "acks";
 
-/// For all shards together. Larger buffers make the segment writes larger, but the kernel writes them to disk twice a minute.
+/// For all shards together, in each log directory. Larger buffers make the segment writes larger, but the kernel writes them to disk twice a minute.
 const DEFAULT_BYTES: u64 = 16 * 1024 * 1024;
 const DEFAULT_BYTES_PER_SHARD_MIN: u64 = 1024 * 1024;
 
@@ -41,11 +41,14 @@ pub fn path(data: &Path, shard: ShardId) -> PathBuf {
 pub fn size_bytes(
     data: &Path,
     configured_bytes: Option<u64>,
-    shard_count: u16,
+    (shard_count, log_dir_count): (u16, usize),
     ring_bytes: u64,
 ) -> u64 {
-    let default_bytes =
-        || per_shard_bytes(page_cache::dirty_bytes_max(data), shard_count).min(ring_bytes);
+    let default_bytes = || {
+        // The kernel's threshold holds for all disks together.
+        let dirty_bytes_max = page_cache::dirty_bytes_max(data) / log_dir_count as u64;
+        per_shard_bytes(dirty_bytes_max, shard_count).min(ring_bytes)
+    };
     usable_bytes(configured_bytes.unwrap_or_else(default_bytes))
 }
 

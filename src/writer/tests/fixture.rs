@@ -128,6 +128,7 @@ impl<D> TestWriter<D> {
                 cache,
                 read_ahead,
             },
+            load: Default::default(),
             shard_count: 1,
             write_back_bytes: memory_bytes,
             unacknowledged_bytes: memory_bytes,

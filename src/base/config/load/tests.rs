@@ -147,7 +147,6 @@ fn a_setting_that_somebody_relies_on_is_refused() {
         "metric.reporters=org.apache.kafka.common.metrics.JmxReporter,org.example.Reporter",
         "max.connections.per.ip=0",
         "quota.producer.default=1000",
-        "metadata.log.dir=/elsewhere",
         "group.coordinator.rebalance.protocols=consumer",
         "advertised.host.name=example",
         "zookeeper.connect=localhost:2181",

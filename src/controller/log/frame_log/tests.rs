@@ -75,7 +75,7 @@ impl TestLog {
 
     /// Encodes a frame that a test writes fully or partly without promising it, as a crash would.
     fn unpromised_frame(&self, sequence: u64, id: u128) -> Vec<u8> {
-        frame::encode(sequence, &topic(id))
+        frame::encode(frame::FRAME_VERSION, sequence, &topic(id))
     }
 }
 

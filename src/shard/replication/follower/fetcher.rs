@@ -236,9 +236,11 @@ impl ReplicaFetcher {
                 continue;
             };
             let now = context.clock().monotonic();
+            let room =
+                (context.log_dirs()).least_room(|dir| dir.guard().room_to_begin_leading(now));
             let status = FollowerStatus {
                 has_consumers: context.follower_reads().are_recent(now),
-                guard_level: context.log_dir().guard().room_to_begin_leading(now) as u64,
+                guard_level: room as u64,
             };
             let level = context.newest_image().level();
             let mut fields = report.attach_status(status, level);

@@ -105,7 +105,7 @@ impl LeadershipTransfers {
                 drop(
                     partition
                         .until(|it| {
-                            it.leader_epoch() != Ok(epoch) || to.is_none() && is_drained(it)
+                            it.leader_epoch() != Ok(epoch) || to.is_none() && it.is_drained()
                         })
                         .await,
                 );
@@ -120,7 +120,7 @@ impl LeadershipTransfers {
     /// may take over such a partition.
     async fn drain_the_rest(self: &Rc<Self>) {
         let is_done = |it: &HostedPartition| {
-            it.leader_epoch().is_err() || it.check_usable().is_err() || is_drained(it)
+            it.leader_epoch().is_err() || it.check_usable().is_err() || it.is_drained()
         };
         loop {
             let mut rest = self.table.all();
@@ -187,7 +187,7 @@ impl LeadershipTransfers {
         let leader = replica.leader().ok()?;
         let hand_over = leader.hand_over()?;
         let (to, is_leaving) = (hand_over.to?, self.is_leaving.get());
-        let has_drained = is_drained(partition)
+        let has_drained = partition.is_drained()
             || self.context.clock().monotonic().since(hand_over.since) >= DRAIN_MAX;
         let successor = match self.ready_successor(partition) {
             Some(ready) if has_drained => ready,
@@ -215,7 +215,11 @@ impl LeadershipTransfers {
         state: &Partition,
     ) -> Option<NodeId> {
         let now = self.context.clock().monotonic();
-        let room = self.context.log_dir().guard().room_to_keep_leading(now);
+        let room = partition
+            .writer()
+            .log_dir()
+            .guard()
+            .room_to_keep_leading(now);
         if can_lead(room, partition) || !self.context.holds_lease() {
             return None;
         }
@@ -308,7 +312,7 @@ impl LeadershipTransfers {
             .ok()
             .and_then(|it| it.hand_over());
         begun.is_some_and(|it| {
-            is_drained(partition)
+            partition.is_drained()
                 || self.context.clock().monotonic().since(it.since) >= SUCCESSOR_WAIT_MAX
         })
     }
@@ -324,7 +328,7 @@ impl LeadershipTransfers {
         let (this, partition) = (self.clone(), partition.clone());
         executor::spawn_local(async move {
             let epoch = partition.leader_epoch();
-            let is_over = |it: &HostedPartition| it.leader_epoch() != epoch || is_drained(it);
+            let is_over = |it: &HostedPartition| it.leader_epoch() != epoch || it.is_drained();
             if executor::timeout(DRAIN_MAX, partition.until(is_over))
                 .await
                 .is_err()
@@ -341,16 +345,6 @@ impl LeadershipTransfers {
 /// Whether a broker at this disk guard level accepts client writes to the partition.
 fn can_lead(room: Room, partition: &HostedPartition) -> bool {
     room.takes(is_internal(partition.topic().as_str()))
-}
-
-/// Whether all in-sync replicas have the whole log.
-fn is_drained(partition: &HostedPartition) -> bool {
-    let replica = partition.replica();
-    let end = replica.log().end().offset;
-    replica.durable_end() >= end
-        && replica
-            .leader()
-            .is_ok_and(|it| it.followers().all_in_sync_have(end))
 }
 
 #[cfg(test)]

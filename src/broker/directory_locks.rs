@@ -1,0 +1,68 @@
+//! Locks a node's directories for this process.
+
+use std::path::{Path, PathBuf};
+
+use super::StartError;
+use corelog_base::config::BrokerConfig;
+use corelog_base::config::log_dirs::{absolute_path, find_overlap};
+use corelog_io::dir;
+use corelog_io::dir_lock::{DirLock, DirLockError};
+use corelog_shard::log_dirs::{self, LogDirsError};
+
+#[derive(Default)]
+pub struct DirectoryLocks {
+    paths: Vec<PathBuf>,
+    locks: Vec<DirLock>,
+}
+
+impl DirectoryLocks {
+    /// Finds the home directory, and locks it and the other formatted directories. Creates nothing in a directory that may be unmounted.
+    pub fn of_existing(config: &mut BrokerConfig) -> Result<Self, StartError> {
+        let mut all = config.log_dirs();
+        all.extend(config.metadata_log_dir().filter(|home| !all.contains(home)));
+        if let Some(overlap) = find_overlap(&all, follow_links) {
+            return Err(LogDirsError::Overlap(overlap).into());
+        }
+        config.log_dir = log_dirs::find_home(config)?;
+        dir::create_dir_all(&config.log_dir)?;
+        let mut locks = Self::default();
+        locks.add(&config.log_dir)?;
+        for path in all.iter().filter(|path| **path != config.log_dir) {
+            if log_dirs::is_formatted(path).unwrap_or(false) {
+                match locks.add(path) {
+                    // A directory that cannot be written goes offline later in the start.
+                    Err(DirLockError::Io { .. }) => {}
+                    added => added?,
+                }
+            }
+        }
+        Ok(locks)
+    }
+
+    /// Also locks the directories that the start has formatted, and ties all locks to the executors' rings.
+    pub fn complete(mut self, online: &[PathBuf]) -> Result<Vec<DirLock>, DirLockError> {
+        for path in online {
+            self.add(path)?;
+        }
+        DirLock::tie_to_rings(&self.locks)?;
+        Ok(self.locks)
+    }
+
+    fn add(&mut self, path: &Path) -> Result<(), DirLockError> {
+        if !self.paths.iter().any(|locked| locked == path) {
+            self.locks.push(DirLock::acquire(path)?);
+            self.paths.push(path.to_owned());
+        }
+        Ok(())
+    }
+}
+
+/// Resolves the symbolic links in the part of the path that exists.
+fn follow_links(path: &Path) -> PathBuf {
+    let path = absolute_path(path);
+    let resolved = path.ancestors().find_map(|existing| {
+        let rest = path.strip_prefix(existing).ok()?;
+        Some(existing.canonicalize().ok()?.join(rest))
+    });
+    resolved.unwrap_or(path)
+}

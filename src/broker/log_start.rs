@@ -1,0 +1,213 @@
+//! The logs' part of a start: settles the log directories, recovers the replicas in them, and gives each shard an empty journal in each.
+
+use std::collections::BTreeSet;
+use std::error::Error;
+use std::path::PathBuf;
+
+use super::node::NodeParts;
+use super::recovery::{self, Progress, RecoveredAll};
+use super::{StartError, journal_start, leftovers};
+use corelog_base::config::BrokerConfig;
+use corelog_base::model::TopicPartition;
+use corelog_io::clock::Clock;
+use corelog_metadata::{Loss, MetadataImage};
+use corelog_shard::lifecycle::created_replicas::CreatedReplicas;
+use corelog_shard::lifecycle::opening;
+use corelog_shard::lifecycle::recovered_set::RecoveredSet;
+use corelog_shard::log_dir::LogDir;
+use corelog_shard::log_dirs::{self, LogDirs, LogDirsError, StartedLogDirs};
+use corelog_shard::upkeep::strays::tell_of_strays;
+use corelog_storage::journal::rings::PreparedJournal;
+use corelog_storage::journal::stored::StoredJournal;
+
+pub struct OpenedLogs {
+    pub log_dirs: LogDirs,
+    pub recovered: RecoveredAll,
+    /// One for each log directory.
+    pub journals: Vec<PreparedJournal>,
+    /// Replicas that must not be elected for what they had before this start. A replica may be listed twice.
+    pub doubtful: Vec<(TopicPartition, Loss)>,
+    /// Directories that are removed later.
+    pub strays: Vec<PathBuf>,
+}
+
+pub struct LogStart<'a> {
+    pub parts: &'a NodeParts,
+    /// With the dynamic configs.
+    pub config: &'a BrokerConfig,
+    pub image: &'a MetadataImage,
+    /// Whether the node has, or has had, several directories.
+    pub has_table: bool,
+    pub clock: &'a Clock,
+    pub progress: &'a dyn Progress,
+}
+
+impl LogStart<'_> {
+    /// Blocks.
+    pub fn open(&self) -> Result<OpenedLogs, StartError> {
+        let Self {
+            parts,
+            config,
+            image,
+            clock,
+            ..
+        } = *self;
+        let shard_count = u16::try_from(parts.shard_cores.len()).expect("cores are bounded");
+        let started = (self.has_table)
+            .then(|| log_dirs::start(config, image, clock.monotonic()))
+            .transpose()?;
+        let mut strays = self.clear_leftovers(started.as_ref());
+        let created = CreatedReplicas::read(&config.log_dir)?;
+        let started = match started {
+            Some(started) => started,
+            None => only_directory(config)?,
+        };
+        let (log_dirs, mut doubtful) = (started.log_dirs, started.doubtful);
+        for (index, log_dir) in log_dirs.in_use() {
+            let is_here = |id| log_dirs.index_of(id) == Some(index);
+            let journal = log_dir.stored_journal();
+            doubtful.extend(journal_start::report_losses(
+                journal,
+                image,
+                config.node_id,
+                is_here,
+            ));
+            let loaded = log_dir.high_watermarks().load(log_dir.path());
+            offline_if_failed(&log_dirs, log_dir, loaded)?;
+        }
+
+        let threads = usize::from(shard_count);
+        let opened = RecoveredSet::new(
+            parts.cache.size_bytes(),
+            parts.memory,
+            threads,
+            config,
+            clock.now(),
+        );
+        let mut recovered = recovery::recover_all(
+            &log_dirs,
+            config,
+            image,
+            &created,
+            (threads, opened),
+            &parts.readiness,
+            self.progress,
+        )?;
+        tell_of_strays(&recovered.displaced);
+        strays.found.append(&mut recovered.displaced);
+        sync_opened(&log_dirs, &mut recovered)?;
+        CreatedReplicas::write_at_start(config, image, shard_count)?;
+        let journals = restart_journals(&log_dirs, &recovered, config, shard_count)?;
+        recovered.close_offline(&log_dirs);
+        if log_dirs.in_use().next().is_none() {
+            return Err(LogDirsError::AllOffline.into());
+        }
+
+        // A copy is deleted only if the replica that replaces it is open and has lost nothing.
+        doubtful.extend(recovered.doubtful());
+        let lost = doubtful
+            .iter()
+            .filter(|(_, loss)| *loss == Loss::Everything);
+        let unopened = recovered.unopened.iter().map(|unopened| unopened.partition);
+        let unsound: BTreeSet<_> = lost.map(|(id, _)| *id).chain(unopened).collect();
+        for copy in started.surplus {
+            let log_dir = log_dirs.get(copy.log_dir);
+            if !unsound.contains(&copy.id) && log_dir.failure().is_none() {
+                match copy.remove() {
+                    Ok(renamed) => {
+                        tell_of_strays(renamed.as_slice());
+                        strays.found.extend(renamed);
+                    }
+                    Err(error) => {
+                        tracing::warn!(%error, "cannot rename an outdated copy of a replica")
+                    }
+                }
+            }
+        }
+        Ok(OpenedLogs {
+            log_dirs,
+            recovered,
+            journals,
+            doubtful,
+            strays: [strays.found, strays.earlier].concat(),
+        })
+    }
+
+    fn clear_leftovers(&self, started: Option<&StartedLogDirs>) -> leftovers::Strays {
+        let paths = started.map_or_else(
+            || vec![self.config.log_dir.as_path()],
+            |started| {
+                started
+                    .log_dirs
+                    .in_use()
+                    .map(|(_, dir)| dir.path())
+                    .collect()
+            },
+        );
+        let mut all = leftovers::Strays::default();
+        for path in paths {
+            let strays = leftovers::clear(path, self.image, self.config.node_id);
+            all.found.extend(strays.found);
+            all.earlier.extend(strays.earlier);
+        }
+        // Before anything can end this start: the next one removes them.
+        tell_of_strays(&all.found);
+        all
+    }
+}
+
+fn only_directory(config: &BrokerConfig) -> Result<StartedLogDirs, StartError> {
+    let journal = StoredJournal::read(&config.log_dir)?;
+    Ok(StartedLogDirs {
+        log_dirs: LogDirs::only(LogDir::with_journal(config.log_dir.clone(), journal)),
+        doubtful: Vec::new(),
+        surplus: Vec::new(),
+    })
+}
+
+/// An error of the home directory ends the start. Any other directory goes offline.
+pub fn offline_if_failed<T, E: Error>(
+    log_dirs: &LogDirs,
+    log_dir: &LogDir,
+    result: Result<T, E>,
+) -> Result<Option<T>, E> {
+    match result {
+        Err(error) if log_dir.path() != log_dirs.home() => {
+            log_dir.fail(&error);
+            Ok(None)
+        }
+        result => result.map(Some),
+    }
+}
+
+fn sync_opened(log_dirs: &LogDirs, recovered: &mut RecoveredAll) -> Result<(), StartError> {
+    let opened = &mut recovered.partitions;
+    opened.sort_by_cached_key(|opened| log_dirs.index_of(opened.partition()));
+    for (index, log_dir) in log_dirs.in_use() {
+        let start = opened.partition_point(|at| log_dirs.index_of(at.partition()) < Some(index));
+        let end = opened.partition_point(|at| log_dirs.index_of(at.partition()) <= Some(index));
+        let synced = opening::sync_opened(log_dir.path(), &opened[start..end]);
+        offline_if_failed(log_dirs, log_dir, synced)?;
+    }
+    Ok(())
+}
+
+fn restart_journals(
+    log_dirs: &LogDirs,
+    recovered: &RecoveredAll,
+    config: &BrokerConfig,
+    shard_count: u16,
+) -> Result<Vec<PreparedJournal>, StartError> {
+    journal_start::report_cached_writes(recovered);
+    let counts = (shard_count, log_dirs.in_use().count());
+    let restart = |(index, log_dir)| {
+        if log_dirs.is_abandoned(log_dir) {
+            return Ok(PreparedJournal::default());
+        }
+        let unopened = recovered.unopened.iter().map(|unopened| unopened.partition);
+        let unopened = unopened.filter(|id| log_dirs.index_of(*id) == Some(index));
+        let restarted = journal_start::restart(log_dir, &unopened.collect(), config, counts);
+        Ok(offline_if_failed(log_dirs, log_dir, restarted)?.unwrap_or_default())
+    };
+    log_dirs.iter().map(restart).collect()
+}

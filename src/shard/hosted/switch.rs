@@ -1,0 +1,48 @@
+//! The last step of a move between log directories, in which the replica has no role. See `lifecycle::moving`.
+
+use std::cell::Cell;
+
+use corelog_base::model::LeaderEpoch;
+
+#[derive(Debug, Default)]
+pub struct Switch(Cell<Step>);
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Step {
+    #[default]
+    None,
+    /// The replica still leads in this epoch, refuses producers, and waits for the next epoch.
+    Draining(LeaderEpoch),
+    /// The replica takes no role.
+    Suspended,
+}
+
+impl Switch {
+    pub fn drain(&self, epoch: LeaderEpoch) {
+        self.0.set(Step::Draining(epoch));
+    }
+
+    pub fn suspend(&self) {
+        self.0.set(Step::Suspended);
+    }
+
+    pub fn end(&self) {
+        self.0.set(Step::None);
+    }
+
+    /// The metadata has this leader epoch. A draining leader is suspended by any new one, so that it never leads twice in one epoch.
+    pub fn on_epoch(&self, epoch: LeaderEpoch) {
+        if matches!(self.0.get(), Step::Draining(led_in) if led_in != epoch) {
+            self.suspend();
+        }
+    }
+
+    #[inline]
+    pub fn refuses_producers(&self) -> bool {
+        self.0.get() != Step::None
+    }
+
+    pub fn is_suspended(&self) -> bool {
+        self.0.get() == Step::Suspended
+    }
+}

@@ -1,0 +1,381 @@
+//! Copies a replica's segments into its future directory, with O_DIRECT, and checks the CRC of each batch on the way.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::rc::Rc;
+
+use super::error::MoveError;
+use crate::context::ShardContext;
+use crate::hosted::partition::HostedPartition;
+use crate::log_dirs::{LogDirIndex, MoveProgress};
+use corelog_base::model::limits::{CHUNK_BYTES_MAX, PAGE_BYTES};
+use corelog_base::model::{FilePosition, Offset};
+use corelog_io::disk::{DiskError, LogFile, OpenMode};
+use corelog_io::file_error::FileError;
+use corelog_io::os_error::OsErrorKind;
+use corelog_io::{atomic_file, blocking, executor};
+use corelog_storage::directory::batch_check::BatchCheck;
+use corelog_storage::directory::future_directory::FutureDirectory;
+use corelog_storage::log::{Log, SegmentKey};
+use corelog_writer::disk_guard::Room;
+use corelog_writer::log_dir::LogDir;
+
+/// The target is synced this often, because a larger flush of its cache would stall the clients' writes.
+const SYNC_INTERVAL_BYTES: u64 = 8 << 20;
+
+/// How often a segment may fail to read before the move is cancelled. Retention and compaction can take a file away once.
+const READ_FAILURES_MAX: u32 = 3;
+
+/// The copy of one open log. After a truncation the replica is another `HostedPartition`, and needs a new copy.
+pub(super) struct ReplicaCopy {
+    context: Rc<ShardContext>,
+    pub partition: Rc<HostedPartition>,
+    pub target: LogDirIndex,
+    pub future: FutureDirectory,
+    segments: BTreeMap<Offset, SegmentCopy>,
+    copied_bytes: u64,
+    /// The offset after the last copied batch.
+    end: Offset,
+}
+
+struct SegmentCopy {
+    key: SegmentKey,
+    /// A multiple of the page size, unless the segment is complete.
+    copied_bytes: u64,
+    is_complete: bool,
+    /// `None` after damage that two reads have found, which is copied as it is.
+    check: Option<BatchCheck>,
+    damaged_at: Option<FilePosition>,
+    failure_count: u32,
+}
+
+/// How much of a segment its file has.
+#[derive(Clone, Copy)]
+struct Extent {
+    key: SegmentKey,
+    size_bytes: u64,
+    is_final: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Pass {
+    /// While the replica is served: throttled, and only as far as the segment files are written.
+    Ahead,
+    /// After the replica is closed: everything, at once.
+    Last,
+}
+
+enum Outcome {
+    Copied,
+    /// The segment is gone, or has to be read again.
+    Repeat,
+}
+
+impl ReplicaCopy {
+    /// `future` must exist and be empty.
+    pub fn new(
+        context: &Rc<ShardContext>,
+        partition: Rc<HostedPartition>,
+        target: LogDirIndex,
+        future: FutureDirectory,
+    ) -> Self {
+        Self {
+            context: context.clone(),
+            partition,
+            target,
+            future,
+            segments: BTreeMap::new(),
+            copied_bytes: 0,
+            end: Offset::ZERO,
+        }
+    }
+
+    pub fn target_dir(&self) -> &LogDir {
+        self.context.log_dirs().get(self.target)
+    }
+
+    pub fn bases(&self) -> BTreeSet<Offset> {
+        self.segments.keys().copied().collect()
+    }
+
+    pub fn remaining_bytes(&self) -> u64 {
+        let size_bytes = self.partition.replica().log().size_bytes();
+        size_bytes.saturating_sub(self.copied_bytes)
+    }
+
+    /// Whether the copy may continue while the replica is served.
+    pub fn check(&self) -> Result<(), MoveError> {
+        let (partition, target) = (&self.partition, self.target_dir());
+        let is_wanted = self.context.log_dirs().target_of(partition.id()) == Some(self.target);
+        if !is_wanted || self.context.is_stopping() {
+            return Err(MoveError::Ended);
+        }
+        if let Some(why) = target.failure().or(partition.writer().log_dir().failure()) {
+            return Err(MoveError::Failed(format!(
+                "a log directory is offline: {why}"
+            )));
+        }
+        if partition.is_gone() {
+            return Err(MoveError::Interrupted("the log was closed".into()));
+        }
+        if target.room() != Room::Free || self.remaining_bytes() > target.guard().headroom_bytes() {
+            let why = "the replica does not fit below the target's log.dirs.high.watermark";
+            return Err(MoveError::Failed(why.into()));
+        }
+        Ok(())
+    }
+
+    /// Copies and syncs what the segment files have now. Returns whether it has copied all of that.
+    pub async fn pass(&mut self, pass: Pass) -> Result<bool, MoveError> {
+        let extents = extents(self.partition.replica().log(), pass);
+        let keys: BTreeSet<_> = extents.iter().map(|extent| extent.key).collect();
+        let outdated = self.segments.values().map(|segment| segment.key);
+        for key in Vec::from_iter(outdated.filter(|key| !keys.contains(key))) {
+            self.remove_file(key).await?;
+            self.segments.remove(&key.segment);
+        }
+        let mut is_whole = true;
+        for extent in extents {
+            let base = extent.key.segment;
+            let mut segment = self
+                .segments
+                .remove(&base)
+                .unwrap_or(SegmentCopy::new(extent.key));
+            let outcome = self.copy(&mut segment, extent, pass).await;
+            self.segments.insert(base, segment);
+            if let Outcome::Repeat = outcome? {
+                self.remove_file(extent.key).await?;
+                is_whole = false;
+            }
+        }
+        Ok(is_whole)
+    }
+
+    /// Runs `work` on a blocking thread. An error of a disk takes its directory offline.
+    pub async fn with_future<T: Send + 'static>(
+        &mut self,
+        work: impl FnOnce(&mut FutureDirectory, &Path) -> Result<T, FileError> + Send + 'static,
+    ) -> Result<T, MoveError> {
+        let mut future = self.future.clone();
+        let source = self.partition.directory().path().to_owned();
+        let result;
+        (result, self.future) = blocking::run(move || (work(&mut future, &source), future)).await;
+        result.map_err(|error| {
+            if error.is_of_a_broken_disk() {
+                self.context.log_dirs().containing(&error.path).fail(&error);
+            }
+            MoveError::of_file(&error)
+        })
+    }
+
+    async fn remove_file(&mut self, key: SegmentKey) -> Result<(), MoveError> {
+        let segment = (self.segments.get_mut(&key.segment)).expect("the segment is listed");
+        self.copied_bytes -= std::mem::take(&mut segment.copied_bytes);
+        (segment.is_complete, segment.check) = (false, Some(BatchCheck::default()));
+        self.with_future(move |future, _| atomic_file::remove(&future.segment_path(key.segment)))
+            .await
+    }
+
+    async fn copy(
+        &mut self,
+        segment: &mut SegmentCopy,
+        extent: Extent,
+        pass: Pass,
+    ) -> Result<Outcome, MoveError> {
+        if segment.is_complete || !extent.is_final && segment.copied_bytes >= extent.size_bytes {
+            return Ok(Outcome::Copied);
+        }
+        let base = extent.key.segment;
+        let opened = LogFile::open(&self.future.segment_path(base), OpenMode::Create).await;
+        let target = opened.map_err(|error| self.on_target_error(&error))?;
+        // An active segment without batches may have no file.
+        if segment.copied_bytes < extent.size_bytes
+            && let Outcome::Repeat = self.copy_bytes(segment, extent, pass, &target).await?
+        {
+            return Ok(Outcome::Repeat);
+        }
+        if extent.is_final {
+            let checked = segment.check.as_ref().map_or(Ok(()), BatchCheck::check_end);
+            if let Outcome::Repeat = self.on_checked(segment, checked) {
+                return Ok(Outcome::Repeat);
+            }
+            let truncated = target.truncate(extent.size_bytes).await;
+            truncated.map_err(|error| self.on_target_error(&error))?;
+        }
+        (target.fdatasync().await).map_err(|error| self.on_target_error(&error))?;
+        segment.is_complete = extent.is_final;
+        Ok(Outcome::Copied)
+    }
+
+    async fn copy_bytes(
+        &mut self,
+        segment: &mut SegmentCopy,
+        extent: Extent,
+        pass: Pass,
+        target: &LogFile,
+    ) -> Result<Outcome, MoveError> {
+        let path = self
+            .partition
+            .replica()
+            .log()
+            .segment_path(extent.key.segment);
+        let source = match LogFile::open(&path, OpenMode::ReadOnly).await {
+            Ok(source) => source,
+            Err(error) => return self.on_source_error(segment, &error),
+        };
+        while segment.copied_bytes < extent.size_bytes {
+            let position = FilePosition(segment.copied_bytes);
+            let size_bytes = (extent.size_bytes - position.0).min(CHUNK_BYTES_MAX as u64) as usize;
+            self.throttle(size_bytes, pass).await?;
+            if pass == Pass::Ahead && !self.partition.replica().log().has_segment(extent.key) {
+                return Ok(Outcome::Repeat);
+            }
+            let bytes = match source.read(position, size_bytes).await {
+                Ok(bytes) if bytes.len() == size_bytes => bytes,
+                Ok(_) => return segment.on_unreadable(format!("{} is too short", path.display())),
+                Err(error) => return self.on_source_error(segment, &error),
+            };
+            let checked = segment
+                .check
+                .as_mut()
+                .map_or(Ok(()), |check| check.add(&bytes));
+            if let Outcome::Repeat = self.on_checked(segment, checked) {
+                return Ok(Outcome::Repeat);
+            }
+            let mut chunk = self.context.pool().take(size_bytes);
+            chunk.append(&bytes);
+            self.target_dir().guard().charge(size_bytes as u64);
+            let written = target.write(&chunk.freeze(), position).await;
+            written.map_err(|error| self.on_target_error(&error))?;
+            segment.copied_bytes += size_bytes as u64;
+            if position.0 / SYNC_INTERVAL_BYTES < segment.copied_bytes / SYNC_INTERVAL_BYTES {
+                (target.fdatasync().await).map_err(|error| self.on_target_error(&error))?;
+            }
+            self.on_copied(size_bytes, segment.check.as_ref().and_then(BatchCheck::end));
+        }
+        Ok(Outcome::Copied)
+    }
+
+    /// The last pass does not wait. The next move pays for its bytes.
+    async fn throttle(&self, size_bytes: usize, pass: Pass) -> Result<(), MoveError> {
+        let debt = self.context.disk().charge_move(size_bytes);
+        while pass == Pass::Ahead {
+            self.check()?;
+            match self.context.disk().throttle_wait(debt) {
+                Some(wait) => executor::sleep(wait).await,
+                None => break,
+            }
+        }
+        Ok(())
+    }
+
+    fn on_copied(&mut self, size_bytes: usize, end: Option<Offset>) {
+        self.copied_bytes += size_bytes as u64;
+        self.end = end.unwrap_or(self.end);
+        self.report_progress();
+    }
+
+    pub fn report_progress(&self) {
+        let progress = progress(&self.partition, self.copied_bytes, self.end);
+        (self.context.log_dirs()).set_progress(self.partition.id(), progress);
+    }
+
+    /// A batch that fails its check twice is damaged on the disk, and not on its way. It must not keep the replica on a failing disk.
+    fn on_checked(&self, segment: &mut SegmentCopy, checked: Result<(), FilePosition>) -> Outcome {
+        let Err(position) = checked else {
+            return Outcome::Copied;
+        };
+        if segment.damaged_at.replace(position) != Some(position) && segment.may_repeat() {
+            return Outcome::Repeat;
+        }
+        let path = self
+            .partition
+            .replica()
+            .log()
+            .segment_path(segment.key.segment);
+        tracing::warn!(path = %path.display(), %position, "moving a segment that has a damaged batch");
+        segment.check = None;
+        Outcome::Copied
+    }
+
+    fn on_source_error(
+        &self,
+        segment: &mut SegmentCopy,
+        error: &DiskError,
+    ) -> Result<Outcome, MoveError> {
+        if error.shortage().is_some() {
+            return Err(MoveError::of_disk(error));
+        }
+        segment.on_unreadable(error.to_string())
+    }
+
+    fn on_target_error(&self, error: &DiskError) -> MoveError {
+        let is_sync = error.operation() == corelog_io::disk::DiskOperation::Sync;
+        if is_sync || error.kind() == OsErrorKind::Device {
+            self.target_dir().fail(error);
+        }
+        MoveError::of_disk(error)
+    }
+}
+
+impl SegmentCopy {
+    fn new(key: SegmentKey) -> Self {
+        Self {
+            key,
+            copied_bytes: 0,
+            is_complete: false,
+            check: Some(BatchCheck::default()),
+            damaged_at: None,
+            failure_count: 0,
+        }
+    }
+
+    fn may_repeat(&mut self) -> bool {
+        self.failure_count += 1;
+        self.failure_count < READ_FAILURES_MAX
+    }
+
+    fn on_unreadable(&mut self, why: String) -> Result<Outcome, MoveError> {
+        let outcome = self.may_repeat().then_some(Outcome::Repeat);
+        outcome.ok_or(MoveError::Failed(why))
+    }
+}
+
+/// For a copy that has the batches below `end`.
+pub(super) fn progress(
+    partition: &HostedPartition,
+    copied_bytes: u64,
+    end: Offset,
+) -> MoveProgress {
+    let replica = partition.replica();
+    let log = replica.log();
+    MoveProgress {
+        copied_bytes,
+        offset_lag: (log.end().offset.0 - end.max(log.local_start()).0).max(0),
+    }
+}
+
+/// A segment that is still written is copied in whole pages, because its last page will be written again.
+fn extents(log: &Log, pass: Pass) -> Vec<Extent> {
+    let written = log.marks().in_segment();
+    let sealed = log.sealed().iter();
+    let sealed = sealed.map(|segment| (segment.key(log.id()), segment.size().0));
+    let all = sealed.chain([(log.active_key(), log.active().size().0)]);
+    let extent = |(key, size_bytes): (SegmentKey, u64)| {
+        let is_final = pass == Pass::Last || key.segment < written.segment;
+        let size_bytes = match key.segment {
+            _ if is_final => size_bytes,
+            base if base == written.segment => {
+                let size_bytes = size_bytes.min(written.position.0);
+                size_bytes - size_bytes % PAGE_BYTES as u64
+            }
+            _ => 0,
+        };
+        Extent {
+            key,
+            size_bytes,
+            is_final,
+        }
+    };
+    all.map(extent).collect()
+}

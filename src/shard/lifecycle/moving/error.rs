@@ -1,0 +1,35 @@
+//! Why an attempt to move a replica has ended early.
+
+use corelog_io::disk::DiskError;
+use corelog_io::file_error::FileError;
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum MoveError {
+    #[error("the move was cancelled or redirected, or the broker is stopping")]
+    Ended,
+    /// The copy is of a log that is closed or truncated, or something was short. The move begins again.
+    #[error("{0}")]
+    Interrupted(String),
+    /// The move is cancelled.
+    #[error("{0}")]
+    Failed(String),
+}
+
+impl MoveError {
+    pub fn of_file(error: &FileError) -> Self {
+        Self::of(error, error.shortage().is_some() && !error.is_disk_full())
+    }
+
+    pub fn of_disk(error: &DiskError) -> Self {
+        let is_full = error.shortage() == Some(corelog_io::os_error::Shortage::Space);
+        Self::of(error, error.shortage().is_some() && !is_full)
+    }
+
+    fn of(error: &dyn std::fmt::Display, may_pass: bool) -> Self {
+        if may_pass {
+            Self::Interrupted(error.to_string())
+        } else {
+            Self::Failed(error.to_string())
+        }
+    }
+}

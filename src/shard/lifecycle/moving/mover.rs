@@ -1,0 +1,177 @@
+//! Runs the moves that the table lists for this shard's replicas.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::time::Duration;
+
+use super::copy::{self, Pass, ReplicaCopy};
+use super::error::MoveError;
+use super::switch::Switcher;
+use crate::context::ShardContext;
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::table::PartitionTable;
+use crate::lifecycle::hosting::Hosting;
+use crate::lifecycle::roles::Roles;
+use crate::log_dirs::{LogDirIndex, ReplicaMove};
+use crate::upkeep::remover::Remover;
+use crate::upkeep::slow_removal;
+use corelog_base::model::{Offset, TopicPartition};
+use corelog_io::turns::Turns;
+use corelog_io::{blocking, executor};
+use corelog_storage::directory::future_directory::FutureDirectory;
+
+/// Further moves wait.
+const MOVES_PER_SHARD_MAX: usize = 2;
+
+/// The replica is out of service while this much is copied: 35 ms on a volume of 125 MB/s.
+const SWITCH_BYTES_MAX: u64 = 4 << 20;
+
+/// Between two passes of which the first has left too much.
+const PASS_PAUSE: Duration = Duration::from_millis(20);
+
+/// After an attempt to switch has failed, the wait doubles up to the limit. Each attempt refuses producers for a moment.
+const RETRY_PAUSE_MIN: Duration = Duration::from_millis(500);
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(8);
+
+pub struct Mover {
+    context: Rc<ShardContext>,
+    table: Rc<PartitionTable>,
+    switcher: Switcher,
+    running: RefCell<BTreeSet<TopicPartition>>,
+    switches: Turns,
+}
+
+impl Mover {
+    pub fn new(
+        context: &Rc<ShardContext>,
+        table: &Rc<PartitionTable>,
+        hosting: &Rc<Hosting>,
+        roles: &Rc<Roles>,
+        remover: &Rc<Remover>,
+    ) -> Rc<Self> {
+        Rc::new(Self {
+            context: context.clone(),
+            table: table.clone(),
+            switcher: Switcher {
+                context: context.clone(),
+                table: table.clone(),
+                hosting: hosting.clone(),
+                roles: roles.clone(),
+                remover: remover.clone(),
+            },
+            running: RefCell::default(),
+            switches: Turns::default(),
+        })
+    }
+
+    /// Call this periodically.
+    pub fn start_due(self: &Rc<Self>) {
+        let (log_dirs, router) = (self.context.log_dirs(), self.context.router());
+        let is_due =
+            |id| router.owner_of(id) == router.me() && !self.running.borrow().contains(&id);
+        for ReplicaMove { id, target, .. } in log_dirs.moves(is_due) {
+            let source = log_dirs.index_of(id).map(|index| log_dirs.get(index));
+            if source.is_some_and(|source| source.failure().is_some()) {
+                log_dirs.cancel_move(id, target);
+            } else if let Some(partition) = self.table.get(id) {
+                log_dirs.set_progress(id, copy::progress(&partition, 0, Offset::ZERO));
+                if self.running.borrow().len() < MOVES_PER_SHARD_MAX && !self.context.is_stopping()
+                {
+                    self.running.borrow_mut().insert(id);
+                    executor::spawn_local(self.clone().run(partition, target)).detach();
+                }
+            }
+        }
+    }
+
+    /// For a shard that is stopping: completes when no replica is between its directories.
+    pub async fn until_no_switch(&self) {
+        drop(self.switches.take().await);
+    }
+
+    async fn run(self: Rc<Self>, partition: Rc<HostedPartition>, target: LogDirIndex) {
+        let (id, log_dirs) = (partition.id(), self.context.log_dirs());
+        let (topic, directory) = (partition.topic().clone(), log_dirs.get(target).path());
+        let future = FutureDirectory::new(directory, &topic, id);
+        let mut copy = ReplicaCopy::new(&self.context, partition, target, future);
+        let (moved, directory) = (self.copy_and_switch(&mut copy).await, directory.display());
+        match &moved {
+            Ok(()) => {
+                tracing::info!(%topic, partition = %id.partition, %directory, "moved a replica to another log directory");
+            }
+            Err(MoveError::Ended) => {}
+            Err(MoveError::Interrupted(why)) => {
+                tracing::info!(%topic, partition = %id.partition, %directory, %why, "a move between log directories begins again");
+            }
+            Err(MoveError::Failed(why)) => {
+                tracing::error!(%topic, partition = %id.partition, %directory, %why, "cancelled a move between log directories");
+                log_dirs.cancel_move(id, target);
+            }
+        }
+        if moved.is_err() {
+            // The copy stays while the table's file may name it as the replica.
+            if log_dirs.is_saved(id) {
+                let _removed_at_start = self.discard(&mut copy).await;
+            }
+            if matches!(moved, Err(MoveError::Interrupted(_))) {
+                executor::sleep(RETRY_PAUSE_MIN).await;
+            }
+        }
+        self.running.borrow_mut().remove(&id);
+    }
+
+    async fn copy_and_switch(&self, copy: &mut ReplicaCopy) -> Result<(), MoveError> {
+        let (log_dirs, target) = (self.context.log_dirs().clone(), copy.target_dir().clone());
+        blocking::run(move || log_dirs.check_present(&target)).await;
+        copy.check()?;
+        self.discard(copy).await?;
+        copy.with_future(|future, _| future.create()).await?;
+        // Brings the journal's bytes into the segments, so that the throttle applies to them.
+        let _repeated_at_switch = copy.partition.checkpoint().await;
+        let mut retry_pause = RETRY_PAUSE_MIN;
+        loop {
+            copy.check()?;
+            let is_whole = copy.pass(Pass::Ahead).await? && !copy_small_files(copy).await?;
+            copy.report_progress();
+            if !is_whole || copy.remaining_bytes() > SWITCH_BYTES_MAX {
+                executor::sleep(PASS_PAUSE).await;
+                continue;
+            }
+            let lock = self.switches.take().await;
+            copy.check()?;
+            if self.switcher.switch(copy).await? {
+                return Ok(());
+            }
+            drop(lock);
+            executor::sleep(retry_pause).await;
+            retry_pause = RETRY_PAUSE_MAX.min(2 * retry_pause);
+        }
+    }
+
+    async fn discard(&self, copy: &mut ReplicaCopy) -> Result<(), MoveError> {
+        if copy.target_dir().failure().is_none()
+            && let Some(path) = copy.with_future(|future, _| future.discard()).await?
+        {
+            let context = self.context.clone();
+            let removal = async move { slow_removal::remove_directory(path, &context).await };
+            executor::spawn_background(removal).detach();
+        }
+        Ok(())
+    }
+}
+
+/// Returns whether any are left.
+async fn copy_small_files(copy: &mut ReplicaCopy) -> Result<bool, MoveError> {
+    let recovery_point = copy.partition.writer().status().recovery_point;
+    let below = copy
+        .bases()
+        .into_iter()
+        .rfind(|base| *base <= recovery_point);
+    let below = below.unwrap_or(Offset::ZERO);
+    let copied = copy.with_future(move |future, source| future.copy_ahead(source, below));
+    // The directory is gone if the replica was deleted meanwhile.
+    copied
+        .await
+        .map_err(|error| copy.check().err().unwrap_or(error))
+}

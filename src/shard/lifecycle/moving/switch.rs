@@ -1,0 +1,194 @@
+//! The last step of a move: takes the replica out of service, copies the rest, commits the new location and opens the replica there.
+//!
+//! A leader first asks the controller for a new leader epoch with itself as the leader. The reopened replica has forgotten its followers'
+//! progress and its pending ISR changes, and a coordinator its requests in flight. The new epoch fences all of those.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use super::copy::{Pass, ReplicaCopy};
+use super::error::MoveError;
+use crate::command::PartitionError;
+use crate::context::ShardContext;
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::table::{Occasion, PartitionTable};
+use crate::lifecycle::deleter::{repeat_or_fail, set_all_aside};
+use crate::lifecycle::hosting::Hosting;
+use crate::lifecycle::roles::Roles;
+use crate::upkeep::remover::Remover;
+use crate::upkeep::{single_start, slow_removal};
+use corelog_base::metrics::Deletion;
+use corelog_io::turns::Turn;
+use corelog_io::{blocking, executor};
+use corelog_metadata::{Petition, Wish};
+use corelog_storage::directory::partition_directory::PartitionDirectory;
+use corelog_storage::high_watermarks::StoredHighWatermark;
+use corelog_writer::log_dir::LogDir;
+
+/// How long a leader waits for its pending acks, which a new leader epoch would fail.
+const DRAIN_MAX: Duration = Duration::from_millis(100);
+
+/// How long a leader waits for the new epoch. It then accepts producers again.
+const EPOCH_WAIT_MAX: Duration = Duration::from_millis(400);
+
+pub(super) struct Switcher {
+    pub context: Rc<ShardContext>,
+    pub table: Rc<PartitionTable>,
+    pub hosting: Rc<Hosting>,
+    pub roles: Rc<Roles>,
+    pub remover: Rc<Remover>,
+}
+
+impl Switcher {
+    /// `Ok(false)`: the replica is served as before, and the copy is still of use.
+    pub async fn switch(&self, copy: &mut ReplicaCopy) -> Result<bool, MoveError> {
+        let partition = copy.partition.clone();
+        if !self.suspend(&partition).await {
+            partition.switch().end();
+            return Ok(false);
+        }
+        let turn = self.hosting.turn().await;
+        // Without a role, the replica has no more appends, and its high watermark stays.
+        let is_synced = copy.check().is_ok() && partition.checkpoint().await.is_ok();
+        if !is_synced || copy.check().is_err() {
+            partition.switch().end();
+            if !partition.is_gone() {
+                self.roles.follow_image(&partition);
+            }
+            return copy.check().map(|()| false);
+        }
+        self.close_and_reopen(copy, &turn).await.map(|()| true)
+    }
+
+    /// Returns whether the replica has given up its role.
+    async fn suspend(&self, partition: &Rc<HostedPartition>) -> bool {
+        let (id, me) = (partition.id(), self.context.me());
+        let image = self.context.newest_image();
+        let Some(state) = image.partition(id) else {
+            return false;
+        };
+        if state.leader != Some(me) {
+            partition.switch().suspend();
+            self.roles.follow_image(partition);
+            return true;
+        }
+        let is_steady = (partition.replica().leader())
+            .is_ok_and(|leader| leader.hand_over().is_none())
+            && state.successor.is_none()
+            && !state.has_unverified_leader()
+            && self.context.holds_lease();
+        let Some(broker_epoch) = image.nodes().serving_epoch(me).filter(|_| is_steady) else {
+            return false;
+        };
+        partition.switch().drain(state.leader_epoch);
+        let _late =
+            executor::timeout(DRAIN_MAX, partition.until(HostedPartition::is_drained)).await;
+        let petition = Petition {
+            partition: id,
+            from: me,
+            broker_epoch,
+            leader_epoch: state.leader_epoch,
+            wish: Wish::HandOver(me),
+        };
+        let new_epoch = async {
+            single_start::send(vec![petition], &self.context).await;
+            partition
+                .until(|partition| partition.switch().is_suspended())
+                .await
+        };
+        let _late = executor::timeout(EPOCH_WAIT_MAX, new_epoch).await;
+        partition.switch().is_suspended()
+    }
+
+    async fn close_and_reopen(&self, copy: &mut ReplicaCopy, turn: &Turn) -> Result<(), MoveError> {
+        let partition = copy.partition.clone();
+        let id = partition.id();
+        let occasion = Occasion::Truncation {
+            start: partition.replica().log().start(),
+            damage: partition.health().damage(),
+        };
+        store_high_watermark(&partition, partition.writer().log_dir());
+        self.table
+            .set_pending(id, occasion, PartitionError::NotLeader);
+        self.hosting.close(&partition, &PartitionError::NotLeader);
+        let closed = partition.writer().close().await;
+        let moved = match closed.truncate(|_| ()).await {
+            Ok(()) => self.commit(copy).await,
+            Err(offline) => Err(MoveError::Failed(offline.to_string())),
+        };
+        self.hosting.reopen(id, occasion, turn).await;
+        // Otherwise the source stays until a start has opened the replica.
+        let is_intact = |reopened: Rc<HostedPartition>| {
+            reopened.replica().log().end().offset == partition.replica().log().end().offset
+        };
+        if moved.is_ok() && self.table.get(id).is_some_and(is_intact) {
+            self.delete_source(&partition).await;
+        }
+        moved
+    }
+
+    async fn commit(&self, copy: &mut ReplicaCopy) -> Result<(), MoveError> {
+        let (id, log_dirs) = (copy.partition.id(), self.context.log_dirs());
+        let target = copy.target_dir().clone();
+        // Each repetition counts towards a segment's limit of failures.
+        while !copy.pass(Pass::Last).await? {}
+        let (bases, log_dir) = (copy.bases(), target.clone());
+        let move_count = log_dirs.next_move_count(id).ok_or(MoveError::Ended)?;
+        let completed = copy.with_future(move |future, source| {
+            // The journal may have kept entries of an earlier replica that could not be opened there.
+            log_dir.stored_journal().release(&[id].into())?;
+            future.complete(source, &bases, move_count)
+        });
+        completed.await?;
+        if let Some(why) = target.failure() {
+            return Err(MoveError::Failed(why.to_string()));
+        }
+        match log_dirs.commit_move(id, copy.target).await {
+            Ok(true) => {}
+            Ok(false) => return Err(MoveError::Ended),
+            Err(error) => return Err(MoveError::of_file(&error)),
+        }
+        copy.partition
+            .writer()
+            .log_dir()
+            .high_watermarks()
+            .forget(id);
+        store_high_watermark(&copy.partition, &target);
+        let future = copy.future.clone();
+        let promoted = blocking::run(move || {
+            let mut displaced = Vec::new();
+            repeat_or_fail(&target, || future.promote(&mut displaced));
+            displaced
+        });
+        self.hosting.remove_displaced(promoted.await);
+        Ok(())
+    }
+
+    async fn delete_source(&self, moved: &HostedPartition) {
+        let log_dir = moved.writer().log_dir().clone();
+        if log_dir.failure().is_some() {
+            return;
+        }
+        let source = [PartitionDirectory::new(
+            log_dir.path(),
+            moved.topic(),
+            moved.id(),
+        )];
+        self.remover.forget(source[0].path());
+        let renamed = blocking::run(move || set_all_aside(&source, &log_dir, Deletion::Reassigned));
+        for path in renamed.await {
+            let context = self.context.clone();
+            let removal = async move { slow_removal::remove_directory(path, &context).await };
+            executor::spawn_background(removal).detach();
+        }
+    }
+}
+
+/// The replica is reopened with this high watermark, which consumers have seen.
+fn store_high_watermark(partition: &HostedPartition, log_dir: &LogDir) {
+    let replica = partition.replica();
+    let stored = StoredHighWatermark::new(replica.confirmed_end(), replica.log().epochs());
+    log_dir
+        .high_watermarks()
+        .update(&[(partition.id(), stored)]);
+}

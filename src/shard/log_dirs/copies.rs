@@ -1,0 +1,136 @@
+//! Compares the table with the copies that the log directories hold at a start. A crash during a move, a disk that returns and an
+//! operator's `mv` can all leave a copy where the table expects none.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use super::table::{Location, LogDirIndex, Rank};
+use corelog_base::model::{TopicName, TopicPartition};
+use corelog_io::file_error::FileError;
+use corelog_io::{dir, fs};
+use corelog_metadata::MetadataImage;
+use corelog_storage::directory::future_directory::{self, FutureDirectory};
+use corelog_storage::directory::move_count;
+use corelog_storage::directory::partition_dir::{FutureDirName, PartitionDirName};
+use corelog_storage::directory::partition_directory::{Identity, PartitionDirectory};
+use corelog_storage::directory::partition_metadata::PartitionMetadata;
+
+/// The directories in one log directory that have the name of an existing partition.
+#[derive(Default)]
+pub(super) struct Listing {
+    pub names: BTreeSet<TopicPartition>,
+}
+
+/// A directory with a replica's name, and possibly with its log.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Candidate {
+    pub directory: LogDirIndex,
+    /// `None` if the directory is another topic's.
+    pub rank: Option<Rank>,
+}
+
+impl Listing {
+    /// Finishes the moves into this log directory that the table has committed, and discards all other unfinished copies. Blocks.
+    pub fn take(
+        (index, log_dir): (LogDirIndex, &Path),
+        locations: &BTreeMap<TopicPartition, Location>,
+        image: &MetadataImage,
+    ) -> Result<Self, FileError> {
+        let mut listing = Self::default();
+        let entries = fs::read_dir(log_dir).and_then(Iterator::collect::<Result<Vec<_>, _>>);
+        for entry in entries.map_err(FileError::of("list", log_dir))? {
+            let (path, name) = (entry.path(), entry.file_name());
+            let name = name.to_string_lossy();
+            if let Some(name) = FutureDirName::parse(&name) {
+                let location = locations.get(&name.id).filter(|at| at.directory == index);
+                match location.zip(image.topic_by_id(name.id.topic)) {
+                    Some((location, topic)) if is_committed(&path, location)? => {
+                        let future = FutureDirectory::new(log_dir, &topic.name, name.id);
+                        future.promote(&mut Vec::new())?;
+                        listing.names.insert(name.id);
+                    }
+                    _ => drop(future_directory::discard(&path, &name)?),
+                }
+            } else if let Some(name) = PartitionDirName::parse(&name)
+                && let Some(topic) = image.topic(name.topic.as_str())
+            {
+                listing.names.insert(TopicPartition {
+                    topic: topic.id,
+                    partition: name.partition,
+                });
+            }
+        }
+        Ok(listing)
+    }
+}
+
+fn is_committed(future: &Path, location: &Location) -> Result<bool, FileError> {
+    let count = move_count::read(future)?;
+    Ok(count > 0 && count == location.rank.move_count)
+}
+
+impl Candidate {
+    /// `None` if the directory holds no partition's files. Blocks.
+    pub fn read(
+        (directory, log_dir): (LogDirIndex, &Path),
+        topic: &TopicName,
+        id: TopicPartition,
+    ) -> Result<Option<Self>, FileError> {
+        let replica = PartitionDirectory::new(log_dir, topic, id);
+        let is_own = match Identity::of(replica.path(), id.partition)? {
+            Identity::Absent | Identity::Empty | Identity::Foreign => return Ok(None),
+            Identity::Topic(found) | Identity::WithoutId(Some(found)) => found == id.topic,
+            Identity::WithoutId(None) => true,
+            Identity::Contradictory => false,
+        };
+        let metadata = PartitionMetadata::read(replica.path())?;
+        let rank = Rank {
+            assignment_epoch: metadata.map_or(0, |metadata| metadata.assignment.0),
+            move_count: move_count::read(replica.path())?,
+        };
+        Ok(Some(Self {
+            directory,
+            rank: is_own.then_some(rank),
+        }))
+    }
+}
+
+/// The copy that becomes the replica in place of the one that the table names, if any does. The table's directory must be online.
+pub(super) fn successor(
+    location: Option<&Location>,
+    candidates: &[Candidate],
+) -> Option<Candidate> {
+    let copies = || candidates.iter().filter(|copy| copy.rank.is_some());
+    let newest = *copies().max_by_key(|copy| copy.rank)?;
+    let Some(location) = location else {
+        return Some(newest);
+    };
+    let is_present = copies().any(|copy| copy.directory == location.directory);
+    // A rank above the table's shows that the table itself comes from a snapshot.
+    let is_newer = newest.rank > Some(location.rank) && newest.directory != location.directory;
+    (!is_present || is_newer).then_some(newest)
+}
+
+/// A copy that is not the replica.
+#[derive(Debug)]
+pub struct Surplus {
+    pub id: TopicPartition,
+    pub log_dir: LogDirIndex,
+    pub(super) directory: PartitionDirectory,
+    /// A move or a reassignment has left it behind. Other copies may have records that the replica lacks, and are kept.
+    pub(super) is_superseded: bool,
+}
+
+impl Surplus {
+    /// Renames the copy for its deletion or to a stray directory, and returns the new path. Call this only once the replica is open. Blocks.
+    pub fn remove(&self) -> Result<Option<PathBuf>, FileError> {
+        let renamed = if self.is_superseded {
+            self.directory.set_aside_reassigned()?
+        } else {
+            Some(self.directory.displace()?)
+        };
+        let log_dir = self.directory.path().parent();
+        dir::sync_dir(log_dir.expect("it lies in a log directory"))?;
+        Ok(renamed)
+    }
+}

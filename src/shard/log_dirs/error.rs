@@ -1,0 +1,55 @@
+//! Why a broker refuses to start with its log directories.
+
+use std::path::PathBuf;
+
+use corelog_controller::DataDirectoryError;
+use corelog_io::file_error::FileError;
+
+#[derive(Debug, thiserror::Error)]
+pub enum LogDirsError {
+    #[error("log.dirs: {0}")]
+    Overlap(String),
+    #[error("{} and {} both hold a metadata log, so one of them is a copy or belongs to another node", first.display(), second.display())]
+    TwoHomes { first: PathBuf, second: PathBuf },
+    #[error(
+        "metadata.log.dir is {0}, but the metadata log is in {1}: correct the config, or move {1}/__metadata into {0}",
+        configured.display(), found.display()
+    )]
+    HomeElsewhere { configured: PathBuf, found: PathBuf },
+    #[error(
+        "no directory holds the metadata log, but {} has been in use: mount the disk that has __metadata, and check log.dirs and \
+         metadata.log.dir. If that disk is lost, run `corelog log replace-dir` on the empty directory that replaces it",
+        used.display()
+    )]
+    HomeMissing { used: PathBuf },
+    #[error("{} and {} have the same directory id: one is a copy of the other, or both are the same directory", first.display(), second.display())]
+    Duplicate { first: PathBuf, second: PathBuf },
+    #[error("{} has no meta.properties, but holds {}: it is not a log directory of this broker", path.display(), evidence.display())]
+    Foreign { path: PathBuf, evidence: PathBuf },
+    #[error(
+        "{0} is empty, and the list of this broker's log directories is lost, so it may be an unmounted disk: mount it, or run \
+         `corelog log replace-dir {0}`",
+        path.display()
+    )]
+    Undeclared { path: PathBuf },
+    #[error(
+        "log.dirs has the new directory {0}, and no longer has {1}, which holds the only replica of {partition}: correct log.dirs, or give \
+         up the replicas in {1} with `corelog log replace-dir {0}`",
+        added.display(), removed.display()
+    )]
+    Mistyped {
+        added: PathBuf,
+        removed: PathBuf,
+        partition: String,
+    },
+    #[error("{} has format version {version}, which needs a newer release", path.display())]
+    Version { path: PathBuf, version: u32 },
+    #[error("all log directories are offline")]
+    AllOffline,
+    #[error(transparent)]
+    Identity(#[from] DataDirectoryError),
+    #[error(transparent)]
+    Journal(#[from] corelog_storage::journal::stored::JournalError),
+    #[error(transparent)]
+    File(#[from] FileError),
+}

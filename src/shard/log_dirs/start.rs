@@ -1,0 +1,411 @@
+//! The start of a broker with several directories: formats the new ones, and settles where each replica is.
+//!
+//! ```text
+//! survey -> list the copies -> save the table -> raise the stamps -> place the new replicas -> save the table
+//! ```
+//!
+//! The first save comes before the stamps, because a raised stamp no longer shows that its directory was stale.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use super::copies::{self, Candidate, Listing, Surplus};
+use super::error::LogDirsError;
+use super::shared::{LogDirs, Placing};
+use super::stamp::{REPLACED_FILE, Stamp};
+use super::survey::{Found, Survey};
+use super::table::{Directory, Location, LogDirIndex, Table};
+use corelog_base::config::BrokerConfig;
+use corelog_base::config::log_dirs::absolute_path;
+use corelog_base::model::{TopicName, TopicPartition};
+use corelog_controller::write_meta_properties;
+use corelog_io::clock::Monotonic;
+use corelog_io::disk::FileSystemSpace;
+use corelog_io::file_error::FileError;
+use corelog_io::{atomic_file, dir, fs};
+use corelog_metadata::{ClusterId, DirectoryId, Loss, MetadataImage, Partition};
+use corelog_storage::directory::partition_directory::PartitionDirectory;
+use corelog_storage::journal::stored::{JournalError, StoredJournal};
+use corelog_writer::log_dir::LogDir;
+use corelog_writer::note_space;
+
+/// The partitions named in one log line.
+const NAMES_PER_LINE: usize = 2_000;
+
+pub struct StartedLogDirs {
+    pub log_dirs: LogDirs,
+    /// The replicas that must not be elected for what they had before this start.
+    pub doubtful: Vec<(TopicPartition, Loss)>,
+    pub surplus: Vec<Surplus>,
+}
+
+/// One of this broker's replicas in the image.
+#[derive(Clone, Copy)]
+struct Assigned<'a> {
+    topic: &'a TopicName,
+    id: TopicPartition,
+    state: &'a Partition,
+}
+
+struct Start<'a> {
+    config: &'a BrokerConfig,
+    image: &'a MetadataImage,
+    survey: Survey,
+    /// In the order of `log.dirs`, as are `failures`.
+    table: Table,
+    failures: Vec<Option<String>>,
+    doubtful: Vec<(TopicPartition, Loss)>,
+    surplus: Vec<Surplus>,
+}
+
+/// Refuses foreign and duplicate directories, before the node changes anything or joins its cluster. Blocks.
+pub fn check(config: &BrokerConfig, cluster: Option<ClusterId>) -> Result<(), LogDirsError> {
+    Survey::take(config, cluster).map(drop)
+}
+
+/// Directories that it renames are removed with the other leftovers of their log directory. Blocks.
+pub fn start(
+    config: &BrokerConfig,
+    image: &MetadataImage,
+    now: Monotonic,
+) -> Result<StartedLogDirs, LogDirsError> {
+    let survey = Survey::take(config, Some(image.cluster_id()))?;
+    let mut start = Start {
+        config,
+        image,
+        table: reordered_table(&survey),
+        failures: (survey.directories.iter())
+            .map(|directory| survey.failure(directory))
+            .collect(),
+        survey,
+        doubtful: Vec::new(),
+        surplus: Vec::new(),
+    };
+    start.check_removals()?;
+    start.locate_replicas()?;
+    start.report_losses();
+    if start.table != start.survey.table {
+        start.table.write(&config.log_dir)?;
+    }
+    for index in start.online() {
+        let stamped = start.stamp(index);
+        start.offline_if_failed(index, stamped)?;
+    }
+    start.finish(now)
+}
+
+/// The stored table in the order of `log.dirs`, without what was in removed directories.
+fn reordered_table(survey: &Survey) -> Table {
+    let directories = survey.directories.iter().map(|directory| {
+        let entry = survey.entry(directory);
+        let id = (entry.map(|entry| entry.id)).or(directory.stamp().map(|stamp| stamp.id));
+        Directory {
+            id: id.unwrap_or_else(DirectoryId::random),
+            path: absolute_path(&directory.path).display().to_string(),
+            stamp_number: entry.map_or(0, |entry| entry.stamp_number),
+        }
+    });
+    let replicas = survey.table.replicas.iter().filter_map(|(id, location)| {
+        let directory = survey.place_of(location.directory)?;
+        let is_stale = survey.is_stale(&survey.directories[directory.position()]);
+        let location = Location {
+            directory,
+            is_stale: location.is_stale || is_stale,
+            ..*location
+        };
+        Some((*id, location))
+    });
+    let replicas: BTreeMap<_, _> = replicas.collect();
+    let moves = (survey.table.moves.iter()).filter(|(id, _)| replicas.contains_key(id));
+    let moves = moves.filter_map(|(id, target)| Some((*id, survey.place_of(*target)?)));
+    Table {
+        directories: directories.collect(),
+        moves: moves.collect(),
+        replicas,
+    }
+}
+
+impl<'a> Start<'a> {
+    fn assigned(&self) -> impl Iterator<Item = Assigned<'a>> + use<'a> {
+        let (image, node) = (self.image, self.config.node_id);
+        image.topics().flat_map(move |topic| {
+            let own = (topic.partitions_from(0)).filter(move |(_, at)| at.replicas.contains(&node));
+            own.map(|(id, state)| Assigned {
+                topic: &topic.name,
+                id,
+                state,
+            })
+        })
+    }
+
+    fn path(&self, index: LogDirIndex) -> &Path {
+        &self.survey.directories[index.position()].path
+    }
+
+    fn is_online(&self, index: LogDirIndex) -> bool {
+        self.failures[index.position()].is_none()
+    }
+
+    fn online(&self) -> Vec<LogDirIndex> {
+        let all = (0..self.failures.len()).map(LogDirIndex::new);
+        all.filter(|index| self.is_online(*index)).collect()
+    }
+
+    /// An error of the home directory ends the start. Any other directory goes offline.
+    fn offline_if_failed<T>(
+        &mut self,
+        index: LogDirIndex,
+        result: Result<T, impl Into<LogDirsError>>,
+    ) -> Result<Option<T>, LogDirsError> {
+        match result.map_err(Into::into) {
+            Ok(value) => Ok(Some(value)),
+            Err(
+                error @ (LogDirsError::Duplicate { .. }
+                | LogDirsError::Journal(JournalError::Version { .. })),
+            ) => Err(error),
+            Err(error) if self.path(index) == self.config.log_dir => Err(error),
+            Err(error) => {
+                self.failures[index.position()].get_or_insert(error.to_string());
+                Ok(None)
+            }
+        }
+    }
+
+    /// The only replicas that the stored table has in a directory which `log.dirs` no longer has, each with that directory.
+    fn only_replicas_of_removed(&self) -> impl Iterator<Item = (Assigned<'a>, &Directory)> {
+        let stored = &self.survey.table;
+        let only = self.assigned().filter(|own| !own.state.is_replicated());
+        only.filter_map(move |own| {
+            let directory = stored.replicas.get(&own.id)?.directory;
+            let is_removed = self.survey.place_of(directory).is_none();
+            is_removed.then(|| (own, &stored.directories[directory.position()]))
+        })
+    }
+
+    /// A mistyped path looks like one removed and one added directory, and would empty the only replicas of a sound disk.
+    fn check_removals(&self) -> Result<(), LogDirsError> {
+        let mut all = self.survey.directories.iter();
+        let Some(added) = all.find(|at| at.known.is_none() && at.found == Found::UNDECLARED) else {
+            return Ok(());
+        };
+        for (own, removed) in self.only_replicas_of_removed() {
+            let stamp = Stamp::read(Path::new(&removed.path));
+            if stamp.is_ok_and(|stamp| stamp.is_some_and(|stamp| stamp.id == removed.id)) {
+                return Err(LogDirsError::Mistyped {
+                    added: added.path.clone(),
+                    removed: PathBuf::from(&removed.path),
+                    partition: own.name(),
+                });
+            }
+        }
+        Ok(())
+    }
+
+    fn locate_replicas(&mut self) -> Result<(), LogDirsError> {
+        let mut listings = Vec::new();
+        for index in self.online() {
+            if let Found::Own(_) = self.survey.directories[index.position()].found {
+                let place = (index, self.path(index));
+                let listing = Listing::take(place, &self.table.replicas, self.image);
+                listings.extend(
+                    self.offline_if_failed(index, listing)?
+                        .map(|all| (index, all)),
+                );
+            }
+        }
+        for own in self.assigned() {
+            let listed = listings
+                .iter()
+                .filter(|(_, all)| all.names.contains(&own.id));
+            let places: Vec<_> = listed.map(|(index, _)| *index).collect();
+            let located = (self.table.replicas.get(&own.id)).map(|location| location.directory);
+            if places.iter().all(|place| Some(*place) == located) {
+                continue;
+            }
+            let mut candidates = Vec::new();
+            for index in places {
+                let candidate = Candidate::read((index, self.path(index)), own.topic, own.id);
+                candidates.extend(self.offline_if_failed(index, candidate)?.flatten());
+            }
+            if located.is_none_or(|index| self.is_online(index)) {
+                self.choose_among(own, &candidates);
+            }
+        }
+        Ok(())
+    }
+
+    fn choose_among(&mut self, own: Assigned<'_>, candidates: &[Candidate]) {
+        let before = self.table.replicas.get(&own.id).copied();
+        if let Some(Candidate {
+            directory,
+            rank: Some(rank),
+        }) = copies::successor(before.as_ref(), candidates)
+        {
+            let is_older = before.is_some_and(|before| before.is_stale || rank < before.rank);
+            let surveyed = &self.survey.directories[directory.position()];
+            let location = Location {
+                directory,
+                rank: before.map_or(rank, |before| before.rank.max(rank)),
+                is_stale: is_older || self.survey.is_stale(surveyed),
+            };
+            self.table.remove(own.id);
+            self.table.replicas.insert(own.id, location);
+            if before.is_some() {
+                tracing::warn!(partition = own.name(), directory = %surveyed.path.display(), "found a replica in another log directory than before");
+            }
+            // The journal of its former directory may have had its newest records.
+            if before.is_some() || self.survey.is_table_lost {
+                self.doubtful.push((own.id, Loss::Something));
+            }
+        }
+        let location = self.table.replicas.get(&own.id).copied();
+        for copy in candidates {
+            if location.is_none_or(|location| location.directory != copy.directory) {
+                let surveyed = &self.survey.directories[copy.directory.position()];
+                let is_older = |rank| location.is_some_and(|location| rank < location.rank);
+                self.surplus.push(Surplus {
+                    id: own.id,
+                    log_dir: copy.directory,
+                    directory: PartitionDirectory::new(&surveyed.path, own.topic, own.id),
+                    is_superseded: surveyed.known.is_some() && copy.rank.is_some_and(is_older),
+                });
+            }
+        }
+    }
+
+    fn report_losses(&self) {
+        for (stored, entry) in self.survey.table.directories.iter().enumerate() {
+            if self.survey.place_of(LogDirIndex::new(stored)).is_none() {
+                tracing::warn!(
+                    directory = entry.path,
+                    "a log directory was removed or replaced; its replicas are created again, and catch up"
+                );
+            }
+        }
+        let lost = self.only_replicas_of_removed().map(|(own, _)| own);
+        let lost = lost.filter(|own| !self.table.replicas.contains_key(&own.id));
+        log_names(
+            lost,
+            "these partitions had their only replica in that directory, and have lost their local records",
+        );
+        for directory in &self.survey.directories {
+            if self.survey.is_stale(directory) {
+                tracing::error!(directory = %directory.path.display(), "the log directory is older than this broker left it; its replicas are not eligible until they have caught up");
+            }
+        }
+        let is_stale =
+            |own: &Assigned| (self.table.replicas.get(&own.id)).is_some_and(|at| at.is_stale);
+        let only = self.assigned().filter(|own| !own.state.is_replicated());
+        log_names(
+            only.filter(is_stale),
+            "these partitions have no other replica, and may have lost acknowledged records",
+        );
+    }
+
+    fn stamp(&mut self, index: LogDirIndex) -> Result<(), LogDirsError> {
+        let (found, entry) = (
+            &self.survey.directories[index.position()],
+            &self.table.directories[index.position()],
+        );
+        let (path, found_number) = (&found.path, found.stamp().map_or(0, |stamp| stamp.number));
+        let stamp = Stamp {
+            id: entry.id,
+            number: entry.stamp_number.max(found_number) + 1,
+        };
+        if found.stamp().is_some() {
+            stamp.overwrite(path)?;
+        } else {
+            dir::create_dir_all(path)?;
+            self.check_not_stamped(path)?;
+            stamp.create(path)?;
+            tracing::info!(directory = %path.display(), id = %stamp.id, "formatted a log directory");
+        }
+        if *path != self.config.log_dir {
+            write_meta_properties(path, self.image.cluster_id(), self.config.node_id, stamp.id)?;
+        }
+        self.table.directories[index.position()].stamp_number = stamp.number;
+        Ok(remove_declaration(path)?)
+    }
+
+    /// Two new paths may lead to one directory, through a bind mount.
+    fn check_not_stamped(&self, path: &Path) -> Result<(), LogDirsError> {
+        let id = Stamp::read(path)?.map(|stamp| stamp.id);
+        match (self.table.directories.iter()).find(|entry| Some(entry.id) == id) {
+            Some(first) => Err(LogDirsError::Duplicate {
+                first: PathBuf::from(&first.path),
+                second: path.to_owned(),
+            }),
+            None => Ok(()),
+        }
+    }
+
+    fn finish(mut self, now: Monotonic) -> Result<StartedLogDirs, LogDirsError> {
+        remove_declaration(&self.config.log_dir)?;
+        let mut directories = Vec::new();
+        let mut devices = Vec::new();
+        for index in (0..self.failures.len()).map(LogDirIndex::new) {
+            let path = self.path(index).to_owned();
+            let mut journal = None;
+            if self.is_online(index) {
+                journal = self.offline_if_failed(index, StoredJournal::read(&path))?;
+            }
+            let metadata = self.is_online(index).then(|| fs::metadata(&path).ok());
+            devices.push(metadata.flatten().map(|metadata| metadata.device()));
+            directories.push((path, journal.unwrap_or_default()));
+        }
+        let directories = LogDir::of_broker(directories);
+        for (log_dir, failure) in directories.iter().zip(&self.failures) {
+            if let Some(why) = failure {
+                log_dir.fail(why);
+            } else if let Ok(space) = FileSystemSpace::of(log_dir.path()) {
+                note_space(log_dir, space, self.config, now);
+            }
+        }
+        if self.online().is_empty() {
+            return Err(LogDirsError::AllOffline);
+        }
+        let (image, node) = (self.image, self.config.node_id);
+        let is_assigned = |id: &TopicPartition| {
+            (image.partition(*id)).is_some_and(|state| state.replicas.contains(&node))
+        };
+        self.table.replicas.retain(|id, _| is_assigned(id));
+        self.table.moves.retain(|id, _| is_assigned(id));
+        let stale = self.table.replicas.iter().filter(|(_, at)| at.is_stale);
+        self.doubtful
+            .extend(stale.map(|(id, _)| (*id, Loss::Everything)));
+
+        let placings = self
+            .assigned()
+            .map(|own| Placing::of(own.topic, own.id, own.state, node));
+        let placings: Vec<_> = placings.collect();
+        let log_dirs = LogDirs::with_table(directories, &devices, &self.config.log_dir, self.table);
+        log_dirs.place(&placings, self.config);
+        match log_dirs.save_at_start() {
+            // The broker must start on a full disk. The replicas that were just placed wait for the next save.
+            Err(error) if error.is_disk_full() => {}
+            saved => saved?,
+        }
+        Ok(StartedLogDirs {
+            log_dirs,
+            doubtful: self.doubtful,
+            surplus: self.surplus,
+        })
+    }
+}
+
+impl Assigned<'_> {
+    fn name(self) -> String {
+        format!("{}-{}", self.topic, self.id.partition)
+    }
+}
+
+fn log_names<'a>(replicas: impl Iterator<Item = Assigned<'a>>, message: &str) {
+    let names: Vec<_> = replicas.map(Assigned::name).collect();
+    for names in names.chunks(NAMES_PER_LINE) {
+        tracing::error!(partitions = %names.join(","), "{message}");
+    }
+}
+
+fn remove_declaration(path: &Path) -> Result<(), FileError> {
+    atomic_file::remove(&path.join(REPLACED_FILE))
+}

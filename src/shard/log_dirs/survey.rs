@@ -1,0 +1,218 @@
+//! Looks at each path in `log.dirs` at a start, and decides which of the table's directories it is. Changes nothing.
+
+use std::path::{Path, PathBuf};
+
+use super::error::LogDirsError;
+use super::stamp::{self, Stamp};
+use super::table::{Directory, LogDirIndex, Table};
+use corelog_base::config::BrokerConfig;
+use corelog_base::config::log_dirs::absolute_path;
+use corelog_controller::{DataDirectoryError, check_identity, evidence_of_use};
+use corelog_io::fs;
+use corelog_metadata::{ClusterId, DirectoryId};
+use corelog_storage::journal::guard::META_PROPERTIES;
+
+pub(super) struct Survey {
+    /// In the order of `log.dirs`.
+    pub directories: Vec<Surveyed>,
+    /// As the last process left it. Empty if there is none.
+    pub table: Table,
+    pub is_table_lost: bool,
+}
+
+pub(super) struct Surveyed {
+    pub path: PathBuf,
+    pub found: Found,
+    /// Its place in the stored table. `None`: the directory is new, replaces another, or returns after it was removed.
+    pub known: Option<LogDirIndex>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Found {
+    /// It belongs to this node. It has no stamp if it has been the node's only directory, or if the stamp is lost.
+    Own(Option<Stamp>),
+    /// It is empty or missing.
+    Blank {
+        is_declared: bool,
+    },
+    Unreadable(String),
+}
+
+impl Survey {
+    /// `cluster` is `None` while the node has not joined one. Blocks.
+    pub fn take(config: &BrokerConfig, cluster: Option<ClusterId>) -> Result<Self, LogDirsError> {
+        let stored = Table::read(&config.log_dir)?;
+        let has_table = stored.is_some();
+        let mut survey = Self {
+            directories: Vec::new(),
+            table: stored.unwrap_or_default(),
+            is_table_lost: false,
+        };
+        for path in config.log_dirs() {
+            let found = survey.look_at(&path, config, cluster)?;
+            survey.add(path, found)?;
+        }
+        let mut all = survey.directories.iter();
+        survey.is_table_lost = !has_table && all.any(|directory| directory.stamp().is_some());
+        let is_undeclared = |directory: &&Surveyed| directory.found == Found::UNDECLARED;
+        if survey.is_table_lost
+            && let Some(blank) = survey.directories.iter().find(is_undeclared)
+        {
+            let path = blank.path.clone();
+            return Err(LogDirsError::Undeclared { path });
+        }
+        survey.match_missing();
+        Ok(survey)
+    }
+
+    /// The table's entry for a surveyed directory.
+    pub fn entry(&self, directory: &Surveyed) -> Option<&Directory> {
+        Some(&self.table.directories[directory.known?.position()])
+    }
+
+    /// The place in `log.dirs` of a directory of the stored table. `None` if it was removed or replaced.
+    pub fn place_of(&self, stored: LogDirIndex) -> Option<LogDirIndex> {
+        let mut all = self.directories.iter();
+        let place = all.position(|directory| directory.known == Some(stored));
+        place.map(LogDirIndex::new)
+    }
+
+    /// Whether the directory may lack what this broker has synced in it.
+    pub fn is_stale(&self, directory: &Surveyed) -> bool {
+        let number = directory.stamp().map_or(0, |stamp| stamp.number);
+        match (&directory.found, self.entry(directory)) {
+            (Found::Own(_), Some(entry)) => number < entry.stamp_number,
+            (Found::Own(stamp), None) => stamp.is_some() && !self.table.directories.is_empty(),
+            (Found::Blank { .. } | Found::Unreadable(_), _) => false,
+        }
+    }
+
+    /// Why the directory must stay offline, if it must.
+    pub fn failure(&self, directory: &Surveyed) -> Option<String> {
+        let was_formatted = (self.entry(directory)).is_some_and(|entry| entry.stamp_number > 0);
+        match &directory.found {
+            Found::Unreadable(why) => Some(why.clone()),
+            Found::Blank { .. } if was_formatted => Some(format!(
+                "it is empty or missing: mount its disk, or run `corelog log replace-dir {}`",
+                directory.path.display()
+            )),
+            Found::Blank { .. } | Found::Own(_) => None,
+        }
+    }
+
+    fn look_at(
+        &self,
+        path: &Path,
+        config: &BrokerConfig,
+        cluster: Option<ClusterId>,
+    ) -> Result<Found, LogDirsError> {
+        if path == config.log_dir {
+            // Opening the metadata log has checked its identity.
+            return Ok(Found::Own(Stamp::read(path)?));
+        }
+        match self.identify(path, config, cluster) {
+            Err(
+                error @ (LogDirsError::File(_)
+                | LogDirsError::Identity(DataDirectoryError::Io { .. })),
+            ) => Ok(Found::Unreadable(error.to_string())),
+            found => found,
+        }
+    }
+
+    fn identify(
+        &self,
+        path: &Path,
+        config: &BrokerConfig,
+        cluster: Option<ClusterId>,
+    ) -> Result<Found, LogDirsError> {
+        let stamp = Stamp::read(path)?;
+        let is_listed = stamp.is_some_and(|stamp| self.stored_place(stamp.id).is_some());
+        match check_identity(path, config.node_id, cluster) {
+            // The start writes the file again. Without a cluster, it is checked once the node has joined.
+            Err(DataDirectoryError::MetaProperties { .. }) if is_listed || cluster.is_none() => {}
+            checked => checked?,
+        }
+        match evidence_of_use(path)? {
+            _ if is_listed => Ok(Found::Own(stamp)),
+            None => Ok(Found::Blank {
+                is_declared: stamp::is_declared_replaced(path)?,
+            }),
+            Some(_) if fs::metadata(path.join(META_PROPERTIES)).is_ok() => Ok(Found::Own(stamp)),
+            Some(evidence) => Err(LogDirsError::Foreign {
+                path: path.to_owned(),
+                evidence,
+            }),
+        }
+    }
+
+    fn add(&mut self, path: PathBuf, found: Found) -> Result<(), LogDirsError> {
+        let mut directory = Surveyed {
+            path,
+            found,
+            known: None,
+        };
+        if let Some(Stamp { id, .. }) = directory.stamp() {
+            let has_id = |other: &&Surveyed| other.stamp().is_some_and(|stamp| stamp.id == id);
+            if let Some(first) = self.directories.iter().find(has_id) {
+                return Err(LogDirsError::Duplicate {
+                    first: first.path.clone(),
+                    second: directory.path,
+                });
+            }
+            directory.known = self.stored_place(id);
+        }
+        self.directories.push(directory);
+        Ok(())
+    }
+
+    /// Gives the table's directories that were not found to the paths without an id: first each to its last path. If another disk has taken
+    /// that path, the mounts were swapped, and the directory belongs to one of the empty paths.
+    fn match_missing(&mut self) {
+        let paths: Vec<_> = (self.directories.iter())
+            .map(|directory| absolute_path(&directory.path))
+            .collect();
+        let mut swapped = Vec::new();
+        for (stored, entry) in self.table.directories.iter().enumerate() {
+            let stored = LogDirIndex::new(stored);
+            if self.place_of(stored).is_none()
+                && let Some(place) = paths.iter().position(|path| path == Path::new(&entry.path))
+            {
+                match &mut self.directories[place] {
+                    taken if taken.stamp().is_some() => swapped.push(stored),
+                    free => free.known = Some(stored),
+                }
+            }
+        }
+        let is_free = |directory: &&mut Surveyed| {
+            directory.known.is_none() && !matches!(directory.found, Found::Own(_))
+        };
+        for (directory, stored) in self.directories.iter_mut().filter(is_free).zip(swapped) {
+            directory.known = Some(stored);
+        }
+        for directory in &mut self.directories {
+            if directory.found == (Found::Blank { is_declared: true }) {
+                directory.known = None;
+            }
+        }
+    }
+
+    fn stored_place(&self, id: DirectoryId) -> Option<LogDirIndex> {
+        let mut stored = self.table.directories.iter();
+        stored
+            .position(|entry| entry.id == id)
+            .map(LogDirIndex::new)
+    }
+}
+
+impl Found {
+    pub const UNDECLARED: Self = Self::Blank { is_declared: false };
+}
+
+impl Surveyed {
+    pub fn stamp(&self) -> Option<Stamp> {
+        match self.found {
+            Found::Own(stamp) => stamp,
+            Found::Blank { .. } | Found::Unreadable(_) => None,
+        }
+    }
+}

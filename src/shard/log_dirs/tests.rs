@@ -1,0 +1,274 @@
+//! Starts on real directories, which the tests change as an operator or a crash would.
+
+use std::fs;
+use std::path::PathBuf;
+
+use super::*;
+use corelog_base::config::BrokerConfig;
+use corelog_base::model::{NodeId, PartitionIndex, TopicId, TopicName, TopicPartition};
+use corelog_controller::{METADATA_DIRECTORY, write_meta_properties};
+use corelog_io::clock::Monotonic;
+use corelog_metadata::{ClusterId, DirectoryId, Loss, MetadataImage, MetadataRecord, Partition};
+use corelog_storage::directory::future_directory::FutureDirectory;
+use corelog_storage::directory::move_count;
+use corelog_storage::directory::partition_directory::{Expected, PartitionDirectory};
+
+const NODE: NodeId = NodeId(1);
+
+/// A node with the topic `t`, whose two partitions are in the directories `a` and `b`.
+struct Node {
+    root: tempfile::TempDir,
+    image: MetadataImage,
+}
+
+fn id(index: i32) -> TopicPartition {
+    TopicPartition {
+        topic: TopicId(uuid::Uuid::from_u128(2)),
+        partition: PartitionIndex(index),
+    }
+}
+
+fn cluster() -> ClusterId {
+    ClusterId::from_bits(1)
+}
+
+fn topic() -> TopicName {
+    TopicName::new("t").unwrap()
+}
+
+impl Node {
+    fn new() -> Self {
+        let created = MetadataRecord::TopicCreated {
+            topic_id: 2,
+            name: "t".into(),
+            partitions: vec![(&Partition::new(vec![NODE])).into(); 2],
+            settings: Vec::new(),
+        };
+        let node = Self {
+            root: tempfile::tempdir().unwrap(),
+            image: MetadataImage::new(cluster()).apply(&[created]).unwrap(),
+        };
+        assert_eq!(node.places(&node.start("a b").unwrap()), ["a", "b"]);
+        node.create_replica("a", 0);
+        node.create_replica("b", 1);
+        node
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.root.path().join(name)
+    }
+
+    fn create_replica(&self, name: &str, index: i32) {
+        let directory = PartitionDirectory::new(&self.path(name), &topic(), id(index));
+        directory.claim(Expected::Nothing, &mut Vec::new()).unwrap();
+    }
+
+    fn start(&self, names: &str) -> Result<StartedLogDirs, LogDirsError> {
+        let paths = names
+            .split(' ')
+            .map(|name| self.path(name).display().to_string());
+        let dirs = paths.collect::<Vec<_>>().join(",");
+        let settings = [("node.id", "1"), ("log.dirs", &dirs)];
+        let mut config = BrokerConfig::from_file_settings(settings.into_iter().collect()).unwrap();
+        config.log_dir = find_home(&config)?;
+        fs::create_dir_all(config.log_dir.join(METADATA_DIRECTORY)).unwrap();
+        write_meta_properties(&config.log_dir, cluster(), NODE, DirectoryId(1)).unwrap();
+        start(&config, &self.image, Monotonic::ZERO)
+    }
+
+    /// For each partition, the name of its directory, with a `!` if that is offline.
+    fn places(&self, started: &StartedLogDirs) -> [String; 2] {
+        [0, 1].map(|index| {
+            let log_dir = started
+                .log_dirs
+                .get(started.log_dirs.index_of(id(index)).unwrap());
+            let name = log_dir.path().strip_prefix(self.root.path()).unwrap();
+            format!(
+                "{}{}",
+                name.display(),
+                log_dir.failure().map_or("", |_| "!")
+            )
+        })
+    }
+
+    fn rename(&self, from: &str, to: &str) {
+        fs::rename(self.path(from), self.path(to)).unwrap();
+    }
+
+    fn copy(&self, from: &str, to: &str) {
+        let mut copy = std::process::Command::new("cp");
+        assert!(
+            copy.arg("-a")
+                .args([from, to].map(|name| self.path(name)))
+                .status()
+                .unwrap()
+                .success()
+        );
+    }
+
+    fn declare_replaced(&self, name: &str) {
+        fs::create_dir_all(self.path(name)).unwrap();
+        fs::write(self.path(name).join(REPLACED_FILE), "").unwrap();
+    }
+
+    /// What a move of partition 1 to `a` has written before its commit.
+    fn copy_for_move(&self) {
+        let future = FutureDirectory::new(&self.path("a"), &topic(), id(1));
+        self.copy("b/t-1", future.path().to_str().unwrap());
+        move_count::write(future.path(), 1).unwrap();
+    }
+
+    fn commit_move(&self) {
+        let mut table = table::Table::read(&self.path("a")).unwrap().unwrap();
+        let location = table.replicas.get_mut(&id(1)).unwrap();
+        (location.directory, location.rank.move_count) = (LogDirIndex::FIRST, 1);
+        table.write(&self.path("a")).unwrap();
+    }
+}
+
+#[test]
+fn reordered_and_swapped_paths_change_nothing() {
+    let node = Node::new();
+    assert_eq!(node.places(&node.start("b a").unwrap()), ["a", "b"]);
+    for (from, to) in [("a", "x"), ("b", "a"), ("x", "b")] {
+        node.rename(from, to);
+    }
+    let started = node.start("a b").unwrap();
+    assert_eq!(node.places(&started), ["b", "a"]);
+    assert!(started.doubtful.is_empty() && started.surplus.is_empty());
+}
+
+#[test]
+fn a_missing_mount_is_offline_and_gets_no_file_until_it_returns() {
+    let node = Node::new();
+    node.rename("b", "unmounted");
+    assert_eq!(node.places(&node.start("a b").unwrap()), ["a", "b!"]);
+    assert!(!node.path("b").exists());
+    node.rename("unmounted", "b");
+    let started = node.start("a b").unwrap();
+    assert_eq!(node.places(&started), ["a", "b"]);
+    assert!(started.doubtful.is_empty());
+}
+
+#[test]
+fn a_missing_mount_is_offline_also_if_another_disk_has_taken_its_path() {
+    let node = Node::new();
+    node.rename("b", "unmounted");
+    node.rename("a", "b");
+    assert_eq!(node.places(&node.start("a b").unwrap()), ["b", "a!"]);
+}
+
+#[test]
+fn a_replaced_disk_is_formatted_and_its_copies_are_kept_if_it_returns() {
+    let node = Node::new();
+    node.rename("b", "old");
+    node.declare_replaced("b");
+    assert_eq!(node.places(&node.start("a b").unwrap()), ["a", "b"]);
+    assert!(!node.path("b").join(REPLACED_FILE).exists());
+    node.create_replica("b", 1);
+    let started = node.start("a b old").unwrap();
+    assert_eq!(node.places(&started), ["a", "b"]);
+    let kept = started.surplus[0].remove().unwrap().unwrap();
+    assert!(kept.to_str().unwrap().ends_with("-stray"));
+}
+
+#[test]
+fn a_lost_home_needs_a_declaration_and_the_other_logs_are_kept() {
+    let node = Node::new();
+    node.rename("a", "lost");
+    assert!(matches!(
+        node.start("a b"),
+        Err(LogDirsError::HomeMissing { .. })
+    ));
+    node.declare_replaced("a");
+    assert_eq!(node.places(&node.start("b a").unwrap())[1], "b");
+}
+
+#[test]
+fn a_mistyped_path_does_not_empty_an_only_replica() {
+    let node = Node::new();
+    assert!(matches!(
+        node.start("a bb"),
+        Err(LogDirsError::Mistyped { .. })
+    ));
+    assert_eq!(node.places(&node.start("a b").unwrap()), ["a", "b"]);
+}
+
+#[test]
+fn copied_and_foreign_directories_are_refused_by_name() {
+    let node = Node::new();
+    node.copy("a", "second-home");
+    node.copy("b", "copy");
+    fs::create_dir_all(node.path("unknown/t-9")).unwrap();
+    for (name, owner, id) in [
+        ("of-node", cluster(), 2),
+        ("of-cluster", ClusterId::from_bits(9), 1),
+    ] {
+        fs::create_dir(node.path(name)).unwrap();
+        write_meta_properties(&node.path(name), owner, NodeId(id), DirectoryId(5)).unwrap();
+    }
+    for name in ["second-home", "copy", "unknown", "of-node", "of-cluster"] {
+        let refused = node
+            .start(&format!("a b {name}"))
+            .err()
+            .expect(name)
+            .to_string();
+        assert!(
+            refused.contains(node.path(name).to_str().unwrap()),
+            "{refused}"
+        );
+    }
+}
+
+#[test]
+fn the_replicas_of_a_restored_disk_stay_doubtful_until_the_controller_knows() {
+    let node = Node::new();
+    node.copy("b", "snapshot");
+    node.start("a b").unwrap();
+    node.rename("b", "newer");
+    node.rename("snapshot", "b");
+    node.start("a b").unwrap();
+    let started = node.start("a b").unwrap();
+    assert_eq!(started.doubtful, [(id(1), Loss::Everything)]);
+    started.log_dirs.clear_stale_marks();
+    started.log_dirs.save_at_start().unwrap();
+    assert!(node.start("a b").unwrap().doubtful.is_empty());
+}
+
+#[test]
+fn a_start_discards_a_copy_before_the_commit_and_finishes_the_move_after_it() {
+    let node = Node::new();
+    node.copy_for_move();
+    assert_eq!(node.places(&node.start("a b").unwrap()), ["a", "b"]);
+    assert!(!node.path("a/t-1").exists());
+
+    node.copy_for_move();
+    node.commit_move();
+    let started = node.start("a b").unwrap();
+    assert_eq!(node.places(&started), ["a", "a"]);
+    assert!(node.path("a/t-1").exists() && started.doubtful.is_empty());
+    let deleted = started.surplus[0].remove().unwrap().unwrap();
+    assert!(deleted.starts_with(node.path("b")) && deleted.to_str().unwrap().ends_with("-delete"));
+}
+
+#[test]
+fn without_the_table_the_copy_that_has_moved_most_often_is_the_replica() {
+    let node = Node::new();
+    node.copy("b/t-1", "a/t-1");
+    move_count::write(&node.path("a/t-1"), 1).unwrap();
+    fs::write(node.path("a/__metadata/log-directories"), "damaged").unwrap();
+    assert!(matches!(
+        node.start("a b c"),
+        Err(LogDirsError::Undeclared { .. })
+    ));
+    assert_eq!(node.places(&node.start("a b").unwrap()), ["a", "a"]);
+}
+
+#[test]
+fn a_replica_that_an_operator_has_moved_is_found() {
+    let node = Node::new();
+    node.rename("a/t-0", "b/t-0");
+    let started = node.start("a b").unwrap();
+    assert_eq!(node.places(&started), ["b", "b"]);
+    assert_eq!(started.doubtful, [(id(0), Loss::Something)]);
+}

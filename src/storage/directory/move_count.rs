@@ -1,0 +1,33 @@
+//! How often a replica has moved between the log directories of its broker. Of two copies, the one with the higher count is the newer.
+//!
+//! The file `move.count` holds the count as a little-endian `u32` in a `ChecksumFrame`. A replica that has never moved has no such file.
+
+use std::path::Path;
+
+use corelog_io::atomic_file;
+use corelog_io::checksum_frame::ChecksumFrame;
+use corelog_io::file_error::FileError;
+
+pub const FILE_NAME: &str = "move.count";
+
+const FRAME: ChecksumFrame = ChecksumFrame {
+    magic: *b"CLMC",
+    version: 1,
+};
+
+/// More than the file ever has.
+const FILE_BYTES_MAX: u64 = 256;
+
+/// A damaged file counts as 0. Blocks.
+pub fn read(directory: &Path) -> Result<u32, FileError> {
+    let file = atomic_file::read(&directory.join(FILE_NAME), FILE_BYTES_MAX)?;
+    let body = file.and_then(|file| FRAME.unwrap(&file).ok());
+    let count = body.and_then(|body| body.as_slice().try_into().ok());
+    Ok(count.map_or(0, u32::from_le_bytes))
+}
+
+/// Also syncs the directory. Blocks.
+pub fn write(directory: &Path, count: u32) -> Result<(), FileError> {
+    let file = FRAME.wrap(&count.to_le_bytes());
+    atomic_file::replace(&directory.join(FILE_NAME), &file)
+}

@@ -425,21 +425,16 @@ impl Given {
         // A controller with `peer.listener` may have run on an earlier release, which kept its metadata in `log.dirs`.
         let is_kafkas_controller = self.settings.get("process.roles") == Some("controller")
             && self.settings.get("peer.listener").is_none();
-        match self
-            .settings
-            .get("log.dirs")
-            .or(self.settings.get("log.dir"))
-        {
-            _ if is_kafkas_controller && !has_data_flag => {
-                self.settings.set("log.dirs", &entry.value)
-            }
-            Some(data)
-                if has_data_flag && !data.contains(',')
-                    || Path::new(&entry.value).starts_with(data) =>
-            {
-                self.without_effect.push(entry.name);
-            }
-            _ => self.settings.set(&entry.name, &entry.value),
+        let data = self.settings.get("log.dirs");
+        let is_overridden = data.or(self.settings.get("log.dir")).is_some_and(|data| {
+            has_data_flag && !data.contains(',') || Path::new(&entry.value).starts_with(data)
+        });
+        if is_kafkas_controller && !has_data_flag {
+            self.settings.set("log.dirs", &entry.value);
+        } else if is_overridden {
+            self.without_effect.push(entry.name);
+        } else {
+            self.settings.set(&entry.name, &entry.value);
         }
     }
 

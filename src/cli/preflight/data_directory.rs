@@ -78,7 +78,7 @@ pub(super) fn checks(
         }
     };
     let mut findings = vec![directory(data, &place)];
-    findings.extend(discard::check(&probe));
+    findings.extend(discard::check(&place));
     match fstatfs(&probe) {
         Ok(stat) => findings.extend([
             file_system(&stat, data),
@@ -204,7 +204,7 @@ fn is_disk_full(error: &io::Error) -> bool {
 }
 
 /// The directory itself, or the nearest one above that exists: what a new directory would be made in.
-fn nearest_existing(data: &Path) -> PathBuf {
+pub(super) fn nearest_existing(data: &Path) -> PathBuf {
     let absolute = std::path::absolute(data).unwrap_or_else(|_| data.to_owned());
     let existing = absolute.ancestors().find(|ancestor| ancestor.exists());
     let existing = existing.map_or_else(|| PathBuf::from("/"), Path::to_owned);

@@ -1,57 +1,67 @@
 //! Checks for the `discard` mount option (mount(8)), with which the file system trims a deleted file's blocks immediately.
 
-use std::fs::{self, File};
-use std::os::unix::fs::MetadataExt;
+use std::fs;
+use std::path::{Path, PathBuf};
 
 use super::report::Finding;
+use corelog_io::pod;
+use corelog_metadata::health::shell_word;
 
 const DISCARD: &str = "discard";
 
-/// Nothing is said where the mount is not found, as on file systems that are made of several devices.
-pub(super) fn check(file: &File) -> Option<Finding> {
-    let device = file.metadata().ok()?.dev();
-    let mountinfo = fs::read_to_string("/proc/self/mountinfo").ok()?;
-    Some(finding(&Mount::of(device, &mountinfo)?))
+/// `directory` exists. There is no finding if its mount is unknown.
+pub(super) fn check(directory: &Path) -> Option<Finding> {
+    let mountinfo = fs::read("/proc/self/mountinfo").ok()?;
+    let mountinfo = String::from_utf8_lossy(&mountinfo);
+    let mount = Mount::of(&directory.canonicalize().ok()?, &mountinfo)?;
+    Some(finding(&mount, pod::is_in_pod()))
 }
 
-fn finding(mount: &Mount<'_>) -> Finding {
+fn finding(mount: &Mount<'_>, is_in_pod: bool) -> Finding {
     if !mount.discards() {
         return Finding::ok(DISCARD, "off: deleting segments does not delay writes");
     }
+    let point = shell_word(&mount.point.to_string_lossy());
+    let fix = if is_in_pod {
+        format!(
+            "mount the volume of {point} without discard: remove it from the mountOptions of the \
+             StorageClass and the PersistentVolume, or from /etc/fstab on the node, and run fstrim weekly"
+        )
+    } else {
+        format!(
+            "sudo mount -o remount,nodiscard {point}, remove discard from /etc/fstab, and enable \
+             fstrim.timer for a weekly trim"
+        )
+    };
     Finding::warn(
         DISCARD,
         "on: writes stall while the device discards the blocks of deleted or compacted segments, \
          for about 0.1 s after a few GB",
-        format!(
-            "sudo mount -o remount,nodiscard '{}', remove discard from /etc/fstab, and enable \
-             fstrim.timer for a weekly trim",
-            mount.point
-        ),
+        fix,
     )
 }
 
 /// A line of `/proc/self/mountinfo` (proc(5)): `36 35 98:0 /root /point rw,noatime master:1 - ext4 /dev/sda1 rw,discard`.
 #[derive(Debug, PartialEq, Eq)]
 struct Mount<'a> {
-    point: &'a str,
+    point: PathBuf,
     options: &'a str,
 }
 
 impl<'a> Mount<'a> {
-    fn of(device: u64, mountinfo: &'a str) -> Option<Self> {
-        let number = format!(
-            "{}:{}",
-            rustix::fs::major(device),
-            rustix::fs::minor(device)
-        );
-        mountinfo.lines().find_map(|line| {
+    /// Searches by path, because a container has many mounts of one device, such as `/etc/hosts`.
+    fn of(directory: &Path, mountinfo: &'a str) -> Option<Self> {
+        let mounts = mountinfo.lines().filter_map(|line| {
             let (mount, file_system) = line.split_once(" - ")?;
-            let mut fields = mount.split(' ').skip(2);
-            let is_it = fields.next()? == number;
-            let point = fields.nth(1)?;
+            let point = mount.split(' ').nth(4)?;
+            let point = point.replace("\\040", " ").replace("\\134", "\\").into();
             let options = file_system.split(' ').nth(2)?;
-            is_it.then_some(Self { point, options })
-        })
+            Some(Self { point, options })
+        });
+        // Of several mounts on one point, the last is on top.
+        mounts
+            .filter(|mount| directory.starts_with(&mount.point))
+            .max_by_key(|mount| mount.point.as_os_str().len())
     }
 
     fn discards(&self) -> bool {
@@ -66,22 +76,38 @@ mod tests {
     use super::super::report::Status;
     use super::*;
 
-    const MOUNTINFO: &str = "\
+    const MACHINE: &str = "\
 21 28 0:20 / /proc rw,nosuid - proc proc rw
 28 1 254:0 / / rw,relatime - ext4 /dev/vda rw,discard,resuid=65534
 40 28 254:16 / /srv/data rw,noatime shared:1 - xfs /dev/vdb rw,attr2
+41 28 254:32 / /srv/my\\040disk rw - xfs /dev/vdc rw,discard
 ";
 
-    fn mount(major: u32, minor: u32) -> Option<Mount<'static>> {
-        Mount::of(rustix::fs::makedev(major, minor), MOUNTINFO)
+    const POD: &str = "\
+90 80 0:50 / / ro - overlay overlay ro
+91 90 254:0 /pods/1/etc-hosts /etc/hosts rw - ext4 /dev/vda rw,discard
+92 90 254:0 /volumes/1 /var/lib/corelog rw - ext4 /dev/vda rw,discard
+";
+
+    fn found(directory: &str, mountinfo: &str) -> Finding {
+        let mount = Mount::of(Path::new(directory), mountinfo).unwrap();
+        finding(&mount, mountinfo == POD)
     }
 
     #[test]
     fn a_mount_with_discard_is_a_warning_that_names_it() {
-        let found = finding(&mount(254, 0).unwrap());
-        assert_eq!(found.status, Status::Warn);
-        assert!(found.fix.unwrap().contains("nodiscard '/'"));
-        assert_eq!(finding(&mount(254, 16).unwrap()).status, Status::Ok);
-        assert_eq!(mount(8, 1), None);
+        for (directory, point) in [("/srv/database", "/"), ("/srv/my disk/a", "'/srv/my disk'")] {
+            let found = found(directory, MACHINE);
+            assert_eq!(found.status, Status::Warn);
+            assert!(found.fix.unwrap().contains(&format!("nodiscard {point},")));
+        }
+        assert_eq!(found("/srv/data/a", MACHINE).status, Status::Ok);
+        assert_eq!(Mount::of(Path::new("/"), ""), None);
+    }
+
+    #[test]
+    fn a_pod_is_told_the_mount_of_its_data_directory() {
+        let fix = found("/var/lib/corelog", POD).fix.unwrap();
+        assert!(fix.contains("volume of /var/lib/corelog "), "{fix}");
     }
 }

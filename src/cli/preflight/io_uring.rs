@@ -1,8 +1,12 @@
 //! Preflight check that io_uring is available and supports the required operations.
 
+use std::fs;
+
 use io_uring::{IoUring, Probe, opcode};
 
 use super::report::Finding;
+use super::resource_limits;
+use corelog_io::pod;
 
 const CHECK: &str = "io_uring";
 
@@ -87,20 +91,47 @@ const UPGRADE: &str = "install Linux 5.15 or newer, for example: sudo apt-get in
 const ALLOW_IN_SECCOMP: &str = "allow io_uring_setup, io_uring_enter and io_uring_register in the seccomp profile \
      (docker or podman: --security-opt seccomp=unconfined; Kubernetes: securityContext.seccompProfile; systemd: SystemCallFilter)";
 
+const ALLOW_IN_POD: &str = "the pod's seccomp profile blocks io_uring. With the Helm chart, choose one: \
+     --set seccomp.type=Localhost --set seccomp.installer.enabled=true (passes the restricted policy, and installs a profile on the nodes), \
+     or --set seccomp.type=Unconfined (needs a namespace without the baseline or restricted policy). \
+     Without the chart, set securityContext.seccompProfile";
+
+/// At boot, the file whose name sorts last wins.
+const ENABLE: &str = "echo kernel.io_uring_disabled=0 | sudo tee /etc/sysctl.d/zz-corelog.conf && \
+     sudo sysctl -p /etc/sysctl.d/zz-corelog.conf";
+
+/// What can refuse io_uring to this process.
+#[derive(Clone, Copy)]
+struct Surroundings {
+    is_in_pod: bool,
+    /// `kernel.io_uring_disabled` is 1 or 2. Kernels before 6.6 lack it.
+    is_disabled: bool,
+}
+
 fn fix_for(error: &std::io::Error) -> String {
+    let sysctl = fs::read_to_string("/proc/sys/kernel/io_uring_disabled");
+    let surroundings = Surroundings {
+        is_in_pod: pod::is_in_pod(),
+        is_disabled: sysctl.is_ok_and(|value| value.trim() != "0"),
+    };
+    fix_in(surroundings, error)
+}
+
+fn fix_in(surroundings: Surroundings, error: &std::io::Error) -> String {
+    let (allow, machine) = if surroundings.is_in_pod {
+        (ALLOW_IN_POD, "on the Kubernetes node: ")
+    } else {
+        (ALLOW_IN_SECCOMP, "")
+    };
     match error.raw_os_error() {
-        Some(libc::EPERM | libc::EACCES) => {
-            format!("sudo sysctl -w kernel.io_uring_disabled=0; in a container, {ALLOW_IN_SECCOMP}")
+        Some(libc::EPERM | libc::EACCES) if surroundings.is_disabled => {
+            format!("{machine}{ENABLE}")
         }
+        Some(libc::EPERM | libc::EACCES) => allow.to_owned(),
         // Many seccomp profiles answer as if the kernel lacked the system call.
-        Some(libc::ENOSYS) => {
-            format!("in a container, {ALLOW_IN_SECCOMP}; if the kernel has no io_uring, {UPGRADE}")
-        }
-        Some(libc::ENOMEM) => {
-            "ulimit -l unlimited (needs root; for a systemd service: LimitMEMLOCK=infinity)"
-                .to_owned()
-        }
-        Some(libc::EMFILE | libc::ENFILE) => "ulimit -n $(ulimit -Hn)".to_owned(),
+        Some(libc::ENOSYS) => format!("{allow}; if the kernel has no io_uring, {UPGRADE}"),
+        Some(libc::ENOMEM) => resource_limits::RAISE_LOCKED_MEMORY.to_owned(),
+        Some(libc::EMFILE | libc::ENFILE) => resource_limits::RAISE_OPEN_FILES.to_owned(),
         _ => UPGRADE.to_owned(),
     }
 }
@@ -109,17 +140,37 @@ fn fix_for(error: &std::io::Error) -> String {
 mod tests {
     use super::*;
 
+    fn fix(is_in_pod: bool, is_disabled: bool, errno: i32) -> String {
+        let surroundings = Surroundings {
+            is_in_pod,
+            is_disabled,
+        };
+        fix_in(surroundings, &std::io::Error::from_raw_os_error(errno))
+    }
+
     #[test]
     fn a_refused_ring_names_the_switch_that_refuses_it() {
-        let denied = fix_for(&std::io::Error::from_raw_os_error(libc::EPERM));
-        assert!(
-            denied.contains("kernel.io_uring_disabled") && denied.contains("seccomp"),
-            "{denied}"
-        );
-        let missing = fix_for(&std::io::Error::from_raw_os_error(libc::ENOSYS));
+        assert!(fix(false, false, libc::EPERM).contains("seccomp=unconfined"));
+        let missing = fix(false, false, libc::ENOSYS);
         assert!(
             missing.contains("seccomp") && missing.contains(UPGRADE),
             "{missing}"
         );
+    }
+
+    #[test]
+    fn the_advice_for_the_sysctl_outlasts_a_reboot() {
+        let advice = fix(false, true, libc::EPERM);
+        assert!(advice.contains("kernel.io_uring_disabled=0 | sudo tee /etc/sysctl.d/"));
+        assert!(fix(true, true, libc::EPERM).starts_with("on the Kubernetes node"));
+    }
+
+    #[test]
+    fn a_pod_is_told_both_values_of_the_chart() {
+        for errno in [libc::EPERM, libc::ENOSYS] {
+            let advice = fix(true, false, errno);
+            assert!(advice.contains("seccomp.type=Localhost"), "{advice}");
+            assert!(advice.contains("seccomp.type=Unconfined"), "{advice}");
+        }
     }
 }

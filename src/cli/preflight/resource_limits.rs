@@ -15,10 +15,14 @@ const LOCKED_MEMORY_BYTES_MIN: u64 = 512 * 1024;
 /// Each connection takes one, and so does each log file that is kept open.
 const OPEN_FILES_ADVISED: u64 = 16_384;
 
+pub(super) const RAISE_LOCKED_MEMORY: &str = "ulimit -l unlimited (needs root; for a systemd service: LimitMEMLOCK=infinity; \
+     for all logins: add '* - memlock unlimited' to /etc/security/limits.conf)";
+
+pub(super) const RAISE_OPEN_FILES: &str = "ulimit -Hn 1048576 && ulimit -n 1048576 (needs root; for a systemd service: LimitNOFILE=1048576; \
+     for all logins: add '* - nofile 1048576' to /etc/security/limits.conf)";
+
 pub(super) fn locked_memory() -> Finding {
     const CHECK: &str = "locked memory";
-    const RAISE: &str = "ulimit -l unlimited (needs root; for a systemd service: LimitMEMLOCK=infinity; \
-         for all logins: add '* - memlock unlimited' to /etc/security/limits.conf)";
     match raise(Resource::Memlock) {
         None => Finding::ok(CHECK, "unlimited"),
         Some(bytes) if bytes < LOCKED_MEMORY_BYTES_MIN => {
@@ -26,7 +30,7 @@ pub(super) fn locked_memory() -> Finding {
             Finding::fail(
                 CHECK,
                 format!("{} KiB; each shard's rings need {needed} KiB", bytes / 1024),
-                RAISE,
+                RAISE_LOCKED_MEMORY,
             )
         }
         Some(bytes) => Finding::ok(CHECK, format!("{} KiB", bytes / 1024)),
@@ -35,11 +39,9 @@ pub(super) fn locked_memory() -> Finding {
 
 pub(super) fn open_files(config: &BrokerConfig) -> Finding {
     const CHECK: &str = "open files";
-    const RAISE: &str = "ulimit -Hn 1048576 && ulimit -n 1048576 (needs root; for a systemd service: LimitNOFILE=1048576; \
-         for all logins: add '* - nofile 1048576' to /etc/security/limits.conf)";
     let budget = match DescriptorBudget::of_process(config, shard_count(config)) {
         Ok(budget) => budget,
-        Err(too_few) => return Finding::fail(CHECK, too_few.to_string(), RAISE),
+        Err(too_few) => return Finding::fail(CHECK, too_few.to_string(), RAISE_OPEN_FILES),
     };
     let found = format!(
         "at most {}: {} for connections, {} for segment files",
@@ -52,14 +54,14 @@ pub(super) fn open_files(config: &BrokerConfig) -> Finding {
             "{found}; with many partitions or connections, the broker will have to reopen files \
              often"
         );
-        return Finding::warn(CHECK, found, RAISE);
+        return Finding::warn(CHECK, found, RAISE_OPEN_FILES);
     }
     Finding::ok(CHECK, found)
 }
 
 pub(super) fn memory(config: &BrokerConfig) -> Finding {
     const CHECK: &str = "memory";
-    const RAISE: &str = "give the machine or container more memory (docker run --memory; for a systemd service: \
+    const RAISE: &str = "give the machine or container more memory (docker run --memory; in a pod: resources.limits.memory; for a systemd service: \
          MemoryMax), or lower the cores config";
     let connections_max = config.connections_max as usize;
     let budget = match MemoryBudget::of_process(config, shard_count(config), connections_max) {

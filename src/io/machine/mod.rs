@@ -6,4 +6,5 @@ pub mod cpu_quota;
 pub mod descriptors;
 pub mod memory_limit;
 pub mod page_cache;
+pub mod pod;
 pub mod terminal;

@@ -6,6 +6,7 @@ use corelog_base::config::{BrokerConfig, Cores};
 use corelog_base::model::counted;
 use corelog_io::cpu_quota::CpuQuota;
 use corelog_io::executor::{self, Core};
+use corelog_io::pod;
 
 /// From this many cores up the controller has one to itself.
 const CORES_FOR_OWN_CONTROLLER: usize = 4;
@@ -27,7 +28,9 @@ impl CorePlan {
     /// Also names the resource because of which `cores=auto` runs fewer shards than the CPUs allow.
     #[doc(hidden)]
     pub fn with_shortage(config: &BrokerConfig) -> Result<(Self, Option<String>), StartError> {
-        let plan = Self::new(config, &executor::available_cores(), CpuQuota::in_force())?;
+        let (available, quota) = (executor::available_cores(), CpuQuota::in_force());
+        let may_pin = may_pin(config, pod::is_in_pod());
+        let plan = Self::new(config, &available, quota, may_pin)?;
         let limit = match config.cores {
             Cores::Auto => ShardLimit::of_process(config, plan.shards.len()),
             Cores::List(_) => None,
@@ -49,6 +52,7 @@ impl CorePlan {
         config: &BrokerConfig,
         available: &[usize],
         quota: Option<CpuQuota>,
+        may_pin: bool,
     ) -> Result<Self, StartError> {
         let wanted = match &config.cores {
             Cores::Auto => available,
@@ -63,7 +67,7 @@ impl CorePlan {
             (Cores::Auto, Some(quota)) => vec![Core::Unpinned; quota.cpus.ceil() as usize],
             // The affinity mask could not be read.
             _ if wanted.is_empty() => vec![Core::Unpinned],
-            _ if config.cores_pinned => wanted.iter().copied().map(Core::Pinned).collect(),
+            _ if may_pin => wanted.iter().copied().map(Core::Pinned).collect(),
             _ => vec![Core::Unpinned; wanted.len()],
         };
         let has_own_controller = cores.len() >= CORES_FOR_OWN_CONTROLLER;
@@ -90,17 +94,23 @@ impl CorePlan {
     }
 }
 
+/// A pod cannot see whether its cores are exclusive, and by default they are not. So it pins only if `cores.pinned` asks for that.
+fn may_pin(config: &BrokerConfig, is_in_pod: bool) -> bool {
+    config.cores_pinned && (!is_in_pod || config.is_set_at_start("cores.pinned"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::Core::{Pinned, Unpinned};
     use super::*;
+    use corelog_base::config::Overrides;
 
     fn plan(cores: &str, available: &[usize], cpus: Option<f64>) -> (Vec<Core>, Core) {
         let mut config = BrokerConfig::default();
         config.cores = Cores::parse(cores).unwrap();
         let source = "cpu.max".into();
         let quota = cpus.map(|cpus| CpuQuota { cpus, source });
-        let plan = CorePlan::new(&config, available, quota).unwrap();
+        let plan = CorePlan::new(&config, available, quota, true).unwrap();
         (plan.shards, plan.controller)
     }
 
@@ -125,6 +135,18 @@ mod tests {
     fn a_list_of_cores_is_used_whatever_the_quota() {
         let expected = (vec![Pinned(0), Pinned(2)], Unpinned);
         assert_eq!(plan("0,2", &[0, 1, 2], Some(0.5)), expected);
+    }
+
+    #[test]
+    fn a_pod_pins_only_if_its_config_asks_for_it() {
+        assert!(may_pin(&BrokerConfig::default(), false));
+        assert!(!may_pin(&BrokerConfig::default(), true));
+        for is_pinned in [true, false] {
+            let mut file = Overrides::default();
+            file.set("cores.pinned", &is_pinned.to_string());
+            let config = BrokerConfig::from_file_settings(file).unwrap();
+            assert_eq!(may_pin(&config, true), is_pinned);
+        }
     }
 
     #[test]

@@ -22,7 +22,9 @@ use super::can_stop;
 use super::cluster_figures::ClusterFigures;
 use super::console::{self, Console, Node};
 use super::disk_growth::DiskGrowth;
+use super::in_sync::{self, InSync};
 use super::liveness::{Liveness, SAMPLE_INTERVAL};
+use super::log_dirs;
 use super::metrics_page::Figures;
 use super::node_metrics::NodeMetrics;
 use super::process::ProcessFigures;
@@ -33,7 +35,7 @@ use super::shard_series::ShardView;
 use super::tls_figures::TlsFigures;
 use super::viewer::Viewer;
 use corelog_base::config::{ADMIN_TLS_NAME, BrokerConfig, HostPort};
-use corelog_base::metrics::{Gauge, MetricsRegistry};
+use corelog_base::metrics::MetricsRegistry;
 use corelog_controller::ClusterWatch;
 use corelog_http::connection_limit::{LimitedListener, Limits, Peer, bind};
 use corelog_http::login::Logins;
@@ -65,6 +67,7 @@ pub struct AdminServer {
 struct Pages {
     metrics: MetricsRegistry,
     readiness: Arc<Readiness>,
+    in_sync: InSync,
     cluster: ClusterWatch,
     /// The static config of this node.
     config: BrokerConfig,
@@ -269,6 +272,7 @@ registry.register_collector(Box::new(RegistryFigures { registry: schemas.clone()
         Self {
             metrics,
             readiness,
+            in_sync: InSync::default(),
             cluster,
             config,
             registry,
@@ -349,13 +353,18 @@ async fn healthz(State(pages): State<Arc<Pages>>) -> (StatusCode, String) {
     }
 }
 
-async fn readyz(State(pages): State<Arc<Pages>>) -> (StatusCode, String) {
+async fn readyz(State(pages): State<Arc<Pages>>, uri: Uri) -> (StatusCode, String) {
     let phase = pages.readiness.phase();
-    let mut shards = pages.metrics.shards().iter();
-    if phase == Phase::Ready && shards.any(|it| it.gauge(Gauge::LogDirectoriesOffline) > 0) {
-        // Nothing is confirmed any more; a restart may help.
+    if phase == Phase::Ready && pages.cluster.disk_health().is_offline() {
+        // One offline directory of several does not count, because the others still serve.
         let message = "log directory offline\n".to_owned();
         return (StatusCode::SERVICE_UNAVAILABLE, message);
+    }
+    if phase == Phase::Ready
+        && uri.query().is_some_and(in_sync::is_requested)
+        && let Err(lag) = pages.in_sync.check(pages.cluster.view().as_deref())
+    {
+        return (StatusCode::SERVICE_UNAVAILABLE, format!("{lag}\n"));
     }
     let status = if phase == Phase::Ready {
         StatusCode::OK
@@ -457,6 +466,7 @@ mod tests {
         assert!(request(&server, "GET /healthz").starts_with("HTTP/1.1 200 "));
         readiness.advance(Phase::Ready);
         assert!(request(&server, "GET /readyz").starts_with("HTTP/1.1 200 "));
+        assert!(request(&server, "GET /readyz?in-sync").starts_with("HTTP/1.1 503 "));
         readiness.advance(Phase::Draining);
         let reply = request(&server, "GET /readyz");
         assert!(

@@ -1,0 +1,103 @@
+//! `/readyz?in-sync`: whether this node has caught up since its start, so that a rolling restart may continue with the next node.
+//!
+//! The answer stays yes once it has been yes. A probe that followed the ISRs would take all brokers out of service when one is slow.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use super::cluster_state::controller;
+use corelog_base::model::{NodeId, counted};
+use corelog_controller::ClusterView;
+use corelog_metadata::{Partition, Seat};
+
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum Lag {
+    #[error("catching up: no contact with the active controller")]
+    NoController,
+    #[error("catching up: not back in the controller quorum")]
+    Quorum,
+    #[error("catching up: {} not in sync", counted(*.0, "replica"))]
+    Replicas(usize),
+}
+
+#[derive(Debug, Default)]
+pub(super) struct InSync {
+    has_caught_up: AtomicBool,
+}
+
+impl InSync {
+    /// Call it only while the node is ready. Before that, the metadata may list the ISRs of the node's previous process.
+    pub(super) fn check(&self, view: Option<&ClusterView>) -> Result<(), Lag> {
+        self.once(|| view.map_or(Err(Lag::NoController), check_now))
+    }
+
+    fn once(&self, check: impl FnOnce() -> Result<(), Lag>) -> Result<(), Lag> {
+        if !self.has_caught_up.load(Ordering::Relaxed) {
+            check()?;
+            self.has_caught_up.store(true, Ordering::Relaxed);
+        }
+        Ok(())
+    }
+}
+
+pub(super) fn is_requested(query: &str) -> bool {
+    let mut parameters = query.split('&');
+    parameters.any(|parameter| matches!(parameter, "in-sync" | "in-sync=" | "in-sync=true"))
+}
+
+fn check_now(view: &ClusterView) -> Result<(), Lag> {
+    let (node, leader) = (view.node, controller(view).ok_or(Lag::NoController)?);
+    let is_following = leader == node || view.progress(node).is_some_and(|own| own.is_following);
+    let is_seated = match view.image.nodes().member(node).map(|member| member.seat) {
+        Some(Seat::Voter) => is_following,
+        Some(Seat::Observer) => true,
+        Some(Seat::Learner) | None => false,
+    };
+    if !is_seated {
+        return Err(Lag::Quorum);
+    }
+    let topics = view.image.topics();
+    let partitions = topics.flat_map(|topic| topic.partitions_from(0));
+    // An offline replica cannot catch up, and the broker serves its other replicas.
+    let online = partitions.filter(|(id, _)| !view.image.nodes().is_replica_offline(node, *id));
+    let lagging = online.filter(|(_, partition)| is_catching_up(node, partition));
+    match lagging.count() {
+        0 => Ok(()),
+        count => Err(Lag::Replicas(count)),
+    }
+}
+
+/// A replica without a leader cannot catch up. A replica that a move is adding may need hours, and the partition does not depend on it.
+fn is_catching_up(node: NodeId, partition: &Partition) -> bool {
+    partition.leader.is_some()
+        && partition.replicas.contains(&node)
+        && !partition.adding.contains(&node)
+        && !partition.isr.contains(&node)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_established_replica_with_a_leader_is_awaited() {
+        let [one, two, three] = [1, 2, 3].map(NodeId);
+        let mut partition = Partition::new(vec![one, two]);
+        assert!(!is_catching_up(two, &partition));
+        partition.isr = vec![one];
+        assert!(is_catching_up(two, &partition));
+        assert!(!is_catching_up(three, &partition));
+        let moving = partition.changed(|moving| moving.adding = vec![two]);
+        assert!(!is_catching_up(two, &moving));
+        partition.leader = None;
+        assert!(!is_catching_up(two, &partition));
+    }
+
+    #[test]
+    fn a_node_that_has_caught_up_once_stays_ready() {
+        let probe = InSync::default();
+        assert_eq!(probe.check(None), Err(Lag::NoController));
+        assert_eq!(probe.once(|| Err(Lag::Replicas(2))), Err(Lag::Replicas(2)));
+        assert_eq!(probe.once(|| Ok(())), Ok(()));
+        assert_eq!(probe.once(|| Err(Lag::Replicas(2))), Ok(()));
+    }
+}

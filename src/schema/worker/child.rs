@@ -10,6 +10,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde::Serialize;
 
 use super::messages::{Body, Decoded, RECEIVED, Request, read_frame, write_frame};
+use super::oom_score::OomScore;
 use crate::codec::Decoder;
 use crate::error::SchemaError;
 use crate::model::Schema;
@@ -22,6 +23,7 @@ const STACK_BYTES: usize = 16 << 20;
 pub fn serve_parent() -> io::Result<()> {
     let mut requests = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
     let mut responses = requests.try_clone()?;
+    let oom_score = OomScore::open();
     restrict_self()?;
     // As in a release build, a panic ends the process.
     panic::set_hook(Box::new(|_| process::abort()));
@@ -31,7 +33,11 @@ pub fn serve_parent() -> io::Result<()> {
         .stack_size(STACK_BYTES)
         .spawn(move || {
             for request in received {
-                if write_frame(&mut responses, &answer(&request)).is_err() {
+                let response = match &oom_score {
+                    Some(score) => score.raised_during(|| answer(&request)),
+                    None => answer(&request),
+                };
+                if write_frame(&mut responses, &response).is_err() {
                     process::exit(1);
                 }
             }
@@ -47,8 +53,6 @@ pub fn serve_parent() -> io::Result<()> {
 }
 
 fn restrict_self() -> io::Result<()> {
-    // If memory runs out in the container, the kernel should kill this process and not the broker. Some sandboxes forbid the write.
-    let _ = fs::write("/proc/self/oom_score_adj", "1000");
     let _ = fs::write("/proc/self/comm", super::WORKER_COMMAND);
     for (resource, limit) in [
         (Resource::Data, limits::WORKER_MEMORY_BYTES.max as u64),

@@ -4,6 +4,7 @@
 
 mod child;
 mod messages;
+mod oom_score;
 mod process;
 
 use std::sync::{Mutex, PoisonError};

@@ -52,7 +52,7 @@ pub enum StepError {
         brokers: String,
         reason: String,
     },
-    #[error("broker {0} restarted during a measurement")]
+    #[error("broker {0} restarted unexpectedly; look for a crash in its log")]
     Restarted(i32),
     #[error(transparent)]
     Client(#[from] ClientError),

@@ -17,6 +17,7 @@ mod plan;
 mod prediction;
 mod render;
 mod report;
+mod restarts;
 mod section;
 mod sections;
 mod sizings;

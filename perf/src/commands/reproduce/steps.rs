@@ -17,6 +17,7 @@ use super::prediction::{Leaders, Prediction};
 use super::report::{
     CatchUp, MEASURED_DISK, Phase, REFERENCE_DISK, ReproduceReport, TopicLoad, Window,
 };
+use super::restarts::StartTimes;
 use super::sizings;
 use super::survey::Survey;
 use crate::input::interrupt::Interrupt;
@@ -49,6 +50,7 @@ pub struct Steps<'a> {
     directory: &'a Path,
     interrupt: &'a Interrupt,
     faults: Faults<'a>,
+    start_times: StartTimes,
     loads: Option<Loads>,
     created_topics: Vec<&'a str>,
     report: ReproduceReport,
@@ -76,6 +78,7 @@ impl<'a> Steps<'a> {
             directory,
             interrupt,
             faults: Faults::new(flags, directory.join("commands.log")),
+            start_times: StartTimes::default(),
             loads: None,
             created_topics: Vec::new(),
             report,
@@ -91,8 +94,15 @@ impl<'a> Steps<'a> {
         let measured = self.run_parts(earlier_costs);
         // A killed rack is still down, so the audit reads only the remaining replicas.
         let audited = self.audit();
-        let errors = [measured, audited].into_iter().filter_map(Result::err);
-        let reasons: Vec<_> = errors.map(|error| error.to_string()).collect();
+        // A crash also explains a failed step.
+        let outcomes = [self.check_restarts(), measured, audited];
+        let mut reasons = Vec::new();
+        for error in outcomes.into_iter().filter_map(Result::err) {
+            let reason = error.to_string();
+            if !reasons.contains(&reason) {
+                reasons.push(reason);
+            }
+        }
         if self.interrupt.is_asked() {
             self.report.partial = Some(StepError::Interrupted.to_string());
         } else if !reasons.is_empty() {
@@ -102,7 +112,12 @@ impl<'a> Steps<'a> {
         self.report
     }
 
+    fn check_restarts(&mut self) -> Result<(), StepError> {
+        self.start_times.check_all(self.survey, self.faults.down())
+    }
+
     fn run_parts(&mut self, earlier_costs: Option<UnitCosts>) -> Result<(), StepError> {
+        self.check_restarts()?;
         if let Some(plan) = &self.survey.full_load {
             let runs = Runs {
                 flags: self.flags,
@@ -229,6 +244,8 @@ impl<'a> Steps<'a> {
 
     /// Returns when the kill command finished.
     fn kill(&mut self, nodes: &[i32]) -> Result<Instant, StepError> {
+        self.check_restarts()?;
+        self.start_times.expect_restart(nodes);
         eprintln!("killing brokers {nodes:?}");
         self.faults.kill(nodes)?;
         let killed_at = Instant::now();
@@ -297,10 +314,11 @@ impl<'a> Steps<'a> {
         );
         self.faults.restart()?;
         // The new process counts from 0. Only samples from before it has written what it missed show the catch-up rate.
-        let (mut first, mut last) = (None, None);
+        let (mut first, mut last, mut first_start_s) = (None, None, None);
         self.poll(&format!("waiting for broker {node} to catch up"), || {
-            let metrics = survey.brokers[&node].page.scrape(&security());
-            let written = metrics.ok().and_then(|metrics| metrics.disk_written_bytes);
+            let metrics = survey.brokers[&node].page.scrape(&security()).ok();
+            first_start_s = first_start_s.or(metrics.and_then(|metrics| metrics.start_s));
+            let written = metrics.and_then(|metrics| metrics.disk_written_bytes);
             if let Some(written) =
                 written.filter(|written| *written > 0 && (*written as f64) < bytes)
             {
@@ -313,6 +331,9 @@ impl<'a> Steps<'a> {
                 .all(is_in_sync)
                 .then_some(())
         })?;
+        if first_start_s.is_some() {
+            self.start_times.check(node, first_start_s)?;
+        }
         let measured = first.zip(last).and_then(|((from, before), (to, after))| {
             (to - from >= CATCH_UP_MEASURED_MIN)
                 .then(|| after.saturating_sub(before) as f64 / (to - from).as_secs_f64())

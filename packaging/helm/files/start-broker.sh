@@ -1,0 +1,66 @@
+#!/usr/bin/env bash
+# Adds the configs that differ between pods, and runs the broker with these arguments. templates/statefulset.yaml sets the variables.
+set -euo pipefail
+umask 027
+
+readonly CERTIFICATE_CHECK_S=10
+readonly id=${POD_NAME##*-} host=$POD_NAME.$BROKER_DOMAIN
+
+# The broker reads a key and its certificate from one file, and reloads that file when it changes.
+join_key_stores() {
+    local name secret
+    for name in tls peer-tls; do
+        [[ -d /etc/corelog/$name ]] || continue
+        # The kubelet switches this link, so both files are of the same version.
+        secret=$(realpath "/etc/corelog/$name/..data")
+        awk 1 "$secret/tls.key" "$secret/tls.crt" >"/run/corelog/$name.new" || return
+        cmp -s "/run/corelog/$name".{new,pem} || mv "/run/corelog/$name".{new,pem}
+    done
+}
+
+write_initial_users() {
+    local password=${CORELOG_SASL_PASSWORD//\\/\\\\}
+    if [[ $password == *$'\n'* ]]; then
+        echo "the password in the Secret of sasl.secretName contains a line break; create it with --from-literal" >&2
+        return 2
+    fi
+    printf '%s=%s\n' "$SUPER_USER" "${password// /\\ }"
+    [[ ! -f /etc/corelog/sasl/users.properties ]] || cat /etc/corelog/sasl/users.properties
+}
+
+bracketed() {
+    if [[ $1 == *:* ]]; then echo "[$1]"; else echo "$1"; fi
+}
+
+external_address() {
+    local hosts port=$EXTERNAL_PORT
+    IFS=' ' read -ra hosts < <(echo "${EXTERNAL_HOSTS:-$(bracketed "$NODE_IP")}")
+    [[ $EXTERNAL_TYPE != NodePort ]] || port=$((port + id))
+    local chosen=${hosts[id]:-${hosts[0]}}
+    echo "${chosen//\{id\}/$id}:$port"
+}
+
+any=0.0.0.0
+[[ $POD_IP != *:* ]] || any='[::]'
+listeners=INTERNAL://$any:9092 advertised=INTERNAL://$host:9092
+if [[ -v EXTERNAL_TYPE ]]; then
+    listeners+=,EXTERNAL://$any:9094 advertised+=,EXTERNAL://$(external_address)
+fi
+configs=("node.id=$id" "listeners=$listeners" "advertised.listeners=$advertised")
+configs+=("peer.listener=$any:9093" "advertised.peer.listener=$host:9093" "admin.listener=$any:9644")
+[[ ! -v REGISTRY_PORT ]] || configs+=("schema.registry.listener=$any:$REGISTRY_PORT")
+
+[[ $RACK_SOURCE != node ]] || RACK=$(</run/corelog/rack)
+if [[ $RACK_SOURCE != none && -n $RACK ]]; then
+    configs+=("broker.rack=$RACK")
+elif [[ $RACK_SOURCE != none ]]; then
+    echo "this pod has no zone, so the broker has no rack; before Kubernetes 1.35, set rack.source=node" >&2
+fi
+
+[[ ! -v SUPER_USER ]] || write_initial_users >/run/corelog/users.properties
+join_key_stores
+while sleep $CERTIFICATE_CHECK_S; do join_key_stores || true; done &
+
+# The image sets these for `docker run`.
+unset KAFKA_LOG_DIRS KAFKA_LISTENERS KAFKA_ADVERTISED_LISTENERS KAFKA_ADMIN_LISTENER
+exec corelog broker --config /etc/corelog/chart/server.properties "${configs[@]/#/--set=}" "$@"

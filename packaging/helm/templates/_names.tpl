@@ -1,0 +1,58 @@
+{{/* Names, labels and addresses. */}}
+
+{{- define "corelog.name" -}}
+{{- ternary .Release.Name (printf "%s-corelog" .Release.Name) (contains "corelog" .Release.Name) -}}
+{{- end }}
+
+{{/* For objects outside the release's namespace. */}}
+{{- define "corelog.globalName" -}}
+{{ include "corelog.name" . }}.{{ .Release.Namespace }}
+{{- end }}
+
+{{- define "corelog.labels" -}}
+app.kubernetes.io/name: corelog
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{- define "corelog.brokerLabels" -}}
+{{ include "corelog.labels" . }}
+app.kubernetes.io/component: broker
+{{- end }}
+
+{{- define "corelog.metadata" -}}
+namespace: {{ .Release.Namespace | quote }}
+labels: {{- include "corelog.labels" . | nindent 2 }}
+{{- end }}
+
+{{/* The DNS name of the headless Service. Each broker has a name below it. */}}
+{{- define "corelog.domain" -}}
+{{ include "corelog.name" . }}-brokers.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end }}
+
+{{/* Only the voters, so that scaling changes no pod. */}}
+{{- define "corelog.bootstrap" -}}
+{{- range $id := until (int .Values.voters) -}}
+{{ if $id }},{{ end }}{{ include "corelog.name" $ }}-{{ $id }}.{{ include "corelog.domain" $ }}:9092
+{{- end -}}
+{{- end }}
+
+{{- define "corelog.protocol" -}}
+{{ if .Values.sasl.secretName }}SASL_{{ end }}{{ if .Values.tls.secretName }}SSL{{ else }}PLAINTEXT{{ end }}
+{{- end }}
+
+{{- define "corelog.adminScheme" -}}
+{{ if .Values.tls.secretName }}https{{ else }}http{{ end }}
+{{- end }}
+
+{{- define "corelog.peerSecret" -}}
+{{ .Values.peerTls.secretName | default (printf "%s-peer-tls" (include "corelog.name" .)) }}
+{{- end }}
+
+{{/* The installer's file is named after its content, so that releases of different versions can share a node. */}}
+{{- define "corelog.seccompProfile" -}}
+{{- if .Values.seccomp.installer.enabled -}}
+corelog/{{ .Files.Get "files/seccomp.json" | sha256sum | trunc 12 }}.json
+{{- else -}}
+{{ .Values.seccomp.localhostProfile }}
+{{- end -}}
+{{- end }}

@@ -1,0 +1,77 @@
+{{- /* The rules that values.schema.json cannot express. This file renders nothing. */ -}}
+{{- $name := include "corelog.name" . -}}
+{{- $values := .Values -}}
+{{- $problems := list -}}
+
+{{- if or (gt (len $name) 45) (not (regexMatch "^[a-z][a-z0-9-]*$" $name)) -}}
+  {{- $problems = append $problems (printf "the release name: %s must start with a letter, and have no dot and at most 45 characters" $name) -}}
+{{- end -}}
+{{- if lt (int $values.replicas) (int $values.voters) -}}
+  {{- $problems = append $problems (printf "replicas: must be at least voters (%v); a new single broker needs voters=1" $values.voters) -}}
+{{- end -}}
+
+{{- $owners := dict
+  "node.id" "the pod's ordinal" "broker.id" "the pod's ordinal" "process.roles" "voters"
+  "controller.quorum.voters" "voters" "controller.quorum.bootstrap.servers" "voters" "controller.listener.names" "voters"
+  "log.dir" "storage" "log.dirs" "storage" "broker.rack" "rack" "cores.pinned" "exclusiveCores"
+  "listeners" "external" "advertised.listeners" "external" "listener.security.protocol.map" "tls and sasl"
+  "inter.broker.listener.name" "peerTls" "security.inter.broker.protocol" "peerTls" "peer.security.protocol" "peerTls"
+  "peer.listener" "the pod's name" "advertised.peer.listener" "the pod's name" "admin.listener" "the pod's address"
+  "admin.security.protocol" "tls and sasl" "schema.registry.listener" "schemaRegistry" -}}
+{{- if $values.sasl.secretName -}}
+  {{- $_ := set $owners "super.users" "sasl.superUsers" -}}
+{{- end -}}
+{{- range $config, $_ := $values.config -}}
+  {{- if hasKey $owners $config -}}
+    {{- $problems = append $problems (printf "config.%s: the chart derives it from %s" $config (get $owners $config)) -}}
+  {{- end -}}
+{{- end -}}
+
+{{- if $values.exclusiveCores -}}
+  {{- $limits := $values.resources.limits -}}
+  {{- if not (regexMatch "^[0-9]+(000m)?$" (toString $limits.cpu)) -}}
+    {{- $problems = append $problems "exclusiveCores: resources.limits.cpu must be a whole number" -}}
+  {{- end -}}
+  {{- range $resource, $request := pick ($values.resources.requests | default dict) "cpu" "memory" -}}
+    {{- if ne (toString $request) (toString (get $limits $resource)) -}}
+      {{- $problems = append $problems (printf "exclusiveCores: resources.requests.%s must equal its limit" $resource) -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}
+
+{{- if and $values.seccomp.installer.enabled (ne $values.seccomp.type "Localhost") -}}
+  {{- $problems = append $problems "seccomp.installer.enabled: needs seccomp.type=Localhost" -}}
+{{- end -}}
+{{- if and (or $values.tieredStorage.endpoint $values.tieredStorage.secretName) (not $values.tieredStorage.url) -}}
+  {{- $problems = append $problems "tieredStorage.url: is required with an endpoint or a Secret" -}}
+{{- end -}}
+
+{{- with $values.external -}}
+  {{- if not .enabled -}}
+  {{- else if and .host .hosts -}}
+    {{- $problems = append $problems "external.hosts: set either external.host or external.hosts" -}}
+  {{- else if and .hosts (lt (len .hosts) (int $values.replicas)) -}}
+    {{- $problems = append $problems (printf "external.hosts: needs a host for each of the %v brokers" $values.replicas) -}}
+  {{- else if and (eq .type "LoadBalancer") (not .hosts) (not (contains "{id}" .host)) -}}
+    {{- $problems = append $problems "external.host: each load balancer needs its own name, such as kafka-{id}.example.com" -}}
+  {{- end -}}
+{{- end -}}
+
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
+  {{- $installed := .metadata.annotations | default dict -}}
+  {{- $fixed := dict "voters" $values.voters "storage.volumes" $values.storage.volumes "storage.size" $values.storage.size
+    "storage.className" $values.storage.className -}}
+  {{- if not (hasKey $values.config "peer.tls.migration") -}}
+    {{- $_ := set $fixed "peerTls.enabled" $values.peerTls.enabled -}}
+  {{- end -}}
+  {{- range $value, $wanted := $fixed -}}
+    {{- $key := printf "corelog/%s" $value -}}
+    {{- if and (hasKey $installed $key) (ne (get $installed $key) (toString $wanted)) -}}
+      {{- $problems = append $problems (printf "%s: cannot change from '%s' in a running cluster" $value (get $installed $key)) -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}
+
+{{- if $problems -}}
+  {{- fail (printf "invalid values:\n- %s" (join "\n- " $problems)) -}}
+{{- end -}}

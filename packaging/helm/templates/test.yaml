@@ -1,0 +1,11 @@
+{{- $command := list "corelog-perf" "run" "1-topic-16-partitions-1kb" "--rate=1MB/s" "--duration=10s" "--acks=all" "--idempotence"
+  (printf "--replication-factor=%d" (min 3 .Values.replicas)) "--audit=full" "--read-duration=0s" "--baseline-seconds=0s" -}}
+apiVersion: v1
+kind: Pod
+metadata:
+  name: {{ include "corelog.name" . }}-test
+  {{- include "corelog.metadata" . | nindent 2 }}
+  annotations:
+    helm.sh/hook: test
+    helm.sh/hook-delete-policy: before-hook-creation
+spec: {{- include "corelog.clientPod" (dict "root" . "command" $command "env" dict "placement" .Values.perf) | nindent 2 }}

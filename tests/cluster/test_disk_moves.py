@@ -1,0 +1,138 @@
+"""Moves between log directories under load and kills, and disks that go missing, on real brokers."""
+
+import random
+import shutil
+import threading
+import time
+
+import pytest
+from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
+from harness.local_cluster import run, until
+from harness.replicated import Replicated
+from harness.schema_wire import SchemaWire, error_codes
+
+DISKS = ("a", "b", "c")
+VALUES = [f"value-{number}" for number in range(20)]
+KAFKA_STORAGE_ERROR = 56
+
+
+def start(start_cluster, folder, count):
+    return start_cluster(count, ["log.dirs=" + ",".join(f"{folder}/{disk}{{id}}" for disk in DISKS)])
+
+
+def disks_with(folder, node, pattern):
+    return [disk for disk in DISKS for _ in (folder / f"{disk}{node}").glob(pattern)]
+
+
+def request_move(cluster, folder, node, topic, disk):
+    request = {"Dirs": [{"Path": f"{folder}/{disk}{node}", "Topics": [{"Name": topic, "Partitions": [0]}]}]}
+    with SchemaWire(cluster.clients[node]) as wire:
+        assert not any(error_codes(wire.ask("AlterReplicaLogDirs", request)))
+
+
+def is_ready(cluster, node):
+    try:
+        return bool(cluster.page(node, "/readyz"))
+    except OSError:
+        return False
+
+
+def test_an_only_replica_is_offline_while_its_disk_is_missing_and_whole_when_it_returns(start_cluster, folder):
+    cluster = start(start_cluster, folder, 1)
+    topic = Replicated(cluster, "orders", replicas=(1,))
+    topic.confirm(1, VALUES)
+    request_move(cluster, folder, 1, "orders", "b")
+    until("the replica has moved", lambda: disks_with(folder, 1, "orders-0*") == ["b"])
+    topic.confirm(1, ["after"])
+    cluster.script("kill", 1)
+    (folder / "b1").rename(folder / "unmounted")
+    cluster.script("restart", 1)
+    Replicated(cluster, "other", replicas=(1,), partitions=3).confirm(1, ["served"])
+    assert topic.fetch(1)[0] == KAFKA_STORAGE_ERROR
+    assert not (folder / "b1").exists() and not disks_with(folder, 1, "orders-0*")
+    cluster.script("kill", 1)
+    (folder / "unmounted").rename(folder / "b1")
+    cluster.script("restart", 1)
+    until("the records are served", lambda: topic.shown(1) == [*VALUES, "after"])
+
+
+@pytest.mark.long
+def test_a_leader_whose_disk_returns_from_a_snapshot_catches_up_instead_of_leading(start_cluster, folder):
+    cluster = start(start_cluster, folder, 3)
+    topic = Replicated(cluster, "orders")
+    request_move(cluster, folder, 1, "orders", "b")
+    until("the replica has moved", lambda: disks_with(folder, 1, "orders-0*") == ["b"])
+    topic.confirm(topic.await_isr(1, 2, 3), VALUES[:10])
+    shutil.copytree(folder / "b1", folder / "snapshot", ignore=shutil.ignore_patterns("*.tmp", "__journal", "journal.manifest"))
+    topic.confirm(1, VALUES[10:])
+    for node in 3, 2, 1:
+        cluster.script("stop", node)
+    shutil.rmtree(folder / "b1")
+    (folder / "snapshot").rename(folder / "b1")
+    for node in 1, 2, 3:
+        cluster.script("restart", node, "--no-wait")
+    until("node 1 has noticed", lambda: "older than this broker left it" in cluster.path(1, "broker.log").read_text())
+    until("all nodes are ready", lambda: all(is_ready(cluster, node) for node in (1, 2, 3)))
+    leader = topic.await_isr(1, 2, 3)
+    until("all records are served", lambda: topic.shown(leader) == VALUES)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("count", [1, 3])
+def test_committed_transactions_survive_moves_and_kills_exactly_once(start_cluster, folder, count):
+    cluster, rng = start(start_cluster, folder, count), random.Random(count)
+    run(cluster.binary, "topic", "create", "orders", "-p1", f"-r{count}", "--set", "segment.bytes=1048576", "-b", cluster.bootstrap)
+    committed, failures, stop = [], [], threading.Event()
+
+    def produce():
+        producer = Producer({"bootstrap.servers": cluster.bootstrap, "transactional.id": "mover", "reconnect.backoff.max.ms": 200})
+        producer.init_transactions(60)
+        for number in range(10**9):
+            producer.begin_transaction()
+            keys = [f"{number}-{index}".encode() for index in range(20)]
+            for key in keys:
+                producer.produce("orders", bytes(4000), key)
+            producer.flush(60)
+            if number % 4 == 0:
+                producer.abort_transaction(60)
+            else:
+                producer.commit_transaction(60)
+                committed.extend(keys)
+            if stop.wait(0.02):
+                return
+
+    def guarded():
+        try:
+            produce()
+        except Exception as error:
+            failures.append(error)
+
+    thread = threading.Thread(target=guarded)
+    thread.start()
+    try:
+        until("records are committed", lambda: len(committed) > 500 or failures)
+        for round_number in range(8):
+            node = rng.randint(1, count)
+            target = rng.choice([disk for disk in DISKS if disk not in disks_with(folder, node, "orders-0")])
+            request_move(cluster, folder, node, "orders", target)
+            if round_number % 2:
+                time.sleep(rng.uniform(0, 0.4))
+                cluster.script("kill", node)
+                cluster.script("restart", node)
+            until("the move ends", lambda node=node, target=target: disks_with(folder, node, "orders-0") == [target])
+    finally:
+        stop.set()
+        thread.join()
+    assert not failures
+
+    consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "audit", "isolation.level": "read_committed"})
+    consumer.assign([TopicPartition("orders", 0, OFFSET_BEGINNING)])
+    read = []
+
+    def has_read_all():
+        read.extend(message.key() for message in consumer.consume(10_000, 0.2) if not message.error())
+        return len(read) >= len(committed)
+
+    until("all committed records are read", has_read_all)
+    consumer.close()
+    assert read == committed

@@ -8,6 +8,8 @@ use crate::source::{Source, Sourced};
 
 #[derive(Clone, Debug, Serialize)]
 pub struct BrokerCapacity {
+    /// Equal disks with one log directory each. The rates and the size below are those of all together.
+    pub disk_count: Sourced<u64>,
     /// Sequential writes.
     pub disk_bytes_per_s: Sourced<u64>,
     /// None: reads share `disk_bytes_per_s`.
@@ -34,6 +36,9 @@ pub struct BrokerCapacity {
     pub ack_buffer_bytes: Option<Sourced<u64>>,
     /// What a replica writes for each MB of compressed payload. A derived value depends on the cluster, and is that of the chosen one.
     pub written_bytes_per_mb: Sourced<u64>,
+    /// A measured factor holds only for partitions that gather this much in the ack buffer, or enough to bypass the journal.
+    #[serde(skip)]
+    pub measured_gather_bytes: u64,
     /// What goes to a follower for each.
     pub wire_bytes_per_mb: Sourced<u64>,
     pub cost: UnitCosts,
@@ -51,6 +56,12 @@ impl BrokerCapacity {
             .binding_quota()
             .map_or(self.cores.value * 1000, |quota| quota.value);
         u128::from(millicores) * CPU_UNITS_PER_CORE / 1000
+    }
+
+    /// The most that a broker can copy from others, if its disks are fast enough.
+    pub(crate) fn copy_bytes_per_s_max(&self) -> u64 {
+        let (nic, stored) = (self.nic_bytes_per_s.value, &self.stored_bytes_per_s_max);
+        stored.as_ref().map_or(nic, |stored| stored.value.min(nic))
     }
 
     /// Where the amount of `resource` comes from.

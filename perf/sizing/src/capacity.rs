@@ -107,12 +107,13 @@ impl<'a> Cluster<'a> {
     }
 
     fn longest_retention(&self, target: Target, ingest_bytes_per_s: u64) -> Option<u64> {
-        let disk_bytes = self.broker.disk_bytes.as_ref()?.value;
+        self.broker.disk_bytes.as_ref()?;
         Some(highest(TIME_S_MAX, |retention_s| {
             let mut demand = self.demand.clone();
             demand.ingest_bytes_per_s.value = ingest_bytes_per_s;
             demand.set_local_retention(retention_s);
-            target.is_met(&[Constraint::disk_space(&demand, disk_bytes)], self.spread)
+            let space = Constraint::disk_space(&demand, self.broker);
+            target.is_met(space.as_slice(), self.spread)
         }))
     }
 

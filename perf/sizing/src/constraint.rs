@@ -9,7 +9,7 @@ use crate::cpu_curve::CpuCurve;
 use crate::demand::Demand;
 use crate::disk_writes::{DiskWrites, in_large_operations};
 use crate::resource::Resource;
-use crate::source::{Source, Sourced};
+use crate::source::Sourced;
 use crate::spread::{Failure, Share, Spread};
 
 #[derive(Clone, Copy, Debug)]
@@ -23,6 +23,8 @@ pub struct Constraint {
     pub broker_has: u128,
     /// Turns the needs into a broker's use. Only CPU is not proportional.
     curve: CpuCurve,
+    /// The disks among which `broker_has` is divided. 1 for a resource that all replicas of a broker share.
+    pub(crate) disks: u64,
 }
 
 impl Constraint {
@@ -40,6 +42,25 @@ impl Constraint {
             cluster_needs: leader_needs.saturating_add(following),
             broker_has: broker_has.into(),
             curve: CpuCurve::PROPORTIONAL,
+            disks: 1,
+        }
+    }
+
+    fn on_disks_of(self, broker: &BrokerCapacity) -> Self {
+        if !self.resource.is_per_disk() {
+            return self;
+        }
+        let disks = broker.disk_count.value;
+        Self { disks, ..self }
+    }
+
+    /// The same on a broker that has given up one of its several disks.
+    pub(crate) fn without_one_disk(self) -> Self {
+        let disks = self.disks - 1;
+        Self {
+            broker_has: self.broker_has * u128::from(disks) / u128::from(self.disks),
+            disks,
+            ..self
         }
     }
 
@@ -49,13 +70,10 @@ impl Constraint {
         Self::new(resource, demand, [peak; 2], bytes_per_s)
     }
 
-    pub fn disk_space(demand: &Demand, disk_bytes: u64) -> Self {
-        Self::new(
-            Resource::DiskSpace,
-            demand,
-            [demand.disk_bytes(); 2],
-            disk_bytes,
-        )
+    /// None without a disk size.
+    pub fn disk_space(demand: &Demand, broker: &BrokerCapacity) -> Option<Self> {
+        let (needs, has) = ([demand.disk_bytes(); 2], broker.disk_bytes.as_ref()?.value);
+        Some(Self::new(Resource::DiskSpace, demand, needs, has).on_disks_of(broker))
     }
 
     /// Every resource whose amount is known, in a cluster of `brokers`.
@@ -69,11 +87,9 @@ impl Constraint {
         let peak = u128::from(demand.peak_bytes_per_s());
         let log = u128::from(demand.peak_log_bytes_per_s());
         let writes = DiskWrites::of(demand, broker, brokers);
-        let written_per_mb = match broker.written_bytes_per_mb.source {
-            Source::Derived => writes.bytes_per_mb(),
-            _ => broker.written_bytes_per_mb.value,
-        };
-        let written = peak * u128::from(written_per_mb) / 1_000_000;
+        let derived = writes.bytes_per_mb(broker);
+        let written_per_mb = derived.as_ref().unwrap_or(&broker.written_bytes_per_mb);
+        let written = peak * wide(written_per_mb) / 1_000_000;
         let read = demand.disk_read_count().times(log);
         let received = log + demand.download_count().times(log);
         let shared_read = broker.disk_read_bytes_per_s.as_ref().map_or(read, |_| 0);
@@ -92,11 +108,7 @@ impl Constraint {
         let disk = [written + shared_read, written];
         [
             Some(of(Resource::DiskBandwidth, disk, &broker.disk_bytes_per_s)),
-            known(
-                Resource::DiskSpace,
-                [demand.disk_bytes(); 2],
-                &broker.disk_bytes,
-            ),
+            Self::disk_space(demand, broker),
             Some(of(
                 Resource::NetworkIn,
                 [received, replicated],
@@ -127,6 +139,7 @@ impl Constraint {
         ]
         .into_iter()
         .flatten()
+        .map(|constraint| constraint.on_disks_of(broker))
         .collect()
     }
 
@@ -161,9 +174,20 @@ impl Constraint {
 
     fn load(&self, spread: &Spread, worst: Failure) -> f64 {
         let needs = |share: Share| {
+            let share = spread.at_fullest_disk(share, self.disks);
             self.leader_needs as f64 * share.led + self.follower_needs as f64 * share.followed
         };
         spread.shares(worst).map(needs).fold(0.0, f64::max) / self.broker_has as f64
+    }
+
+    /// The flag that gives a broker `times` as much.
+    pub(crate) fn flag_for(&self, times: f64) -> String {
+        let each = self.broker_has as f64 * times / self.disks as f64;
+        let (flag, value) = (self.resource.flag(), self.resource.flag_value(each));
+        match self.disks {
+            1 => format!("{flag} {value}"),
+            disks => format!("{flag} {disks}x{value}"),
+        }
     }
 
     /// Without rounding up, to tell which of two binds.
@@ -191,7 +215,7 @@ pub struct ConstraintReport {
     /// Both assume an even spread.
     pub brokers_at_full: u64,
     pub brokers_at_headroom: u64,
-    /// Of the fullest of the chosen brokers: 1 is all.
+    /// Of the fullest of the chosen brokers, or of its fullest disk: 1 is all.
     pub utilisation: f64,
     pub utilisation_one_lost: Option<f64>,
     /// After the loss of a rack or of a broker, whichever is worse.

@@ -2,8 +2,12 @@
 
 use serde::Serialize;
 
-/// For a report with fewer than two light loads.
-const ASSUMED_EXPONENT: f64 = 0.5;
+/// Below the only rate of a report. That is usually the maximum rate, below which requests also get smaller.
+const ONE_RATE_EXPONENT: f64 = 0.5;
+
+/// Below and above the only light load of a report. Requests keep their size there, but one that follows a long sleep costs more.
+const LIGHTER_EXPONENT: f64 = 0.7;
+const HEAVIER_EXPONENT: f64 = 0.85;
 
 /// Noise between two close rates can give any exponent.
 const EXPONENT_MIN: f64 = 0.2;
@@ -17,7 +21,7 @@ const DISTINCT_RATE_MAX: f64 = 0.8;
 ///  use
 ///   |                    /     proportional: the unit costs
 ///   |        .----------o      measured_use: requests grow, and their number does not
-///   |       /                  proportional: the cost of the light load
+///   |       /                  nearly proportional: more requests of the same size
 ///   |     o                    light_load, light_use
 ///   |  .'                      a power of the load
 ///   +------------------------ load
@@ -53,7 +57,8 @@ impl CpuCurve {
         let next_lower =
             |sample: CpuSample| highest_up_to(samples, DISTINCT_RATE_MAX * sample.mb_per_s);
         let light = next_lower(highest).unwrap_or(highest);
-        let exponent = next_lower(light).map_or(ASSUMED_EXPONENT, |lighter| {
+        let assumed = next_lower(highest).map_or(ONE_RATE_EXPONENT, |_| LIGHTER_EXPONENT);
+        let exponent = next_lower(light).map_or(assumed, |lighter| {
             (lighter.used / light.used).log(lighter.mb_per_s / light.mb_per_s)
         });
         let light_load = highest.used * (light.mb_per_s / highest.mb_per_s);
@@ -73,7 +78,8 @@ impl CpuCurve {
         if load >= self.plateau() {
             load
         } else if load >= self.light_load {
-            (self.light_use * load / self.light_load).min(self.plateau())
+            let used = self.light_use * (load / self.light_load).powf(HEAVIER_EXPONENT);
+            used.clamp(load, self.plateau())
         } else {
             self.light_use * (load / self.light_load).powf(self.exponent)
         }
@@ -84,7 +90,8 @@ impl CpuCurve {
         if used >= self.plateau() {
             used
         } else if used >= self.light_use {
-            self.light_load * used / self.light_use
+            let load = self.light_load * (used / self.light_use).powf(HEAVIER_EXPONENT.recip());
+            load.min(used)
         } else {
             self.light_load * (used / self.light_use).powf(self.exponent.recip())
         }

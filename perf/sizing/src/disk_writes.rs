@@ -4,6 +4,7 @@
 
 use crate::broker_capacity::BrokerCapacity;
 use crate::demand::{Demand, WritePath};
+use crate::source::{Source, Sourced};
 
 /// Cloud volumes count a larger read or write as several operations.
 const OPERATION_BYTES_MAX: f64 = 256.0 * 1024.0;
@@ -24,6 +25,9 @@ pub const PADDING_FACTOR: f64 = 1.025;
 
 /// How long a partition may gather bytes in the ack buffer: the default `flush.ms` minus 200 ms.
 const GATHER_S_MAX: f64 = 0.8;
+
+/// A partition that gathers this share of what the measured ones did has about their write factor.
+const SIMILAR_GATHER_SHARE: f64 = 0.8;
 
 /// By default all ack buffers together have this size, or `SHARD_ACK_BUFFER_BYTES_MIN` each if that is more.
 const ACK_BUFFERS_BYTES: u64 = 16 << 20;
@@ -46,6 +50,8 @@ pub struct DiskWrites {
     /// For one replica of every partition.
     pub operations_per_s: u128,
     pub spill: Option<Spill>,
+    /// Whether the broker's measured factor is that of partitions that gathered more, and so lacks this spill.
+    is_spill_unmeasured: bool,
 }
 
 impl DiskWrites {
@@ -79,8 +85,7 @@ impl DiskWrites {
         };
         let replicas = (partitions * demand.copies.value as f64 / brokers as f64).max(1.0);
         let in_time = bytes / partitions * GATHER_S_MAX;
-        let in_buffer = buffers as f64 / 2.0 / replicas;
-        let gathered = in_time.min(in_buffer).min(OPERATION_BYTES_MAX).max(batch);
+        let gathered = gathered_bytes(bytes / partitions, buffers as f64 / replicas, batch);
         let once = demand.framing_factor.value * PADDING_FACTOR;
         if gathered >= JOURNAL_BYPASS_BYTES {
             let writes = bytes / gathered * (gathered / OPERATION_BYTES_MAX).ceil();
@@ -99,7 +104,11 @@ impl DiskWrites {
             }
         };
         // No ack waits for these journal writes, so they are as large as those of the write-back.
-        Self::new(2.0 * once, 2.0 * bytes / OPERATION_BYTES_MAX, Some(spill))
+        Self {
+            is_spill_unmeasured: gathered
+                < SIMILAR_GATHER_SHARE * broker.measured_gather_bytes as f64,
+            ..Self::new(2.0 * once, 2.0 * bytes / OPERATION_BYTES_MAX, Some(spill))
+        }
     }
 
     /// A request writes to the journal of each shard that it reaches.
@@ -125,13 +134,29 @@ impl DiskWrites {
             factor,
             operations_per_s: operations_per_s.ceil() as u128,
             spill,
+            is_spill_unmeasured: false,
         }
     }
 
-    /// The write factor times 10^6.
-    pub fn bytes_per_mb(&self) -> u64 {
-        (self.factor * 1e6).round() as u64
+    /// The write factor times 10^6, if it replaces that of `broker`.
+    pub fn bytes_per_mb(&self, broker: &BrokerCapacity) -> Option<Sourced<u64>> {
+        let (derived, given) = (
+            (self.factor * 1e6).round() as u64,
+            &broker.written_bytes_per_mb,
+        );
+        let counts = match given.source {
+            Source::Derived => true,
+            Source::Report(_) => self.is_spill_unmeasured && derived > given.value,
+            Source::Flag | Source::Default | Source::Text => false,
+        };
+        counts.then_some(Sourced::new(derived, Source::Derived))
     }
+}
+
+/// What one write takes from the ack buffer, for a partition with this rate and this part of the buffers.
+pub fn gathered_bytes(bytes_per_s: f64, buffer_bytes: f64, batch_bytes: f64) -> f64 {
+    let gathered = (bytes_per_s * GATHER_S_MAX).min(buffer_bytes / 2.0);
+    gathered.min(OPERATION_BYTES_MAX).max(batch_bytes)
 }
 
 /// The operations that read `bytes` sequentially.

@@ -13,6 +13,7 @@ use crate::constraint::{BrokerCounts, Constraint, ConstraintReport};
 use crate::cross_rack::CrossRack;
 use crate::demand::{Demand, LostBroker};
 use crate::disk_writes::DiskWrites;
+use crate::disks::Disks;
 use crate::measured::Measured;
 use crate::notation;
 use crate::plan::{Planner, Target};
@@ -48,6 +49,8 @@ pub struct Estimate {
     /// The number that all figures for each broker are for.
     pub chosen_brokers: Sourced<u64>,
     pub refill: Refill,
+    /// Only for a broker with several disks.
+    pub disks: Option<Disks>,
     /// Only with `--local-retention`.
     pub bucket: Option<Bucket>,
     pub cache: Cache,
@@ -287,10 +290,11 @@ impl Estimate {
         let healed =
             healed_spread.map(|healed| Healed::of(&planner, healed, target, needed.brokers));
         let demand = demand.with_partitions(shape.partitions);
-        if broker.written_bytes_per_mb.source == Source::Derived {
-            broker.written_bytes_per_mb.value =
-                DiskWrites::of(&demand, &broker, shape.brokers).bytes_per_mb();
+        if let Some(derived) = DiskWrites::of(&demand, &broker, shape.brokers).bytes_per_mb(&broker)
+        {
+            broker.written_bytes_per_mb = derived;
         }
+        let refill = refill(&demand, &broker, &spread);
         let mut estimate = Self {
             schema: SCHEMA,
             schema_version: SCHEMA_VERSION,
@@ -309,7 +313,8 @@ impl Estimate {
             headroom_percent: utilisation_max,
             binding,
             brokers: counts,
-            refill: refill(&demand, &broker, &spread),
+            disks: Disks::of(&broker, &constraints, &spread, refill.broker_bytes),
+            refill,
             bucket: Bucket::of(&demand),
             cache: Cache::of(&demand, broker.memory_bytes.value, &spread),
             cross_rack: CrossRack::of(&demand, shape.brokers),
@@ -347,9 +352,8 @@ impl Estimate {
             None => minor.extend(warnings::uneven(spread)),
         }
         let spill = warnings::spill(demand, broker, spread).filter(|_| !measured.is_other_product);
-        // A measured factor hides the second write, so the plan may then be too small whatever limits it.
-        let is_measured = matches!(broker.written_bytes_per_mb.source, Source::Report(_));
-        if self.binding == Resource::DiskBandwidth || is_measured {
+        // The reader of a report expects its write factor, and must learn why the plan may have another.
+        if self.binding == Resource::DiskBandwidth || measured.written_bytes_per_mb.is_some() {
             found.extend(spill);
         } else {
             minor.extend(spill);
@@ -464,9 +468,6 @@ fn binding(
 }
 
 fn refill(demand: &Demand, broker: &BrokerCapacity, spread: &Spread) -> Refill {
-    let rates = [&broker.disk_bytes_per_s, &broker.nic_bytes_per_s]
-        .into_iter()
-        .chain(&broker.stored_bytes_per_s_max);
     let new_writes = (demand.average_log_bytes_per_s() as f64 * spread.held_max()).round();
     let retained_bytes = new_writes * demand.retention_s.value as f64;
     // A new replica does not copy what is in the bucket.
@@ -474,7 +475,11 @@ fn refill(demand: &Demand, broker: &BrokerCapacity, spread: &Spread) -> Refill {
         Some(_) => retained_bytes.min((demand.unsealed_bytes() as f64 * spread.held_max()).round()),
         None => retained_bytes,
     };
-    let rate = rates.map(|rate| rate.value).fold(u64::MAX, u64::min);
+    // The fullest disk finishes last.
+    let disks = broker.disk_count.value;
+    let busy_share = spread.replicas_max(1) as f64 / (spread.replicas_max(disks) * disks) as f64;
+    let disk_rate = (broker.disk_bytes_per_s.value as f64 * busy_share).ceil() as u64;
+    let rate = disk_rate.min(broker.copy_bytes_per_s_max());
     let gain =
         crate::catch_up::bytes_per_s(rate as f64, new_writes, broker.cores.value) - new_writes;
     Refill {

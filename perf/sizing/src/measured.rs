@@ -1,16 +1,23 @@
 //! What benchmarks have measured about a broker.
 
+use corelog_perf_engine::plural::counted;
+
 use crate::cpu_curve::CpuCurve;
+use crate::notation::count;
 use crate::source::Sourced;
 
 /// What was found. Each value is the median of the reports that have it.
 #[derive(Clone, Debug, Default)]
 pub struct Measured {
     pub disk_bytes_per_s: Option<Sourced<u64>>,
+    /// The disks that have this rate together. None for one disk.
+    pub disk_count: Option<Sourced<u64>>,
     /// Only if a run shows that reads do not share `disk_bytes_per_s`.
     pub disk_read_bytes_per_s: Option<Sourced<u64>>,
     /// What a saturated broker stored.
     pub stored_bytes_per_s_max: Option<Sourced<u64>>,
+    /// Whether more disks would have raised that rate.
+    pub is_limited_by_disk: bool,
     /// The thousandths of a core that it used then, if its CPU was the limit.
     pub saturated_millicores: Option<u64>,
     /// Only if the CPU costs are those of a run.
@@ -24,6 +31,8 @@ pub struct Measured {
     pub send_ns_per_gb: Option<Sourced<u64>>,
     pub follow_ns_per_gb: Option<Sourced<u64>>,
     pub written_bytes_per_mb: Option<Sourced<u64>>,
+    /// What a partition gathered in the ack buffer while that factor was measured. None if the reports do not show it.
+    pub gathered_bytes: Option<u64>,
     pub wire_bytes_per_mb: Option<Sourced<u64>>,
     pub cold_ns_per_gb: Option<Sourced<u64>>,
     pub tls_ns_per_gb: Option<Sourced<u64>>,
@@ -44,4 +53,31 @@ pub struct Measured {
     pub warnings: Vec<String>,
     /// What the reports do not tell, and why.
     pub remarks: Vec<String>,
+}
+
+impl Measured {
+    /// Turns the results into those of a broker with `disks` of the measured kind.
+    pub fn scale_to_disks(&mut self, disks: u64) {
+        let measured = self.disk_count.take().map_or(1, |count| count.value);
+        if measured == disks {
+            return;
+        }
+        let of_disks = [
+            self.disk_bytes_per_s.as_mut(),
+            self.disk_read_bytes_per_s.as_mut(),
+            (self.stored_bytes_per_s_max.as_mut()).filter(|_| self.is_limited_by_disk),
+        ];
+        let mut is_scaled = false;
+        for rate in of_disks.into_iter().flatten() {
+            rate.value = (rate.value.saturating_mul(disks) / measured).max(1);
+            is_scaled = true;
+        }
+        if is_scaled {
+            self.warnings.push(format!(
+                "The measured broker had {}. The plan assumes {} of that kind, and no limit on their sum.",
+                counted(measured, "disk"),
+                count(disks)
+            ));
+        }
+    }
 }

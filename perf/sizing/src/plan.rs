@@ -19,7 +19,7 @@ const DISK_USAGE_MAX: f64 = 0.95;
 /// Rounding errors must not reject a cluster that is exactly at its limit.
 const EXCESS_MAX: f64 = 1.0 + 1e-12;
 
-/// Without `--partitions`, the search also tries so many partitions per broker.
+/// Without `--partitions`, the search also tries so many partitions per broker, and per disk.
 const PARTITIONS_PER_BROKER: [u64; 5] = [1, 2, 4, 8, 16];
 
 /// Where the search for the size of an impossible cluster gives up.
@@ -118,7 +118,9 @@ impl<'a> Planner<'a> {
         let mut counts = vec![least];
         if self.demand.partitions.source != Source::Flag {
             counts.push(least.next_multiple_of(brokers));
-            counts.extend(PARTITIONS_PER_BROKER.map(|count| count * brokers));
+            for units in [brokers, brokers * self.broker.disk_count.value] {
+                counts.extend(PARTITIONS_PER_BROKER.map(|count| count * units));
+            }
             counts.retain(|count| {
                 *count == least
                     || *count > least && !self.shape(brokers, *count).has_too_many_partitions()
@@ -172,17 +174,22 @@ impl<'a> Planner<'a> {
         (too_few + 1) * step
     }
 
-    /// The placement to recommend on `brokers`. Other topics can shift a broker's share by one replica, so the result has the fewest
+    /// The placement to recommend on `brokers`. Other topics can shift the share of a broker or a disk by one replica, so the result has the fewest
     /// partitions that leave room for that. Failing that, it has the most partitions that meet `target`, or else the lowest excess.
     pub fn layout(&self, brokers: u64, target: Target) -> Rc<Spread> {
         let mut best: Option<(Rc<Spread>, f64)> = None;
         for spread in self.layouts(brokers) {
             let partitions = spread.shape.partitions;
-            let (_, excess) = target.tightest(&self.constraints(spread.shape), &spread);
-            let held = spread.held_max() * partitions as f64;
-            let with_one_more = excess * (held + 1.0).min(partitions as f64) / held;
-            // A cluster that cannot exist has the even spread, so it needs only a partition for each broker.
-            let is_even = !spread.shape.is_possible() && partitions >= brokers;
+            let constraints = self.constraints(spread.shape);
+            let (_, excess) = target.tightest(&constraints, &spread);
+            let with_one_more = |constraint: &Constraint| {
+                let held = spread.replicas_max(constraint.disks);
+                target.excess(constraint, &spread) * (held + 1).min(partitions) as f64 / held as f64
+            };
+            let with_one_more = constraints.iter().map(with_one_more).fold(0.0, f64::max);
+            // A cluster that cannot exist has the even spread, so it needs only a partition for each disk.
+            let is_even =
+                !spread.shape.is_possible() && partitions >= brokers * self.broker.disk_count.value;
             if with_one_more <= EXCESS_MAX || is_even {
                 return spread;
             }

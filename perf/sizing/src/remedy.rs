@@ -45,7 +45,8 @@ impl Obstacle {
         let partitions = planner.demand.partitions.value;
         let spread = planner.layout(planner.brokers_max(), target);
         let constraints = planner.constraints(spread.shape);
-        let resource = target.tightest(&constraints, &spread).0.resource;
+        let tightest = target.tightest(&constraints, &spread).0;
+        let part = if tightest.disks > 1 { "disk" } else { "broker" };
         let more_partitions = format!(
             "--partitions {}, which needs {}",
             better.partitions,
@@ -53,10 +54,10 @@ impl Obstacle {
         );
         Self {
             problem: format!(
-                "with {} of {} each, the fullest broker exceeds its limit for {} in every cluster of up to {BROKERS_MAX} brokers.",
+                "with {} of {} each, the fullest {part} exceeds its limit for {} in every cluster of up to {BROKERS_MAX} brokers.",
                 counted(count(partitions), "partition"),
                 bytes(planner.demand.partition_bytes()),
-                resource.name()
+                tightest.resource.name()
             ),
             remedies: [more_partitions]
                 .into_iter()
@@ -125,10 +126,7 @@ fn exceeded(planner: &Planner<'_>, spread: &Spread, target: Target) -> Vec<Const
 
 /// The flags with which the limits are no longer exceeded.
 fn larger_brokers(exceeded: &[Constraint], spread: &Spread, target: Target) -> String {
-    let larger = |constraint: &Constraint| {
-        let needed = constraint.broker_has as f64 * target.excess(constraint, spread);
-        constraint.resource.flag_with(needed)
-    };
+    let larger = |constraint: &Constraint| constraint.flag_for(target.excess(constraint, spread));
     exceeded.iter().map(larger).collect::<Vec<_>>().join(" ")
 }
 

@@ -77,14 +77,21 @@ impl Resource {
         }
     }
 
-    /// The flag with a round value of at least `amount`, as it is typed.
-    pub fn flag_with(self, amount: f64) -> String {
+    /// Whether each disk of a broker has its own part, which only the replicas on that disk can use.
+    pub fn is_per_disk(self) -> bool {
+        matches!(
+            self,
+            Self::DiskBandwidth | Self::DiskSpace | Self::DiskReads | Self::DiskIops
+        )
+    }
+
+    /// A round value of at least `amount`, as it is typed after the flag.
+    pub fn flag_value(self, amount: f64) -> String {
         let value = match self {
             Self::Cpu => notation::number(notation::rounded_up(amount / CPU_UNITS_PER_CORE as f64)),
             _ => self.amount(notation::rounded_up(amount)),
         };
-        let value = value.replace("bytes", "B").replace([' ', ','], "");
-        format!("{} {value}", self.flag())
+        value.replace("bytes", "B").replace([' ', ','], "")
     }
 
     /// An amount in this resource's own unit, as people write it.

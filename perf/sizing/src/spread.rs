@@ -87,6 +87,8 @@ pub struct Spread {
     pub shape: Shape,
     /// Every share that some broker has, with the failure after which it has it.
     shares: Vec<(Failure, Share)>,
+    /// False if the shares are of divided partitions.
+    is_placed: bool,
 }
 
 impl Spread {
@@ -113,6 +115,7 @@ impl Spread {
         Self {
             shape,
             shares: shares.collect(),
+            is_placed: true,
         }
     }
 
@@ -141,13 +144,43 @@ impl Spread {
             }
             shares.push((Failure::Broker, healed));
         }
-        Self { shape, shares }
+        Self {
+            shape,
+            shares,
+            is_placed: false,
+        }
     }
 
     /// The shares that brokers have with all brokers up, and after each failure up to `worst`.
     pub fn shares(&self, worst: Failure) -> impl Iterator<Item = Share> {
         let possible = self.shares.iter().filter(move |share| share.0 <= worst);
         possible.map(|(_, share)| *share)
+    }
+
+    /// The share of a broker whose `disks` were all as full as its fullest one.
+    ///
+    /// A broker puts a new replica on the disk that has the fewest, so its disks differ by at most one. It does not consider leadership,
+    /// and with the usual numbers of disks and racks, the partitions that it leads end up on the same few disks.
+    pub fn at_fullest_disk(&self, share: Share, disks: u64) -> Share {
+        if disks == 1 || !self.is_placed {
+            return share;
+        }
+        let held = self.replicas(share.led + share.followed).div_ceil(disks);
+        let led = self.replicas(share.led).min(held);
+        let fraction = |count: u64| (count * disks) as f64 / self.shape.partitions as f64;
+        Share {
+            led: fraction(led),
+            followed: fraction(held - led),
+        }
+    }
+
+    /// The replicas on the fullest of the fullest broker's `disks`.
+    pub fn replicas_max(&self, disks: u64) -> u64 {
+        self.replicas(self.held_max()).div_ceil(disks).max(1)
+    }
+
+    fn replicas(&self, fraction: f64) -> u64 {
+        (fraction * self.shape.partitions as f64).round() as u64
     }
 
     /// The fraction of all partitions of which the fullest broker holds a replica.

@@ -37,6 +37,8 @@ pub struct Machine {
     pub resources: BTreeMap<Field, u64>,
     /// The resources whose amount is only an upper bound, such as `Up to 25 Gigabit`.
     pub ceilings: BTreeSet<Field>,
+    /// Only if the list gives the disk space as a product, such as `12 x 28000 HDD`.
+    pub disk_count: Option<u64>,
     /// The list says that the machine has no disk of its own.
     pub needs_volume: bool,
     /// It has less than one core.
@@ -57,6 +59,13 @@ impl Machine {
             }
             (listed, flag) => listed.or(flag),
         }
+    }
+
+    /// None if flags may describe the disks.
+    pub fn own_disks(&self) -> Option<u64> {
+        let is_listed = self.resources.contains_key(&Field::DiskSpace)
+            && !self.ceilings.contains(&Field::DiskSpace);
+        is_listed.then(|| self.disk_count.unwrap_or(1))
     }
 
     pub fn has_storage_price(&self) -> bool {
@@ -298,6 +307,9 @@ impl MachineList {
                 (field, None) => resource_cell::read(header, &cell.text, mark).map(|amount| {
                     if amount == Amount::Vague {
                         self.note_vague(cell);
+                    }
+                    if field == Field::DiskSpace && matches!(amount, Amount::Exact(_)) {
+                        machine.disk_count = resource_cell::disk_count(&cell.text);
                     }
                     machine.set(field, amount);
                 }),

@@ -3,6 +3,9 @@
 use super::field::{Field, Header};
 use super::number::{self, DecimalMark};
 use super::price::words;
+use crate::disks::DISKS_MAX;
+
+const TIMES: [char; 4] = ['x', 'X', '×', '*'];
 
 /// Before a rate that a machine reaches only at best.
 const CEILING_PREFIXES: [&str; 5] = ["up to", "upto", "max", "burst", "≤"];
@@ -79,7 +82,7 @@ pub fn read(header: &Header, text: &str, mark: DecimalMark) -> Result<Amount, St
         let rest = str::strip_prefix(after, separators)?;
         number::split(rest).filter(|next| next.before.is_empty())
     };
-    if let Some(each) = next(&['x', 'X', '×', '*'], number.after) {
+    if let Some(each) = next(&TIMES, number.after) {
         value *= mark.read(each.digits)?;
         number = each;
     } else if let Some(burst) = next(&['/'], number.after).filter(|_| field.is_rate()) {
@@ -101,6 +104,19 @@ pub fn read(header: &Header, text: &str, mark: DecimalMark) -> Result<Amount, St
     } else {
         Amount::Exact(amount)
     })
+}
+
+/// The number of disks in a cell such as `2 x 3750 NVMe SSD`, `7500 GB (2 * 3750 GB)` or `3750 x 2`. None without a product.
+pub fn disk_count(text: &str) -> Option<u64> {
+    let first = number::split(text)?;
+    let second = first.after.strip_prefix(TIMES).and_then(number::split);
+    let Some(second) = second.filter(|second| second.before.is_empty()) else {
+        // Only one remark is searched, however many parentheses the cell has.
+        return disk_count(first.after.split('(').nth(1)?);
+    };
+    let counts = [first, second].map(|factor| factor.digits.parse().ok());
+    let mut counts = counts.into_iter().flatten();
+    counts.find(|count| (1..=DISKS_MAX).contains(count))
 }
 
 /// Without footnote marks, a remark in parentheses, and the burst time of `2 vCPUs for a 4h 48m burst`.

@@ -43,7 +43,7 @@ fn every_export_of_a_spreadsheet_gives_the_same_machine() {
         "Name,Cores,Memory (Gib),Disk (Tb),Disk Rate (Mb/S),Nic (Gb/S),Price Per Month\nbig,16,64,7.5,1200,12.5,1277.5",
         "name,cores,memory,disk_space,disk_rate,nic,price\n,,GiB,TB,MB/s,Gbit/s,USD/month\nbig,16,64,7.5,1200,12.5,1277.5",
         "name,cpu,memory_gib,disk_tb,disk_mb_s,nic_gbps,usd_per_hour\nbig,16.0,64,7.5,\"1,200\",12.5,1.75",
-        "Name|Type|Cores|Memory|Disk|Disk rate|Network|Price\nbig|general|16 vCPUs|64 GiB|2 x 3750 GB|1.2E+03 MB/s|12.5 Gigabit|$1.75 hourly",
+        "Name|Type|Cores|Memory|Disk|Disk rate|Network|Price\nbig|general|16 vCPUs|64 GiB|7500 GB|1.2E+03 MB/s|12.5 Gigabit|$1.75 hourly",
     ] {
         let list =
             MachineList::parse("a.csv", text).unwrap_or_else(|error| panic!("{text}: {error}"));
@@ -341,5 +341,21 @@ fn the_on_demand_price_counts_and_what_has_no_number_is_reported() {
     let warnings = list.warnings.concat();
     for ignored in ["'Linux Reserved cost'", "'Moderate'", "such as 'b'"] {
         assert!(warnings.contains(ignored), "{warnings}");
+    }
+}
+
+#[test]
+fn a_product_in_the_disk_column_gives_the_number_of_disks() {
+    for (cell, disks) in [
+        ("12 x 28000 HDD", 12),
+        ("2x3.75TB", 2),
+        ("3750 x 2 GB", 2),
+        ("3800 GB (2 * 1900 GB NVMe SSD)", 2),
+        ("(12 x 3000 GiB) 36000 GiB", 12),
+        ("7.5 TB*", 1),
+    ] {
+        let list = MachineList::parse("a.csv", &format!("name,storage,price_per_hour\na,{cell},1"))
+            .unwrap();
+        assert_eq!(list.machines[0].own_disks(), Some(disks), "{cell}");
     }
 }

@@ -10,8 +10,10 @@ use corelog_sizing::defaults::{
 use corelog_sizing::demand::Demand;
 use corelog_sizing::machines::{Field, Machine};
 use corelog_sizing::measured::Measured;
+use corelog_sizing::resource::Resource;
 use corelog_sizing::source::{Source, Sourced};
 
+use super::disk_amount::DiskAmount;
 use super::error::SizeError;
 use super::flag_values::{chosen, known};
 use crate::input::quantity::{self, Bytes};
@@ -22,21 +24,21 @@ pub struct BrokerArgs {
     /// Calculate the highest ingest and the longest retention of this many brokers; --ingest is then optional
     #[arg(long, value_name = "COUNT", value_parser = value_parser!(u64).range(1..=1_000_000), allow_hyphen_values = true)]
     pub brokers: Option<u64>,
-    /// Sequential write rate of a broker's disks [default: 500MB/s]
-    #[arg(long, value_name = "RATE", value_parser = quantity::bytes_per_s, allow_hyphen_values = true)]
-    pub disk_rate: Option<u64>,
+    /// Sequential write rate of a broker's disks together, or of each as in 12x250MB/s [default: 500MB/s]
+    #[arg(long, value_name = "RATE", value_parser = DiskAmount::bytes_per_s, allow_hyphen_values = true)]
+    pub disk_rate: Option<DiskAmount>,
     /// Read rate of a broker's disks, if reads have a limit of their own [default: from a --from run with replay consumers, or reads share --disk-rate]
-    #[arg(long, value_name = "RATE", value_parser = quantity::bytes_per_s, allow_hyphen_values = true)]
-    pub disk_read_rate: Option<u64>,
-    /// Operations per second of a broker's disks, such as 3000 [default: unlimited]
-    #[arg(long, alias = "iops", value_name = "COUNT", value_parser = value_parser!(u64).range(1..=1_000_000_000), allow_hyphen_values = true)]
-    pub disk_iops: Option<u64>,
+    #[arg(long, value_name = "RATE", value_parser = DiskAmount::bytes_per_s, allow_hyphen_values = true)]
+    pub disk_read_rate: Option<DiskAmount>,
+    /// Operations per second of a broker's disks, such as 3000 or 4x3000 [default: unlimited]
+    #[arg(long, alias = "iops", value_name = "COUNT", value_parser = DiskAmount::iops, allow_hyphen_values = true)]
+    pub disk_iops: Option<DiskAmount>,
     /// The most that a broker stores as leader and follower together [default: what a saturated broker reached in the --from runs]
     #[arg(long, value_name = "RATE", value_parser = quantity::bytes_per_s, allow_hyphen_values = true)]
     pub broker_rate: Option<u64>,
-    /// Disk capacity per broker; required, because it often decides the result
-    #[arg(long, value_name = "SIZE", value_parser = quantity::bytes_with_unit, allow_hyphen_values = true)]
-    pub disk_space: Option<Bytes>,
+    /// Disk capacity per broker, such as 28TB, or 12x28TB for twelve log directories; required, because it often decides the result
+    #[arg(long, value_name = "SIZE", value_parser = DiskAmount::bytes, allow_hyphen_values = true)]
+    pub disk_space: Option<DiskAmount>,
     /// Network bandwidth per broker in each direction, such as 1GB/s or 10Gbit/s [default: 1GB/s]
     #[arg(long, value_name = "RATE", value_parser = quantity::bytes_per_s, allow_hyphen_values = true)]
     pub nic: Option<u64>,
@@ -98,6 +100,10 @@ pub struct BrokerArgs {
     pub c_partition: Option<u64>,
 }
 
+fn total(flag: Option<DiskAmount>) -> Option<u64> {
+    flag.map(|amount| amount.total)
+}
+
 fn ack_buffer_bytes(text: &str) -> Result<u64, String> {
     const BYTES_MIN: u64 = 256 * 1024;
     match quantity::bytes_with_unit(text) {
@@ -124,20 +130,64 @@ impl BrokerArgs {
     pub fn with_machine(&self, machine: &Machine) -> Self {
         let size =
             |field, flag: Option<Bytes>| machine.amount(field, flag.map(|size| size.0)).map(Bytes);
+        let disks = machine.own_disks().or(self.disks());
+        let of_disks = |field, flag: Option<DiskAmount>| {
+            let total = machine.amount(field, flag.map(|flag| flag.total_of(disks)))?;
+            Some(DiskAmount { disks, total })
+        };
         Self {
             cores: machine.amount(Field::Cores, self.cores),
             memory: size(Field::Memory, self.memory),
-            disk_space: size(Field::DiskSpace, self.disk_space),
-            disk_rate: machine.amount(Field::DiskRate, self.disk_rate),
-            disk_iops: machine.amount(Field::DiskIops, self.disk_iops),
+            disk_space: of_disks(Field::DiskSpace, self.disk_space),
+            disk_rate: of_disks(Field::DiskRate, self.disk_rate),
+            disk_read_rate: self.disk_read_rate.map(|flag| DiskAmount {
+                disks,
+                total: flag.total_of(disks),
+            }),
+            disk_iops: of_disks(Field::DiskIops, self.disk_iops),
             nic: machine.amount(Field::Nic, self.nic),
             ..self.clone()
         }
     }
 
+    /// The disk flags that give a number of disks.
+    fn disk_counts(&self) -> impl Iterator<Item = (&'static str, u64)> {
+        let flags = [
+            ("disk-space", self.disk_space),
+            ("disk-rate", self.disk_rate),
+            ("disk-read-rate", self.disk_read_rate),
+            ("disk-iops", self.disk_iops),
+        ];
+        flags
+            .into_iter()
+            .filter_map(|(flag, amount)| Some((flag, amount?.disks?)))
+    }
+
+    pub fn disks(&self) -> Option<u64> {
+        self.disk_counts().next().map(|(_, disks)| disks)
+    }
+
+    pub fn check_disks(&self) -> Result<(), SizeError> {
+        let mut pairs = self.disk_counts().zip(self.disk_counts().skip(1));
+        match pairs.find(|(first, second)| first.1 != second.1) {
+            Some((first, second)) => Err(SizeError::DiskCountsDiffer { first, second }),
+            None => Ok(()),
+        }
+    }
+
+    /// A reader may take a plain rate beside `--disk-space 12x28TB` for that of one disk.
+    pub fn shared_rate_warning(&self) -> Option<String> {
+        let disks = self.disks().filter(|disks| *disks > 1)?;
+        let rate = self.disk_rate.filter(|rate| rate.disks.is_none())?.total;
+        let rate = Resource::DiskBandwidth.flag_value(rate as f64);
+        Some(format!(
+            "--disk-rate is for all {disks} disks together. If each disk has that rate, write --disk-rate {disks}x{rate}."
+        ))
+    }
+
     /// Refuses to assume what often decides the result.
     pub fn check(&self, measured: &Measured, demand: &Demand) -> Result<(), SizeError> {
-        let disk_bytes = known(self.disk_space.map(|size| size.0), &measured.disk_bytes);
+        let disk_bytes = known(total(self.disk_space), &measured.disk_bytes);
         let needs_space = demand.has_fixed_retention();
         let lacks_space = needs_space && disk_bytes.is_none();
         if measured.is_remote {
@@ -176,15 +226,24 @@ impl BrokerArgs {
             .disk_read_bytes_per_s
             .clone()
             .filter(|_| self.disk_rate.is_none());
+        let measured_disks = measured
+            .disk_count
+            .clone()
+            .filter(|_| self.disk_rate.is_none());
         let measured_quota = measured
             .cpu_quota_millicores
             .clone()
             .filter(|_| self.cores.is_none());
         BrokerCapacity {
-            disk_bytes_per_s: chosen(self.disk_rate, &measured.disk_bytes_per_s, DISK_BYTES_PER_S),
-            disk_read_bytes_per_s: known(self.disk_read_rate, &measured_reads),
-            disk_iops: known(self.disk_iops, &None),
-            disk_bytes: known(self.disk_space.map(|size| size.0), &measured.disk_bytes),
+            disk_count: chosen(self.disks(), &measured_disks, 1),
+            disk_bytes_per_s: chosen(
+                total(self.disk_rate),
+                &measured.disk_bytes_per_s,
+                DISK_BYTES_PER_S,
+            ),
+            disk_read_bytes_per_s: known(total(self.disk_read_rate), &measured_reads),
+            disk_iops: known(total(self.disk_iops), &None),
+            disk_bytes: known(total(self.disk_space), &measured.disk_bytes),
             stored_bytes_per_s_max: known(self.broker_rate, &measured.stored_bytes_per_s_max),
             saturated_millicores: measured
                 .saturated_millicores
@@ -209,6 +268,12 @@ impl BrokerArgs {
                 &measured.written_bytes_per_mb,
                 written_source,
             ),
+            // Another product has no ack buffer.
+            measured_gather_bytes: if measured.is_other_product {
+                0
+            } else {
+                measured.gathered_bytes.unwrap_or(u64::MAX)
+            },
             wire_bytes_per_mb: factor(
                 self.wire_factor,
                 &measured.wire_bytes_per_mb,

@@ -28,6 +28,11 @@ pub enum SizeError {
         flag: &'static str,
         most: &'static str,
     },
+    #[error("--{} has {} disks and --{} has {}: give both the same number", first.0, first.1, second.0, second.1)]
+    DiskCountsDiffer {
+        first: (&'static str, u64),
+        second: (&'static str, u64),
+    },
     #[error("--topic-ingest must not exceed --ingest, which is the total of all topics")]
     TopicAboveIngest,
     #[error(

@@ -14,6 +14,7 @@ use super::reported::{Reported, median, median_with_zeros};
 use super::run_report::RunReport;
 use super::unit_cost_report::{Costs, Segment, UnitCostReport, segment_of};
 use crate::commands::unit_costs::CopyCost;
+use crate::results::report::LimitKind;
 
 /// A read of which less came from the disk tells little of reading cold.
 const COLD_FROM_DISK: f64 = 0.9;
@@ -37,7 +38,7 @@ pub fn read(reports: &Reported, demand: &Demand) -> Result<Measured, MeasuredErr
         if measured.lead_ns_per_gb.is_none() {
             add_run_costs(&mut measured, &reports.runs, demand);
             measured_cpu::add_replication_costs(&mut measured, &reports.runs);
-            measured_cpu::add_use(&mut measured, &reports.runs);
+            measured_cpu::add_use(&mut measured, &reports.runs, demand);
         }
         let missing = missing(&measured);
         if measured.disk_bytes_per_s.is_none()
@@ -61,6 +62,15 @@ pub fn read(reports: &Reported, demand: &Demand) -> Result<Measured, MeasuredErr
 fn add_throughput(measured: &mut Measured, runs: &[(PathBuf, RunReport)], demand: &Demand) {
     let what = "the disk baseline, or a saturated broker's writes if they were higher";
     measured.disk_bytes_per_s = median(runs, what, 1e6, RunReport::disk_mb_per_s);
+    let what = "the devices under the broker's log directories";
+    measured.disk_count = median(runs, what, 1.0, |run| {
+        run.disk_count().map(|count| count as f64)
+    });
+    let is_disk_limit = |run: &RunReport| {
+        let limit = run.limit.as_ref();
+        limit.is_none_or(|limit| limit.kind != LimitKind::BrokerCpu)
+    };
+    measured.is_limited_by_disk = runs.iter().all(|(_, run)| is_disk_limit(run));
     let what = "replay from disk beside writes at the disk's full rate";
     measured.disk_read_bytes_per_s = median(runs, what, 1e6, RunReport::disk_read_mb_per_s);
     let what = "what a saturated broker stored";

@@ -3,18 +3,18 @@
 use std::path::PathBuf;
 
 use corelog_sizing::cpu_curve::CpuCurve;
+use corelog_sizing::demand::Demand;
 use corelog_sizing::measured::Measured;
+use corelog_sizing::notation;
+use corelog_sizing::replication_cost::{Batches, CLUSTER_MEMBER_MILLICORES};
 use corelog_sizing::source::{Source, Sourced};
 
 use super::reported::median;
 use super::run_report::RunReport;
 use crate::results::report::LimitKind;
 
-/// What a follower costs, and sending to it, as a share of a leader and a consumer. It was 0.6 to 1 in the runs of `scripts/bench-sizing`.
-const REPLICATION_COST_PERCENT: u64 = 80;
-
-/// The leader's cost in a compressed run includes decompression, which a follower does not repeat.
-const COMPRESSED_FOLLOW_COST_PERCENT: u64 = 35;
+/// A smaller share of CPU for first touching memory needs no remark.
+const START_UP_SHARE_MIN: f64 = 0.05;
 
 /// A broker below this share of its CPU was limited by one thread, and a plan stays within the bytes that it stored.
 const ALL_CPU_MIN: f64 = 0.85;
@@ -29,42 +29,51 @@ pub fn add_quota(measured: &mut Measured, runs: &[(PathBuf, RunReport)]) {
     measured.cpu_quota_millicores = median(runs, what, 1e3, RunReport::quota_cores);
 }
 
-/// A run without replicas does not show what they cost. They cost less than clients, because replication has no requests to decode.
+/// A run without replicas does not show what they cost.
 pub fn add_replication_costs(measured: &mut Measured, runs: &[(PathBuf, RunReport)]) {
     if measured.follow_ns_per_gb.is_some() {
         return;
     }
-    let is_compressed = runs
-        .iter()
-        .all(|(_, run)| run.compression_ratio().is_some());
-    let (follow_percent, send_percent) = if measured.is_other_product {
-        (100, 100)
-    } else if is_compressed {
-        (COMPRESSED_FOLLOW_COST_PERCENT, REPLICATION_COST_PERCENT)
-    } else {
-        (REPLICATION_COST_PERCENT, REPLICATION_COST_PERCENT)
+    let is_corelog = !measured.is_other_product;
+    let part = |cost: &Option<Sourced<u64>>, share_of: fn(Batches) -> f64| {
+        let cost = cost.as_ref()?.value as f64;
+        let share = |run: &RunReport| run.batches().filter(|_| is_corelog).map_or(1.0, share_of);
+        let part = median(runs, "", 1.0, |run| Some(cost * share(run)))?;
+        Some(Sourced::new(part.value, Source::Derived))
     };
-    let part = |cost: &Option<Sourced<u64>>, percent: u64| {
-        Some(Sourced::new(
-            cost.as_ref()?.value * percent / 100,
-            Source::Derived,
-        ))
+    measured.follow_ns_per_gb = part(&measured.lead_ns_per_gb, Batches::follow_share);
+    measured.send_ns_per_gb = part(&measured.fetch_ns_per_gb, Batches::send_share);
+}
+
+/// What a broker has for the planned load, if the measured one used all its CPU.
+fn saturated_millicores(runs: &[(PathBuf, RunReport)], demand: &Demand) -> Option<u64> {
+    let is_limit = |run: &RunReport| {
+        let limit = run.limit.as_ref();
+        let cores = run.busy_cores().zip(run.available_cores());
+        limit.is_some_and(|limit| limit.kind == LimitKind::BrokerCpu)
+            && cores.is_some_and(|(busy, available)| busy >= ALL_CPU_MIN * available)
     };
-    measured.follow_ns_per_gb = part(&measured.lead_ns_per_gb, follow_percent);
-    measured.send_ns_per_gb = part(&measured.fetch_ns_per_gb, send_percent);
+    if !runs.iter().all(|(_, run)| is_limit(run)) {
+        return None;
+    }
+    let millicores = median(runs, "", 1e3, RunReport::busy_cores)?.value;
+    let is_alone = |run: &RunReport| run.provenance.broker_count() == 1 && !run.is_replicated();
+    if demand.copies.value > 1 && runs.iter().all(|(_, run)| is_alone(run)) {
+        return Some(millicores.saturating_sub(CLUSTER_MEMBER_MILLICORES).max(1));
+    }
+    Some(millicores)
 }
 
 /// Only for costs that come from `runs`.
-pub fn add_use(measured: &mut Measured, runs: &[(PathBuf, RunReport)]) {
-    let is_limit = |run: &RunReport| {
-        let limit = run.limit.as_ref();
-        limit.is_some_and(|limit| limit.kind == LimitKind::BrokerCpu)
-            && CpuCurve::through(&run.cpu_samples())
-                .is_some_and(|curve| curve.measured_use >= ALL_CPU_MIN)
-    };
-    if runs.iter().all(|(_, run)| is_limit(run)) {
-        let used = median(runs, "", 1e3, RunReport::used_cores);
-        measured.saturated_millicores = used.map(|used| used.value);
+pub fn add_use(measured: &mut Measured, runs: &[(PathBuf, RunReport)], demand: &Demand) {
+    measured.saturated_millicores = saturated_millicores(runs, demand);
+    let start_up = runs.iter().filter_map(|(_, run)| run.start_up_share());
+    let start_up = start_up.fold(0.0, f64::max);
+    if start_up >= START_UP_SHARE_MIN {
+        measured.remarks.push(format!(
+            "The broker spent up to {} of its CPU on first touching memory. That ends when its cache is full, so the costs leave it out.",
+            notation::share(start_up)
+        ));
     }
     let part = |of: fn(CpuCurve) -> f64| {
         let what = "broker CPU at several rates";

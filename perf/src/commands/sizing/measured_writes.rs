@@ -65,6 +65,10 @@ pub fn add_write_factor(measured: &mut Measured, reports: &Reported, demand: &De
         })
     };
     let what = "disk writes per replica in a run";
+    if reports.units.is_empty() {
+        let gathered = median(&reports.runs, "", 1.0, RunReport::gathered_bytes);
+        measured.gathered_bytes = gathered.map(|gathered| gathered.value);
+    }
     measured.written_bytes_per_mb = of_table.or_else(|| match &demand.batch_bytes {
         Some(size) => of_run(what, &|run| run.write_factor(size.value)),
         None => of_cluster().or_else(|| match batch_bytes {

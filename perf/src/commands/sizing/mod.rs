@@ -5,6 +5,7 @@
 
 mod broker_flags;
 mod chart;
+mod disk_amount;
 mod error;
 mod flag_values;
 mod flags;
@@ -90,6 +91,7 @@ impl Sizing {
 
 /// Sizes what the flags describe.
 pub fn size(arguments: &SizeArgs) -> Result<Sizing, SizeError> {
+    arguments.broker.check_disks()?;
     let mut list = arguments
         .machines
         .as_deref()
@@ -192,6 +194,11 @@ fn estimate(
 ) -> Result<Estimate, SizeError> {
     let (demand, mut measured) = inputs(arguments, reports)?;
     check_copies(&demand, machine.brokers)?;
+    // The disks of a listed machine are of an unknown kind, so the measured rates are not multiplied for them.
+    if let Some(disks) = machine.disks().filter(|_| arguments.machines.is_none()) {
+        measured.scale_to_disks(disks);
+    }
+    measured.warnings.extend(machine.shared_rate_warning());
     machine.check(&measured, &demand)?;
     let broker = machine.capacity(&measured, &demand);
     if broker.cost.tls_ns_per_gb.is_some() {

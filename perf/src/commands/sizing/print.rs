@@ -154,7 +154,9 @@ pub fn broker_rows(estimate: &Estimate) -> Vec<Row> {
         let amount = amount.as_ref()?;
         Some(row(name, shown(amount.value as f64), &amount.source))
     };
+    let disks = Some(broker.disk_count.clone()).filter(|disks| disks.value > 1);
     let limits = [
+        known("disks, which share the amounts below", &disks, number),
         known(
             "broker throughput",
             &broker.stored_bytes_per_s_max,

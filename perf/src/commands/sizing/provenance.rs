@@ -82,6 +82,13 @@ impl Provenance {
         Some(size != "0")
     }
 
+    /// Of all shards together.
+    pub fn ack_buffers_bytes(&self) -> Option<f64> {
+        let settings = self.broker.as_ref()?.settings.as_ref()?;
+        let number = |name: &str| settings.get(name)?.as_str()?.parse::<f64>().ok();
+        Some(number("log.ack.buffer.bytes")? * number("shard.count")?)
+    }
+
     /// The path of batches that need no sync. None unless the report has the configs of a Corelog broker.
     pub fn write_path(&self) -> Option<WritePath> {
         self.broker

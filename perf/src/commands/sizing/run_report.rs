@@ -2,18 +2,24 @@
 
 use std::collections::BTreeMap;
 
+use clap::ValueEnum;
 use corelog_sizing::cpu_curve::CpuSample;
 use corelog_sizing::defaults::{FETCH_NS_PER_GB, LEAD_NS_PER_GB};
 use corelog_sizing::demand::WritePath;
-use corelog_sizing::disk_writes::PADDING_FACTOR;
+use corelog_sizing::disk_writes::{PADDING_FACTOR, gathered_bytes};
+use corelog_sizing::replication_cost::Batches;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
 use super::provenance::Provenance;
+use crate::kafka::compression::Compression;
 use crate::results::report::{Limit, LimitKind, StoredError, StoredReport};
 
 /// Corelog writes a partition's journaled batches to its segment when this much has accumulated.
 const WRITE_BACK_BYTES_MAX: f64 = 512.0 * 1024.0;
+
+/// The thread of a Corelog broker that makes new memory resident. It works only while the cache grows.
+const START_UP_THREAD: &str = "page-toucher";
 
 /// A journal write is padded to this size.
 const PAGE_BYTES: f64 = 4096.0;
@@ -46,6 +52,8 @@ struct Workload {
     durability: Option<Durability>,
     topics: Option<u32>,
     partitions_per_topic: Option<u32>,
+    /// None without keys.
+    key_count: Option<u64>,
     #[serde(default)]
     producer_config: BTreeMap<String, String>,
 }
@@ -76,6 +84,17 @@ struct MeasuredDisk {
 #[derive(Deserialize)]
 struct Write {
     mb_per_s: f64,
+    /// Only if several disks were written at once.
+    #[serde(default)]
+    disks: Vec<Write>,
+}
+
+impl Write {
+    /// The disks of a broker get equal loads, so the slowest one counts.
+    fn disk_mb_per_s(&self) -> f64 {
+        let rates = self.disks.iter().map(|disk| disk.mb_per_s);
+        rates.reduce(f64::min).unwrap_or(self.mb_per_s)
+    }
 }
 
 #[derive(Deserialize)]
@@ -113,8 +132,42 @@ struct Cpu {
 
 #[derive(Deserialize)]
 struct Process {
+    cpu_s: Option<f64>,
     disk_read_bytes: Option<f64>,
     cpu_quota_cores: Option<f64>,
+    #[serde(default)]
+    volumes: Vec<IgnoredAny>,
+    #[serde(default)]
+    threads: Vec<Thread>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Thread {
+    name: String,
+    user_s: f64,
+    system_s: f64,
+}
+
+impl Cpu {
+    /// The share of the brokers' CPU time that a broker with a full cache would not spend.
+    fn start_up_share(&self) -> f64 {
+        let with_threads = |broker: &&Process| !broker.threads.is_empty();
+        let brokers = || self.brokers.iter().filter(with_threads);
+        let threads = brokers().flat_map(|broker| &broker.threads);
+        let start_up = threads.filter(|thread| thread.name == START_UP_THREAD);
+        let start_up_s: f64 = start_up.map(|thread| thread.user_s + thread.system_s).sum();
+        let share = start_up_s / brokers().filter_map(|broker| broker.cpu_s).sum::<f64>();
+        if (0.0..1.0).contains(&share) {
+            share
+        } else {
+            0.0
+        }
+    }
+
+    fn steady_s_per_gb(&self) -> Option<f64> {
+        Some(self.broker_cpu_s_per_gb? * (1.0 - self.start_up_share()))
+    }
 }
 
 /// Rates and costs count payload after compression, unless they say otherwise.
@@ -142,23 +195,83 @@ impl RunReport {
     /// Of the average broker. Steps with a replay or a backlog are left out.
     pub fn cpu_samples(&self) -> Vec<CpuSample> {
         let sample = |step: &Step| {
-            let cores = self.provenance.broker_machine()?.cores as f64;
-            let available = self.quota_cores().map_or(cores, |quota| quota.min(cores));
             Some(CpuSample {
                 mb_per_s: step.acked_mb_per_s,
-                used: (self.cores_in(step)? / available).min(1.0),
+                used: (self.cores_in(step)? / self.available_cores()?).min(1.0),
             })
         };
         self.steps.iter().filter_map(sample).collect()
     }
 
-    /// The cores that the average broker used at the highest rate.
-    pub fn used_cores(&self) -> Option<f64> {
-        self.cores_in(self.busiest_step()?)
+    pub fn available_cores(&self) -> Option<f64> {
+        let cores = self.provenance.broker_machine()?.cores as f64;
+        Some(self.quota_cores().map_or(cores, |quota| quota.min(cores)))
+    }
+
+    /// The cores that the average broker had for its load at the highest rate. The start-up thread runs only on idle cores, but it takes
+    /// from a quota what the load would otherwise get.
+    pub fn busy_cores(&self) -> Option<f64> {
+        let step = self.busiest_step()?;
+        let of_quota = self
+            .quota_cores()
+            .map_or(0.0, |_| step.cpu.start_up_share());
+        Some(self.cores_in(step)? / (1.0 - of_quota))
+    }
+
+    /// At the highest rate.
+    pub fn start_up_share(&self) -> Option<f64> {
+        Some(self.busiest_step()?.cpu.start_up_share())
+    }
+
+    /// At the highest rate. A request with keys has a batch for each partition of its broker. None if the report has no size of either.
+    pub fn batches(&self) -> Option<Batches> {
+        let config = &self.workload.producer_config;
+        let size_max = config.get("batch.size").and_then(|size| size.parse().ok());
+        let with_keys = self
+            .workload
+            .key_count
+            .and(self.workload.partitions_per_topic);
+        let per_request =
+            with_keys.map_or(1.0, |count| f64::from(count) / self.used_brokers() as f64);
+        let of_request = |bytes: f64| bytes * self.compressed_share() / per_request.max(1.0);
+        let sizes = self
+            .request_bytes()
+            .map(of_request)
+            .into_iter()
+            .chain(size_max);
+        let codec = config
+            .get("compression.type")
+            .map_or("none", String::as_str);
+        Some(Batches {
+            stored_bytes: sizes.reduce(f64::min)?,
+            compression: Compression::from_str(codec, true).ok()?,
+            compressed_share: self.compressed_share(),
+        })
+    }
+
+    /// What a partition gathered in the ack buffer before each write, at the highest rate.
+    pub fn gathered_bytes(&self) -> Option<f64> {
+        let replicas = (self.partitions()? * self.workload.replication_factor) as f64;
+        let replicas = replicas / self.used_brokers() as f64;
+        Some(gathered_bytes(
+            self.stored_mb_per_s()? * 1e6 / replicas,
+            self.provenance.ack_buffers_bytes()? / replicas,
+            self.batches()?.stored_bytes,
+        ))
+    }
+
+    /// Of the broker with the fewest. None unless each broker has several.
+    pub fn disk_count(&self) -> Option<usize> {
+        let brokers = self.busiest_step()?.cpu.brokers.iter();
+        let counts = brokers.map(|broker| broker.volumes.len());
+        counts
+            .filter(|count| *count > 0)
+            .min()
+            .filter(|count| *count > 1)
     }
 
     fn cores_in(&self, step: &Step) -> Option<f64> {
-        let cores = step.cpu.broker_cpu_s_per_gb? * step.acked_mb_per_s / 1e3;
+        let cores = step.cpu.steady_s_per_gb()? * step.acked_mb_per_s / 1e3;
         (step.replay_mb_per_s.is_none() && step.backlog.is_none())
             .then(|| cores / self.used_brokers() as f64)
     }
@@ -191,11 +304,12 @@ impl RunReport {
             .filter(|_| self.limit.as_ref().is_some_and(Limit::saturates_broker))
     }
 
-    /// The disk's write rate: its baseline, or what the broker wrote if that is more. Without a baseline, only a saturated broker tells it.
+    /// The write rate of a broker's disks: their baseline, or what the broker wrote if that is more. Without a baseline, only a saturated broker tells it.
     pub fn disk_mb_per_s(&self) -> Option<f64> {
         let assumed = || self.framing_factor().unwrap_or(1.0) * PADDING_FACTOR;
         let factor = self.written_per_byte().unwrap_or_else(assumed);
-        match self.baseline_mb_per_s() {
+        let disks = self.disk_count().unwrap_or(1) as f64;
+        match self.baseline_mb_per_s().map(|each| each * disks) {
             Some(baseline) => Some(baseline.max(self.stored_mb_per_s().unwrap_or(0.0) * factor)),
             None => Some(self.reached_mb_per_s()? * factor),
         }
@@ -212,7 +326,7 @@ impl RunReport {
         (written >= WRITE_SHARE_MIN * disk && read >= READ_SHARE_MIN * disk).then_some(read)
     }
 
-    /// The disk's sustained write rate, or in a report without one its best burst; the mean of before and after. None without
+    /// One disk's sustained write rate, or in a report without one its best burst; the mean of before and after. None without
     /// O_DIRECT, because the baseline then measured the page cache, and for a remote broker, whose disk it did not measure.
     fn baseline_mb_per_s(&self) -> Option<f64> {
         if self.provenance.is_remote() {
@@ -224,12 +338,12 @@ impl RunReport {
             .filter_map(|baseline| baseline.disk.measured.as_ref())
             .collect();
         if disks.is_empty() {
-            return self.baseline_write.as_ref().map(|write| write.mb_per_s);
+            return self.baseline_write.as_ref().map(Write::disk_mb_per_s);
         }
         let direct = disks.iter().filter(|disk| disk.o_direct);
         let rates = direct.filter_map(|disk| {
             let rates = disk.writes.iter().map(|write| write.mb_per_s);
-            let sustained = disk.sustained_write.as_ref().map(|write| write.mb_per_s);
+            let sustained = disk.sustained_write.as_ref().map(Write::disk_mb_per_s);
             sustained.or_else(|| rates.max_by(f64::total_cmp))
         });
         mean(&rates.collect::<Vec<_>>())
@@ -280,7 +394,7 @@ impl RunReport {
     /// CPU-s/GB of reading what is still in memory.
     pub fn fetch_s_per_gb(&self) -> Option<f64> {
         let is_recent = |read: &&Read| read.kind == "recent" && read.failure.is_none();
-        let cost = self.reads.iter().find(is_recent)?.cpu.broker_cpu_s_per_gb?;
+        let cost = self.reads.iter().find(is_recent)?.cpu.steady_s_per_gb()?;
         Some(cost / self.compressed_share())
     }
 
@@ -347,7 +461,7 @@ impl RunReport {
         if step.replay_mb_per_s.is_some() || step.backlog.is_some() {
             return None;
         }
-        let whole = step.cpu.broker_cpu_s_per_gb?;
+        let whole = step.cpu.steady_s_per_gb()?;
         Some((whole, step.consumed_mb_per_s / step.acked_mb_per_s))
     }
 

@@ -105,7 +105,10 @@ impl Summary {
         }
         details.extend(tiered(estimate));
         details.push(reserve(estimate));
-        details.extend(lost_broker(estimate).filter(|_| answer.remedies.is_empty()));
+        if answer.remedies.is_empty() {
+            details.extend(lost_broker(estimate));
+            details.extend(lost_disk(estimate));
+        }
         Self {
             headline: headline(estimate),
             details,
@@ -270,11 +273,18 @@ fn limiting_resource(estimate: &Estimate) -> String {
         Some(Source::Default) => format!(" (assumed; set {})", binding.flag()),
         _ => String::new(),
     };
-    let broker = if estimate.answer.remedies.is_empty() {
-        "broker".to_owned()
-    } else {
-        format!("of {} brokers", count(estimate.chosen_brokers.value))
+    let disks = estimate.disks.as_ref().filter(|_| binding.is_per_disk());
+    let brokers = count(estimate.chosen_brokers.value);
+    let fullest = match (disks, estimate.answer.remedies.is_empty()) {
+        (None, true) => "broker".to_owned(),
+        (None, false) => format!("of {brokers} brokers"),
+        (Some(_), true) => "disk".to_owned(),
+        (Some(_), false) => format!("disk of {brokers} brokers"),
     };
+    let has = disks.map_or_else(
+        || constraint.shown.broker_has.clone(),
+        |disks| binding.amount(constraint.broker_has / disks.count as f64),
+    );
     let after_failure = constraint
         .utilisation_rack_lost
         .or(constraint.utilisation_one_lost)
@@ -282,10 +292,9 @@ fn limiting_resource(estimate: &Estimate) -> String {
             format!(", and {} after a failure", share(used))
         });
     format!(
-        "Limiting resource: {}. The fullest {broker} uses {} of {}{assumed}{after_failure}.",
+        "Limiting resource: {}. The fullest {fullest} uses {} of {has}{assumed}{after_failure}.",
         binding.name(),
-        share(constraint.utilisation),
-        constraint.shown.broker_has
+        share(constraint.utilisation)
     )
 }
 
@@ -338,6 +347,25 @@ fn reserve(estimate: &Estimate) -> String {
         share(used),
         share(1.0 - used)
     )
+}
+
+/// None for brokers with one disk.
+fn lost_disk(estimate: &Estimate) -> Option<String> {
+    let disks = estimate.disks.as_ref()?;
+    let replicas = counted(count(disks.replicas_max), "replica");
+    if estimate.demand.copies.value == 1 {
+        return Some(format!(
+            "Lost disk: the records of up to {replicas} are lost."
+        ));
+    }
+    Some(format!(
+        "Lost disk: a new one copies up to {replicas} ({}) in {}. Without it, the other {} would take {} to {}.",
+        bytes(disks.rebuild_bytes),
+        seconds(disks.rebuild_seconds),
+        counted(disks.count - 1, "disk"),
+        disks.one_removed.limited_by.name(),
+        share(disks.one_removed.utilisation)
+    ))
 }
 
 /// None if a lost broker leaves no replica.

@@ -194,3 +194,27 @@ fn a_nearly_idle_run_supplies_no_write_factor() {
     let factor = from(&idle, &[]).broker.written_bytes_per_mb;
     assert_eq!(factor.source, Source::Derived);
 }
+
+#[test]
+fn a_measured_factor_gives_way_if_only_the_planned_partitions_overflow_the_ack_buffer() {
+    let planned = |measured_partitions: u32, flags: &str| {
+        let mut report = run(4.5);
+        report["workload"]["partitionsPerTopic"] = json!(measured_partitions / 3);
+        report["provenance"]["broker"]["settings"] =
+            json!({"admin.listener": "", "log.ack.buffer.bytes": "2097152", "shard.count": "8"});
+        let flags = format!("--brokers 3 --batch-bytes 16KiB {flags}");
+        super::saturation::from(
+            &report,
+            &format!("--ingest 200MB/s --disk-space 350TB {flags}"),
+        )
+    };
+    assert_eq!(factor(&planned(30, "--partitions 30")), 1.5);
+    let overflowing = planned(30, "--partitions 900");
+    assert_eq!(factor(&overflowing), 2.08);
+    assert!(super::warns(&overflowing, "written twice"));
+    assert_eq!(factor(&planned(900, "--partitions 900")), 1.5);
+    assert_eq!(
+        factor(&planned(30, "--partitions 900 --write-factor 1.1")),
+        1.1
+    );
+}

@@ -53,9 +53,9 @@ fn the_cpu_use_at_each_rate_of_a_run_is_predicted_as_measured() {
 }
 
 #[test]
-fn the_cost_of_the_light_load_holds_until_the_broker_uses_as_much_cpu_as_at_its_highest_rate() {
+fn above_the_light_load_the_use_grows_until_it_reaches_that_of_the_highest_rate() {
     let report = run_with(&[(900.0, 1.2), (100.0, 5.2), (25.0, 10.4)]);
-    assert_eq!(used_cores(&report, "--ingest 150MB/s"), 0.78);
+    assert_eq!(used_cores(&report, "--ingest 150MB/s"), 0.734);
     assert_eq!(used_cores(&report, "--ingest 500MB/s"), 1.08);
     assert_eq!(used_cores(&report, "--ingest 25MB/s"), 0.26);
 }
@@ -107,9 +107,42 @@ fn a_broker_that_cpu_limited_carries_less_with_more_consumers_and_more_with_comp
             &format!("--brokers 3 --cores 8 {flags}"),
         ))
     };
-    // Each byte costs 1 on its leader and 0.8 for each follower.
-    assert_eq!(highest(""), 115);
+    // Each byte costs 1 on its leader and 0.58 for each follower. The cluster itself takes 5 of the 200 millicores.
+    assert_eq!(highest(""), 136);
     assert!(highest("--readers 5") < 100);
     // Only the leader handles uncompressed bytes.
     assert!((150..300).contains(&highest("--compression-ratio 4")));
+}
+
+#[test]
+fn the_cpu_that_first_touches_memory_is_no_cost_of_the_load() {
+    let mut report = under_quota();
+    report["steps"][0]["cpu"]["brokers"][0]["threads"] =
+        json!([{"name": "shard-0", "user_s": 1.5}, {"name": "page-toucher", "system_s": 0.5}]);
+    assert_eq!(used_cores(&report, "--ingest 100MB/s"), 0.15);
+    let estimate = from(&report, ONE_BROKER);
+    assert!(
+        estimate
+            .remarks
+            .concat()
+            .contains("25 % of its CPU on first touching memory")
+    );
+    assert_eq!(highest_mb_per_s(estimate), 133);
+}
+
+#[test]
+fn a_follower_repeats_the_work_for_each_batch_but_not_the_decompression() {
+    let share = |batch_bytes: &str, codec: &str| {
+        let mut report = under_quota();
+        report["workload"]["producerConfig"] =
+            json!({"batch.size": batch_bytes, "compression.type": codec});
+        report["steps"][0]["sent_mb_per_s"] = json!(100.0);
+        report["steps"][0]["wire_mb_per_s"] = json!(25.0);
+        let cost = from(&report, "--brokers 3").broker.cost;
+        cost.follow_ns_per_gb.value as f64 / cost.lead_ns_per_gb.value as f64
+    };
+    assert!(share("1000000", "none") < 0.6);
+    assert!((0.95..1.0).contains(&share("1000", "none")));
+    // The cheaper the codec, the more of the leader's cost is for the stored bytes.
+    assert!(share("1000000", "zstd") < 0.5 && share("1000000", "lz4") > 0.6);
 }

@@ -8,6 +8,7 @@ mod capacity;
 mod compression;
 mod cpu;
 mod cross_rack;
+mod disks;
 mod load;
 mod lost_broker;
 mod machines;

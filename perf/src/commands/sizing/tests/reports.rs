@@ -122,11 +122,11 @@ fn the_walkthrough_is_repeated_with_the_measured_disk() {
     // 3 GB/s over 800 MB/s would be 4, but then two of the three racks have one broker, which writes all of the ingest.
     let brokers = measured.brokers;
     assert_eq!((brokers.at_full, brokers.one_lost), (6, 6));
-    // 1.5 + 2 * 0.8 * (0.5 + 1.5) + 0.5 CPU-s/GB.
+    // 1.5 + 2 * (0.5 + 1.5) + 0.5 CPU-s/GB: without a batch size, a follower counts as much as a leader.
     let cpu = |what| measured.cpu.iter().find(|line| line.what == what).unwrap();
     assert_eq!(cpu("c_lead").value, 1.5);
-    assert_eq!(cpu("cores of all brokers").value, 5.2);
-    assert_eq!(cpu("cores of each broker").value, 5.2 / 6.0);
+    assert_eq!(cpu("cores of all brokers").value, 6.0);
+    assert_eq!(cpu("cores of each broker").value, 1.0);
 }
 
 #[test]

@@ -244,7 +244,7 @@ fn take_turns(series: &Series, interrupt: &Interrupt) -> ExitCode {
 
 fn baseline(arguments: &BaselineArgs) -> ExitCode {
     let plan = BaselinePlan {
-        directory: Some(&arguments.dir),
+        directories: std::slice::from_ref(&arguments.dir),
         file_bytes: arguments.baseline_bytes,
         each: arguments.baseline_seconds,
         sustained: arguments.baseline_sustained,

@@ -7,7 +7,7 @@ pub mod null_load;
 
 pub use corelog_perf_engine::baseline::{appends, disk, memory, network, sustained};
 
-use std::path::Path;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::Serialize;
@@ -22,8 +22,8 @@ const SUSTAINED_TIMES_EACH: u32 = 10;
 
 #[derive(Clone, Copy)]
 pub struct BaselinePlan<'a> {
-    /// Where the disk is measured; None leaves it out.
-    pub directory: Option<&'a Path>,
+    /// One on each disk that is measured. Without any, the disk is left out.
+    pub directories: &'a [PathBuf],
     pub file_bytes: Bytes,
     /// How long each single measurement takes.
     pub each: Duration,
@@ -79,18 +79,18 @@ impl DiskOutcome {
 
 /// Takes all baselines, telling which one is under way. A disk that cannot be measured is said, not hidden.
 pub fn measure(plan: &BaselinePlan, mut now_measuring: impl FnMut(&str)) -> Baseline {
-    let disk = match plan.directory {
-        None => DiskOutcome::NotMeasured {
+    let disk = match plan.directories {
+        [] => DiskOutcome::NotMeasured {
             reason:
                 "the broker's log directory is not on this machine, and --baseline-dir is not set"
                     .to_owned(),
         },
-        Some(directory) => {
+        directories => {
             let sustained = plan
                 .sustained
                 .unwrap_or(plan.each.saturating_mul(SUSTAINED_TIMES_EACH));
             match disk::measure(
-                directory,
+                directories,
                 plan.file_bytes,
                 plan.each,
                 sustained,

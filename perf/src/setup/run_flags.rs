@@ -260,7 +260,7 @@ pub struct RunArgs {
     /// disk and network use. An https endpoint gets the same trust store and credentials as the brokers
     #[arg(help_heading = MEASURED, long, value_delimiter = ',', value_name = "URL")]
     pub broker_metrics: Vec<MetricsUrl>,
-    /// Directory for the disk baseline [default: next to the broker's log directory, if the broker is local]
+    /// Directory for the disk baseline [default: next to the log directories of a local broker, one on each disk]
     #[arg(help_heading = MEASURED, long)]
     pub baseline_dir: Option<PathBuf>,
     /// Duration of each baseline measurement before and after the load; 0s skips them
@@ -276,7 +276,8 @@ pub struct RunArgs {
     /// Measure the disk's sustained write rate for this long, once before the load. With --baseline-seconds 0s it is the only baseline
     #[arg(help_heading = MEASURED, long, value_name = "TIME", default_value = "0s", value_parser = quantity::duration)]
     pub baseline_write: Duration,
-    /// Report the write factor of the block device that holds this directory. Syncs its file system before and after each rate
+    /// Report the write factor of the block device that holds this directory, together with a local broker's other disks. Syncs their
+    /// file systems before and after each rate
     #[arg(help_heading = MEASURED, long, value_name = "DIR")]
     pub write_factor_dir: Option<PathBuf>,
     /// Repeat the run this many times and report the spread; each run has its own report

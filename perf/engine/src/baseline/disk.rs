@@ -3,7 +3,7 @@
 
 use std::io;
 use std::os::unix::fs::FileExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use serde::Serialize;
@@ -83,13 +83,15 @@ fn best(rates: &[TransferRate]) -> f64 {
     rates.iter().map(|rate| rate.mb_per_s).fold(0.0, f64::max)
 }
 
+/// The sustained write uses all `directories`, each of which is on a disk of its own. The other measurements use the first.
 pub fn measure(
-    directory: &Path,
+    directories: &[PathBuf],
     file_bytes: Bytes,
     each: Duration,
     sustained: Duration,
     now_measuring: &mut dyn FnMut(&str),
 ) -> Result<DiskBaseline, DiskError> {
+    let directory = &directories[0];
     let largest = BLOCK_BYTES[BLOCK_BYTES.len() - 1] as u64;
     let file_bytes = file_bytes.0.next_multiple_of(largest);
     // Before the large file is there: on a mount with `discard` its removal would hold them up.
@@ -100,7 +102,7 @@ pub fn measure(
         None
     } else {
         now_measuring("disk: sustained write to fresh space");
-        Some(SustainedWrite::measure(directory, sustained)?)
+        Some(SustainedWrite::measure(directories, sustained)?)
     };
     let file = ScratchFile::create(directory, "baseline")?;
     now_measuring("disk: preparing a file");
@@ -192,7 +194,7 @@ mod tests {
             std::env::temp_dir().join(format!("corelog-perf-disk-{}", std::process::id()));
         fs::create_dir_all(&directory).unwrap();
         let disk = measure(
-            &directory,
+            std::slice::from_ref(&directory),
             Bytes(4 << 20),
             Duration::from_millis(5),
             Duration::from_millis(5),
@@ -218,7 +220,7 @@ mod tests {
     #[test]
     fn a_directory_that_is_not_there_is_named() {
         let error = measure(
-            Path::new("/nonexistent"),
+            &[PathBuf::from("/nonexistent")],
             Bytes(1 << 20),
             Duration::ZERO,
             Duration::ZERO,

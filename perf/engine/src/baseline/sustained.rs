@@ -3,7 +3,9 @@
 //! Short overwrites of a prepared file can be several times faster: caches below the file system absorb them, and nothing is allocated.
 
 use std::fs::File;
-use std::path::Path;
+use std::panic::resume_unwind;
+use std::path::{Path, PathBuf};
+use std::thread;
 use std::time::{Duration, Instant};
 
 use serde::Serialize;
@@ -11,6 +13,7 @@ use serde::Serialize;
 use super::disk::DiskError;
 use super::ring::{Direction, Until, transfer};
 use super::scratch_file::ScratchFile;
+use crate::probe::cpu::device_name;
 
 const BLOCK_BYTES: usize = 512 * 1024;
 const DEPTH: usize = 4;
@@ -24,11 +27,51 @@ pub struct SustainedWrite {
     /// Includes the final fdatasync.
     pub seconds: f64,
     pub mb_per_s: f64,
+    /// Only for several disks, whose sums are `bytes` and `mb_per_s`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub disks: Vec<DiskWrite>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub struct DiskWrite {
+    pub directory: PathBuf,
+    pub device: Option<String>,
+    pub mb_per_s: f64,
 }
 
 impl SustainedWrite {
+    /// Writes to all `directories` at once, as a broker does, so a limit that their disks share has its effect. There is at least one.
+    pub fn measure(directories: &[PathBuf], duration: Duration) -> Result<Self, DiskError> {
+        if let [only] = directories {
+            return Self::of_one(only, duration);
+        }
+        let writes: Vec<Self> = thread::scope(|scope| {
+            let threads: Vec<_> = directories
+                .iter()
+                .map(|directory| scope.spawn(move || Self::of_one(directory, duration)))
+                .collect();
+            let joined = threads
+                .into_iter()
+                .map(|thread| thread.join().unwrap_or_else(|panic| resume_unwind(panic)));
+            joined.collect::<Result<_, _>>()
+        })?;
+        let disk = |(directory, write): (&PathBuf, &Self)| DiskWrite {
+            directory: directory.clone(),
+            device: device_name(directory),
+            mb_per_s: write.mb_per_s,
+        };
+        Ok(Self {
+            block_bytes: BLOCK_BYTES,
+            depth: DEPTH,
+            bytes: writes.iter().map(|write| write.bytes).sum(),
+            seconds: writes.iter().map(|write| write.seconds).fold(0.0, f64::max),
+            mb_per_s: writes.iter().map(|write| write.mb_per_s).sum(),
+            disks: directories.iter().zip(&writes).map(disk).collect(),
+        })
+    }
+
     /// Writes each block of a new file once, for `duration` or until the file reaches its size limit.
-    pub fn measure(directory: &Path, duration: Duration) -> Result<Self, DiskError> {
+    fn of_one(directory: &Path, duration: Duration) -> Result<Self, DiskError> {
         let scratch = ScratchFile::create(directory, "sustained")?;
         let file = scratch.file();
         let space = rustix::fs::fstatvfs(file).map_err(std::io::Error::from);
@@ -58,6 +101,7 @@ impl SustainedWrite {
             bytes,
             seconds,
             mb_per_s: bytes as f64 / 1e6 / seconds,
+            disks: Vec::new(),
         })
     }
 }
@@ -75,6 +119,43 @@ mod tests {
     fn the_file_leaves_most_of_the_free_space_alone() {
         assert_eq!(file_bytes(4 << 30), 1 << 30);
         assert_eq!(file_bytes(u64::MAX), FILE_BYTES_MAX);
+    }
+
+    #[test]
+    fn several_disks_have_their_own_rates_and_a_sum_and_one_that_fails_is_named() {
+        let temporary = [(); 2].map(|()| tempfile::tempdir().expect("a directory"));
+        let mut directories = Vec::from_iter(
+            temporary
+                .iter()
+                .map(|directory| directory.path().to_owned()),
+        );
+        let measure = |directories: &[PathBuf]| {
+            SustainedWrite::measure(directories, Duration::from_millis(1))
+        };
+        let both = measure(&directories).expect("both are written");
+        assert!(
+            both.disks
+                .iter()
+                .map(|disk| &disk.directory)
+                .eq(&directories)
+        );
+        assert_eq!(
+            both.mb_per_s,
+            both.disks[0].mb_per_s + both.disks[1].mb_per_s
+        );
+        assert!(
+            measure(&directories[..1])
+                .expect("it is written")
+                .disks
+                .is_empty()
+        );
+        directories[1].push("missing");
+        assert!(
+            measure(&directories)
+                .unwrap_err()
+                .to_string()
+                .contains("missing")
+        );
     }
 
     #[test]

@@ -1,5 +1,6 @@
-//! The broker processes and their temporary directory. Only the supervisor uses this file.
+//! The broker processes and their temporary directories. Only the supervisor uses this file.
 
+use std::ffi::OsString;
 use std::fs::{self, DirBuilder, File};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
@@ -45,26 +46,46 @@ struct Broker {
 
 /// `remove` must be called, whatever else fails.
 pub struct Brokers {
-    directory: PathBuf,
+    /// One for each `--dir`. The first also has the brokers' output and the certificate.
+    directories: Vec<PathBuf>,
     brokers: Vec<Broker>,
 }
 
 impl Brokers {
-    /// Creates an empty directory under `parent`, and no broker yet.
-    pub fn create_directory(parent: &Path) -> Result<Self, StartError> {
-        let name = format!("corelog-local-{:08x}", rand::random::<u32>());
-        let directory = path::absolute(parent.join(name))
-            .and_then(|path| DirBuilder::new().mode(0o700).create(&path).map(|()| path))
-            .map_err(|error| {
-                let parent = parent.display();
-                StartError::Usage(format!(
-                    "cannot create a directory in {parent}: {error}; choose another place with --dir"
-                ))
-            })?;
-        Ok(Self {
-            directory,
+    /// Creates an empty directory under each of `parents`, and no broker yet. After an error, none is left.
+    pub fn create_directories(parents: &[PathBuf]) -> Result<Self, StartError> {
+        let mut created = Self {
+            directories: Vec::new(),
             brokers: Vec::new(),
-        })
+        };
+        for parent in parents {
+            match create_directory(parent) {
+                Ok(directory) => created.directories.push(directory),
+                Err(error) => {
+                    // The first error is the one to act on.
+                    let _ = created.remove();
+                    let parent = parent.display();
+                    return Err(StartError::Usage(format!(
+                        "cannot create a directory in {parent}: {error}; choose another place with --dir"
+                    )));
+                }
+            }
+        }
+        Ok(created)
+    }
+
+    /// The flag that gives broker `id` a log directory in each temporary directory.
+    fn data_flag(&self, id: usize) -> OsString {
+        let mut flag = OsString::new();
+        for (index, directory) in self.directories.iter().enumerate() {
+            flag.push(match (index, self.directories.len()) {
+                (_, 1) => "--data=",
+                (0, _) => "--set=log.dirs=",
+                _ => ",",
+            });
+            flag.push(directory.join(format!("node-{id}")));
+        }
+        flag
     }
 
     pub fn spawn(&mut self, arguments: &LocalArgs) -> Result<(), StartError> {
@@ -73,7 +94,7 @@ impl Brokers {
             StartError::Failed(format!("cannot find free ports on loopback: {error}"))
         })?;
         let (protocol, tls) = if arguments.run.security.tls {
-            let configs = certificate::create_in(&self.directory).map_err(|error| {
+            let configs = certificate::create_in(&self.directories[0]).map_err(|error| {
                 StartError::Failed(format!("cannot create a certificate: {error}"))
             })?;
             ("SSL", configs)
@@ -81,7 +102,7 @@ impl Brokers {
             ("PLAINTEXT", Vec::new())
         };
         for (id, listeners) in (1..).zip(all.iter().copied()) {
-            let log = self.directory.join(format!("node-{id}.log"));
+            let log = self.directories[0].join(format!("node-{id}.log"));
             let output = File::create(&log).map_err(|error| {
                 StartError::Failed(format!("cannot create {}: {error}", log.display()))
             })?;
@@ -100,8 +121,8 @@ impl Brokers {
                         .all(|(own, _)| Some(own.trim()) != name)
                 });
             let process = Command::new(&program)
-                .args(["broker", "--data"])
-                .arg(self.directory.join(format!("node-{id}")))
+                .arg("broker")
+                .arg(self.data_flag(id))
                 .args(defaults.chain(own).map(|config| format!("--set={config}")))
                 .stdin(Stdio::null())
                 .stdout(Stdio::null())
@@ -143,7 +164,7 @@ impl Brokers {
                 .iter()
                 .map(|broker| broker.process.id())
                 .collect(),
-            directory: self.directory.clone(),
+            directory: self.directories[0].clone(),
         }))
     }
 
@@ -158,8 +179,8 @@ impl Brokers {
         exits.map(|error| error.to_string()).collect()
     }
 
-    /// Kills the brokers, since a controlled shutdown would only sync data that is deleted next.
-    pub fn remove(mut self) -> Result<(), String> {
+    /// Kills the brokers, since a controlled shutdown would only sync data that is deleted next. Returns what could not be removed.
+    pub fn remove(mut self) -> Vec<String> {
         // Both calls fail only for a process that is already gone.
         for broker in &mut self.brokers {
             let _ = broker.process.kill();
@@ -167,8 +188,11 @@ impl Brokers {
         for broker in &mut self.brokers {
             let _ = broker.process.wait();
         }
-        fs::remove_dir_all(&self.directory)
-            .map_err(|error| format!("cannot remove {}: {error}", self.directory.display()))
+        let remove = |directory: &PathBuf| {
+            let error = fs::remove_dir_all(directory).err()?;
+            Some(format!("cannot remove {}: {error}", directory.display()))
+        };
+        self.directories.iter().filter_map(remove).collect()
     }
 }
 
@@ -202,6 +226,13 @@ impl Broker {
             lines.join("\n  ")
         )
     }
+}
+
+fn create_directory(parent: &Path) -> io::Result<PathBuf> {
+    let name = format!("corelog-local-{:08x}", rand::random::<u32>());
+    let directory = path::absolute(parent.join(name))?;
+    DirBuilder::new().mode(0o700).create(&directory)?;
+    Ok(directory)
 }
 
 /// The program next to this one is of the same release, so it takes precedence over PATH.
@@ -276,6 +307,22 @@ fn core_share(id: usize, broker_count: usize, cores: &[usize]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_broker_has_a_log_directory_under_each_parent_and_none_is_left_behind() {
+        let temporary = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let [first, second] = [0, 1].map(|index| temporary[index].path().to_owned());
+        let brokers = Brokers::create_directories(&[first.clone(), second.clone()]).unwrap();
+        let [one, other] = [0, 1].map(|index| brokers.directories[index].join("node-2"));
+        assert!(one.starts_with(&first) && other.starts_with(&second));
+        let expected = format!("--set=log.dirs={},{}", one.display(), other.display());
+        assert_eq!(brokers.data_flag(2), expected.as_str());
+        assert!(brokers.remove().is_empty());
+        assert!(Brokers::create_directories(&[first.clone(), second.join("missing")]).is_err());
+        for parent in [first, second] {
+            assert_eq!(fs::read_dir(parent).unwrap().count(), 0);
+        }
+    }
 
     #[test]
     fn brokers_get_equal_shares_of_the_cores_and_at_least_one() {

@@ -14,7 +14,7 @@ pub const SUBCOMMAND: &str = "local";
 const BROKERS: &str = "Temporary brokers";
 
 /// With these configs, a broker could keep data outside the temporary directory, leave loopback or join another cluster.
-const RESERVED_CONFIGS: [&str; 13] = [
+const RESERVED_CONFIGS: [&str; 14] = [
     "admin.listener",
     "advertised.listeners",
     "advertised.peer.listener",
@@ -25,6 +25,7 @@ const RESERVED_CONFIGS: [&str; 13] = [
     "listeners",
     "log.dir",
     "log.dirs",
+    "metadata.log.dir",
     "node.id",
     "peer.listener",
     "process.roles",
@@ -36,9 +37,10 @@ pub struct LocalArgs {
     /// Number of brokers. Several brokers share this machine's cores, memory and disk
     #[arg(help_heading = BROKERS, long, default_value_t = 1, value_name = "COUNT", value_parser = value_parser!(u16).range(1..=5))]
     pub brokers: u16,
-    /// Directory on the disk to measure; the brokers' data is in a temporary subdirectory
-    #[arg(help_heading = BROKERS, long, default_value = ".")]
-    pub dir: PathBuf,
+    /// Directory on the disk to measure; the brokers' data is in a temporary subdirectory. Repeat the flag or separate directories
+    /// by commas for several disks: each broker then has a log directory in each
+    #[arg(help_heading = BROKERS, long, default_value = ".", value_delimiter = ',')]
+    pub dir: Vec<PathBuf>,
     /// Config of all brokers, such as log.flush.interval.messages=1; may be repeated
     #[arg(help_heading = BROKERS, long, value_name = "NAME=VALUE", value_parser = name_and_value)]
     pub set: Vec<(String, String)>,
@@ -164,6 +166,15 @@ mod tests {
     }
 
     #[test]
+    fn several_directories_are_repeated_or_separated_by_commas() {
+        assert_eq!(parse("").dir, [PathBuf::from(".")]);
+        assert_eq!(
+            parse("--dir a,b --dir c").dir,
+            ["a", "b", "c"].map(PathBuf::from)
+        );
+    }
+
+    #[test]
     fn flags_that_do_not_fit_temporary_brokers_are_usage_errors() {
         assert!(parse("--set num.partitions=3").check().is_ok());
         for flags in [
@@ -173,6 +184,7 @@ mod tests {
             "--sasl-username alice",
             "--json report.json",
             "--set log.dirs=elsewhere",
+            "--set metadata.log.dir=elsewhere",
             "--replication-factor 2",
             "no-such-workload",
         ] {

@@ -1,8 +1,8 @@
 //! `corelog-perf local`: a run against temporary brokers on this machine, and the reference estimate from its report.
 //!
-//! Owns: the brokers' processes and their directory, through a supervisor process. Must never know: how a run measures, or a
+//! Owns: the brokers' processes and their directories, through a supervisor process. Must never know: how a run measures, or a
 //! broker's internals; it starts the `corelog` program. Runs on: the main threads of this process and of the supervisor.
-//! After a crash: the supervisor sees its stdin close, kills the brokers and removes the directory.
+//! After a crash: the supervisor sees its stdin close, kills the brokers and removes the directories.
 
 mod brokers;
 mod certificate;
@@ -38,10 +38,15 @@ pub struct LocalRun {
 pub fn run(mut arguments: LocalArgs, interrupt: &Interrupt) -> Result<LocalRun, LocalError> {
     arguments.apply_defaults();
     arguments.check()?;
+    let parents: Vec<_> = arguments
+        .dir
+        .iter()
+        .map(|parent| parent.to_string_lossy())
+        .collect();
     eprintln!(
         "starting {} in {}",
         counted(arguments.brokers, "temporary broker"),
-        arguments.dir.display()
+        parents.join(", ")
     );
     let (cluster, ready) = TemporaryCluster::start(&arguments.run.argv, interrupt)?;
     let mut run = arguments.run;
@@ -50,7 +55,10 @@ pub fn run(mut arguments: LocalArgs, interrupt: &Interrupt) -> Result<LocalRun, 
     }
     run.bootstrap = Some(ready.bootstrap);
     run.broker_pid = ready.pids;
-    run.baseline_dir.get_or_insert(ready.directory);
+    // With several directories, the run finds each disk in the brokers' `log.dirs`.
+    if arguments.dir.len() == 1 {
+        run.baseline_dir.get_or_insert(ready.directory);
+    }
     let finished = run::run_and_write(&run, interrupt).map_err(LocalError::Run);
     Ok(LocalRun {
         finished,

@@ -23,7 +23,7 @@ pub(super) type Started = Result<Ready, StartError>;
 pub fn supervise(arguments: &LocalArgs, interrupt: &Interrupt) {
     let stdin = thread::spawn(|| io::copy(&mut io::stdin(), &mut io::sink()));
     let must_stop = || stdin.is_finished() || interrupt.is_asked();
-    let mut brokers = match Brokers::create_directory(&arguments.dir) {
+    let mut brokers = match Brokers::create_directories(&arguments.dir) {
         Ok(brokers) => brokers,
         Err(error) => return send(&Started::Err(error)),
     };
@@ -38,7 +38,7 @@ pub fn supervise(arguments: &LocalArgs, interrupt: &Interrupt) {
         }
         problems = brokers.early_exits();
     }
-    problems.extend(brokers.remove().err());
+    problems.extend(brokers.remove());
     send(&problems);
 }
 

@@ -1,4 +1,4 @@
-//! Counts what a block device writes during a step, for the write factor.
+//! Counts what block devices write during a step, for the write factor.
 
 use std::fs::{self, File};
 use std::io;
@@ -18,19 +18,22 @@ const SECTORS_WRITTEN_FIELD: usize = 6;
 const FLUSH_WAIT: Duration = Duration::from_millis(1500);
 
 impl Run<'_> {
-    /// The counter of the device under `--write-factor-dir`, after a sync.
+    /// The sum of the counters of the devices that `--write-factor-dir` stands for, after a sync.
     pub(super) fn device_written_bytes(&mut self) -> Option<u64> {
-        let directory = self.arguments.write_factor_dir.as_ref()?;
-        let warn = |error: &io::Error| {
-            let directory = directory.display();
-            self.progress.note(&format!(
-                "warning: no write factor: cannot read the block device statistics of {directory}: {error}"
-            ));
-        };
-        synced_written_bytes(directory).inspect_err(warn).ok()
+        let mut sum = None;
+        for directory in &self.disks.write_factor_directories {
+            let warn = |error: &io::Error| {
+                let directory = directory.display();
+                self.progress.note(&format!(
+                    "warning: no write factor: cannot read the block device statistics of {directory}: {error}"
+                ));
+            };
+            *sum.get_or_insert(0) += synced_written_bytes(directory).inspect_err(warn).ok()?;
+        }
+        sum
     }
 
-    /// Bytes that the device wrote since `before_bytes`, per replica and payload byte.
+    /// Bytes that the devices wrote since `before_bytes`, per replica and payload byte.
     pub(super) fn write_factor(&mut self, before_bytes: u64, acked_records: u64) -> Option<f64> {
         if acked_records == 0 || self.interrupt.is_asked() {
             return None;

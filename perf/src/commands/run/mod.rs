@@ -10,6 +10,7 @@ mod conduct;
 mod course;
 mod crews;
 mod device_writes;
+mod disks;
 mod error;
 mod generator;
 mod groups;
@@ -30,12 +31,13 @@ pub use self::topics::names as topic_names;
 pub use self::error::RunError;
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use self::brokers::Brokers;
 use self::crews::Crews;
+use self::disks::Disks;
 use self::proof::Loss;
 use self::scanning::Scanning;
 use self::step::StepPlan;
@@ -80,8 +82,11 @@ struct Run<'a> {
     groups: BTreeSet<String>,
     /// Of the groups of all steps so far.
     consumption: Option<Consumption>,
+    /// Why records have failed in any step so far.
+    produce_errors: BTreeSet<String>,
     scanning: Scanning,
     brokers: Brokers,
+    disks: Disks,
     progress: Progress,
     interrupt: Interrupt,
 }
@@ -171,11 +176,11 @@ fn run(
     broker.settings = brokers
         .first()
         .and_then(|(id, _)| cluster.broker_settings(*id).ok());
-    let directory = baseline_directory(arguments, &broker);
+    let disks = Disks::find(arguments, &broker);
 
     let baseline_before = take_baseline(
         arguments,
-        directory.as_deref(),
+        &disks.baseline_directories,
         NullLoad {
             plan: &plan,
             payloads: &payloads,
@@ -185,7 +190,7 @@ fn run(
     );
     let baseline_write = measure_write(
         arguments.baseline_write,
-        directory.as_deref(),
+        &disks.baseline_directories,
         &mut progress,
     );
 
@@ -221,7 +226,9 @@ fn run(
         crews,
         groups: BTreeSet::new(),
         consumption: None,
+        produce_errors: BTreeSet::new(),
         brokers: measured_brokers,
+        disks,
         progress,
         interrupt,
     };
@@ -236,7 +243,7 @@ fn run(
     let baseline_after = if complete {
         take_baseline(
             arguments,
-            directory.as_deref(),
+            &run.disks.baseline_directories,
             NullLoad {
                 plan: &run.plan,
                 payloads: &run.payloads,
@@ -249,6 +256,8 @@ fn run(
     };
     run.progress.finish();
 
+    let mut storages =
+        (run.disks.baseline_directories.iter()).filter_map(|directory| Storage::of(directory));
     let report = Report {
         schema: SCHEMA,
         schema_version: SCHEMA_VERSION,
@@ -265,7 +274,8 @@ fn run(
             tool: Tool::this(),
             machine: Machine::this(),
             workers: run.crews.reports(run.clock),
-            storage: directory.as_deref().and_then(Storage::of),
+            storage: storages.next(),
+            other_storage: storages.collect(),
             broker,
         },
         headline: Headline::of(
@@ -360,6 +370,12 @@ impl Run<'_> {
         if let Some(search) = self.plan.offer.search() {
             loss = self.search(search, measured, &mut ledgers)?;
         }
+        // Such a run has measured nothing, although its audit finds no loss.
+        let mut streams = ledgers.iter().flatten().flat_map(|ledger| &ledger.streams);
+        if !self.produce_errors.is_empty() && streams.all(|stream| stream.acked_count() == 0) {
+            let errors = Vec::from_iter(self.produce_errors.clone()).join(", ");
+            measured.failure = Some(format!("no record was acknowledged: {errors}"));
+        }
         let ends = match self.await_end_offsets() {
             Ok(ends) => ends,
             Err(error) => {
@@ -396,30 +412,9 @@ impl Run<'_> {
     }
 }
 
-/// Beside the broker's log directory, so that the broker never finds a strange file among its own; inside if
-/// that is another disk.
-fn baseline_directory(arguments: &RunArgs, broker: &Broker) -> Option<PathBuf> {
-    if arguments.baseline_dir.is_some() {
-        return arguments.baseline_dir.clone();
-    }
-    broker.process.as_ref()?;
-    let logs = broker
-        .log_directories()
-        .into_iter()
-        .find(|directory| directory.is_dir())?
-        .canonicalize()
-        .ok()?;
-    let beside = logs.parent().map(Path::to_owned);
-    let storage = Storage::of(&logs)?;
-    let same_disk = |directory: &PathBuf| {
-        Storage::of(directory).is_some_and(|other| other.mount_point == storage.mount_point)
-    };
-    Some(beside.filter(same_disk).unwrap_or(logs))
-}
-
 fn take_baseline(
     arguments: &RunArgs,
-    directory: Option<&Path>,
+    directories: &[PathBuf],
     load: NullLoad<'_>,
     progress: &mut Progress,
     name: &str,
@@ -429,7 +424,7 @@ fn take_baseline(
     }
     progress.phase(name, None);
     let plan = BaselinePlan {
-        directory,
+        directories,
         file_bytes: arguments.baseline_bytes,
         each: arguments.baseline_seconds,
         sustained: arguments.baseline_sustained,
@@ -440,18 +435,18 @@ fn take_baseline(
 
 fn measure_write(
     duration: Duration,
-    directory: Option<&Path>,
+    directories: &[PathBuf],
     progress: &mut Progress,
 ) -> Option<SustainedWrite> {
     if duration.is_zero() {
         return None;
     }
-    let Some(directory) = directory else {
+    if directories.is_empty() {
         progress.note("warning: --baseline-write needs a local broker or --baseline-dir");
         return None;
-    };
+    }
     progress.phase("sustained write before the load", None);
-    SustainedWrite::measure(directory, duration)
+    SustainedWrite::measure(directories, duration)
         .inspect_err(|error| progress.note(&format!("warning: --baseline-write failed: {error}")))
         .ok()
 }

@@ -110,6 +110,8 @@ impl Run<'_> {
             conducted.lost = self.crews.compare_clocks().err();
         }
         let mut outcome = self.outcome(plan, conducted, course, &starts)?;
+        self.produce_errors
+            .extend(outcome.report.errors.keys().cloned());
         if let (Some(before_bytes), None) = (device_bytes, &outcome.lost) {
             let streams = outcome
                 .ledgers

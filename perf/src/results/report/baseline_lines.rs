@@ -104,6 +104,10 @@ fn write_disk(out: &mut Formatter<'_>, disk: &DiskBaseline) -> fmt::Result {
             sustained.bytes / 1_000_000,
             number(sustained.seconds)
         )?;
+        for disk in &sustained.disks {
+            let (directory, rate) = (disk.directory.display(), number(disk.mb_per_s));
+            writeln!(out, "    of that at {directory}: {rate} MB/s")?;
+        }
     }
     if let Some(sync) = &disk.fdatasync {
         writeln!(out, "  fdatasync after 64 KiB: {}", quantiles(sync))?;

@@ -25,6 +25,9 @@ pub struct Provenance {
     /// Of the directory that the disk baseline used.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub storage: Option<Storage>,
+    /// Of its directories on the broker's further disks.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub other_storage: Vec<Storage>,
     pub broker: Broker,
 }
 

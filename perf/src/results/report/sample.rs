@@ -40,6 +40,7 @@ pub fn report() -> (Report, Vec<RawHistogram>) {
             machine: Machine::this(),
             workers: Vec::new(),
             storage: None,
+            other_storage: Vec::new(),
             broker: Broker::new("127.0.0.1:9092", &[], &[]),
         },
         workload: workload(&rates),

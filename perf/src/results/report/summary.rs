@@ -108,9 +108,13 @@ fn write_all(out: &mut String, report: &Report, columns: Columns) -> std::fmt::R
         writeln!(out, "No disk baseline: {reason}.")?;
     }
     if let Some(write) = &report.baseline_write {
+        let disks = match write.disks.len() {
+            0 => "disk".to_owned(),
+            count => format!("{count} disks together"),
+        };
         writeln!(
             out,
-            "The disk sustained {} MB/s before the load.",
+            "The {disks} sustained {} MB/s before the load.",
             number(write.mb_per_s)
         )?;
     }

@@ -12,7 +12,7 @@ pub use control_group::WriteThrottle;
 pub use find::pid_listening_on;
 pub use interface::{Interface, InterfaceBytes};
 pub use machine::{MachineCpu, MachineShare};
-pub use volume::VolumeUse;
+pub use volume::{VolumeUse, device_name};
 
 use std::collections::BTreeMap;
 use std::fs;

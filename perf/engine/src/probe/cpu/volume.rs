@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use rustix::fs::{major, minor};
 use serde::{Deserialize, Serialize};
@@ -65,6 +65,14 @@ impl VolumeUse {
             ..self.clone()
         })
     }
+}
+
+/// The block device under `path`, named as in `VolumeUse`. A file system without one is named by its device number.
+pub fn device_name(path: &Path) -> Option<String> {
+    let number = fs::metadata(path).ok()?.dev();
+    let name = whole_device(number)
+        .and_then(|device| Some(device.file_name()?.to_string_lossy().into_owned()));
+    Some(name.unwrap_or_else(|| format!("{}:{}", major(number), minor(number))))
 }
 
 /// The directory in sysfs; for a partition, that of its disk.

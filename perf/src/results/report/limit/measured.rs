@@ -87,6 +87,15 @@ struct Loopback {
 #[serde(default)]
 struct Rate {
     mb_per_s: f64,
+    /// Only of a write to several disks at once, whose sum is `mb_per_s`.
+    disks: Vec<DeviceRate>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct DeviceRate {
+    device: Option<String>,
+    mb_per_s: f64,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -195,21 +204,32 @@ pub struct Second {
 }
 
 impl Run {
-    /// The sustained write rate of the broker's disk, or else its best burst. Without O_DIRECT, a baseline measured the page cache.
+    /// The sustained write rate of the broker's average disk, or else its best burst.
     pub fn disk_mb_per_s(&self) -> Option<f64> {
-        if self.provenance.broker.is_remote {
-            return None;
-        }
-        let disks = || {
-            let disks = self
-                .baselines()
-                .flat_map(|baseline| &baseline.disk.measured);
-            disks.filter(|disk| disk.o_direct)
-        };
-        let sustained = disks().flat_map(|disk| &disk.sustained_write);
-        let sustained = sustained.chain(&self.baseline_write);
-        mean(sustained.map(|write| write.mb_per_s))
-            .or_else(|| mean(disks().filter_map(|disk| best(&disk.writes))))
+        let each = |write: &Rate| write.mb_per_s / write.disks.len().max(1) as f64;
+        mean(self.sustained_writes().map(each))
+            .or_else(|| mean(self.disks().filter_map(|disk| best(&disk.writes))))
+            .filter(|_| !self.provenance.broker.is_remote)
+    }
+
+    /// None unless the baseline measured `device` among several.
+    pub fn device_mb_per_s(&self, device: &str) -> Option<f64> {
+        let disks = self.sustained_writes().flat_map(|write| &write.disks);
+        let named = disks.filter(|disk| disk.device.as_deref() == Some(device));
+        mean(named.map(|disk| disk.mb_per_s))
+    }
+
+    fn sustained_writes(&self) -> impl Iterator<Item = &Rate> {
+        let of_baselines = self.disks().flat_map(|disk| &disk.sustained_write);
+        of_baselines.chain(&self.baseline_write)
+    }
+
+    /// Without O_DIRECT, a baseline measured the page cache.
+    fn disks(&self) -> impl Iterator<Item = &MeasuredDisk> {
+        let disks = self
+            .baselines()
+            .flat_map(|baseline| &baseline.disk.measured);
+        disks.filter(|disk| disk.o_direct)
     }
 
     pub fn loopback_mb_per_s(&self) -> Option<f64> {

@@ -278,3 +278,31 @@ fn a_stored_report_has_the_limit_that_its_run_showed() {
         assert_eq!(Limit::of_run(&stored), report.limit);
     }
 }
+
+#[test]
+fn each_of_several_disks_is_judged_by_its_own_writes_and_its_own_baseline() {
+    let volume = |device, mb: u64| json!({"device": device, "written_bytes": mb * 1_000_000, "writes": 9, "busy_s": 1.0});
+    let disk = |device, mb_per_s: f64| json!({"device": device, "mb_per_s": mb_per_s});
+    for (written_mb, rates, evidence) in [
+        (
+            [100, 900],
+            [100.0, 100.0],
+            "vdb, the fullest of 2 disks, took 90 MB/s",
+        ),
+        (
+            [500, 500],
+            [55.0, 445.0],
+            "vda, the fullest of 2 disks, took 50 MB/s and writes 55",
+        ),
+    ] {
+        let write = json!({"mb_per_s": rates[0] + rates[1], "disks": [disk("vda", rates[0]), disk("vdb", rates[1])]});
+        let changes = [
+            (
+                "BROKER/volumes",
+                json!([volume("vda", written_mb[0]), volume("vdb", written_mb[1])]),
+            ),
+            ("/baseline_before/disk/measured/sustained_write", write),
+        ];
+        assert_limit(&changes, Disk, evidence);
+    }
+}

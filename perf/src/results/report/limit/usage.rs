@@ -1,5 +1,7 @@
 //! How full each resource was during a step. Of several brokers, threads or devices, the fullest one counts.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use super::measured::{Process, Run, Step, Thread};
@@ -205,7 +207,7 @@ pub(super) fn is_disk_shared(step: &Step) -> Option<bool> {
     (!devices.is_empty() || brokers.len() == 1).then_some(is_shared)
 }
 
-/// The bytes that the brokers really wrote, so with replicas, journal and padding. The baseline measured one device.
+/// The bytes that the brokers really wrote, so with replicas, journal and padding.
 fn disk_bandwidth(run: &Run, step: &Step) -> Vec<Usage> {
     let Some(baseline) = run.disk_mb_per_s() else {
         return Vec::new();
@@ -217,10 +219,12 @@ fn disk_bandwidth(run: &Run, step: &Step) -> Vec<Usage> {
         usage(Resource::DiskBandwidth, mb_per_s / baseline, evidence)
     };
     let brokers = step.cpu.brokers();
-    let each = brokers.iter().filter_map(|broker| {
-        let devices = broker.volumes.len().max(1) as f64;
-        Some(broker.disk_written_bytes? / 1e6 / step.seconds / devices)
-    });
+    if brokers.iter().any(|broker| broker.volumes.len() > 1) {
+        return bandwidth_of_each_disk(run, step, baseline);
+    }
+    let each = brokers
+        .iter()
+        .filter_map(|broker| Some(broker.disk_written_bytes? / 1e6 / step.seconds));
     let each: Vec<f64> = each.collect();
     if each.len() > 1 && is_disk_shared(step) != Some(false) {
         return vec![of(&counted(each.len(), "broker"), each.iter().sum())];
@@ -228,6 +232,35 @@ fn disk_bandwidth(run: &Run, step: &Step) -> Vec<Usage> {
     let each = each.into_iter();
     each.map(|mb_per_s| of(the_broker(step), mb_per_s))
         .collect()
+}
+
+/// A process has one counter for all its disks, so its bytes are divided as the devices' own counters are.
+fn bandwidth_of_each_disk(run: &Run, step: &Step, mean_baseline: f64) -> Vec<Usage> {
+    let mut by_device = BTreeMap::<&str, f64>::new();
+    for broker in step.cpu.brokers() {
+        let all_bytes: f64 = broker
+            .volumes
+            .iter()
+            .map(|volume| volume.written_bytes as f64)
+            .sum();
+        let own_share = broker
+            .disk_written_bytes
+            .map_or(f64::NAN, |own| own / all_bytes);
+        for volume in &broker.volumes {
+            *by_device.entry(&volume.device).or_default() +=
+                own_share * volume.written_bytes as f64;
+        }
+    }
+    let count = by_device.len();
+    let of = |(device, bytes): (&str, f64)| {
+        let mb_per_s = bytes / 1e6 / step.seconds;
+        let baseline = run.device_mb_per_s(device).unwrap_or(mean_baseline);
+        let evidence = format!(
+            "{device}, the fullest of {count} disks, took {mb_per_s:.0} MB/s and writes {baseline:.0} MB/s without a broker"
+        );
+        usage(Resource::DiskBandwidth, mb_per_s / baseline, evidence)
+    };
+    by_device.into_iter().map(of).collect()
 }
 
 fn disk_times(step: &Step) -> Vec<Usage> {

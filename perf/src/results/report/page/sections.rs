@@ -360,7 +360,7 @@ pub fn settings(report: &Report) -> Markup {
         div class="wide" { table {
             (row("corelog-perf", &format!("{} {}, {} build, opt-level {}, {} {}", tool.version, tool.commit, tool.profile, tool.opt_level, tool.target, tool.rustflags)))
             (row("machine", &format!("{}, {} cores, {:.1} GiB, kernel {}, congestion control {}", machine.cpu_model, machine.cores, machine.memory_bytes as f64 / f64::from(1 << 30), machine.kernel, machine.congestion_control)))
-            @if let Some(storage) = &provenance.storage {
+            @for storage in provenance.storage.iter().chain(&provenance.other_storage) {
                 (row("storage", &format!("{} on {} ({}), device {}, scheduler {}", storage.file_system, storage.mount_point, storage.mount_options, storage.device, storage.scheduler)))
             }
             @for broker in &provenance.broker.machines {

@@ -3,9 +3,8 @@
 import contextlib
 import os
 import pathlib
-import shlex
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 CONTROLLER = pathlib.Path("/sys/fs/cgroup/cpu")
 # Shorter than the usual 100 ms, so that the quota acts like a slower core and the pauses do not limit the requests in flight.
@@ -13,21 +12,23 @@ PERIOD_US = 20_000
 
 
 @contextlib.contextmanager
-def launcher(binary: pathlib.Path, folder: pathlib.Path, broker_count: int, cores: float) -> Iterator[pathlib.Path]:
-    """Yields a wrapper of `binary` that starts each node of scripts/cluster within its own quota. Stop the nodes before leaving."""
+def limited(pids: Iterable[int], cores: float) -> Iterator[None]:
+    """Each of the running processes has a quota of its own until the block ends."""
     if not (CONTROLLER / "cpu.cfs_quota_us").exists():
         sys.exit(f"error: a CPU quota needs {CONTROLLER} (cgroup v1)")
-    lines = ["#!/bin/sh", 'case "$*" in']
     with contextlib.ExitStack() as undo:
-        for node in range(1, broker_count + 1):
-            group = CONTROLLER / f"corelog-{os.getpid()}-{node}"
+        for pid in pids:
+            group = CONTROLLER / f"corelog-{os.getpid()}-{pid}"
             group.mkdir()
-            undo.callback(group.rmdir)
+            undo.callback(remove, group)
             (group / "cpu.cfs_period_us").write_text(str(PERIOD_US))
             (group / "cpu.cfs_quota_us").write_text(str(round(cores * PERIOD_US)))
-            lines.append(f"broker*/node-{node}/*) echo $$ >{group}/cgroup.procs || exit ;;")
-        program = folder / "corelog"
-        program.write_text("\n".join([*lines, "esac", f'exec {shlex.quote(str(binary))} "$@"', ""]))
-        program.chmod(0o755)
-        undo.callback(program.unlink)
-        yield program
+            (group / "cgroup.procs").write_text(str(pid))
+        yield
+
+
+def remove(group: pathlib.Path) -> None:
+    for pid in (group / "cgroup.procs").read_text().split():
+        with contextlib.suppress(ProcessLookupError):
+            (CONTROLLER / "cgroup.procs").write_text(pid)
+    group.rmdir()

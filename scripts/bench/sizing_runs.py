@@ -18,7 +18,10 @@ from .sizing_cases import REPLICATION_FACTOR, Bottleneck, Case
 # A small cache and a small journal fill during the warm-up, so the measurement sees the steady state.
 BROKER_CONFIGS = ["log.tail.cache.bytes=67108864", "log.journal.bytes=33554432"]
 SATURATION_FLAGS = "max-rate-1-topic-100-partitions-1kb --acks all --audit watermark --keep-topic"
-ONE_BROKER_FLAGS = "--replication-factor 1 --baseline-bytes 16MiB --read-duration 1s --recent-bytes 4MB"
+ONE_BROKER_FLAGS = "--replication-factor 1 --read-duration 1s --recent-bytes 4MB"
+BASELINE_FLAGS = {Bottleneck.VOLUME: "--baseline-bytes 16MiB", Bottleneck.CPU_QUOTA: "--baseline-seconds 0s --baseline-write 500ms"}
+# Writes more than its cache and its journal to each of five brokers.
+FILL_FLAGS = "--rate 150MB/s --warmup 0s --duration 2s --baseline-seconds 0s --read-duration 0s"
 CLUSTER_FLAGS = f"--replication-factor {REPLICATION_FACTOR} --baseline-seconds 0s --read-duration 0s"
 JVM_WARMUP_S_MIN = 10
 
@@ -41,19 +44,19 @@ class Runs:
         configs = [*BROKER_CONFIGS, f"cores={min(os.sched_getaffinity(0))}"]
         with contextlib.ExitStack() as undo:
             undo.callback(self.remove_data)
-            binary = self.binary
-            if case.bottleneck is Bottleneck.CPU_QUOTA:
-                binary = undo.enter_context(cpu_quota.launcher(binary, self.data, broker_count, self.options.cpu))
-            else:
+            if case.bottleneck is Bottleneck.VOLUME:
                 configs.append(f"log.dirs={self.data}/{{id}}/volume/data")
             racks = case.racks if 1 < case.racks <= broker_count else 0
-            cluster = undo.enter_context(LocalCluster(binary, self.data / "cluster", broker_count, configs, racks=racks))
+            cluster = undo.enter_context(LocalCluster(self.binary, self.data / "cluster", broker_count, configs, racks=racks))
             cluster.await_whole()
             if case.is_java and broker_count > 1:
                 self.load_with_java(cluster, case, report)
                 return
+            if case.bottleneck is Bottleneck.CPU_QUOTA:
+                self.fill_memory(cluster)
+                undo.enter_context(cpu_quota.limited(cluster.pids.values(), self.options.cpu))
             flags = f"{SATURATION_FLAGS} --partitions {case.partitions} {case.load_flags} "
-            flags += ONE_BROKER_FLAGS if broker_count == 1 else CLUSTER_FLAGS
+            flags += f"{ONE_BROKER_FLAGS} {BASELINE_FLAGS[case.bottleneck]}" if broker_count == 1 else CLUSTER_FLAGS
             arguments = flags.split() + [flag.format(brokers=broker_count, files=self.programs.folder) for flag in case.run_flags.split()]
             if case.loses_broker and broker_count > 1:
                 arguments += ["--topic", self.lose_broker(cluster, case)]
@@ -65,9 +68,14 @@ class Runs:
             undo.callback(self.remove_data)
             cluster = undo.enter_context(LocalCluster(self.binary, self.data / "cluster", 1, BROKER_CONFIGS))
             cluster.await_whole()
-            flags = f"1-topic-16-partitions-1kb --audit watermark {ONE_BROKER_FLAGS} --rate {rates}"
+            flags = f"1-topic-16-partitions-1kb --audit watermark {ONE_BROKER_FLAGS} {BASELINE_FLAGS[Bottleneck.CPU_QUOTA]} --rate {rates}"
             flags += " --topic-config retention.bytes=500000000 --topic-config segment.bytes=100000000"
             self.load(cluster, flags.split(), report)
+
+    def fill_memory(self, cluster: LocalCluster) -> None:
+        """A new broker first touches its memory. Under a small quota, that takes a third of its CPU for longer than a warm-up."""
+        flags = f"{SATURATION_FLAGS} {FILL_FLAGS} --partitions 15 --replication-factor {min(cluster.count, REPLICATION_FACTOR)}"
+        perf(self.options.perf, "run", *flags.split(), "--bootstrap", cluster.bootstrap, "--json", self.data / "fill.json")
 
     def load(self, cluster: LocalCluster, flags: list[str], report: pathlib.Path) -> None:
         report.parent.mkdir()

@@ -120,7 +120,7 @@ mod tests {
     async fn save(shard: &TestShard) {
         let saver = HighWatermarkSaver::new(&shard.parts.context, &shard.parts.table);
         saver.collect().await;
-        saver.save().await;
+        saver.save(shard.parts.context.log_dir()).await;
     }
 
     fn reopened(shard: &TestShard, before: &HostedPartition) -> Rc<HostedPartition> {

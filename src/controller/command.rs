@@ -14,8 +14,8 @@ use corelog_base::model::{
 };
 use corelog_metadata::store_identity::StoreIdentity;
 use corelog_metadata::{
-    Acl, AclFilter, DirectoryId, MetadataImage, Petition, QuotaEntity, Registration, RemotePointer,
-    RemoteRequest, Topic,
+    Acl, AclFilter, DirectoryId, LogDirReport, MetadataImage, Petition, QuotaEntity, Registration,
+    RemotePointer, RemoteRequest, Topic,
 };
 
 /// A callback that delivers a result to the requester, on any core.
@@ -117,6 +117,12 @@ pub enum ControllerCommand {
         identity: Option<Box<StoreIdentity>>,
         reply: Reply<Option<Arc<MetadataImage>>>,
     },
+    /// Records the state of this broker's log directories, if the metadata has another.
+    #[doc(hidden)]
+    ReportLogDirs {
+        report: Box<LogDirReport>,
+        reply: Reply<Result<(), NotStored>>,
+    },
 }
 
 /// The maximum number of topics or resources in one command, as in Kafka. Larger commands are rejected because planning blocks Raft.
@@ -140,6 +146,7 @@ impl ControllerCommand {
             | Self::Petitions { .. }
             | Self::ChangeRemoteLogs { .. }
             | Self::UpdateStoreIdentity { .. }
+            | Self::ReportLogDirs { .. }
             | Self::AllocateProducerId { .. }
             | Self::Register { .. }
             | Self::RaiseLevel { .. }
@@ -169,6 +176,7 @@ impl ControllerCommand {
             } => reply(vec![Err(why.into()); reassignments.len()]),
             Self::Petitions { reply, .. } | Self::ChangeRemoteLogs { reply, .. } => reply(()),
             Self::UpdateStoreIdentity { reply, .. } => reply(None),
+            Self::ReportLogDirs { reply, .. } => reply(Err(why)),
             Self::AllocateProducerId { reply } => reply(Err(why.into())),
             Self::Register { reply, .. } => reply(Err(why)),
             Self::RaiseLevel { reply, .. } => reply(Err(why.into())),

@@ -5,7 +5,7 @@
 pub enum BrokerFault {
     /// The broker is fenced, but still runs. It remains the leader of the partitions of which it has the only replica.
     DiskHangs,
-    /// An I/O error has taken the log directory offline.
+    /// An I/O error has taken the directory of the metadata log offline, or all log directories.
     DiskOffline,
     /// The broker crashes soon after each start. Unlike the other faults, this one outlasts a new registration.
     CrashLoop,

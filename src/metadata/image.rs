@@ -9,7 +9,7 @@ use super::cluster_id::ClusterId;
 use super::delta::MetadataDelta;
 use super::group_configs::GroupConfigs;
 use super::level::ClusterLevel;
-use super::nodes::{Nodes, UnfittingNode};
+use super::nodes::{NodeRecord, Nodes, UnfittingNode};
 use super::partition::{Loss, Partition};
 use super::record::{AssignmentRecord, CopiesRecord, MetadataRecord, PartitionRecord};
 use super::remote::{RemoteRecord, RemoteTable};
@@ -405,12 +405,7 @@ impl MetadataImage {
                 self.partition_mut(*topic_id, *index)?.bounds = **bounds;
                 Ok(())
             }
-            MetadataRecord::Node(record) => {
-                if let Some((broker, loss)) = Arc::make_mut(&mut self.nodes).apply(record)? {
-                    self.follow_fencing(broker, loss);
-                }
-                Ok(())
-            }
+            MetadataRecord::Node(record) => self.apply_to_nodes(record),
             MetadataRecord::Remote(record) => {
                 let topic = match **record {
                     RemoteRecord::PointerSet { partition: id, .. } => {
@@ -464,6 +459,19 @@ impl MetadataImage {
         }
     }
 
+    fn apply_to_nodes(&mut self, record: &NodeRecord) -> Result<(), ApplyError> {
+        let before = self.nodes.clone();
+        if let Some((broker, loss)) = Arc::make_mut(&mut self.nodes).apply(record)? {
+            self.follow_fencing(broker, loss);
+        }
+        if let NodeRecord::LogDirsReported(report) = record {
+            for (id, after) in self.changes_after_report(report.node, &before) {
+                *self.partition_mut(id.topic.0.as_u128(), id.partition.0)? = after;
+            }
+        }
+        Ok(())
+    }
+
     fn create_topic(
         &mut self,
         id: TopicId,
@@ -502,20 +510,21 @@ impl MetadataImage {
             for leader in topic.partitions.iter().filter_map(|it| it.leader) {
                 *led_counts.entry(leader).or_default() += 1;
             }
-            for (index, before) in (0..).zip(&topic.partitions) {
+            for (id, before) in topic.partitions_from(0) {
                 if !before.is_replicated() && before.leader == Some(broker) && keeps_single_replicas
                 {
                     continue;
                 }
                 let burden = |node| led_counts.get(&node).copied().unwrap_or(0);
-                let Some(after) = before.after_fencing(broker, loss, &self.nodes, burden) else {
+                let nodes = self.nodes.for_partition(id);
+                let Some(after) = before.after_fencing(broker, loss, &nodes, burden) else {
                     continue;
                 };
                 if let Some(leader) = after.leader.filter(|_| after.leader != before.leader) {
                     *led_counts.entry(leader).or_default() += 1;
                 }
                 *self
-                    .partition_mut(topic.id.0.as_u128(), index)
+                    .partition_mut(topic.id.0.as_u128(), id.partition.0)
                     .expect("it was just read") = after;
             }
         }

@@ -18,7 +18,7 @@ pub enum ClusterLevel {
     DiskFaults = 4,
     /// Adds tiered storage, the consumer group protocol of KIP-848 with group configs, and tagged fields in replication messages.
     Tiering = 5,
-    /// Adds the identity of the remote store.
+    /// Adds the identity of the remote store, and the brokers' offline and cordoned log directories.
     StoreIdentity = 6,
 }
 

@@ -19,6 +19,7 @@ pub mod health;
 mod image;
 mod level;
 mod log_bounds;
+mod log_dirs;
 mod member;
 mod nodes;
 mod partition;
@@ -52,6 +53,8 @@ pub use group_configs::{GroupConfigs, GroupSettingsRecord};
 pub use image::{ApplyError, ImageVersion, MetadataImage};
 pub use level::{ClusterLevel, LevelSupport};
 pub use log_bounds::LogBounds;
+#[doc(hidden)]
+pub use log_dirs::{LogDirReport, ReportedLogDir};
 pub use member::{DirectoryId, Member, Seat};
 pub use nodes::{NodeRecord, Nodes, UnfittingNode};
 pub use partition::{Candidate, LogEnd, Loss, Partition};

@@ -1,9 +1,11 @@
 //! The part of the metadata image that describes the nodes: the cluster's members, the voters, and the registered brokers.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use super::fault::BrokerFault;
 use super::level::ClusterLevel;
+use super::log_dirs::LogDirReport;
 use super::member::{Member, Seat};
 use super::partition::Loss;
 use super::record::MetadataRecord;
@@ -18,6 +20,7 @@ pub struct Nodes {
     members: BTreeMap<NodeId, Member>,
     brokers: BTreeMap<NodeId, Registration>,
     faults: BTreeMap<NodeId, BrokerFault>,
+    log_dirs: BTreeMap<NodeId, Arc<LogDirReport>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
@@ -39,6 +42,9 @@ pub enum NodeRecord {
         node: NodeId,
         fault: Option<BrokerFault>,
     },
+    /// Replaces the broker's earlier report. Since layout version 8.
+    #[doc(hidden)]
+    LogDirsReported(Box<LogDirReport>),
 }
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -124,6 +130,24 @@ impl Nodes {
         self.faults.get(&node).copied()
     }
 
+    /// What the broker has last reported of its log directories.
+    #[doc(hidden)]
+    pub fn log_dirs(&self, node: NodeId) -> Option<&LogDirReport> {
+        self.log_dirs.get(&node).map(Arc::as_ref)
+    }
+
+    #[doc(hidden)]
+    pub fn log_dir_reports(&self) -> impl Iterator<Item = &LogDirReport> {
+        self.log_dirs.values().map(Arc::as_ref)
+    }
+
+    /// Only for a copy that is not part of an image.
+    pub(super) fn show_as_fenced(&mut self, node: NodeId) {
+        if let Some(broker) = self.brokers.get_mut(&node) {
+            broker.is_fenced = true;
+        }
+    }
+
     /// Whether `node` remains the leader of the partitions of which it has the only replica. A broker that is fenced for a hung disk does,
     /// because it may still serve reads, and no other broker could take over.
     pub fn keeps_single_replicas(&self, node: NodeId) -> bool {
@@ -169,6 +193,7 @@ impl Nodes {
             NodeRecord::NodeRemoved(node) => {
                 self.members.remove(node);
                 self.faults.remove(node);
+                self.log_dirs.remove(node);
                 changed = self
                     .brokers
                     .remove(node)
@@ -203,6 +228,15 @@ impl Nodes {
                     changed = Some((*node, Loss::Nothing));
                 }
             }
+            NodeRecord::LogDirsReported(report) => {
+                let node = report.node;
+                self.broker(node).ok_or(UnfittingNode::NoSuchBroker(node))?;
+                if report.directories.is_empty() {
+                    self.log_dirs.remove(&node);
+                } else {
+                    self.log_dirs.insert(node, report.clone().into());
+                }
+            }
         }
         if had_voter && self.voters().next().is_none() {
             return Err(UnfittingNode::NoVoter);
@@ -224,6 +258,7 @@ impl Nodes {
                         fault: Some(fault),
                     }),
             )
+            .chain((self.log_dir_reports().cloned().map(Box::new)).map(NodeRecord::LogDirsReported))
             .map(MetadataRecord::from)
     }
 }

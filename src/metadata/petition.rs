@@ -61,7 +61,8 @@ pub struct IsrChange {
 impl Petition {
     /// Returns the partition with the request applied. `None` if the request is stale or not allowed.
     pub fn grant(&self, before: &Partition, nodes: &Nodes) -> Option<Partition> {
-        Some(self.apply(before, nodes)?.checked(before, nodes))
+        let nodes = nodes.for_partition(self.partition);
+        Some(self.apply(before, &nodes)?.checked(before, &nodes))
     }
 
     fn apply(&self, before: &Partition, nodes: &Nodes) -> Option<Partition> {

@@ -144,6 +144,7 @@ impl MetadataRecord {
             | Self::ProducerIdsAllocated { .. } => 1,
             Self::PartitionChanged { .. } => 2,
             Self::Node(record) if matches!(**record, NodeRecord::FaultChanged { .. }) => 6,
+            Self::Node(record) if matches!(**record, NodeRecord::LogDirsReported(_)) => 8,
             Self::CopiesSet { .. } | Self::Node(_) => 3,
             Self::AssignmentSet { .. } => 4,
             Self::Security(_) => 5,

@@ -6,7 +6,7 @@ use kafka_protocol::messages::BrokerId;
 
 use crate::admin_context::AdminContext;
 use corelog_base::config::HostPort;
-use corelog_base::model::NodeId;
+use corelog_base::model::{NodeId, TopicPartition};
 use corelog_metadata::{MetadataImage, Nodes, Partition, Registration};
 
 pub struct Brokers<'a> {
@@ -73,11 +73,12 @@ impl<'a> Brokers<'a> {
     }
 }
 
-pub fn offline_replicas(nodes: &Nodes, partition: &Partition) -> Vec<BrokerId> {
+/// The replicas on fenced brokers and in offline log directories.
+pub fn offline_replicas(nodes: &Nodes, id: TopicPartition, partition: &Partition) -> Vec<BrokerId> {
     partition
         .replicas
         .iter()
-        .filter(|it| !nodes.serves(**it))
+        .filter(|node| !nodes.serves(**node) || nodes.is_replica_offline(**node, id))
         .map(|it| BrokerId(it.0))
         .collect()
 }

@@ -19,7 +19,7 @@ use crate::security::authorized_operations;
 use crate::text::{name_of, text};
 use corelog_base::config::BrokerConfig;
 use corelog_base::model::internal_topic::is_internal;
-use corelog_base::model::{NodeId, TopicId, TopicName};
+use corelog_base::model::{NodeId, TopicId, TopicName, TopicPartition};
 use corelog_controller::{
     ControllerCommand, CreateTopicError, ELECTION_EXPECTED_WITHIN, NewTopic, NewTopicLayout,
     NotFollowed, NotStored,
@@ -294,7 +294,7 @@ impl<G: Gate> TopicAnswer<'_, G> {
     fn present(&self, topic: &Topic) -> MetadataResponseTopic {
         let partitions = topic
             .partitions_from(0)
-            .map(|(id, partition)| self.partition(id.partition.0, partition));
+            .map(|(id, partition)| self.partition(id, partition));
         let response = MetadataResponseTopic::default()
             .with_name(Some(name_of(topic)))
             .with_is_internal(self.version >= INTERNAL_FROM && is_internal(topic.name.as_str()))
@@ -314,9 +314,9 @@ impl<G: Gate> TopicAnswer<'_, G> {
         response
     }
 
-    fn partition(&self, index: i32, partition: &Partition) -> MetadataResponsePartition {
-        let described = describe(index, partition)
-            .with_offline_replicas(offline_replicas(self.nodes, partition));
+    fn partition(&self, id: TopicPartition, partition: &Partition) -> MetadataResponsePartition {
+        let described = describe(id.partition.0, partition)
+            .with_offline_replicas(offline_replicas(self.nodes, id, partition));
         let leader = partition.leader.and_then(|it| self.nodes.broker(it));
         if leader.is_none_or(|it| it.listener(self.listener).is_some()) {
             return described;

@@ -108,7 +108,7 @@ impl Page {
             let partitions = topic.partitions_from(first).take(taken);
             let partitions = partitions.map(|(id, partition)| {
                 describe(id.partition.0, partition)
-                    .with_offline_replicas(offline_replicas(nodes, partition))
+                    .with_offline_replicas(offline_replicas(nodes, id, partition))
             });
             self.topics.push(
                 DescribeTopicPartitionsResponseTopic::default()

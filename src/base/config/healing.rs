@@ -1,10 +1,11 @@
 //! The configs for self-healing and for draining a broker.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::check::parse_list;
 use super::error::ConfigError;
+use super::log_dirs::absolute_path;
 use super::overrides::Overrides;
 
 /// Kafka's config for log directories that get no new replicas (KIP-1066).
@@ -21,10 +22,17 @@ pub struct HealingConfig {
     pub disk_usage_max: f64,
 }
 
-/// Whether these configs of one broker cordon its log directory. A broker has only one, so any entry does.
+/// Whether these configs of one broker cordon any of its log directories.
 pub fn is_cordoned(overrides: &Overrides) -> bool {
     let dirs = overrides.get(CORDONED_LOG_DIRS).unwrap_or_default();
     parse_list(dirs).next().is_some()
+}
+
+/// Whether this value of `cordoned.log.dirs` names `log_dir`, which is absolute. Every node comes to the same result, so a relative
+/// entry names nothing.
+pub fn cordons(value: &str, log_dir: &Path) -> bool {
+    let names = |entry: &Path| entry.is_absolute() && absolute_path(entry) == log_dir;
+    parse_list(value).any(|entry| entry == "*" || names(Path::new(entry)))
 }
 
 /// Checks that `cordoned.log.dirs` is `*` or names `log_dir`, which is `None` if the broker's directory is unknown.
@@ -32,29 +40,40 @@ pub fn check_cordoned_dirs(
     overrides: &Overrides,
     log_dir: Option<&Path>,
 ) -> Result<(), ConfigError> {
-    let dirs = overrides.get(CORDONED_LOG_DIRS).unwrap_or_default();
-    let absolute = |path: &Path| std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
-    let log_dir = log_dir.map(absolute);
-    if parse_list(dirs).all(|dir| dir == "*" || Some(absolute(Path::new(dir))) == log_dir) {
-        return Ok(());
-    }
-    let reason = match log_dir {
-        Some(log_dir) => format!(
-            "must be * or the broker's log directory, {}",
-            log_dir.display()
-        ),
-        None => "must be *, unless the request is sent to that broker".to_owned(),
-    };
-    Err(ConfigError::invalid(CORDONED_LOG_DIRS, dirs, reason))
+    check_cordoned_among(overrides, &Vec::from_iter(log_dir.map(Path::to_owned)))
 }
 
-/// Rejects a cordon in the properties file, which the controller would not see, or in the defaults of all brokers.
+/// Checks that `cordoned.log.dirs` is `*` or names only some of `log_dirs`, which is empty if the broker's directories are unknown.
+pub fn check_cordoned_among(
+    overrides: &Overrides,
+    log_dirs: &[PathBuf],
+) -> Result<(), ConfigError> {
+    let value = overrides.get(CORDONED_LOG_DIRS).unwrap_or_default();
+    let log_dirs: Vec<_> = log_dirs.iter().map(|dir| absolute_path(dir)).collect();
+    let is_known =
+        |entry: &&str| *entry == "*" || log_dirs.contains(&absolute_path(Path::new(entry)));
+    let Some(unknown) = parse_list(value).find(|entry| !is_known(entry)) else {
+        return Ok(());
+    };
+    let names: Vec<_> = log_dirs.iter().map(|dir| dir.to_string_lossy()).collect();
+    let reason = match &names[..] {
+        [] => "must be *, unless the request is sent to that broker".to_owned(),
+        [only] => format!("must be * or the broker's log directory, {only}"),
+        _ => format!(
+            "{unknown} is not one of the broker's log directories: {}",
+            names.join(", ")
+        ),
+    };
+    Err(ConfigError::invalid(CORDONED_LOG_DIRS, value, reason))
+}
+
+/// Rejects a cordon in the defaults of all brokers.
 pub fn check_not_cordoned(overrides: &Overrides) -> Result<(), ConfigError> {
     if !is_cordoned(overrides) {
         return Ok(());
     }
     let dirs = overrides.get(CORDONED_LOG_DIRS).unwrap_or_default();
-    let reason = "can only be set as a dynamic config of one broker, for example with `corelog cluster drain`";
+    let reason = "can only be set as a dynamic config of one broker, for example with `corelog cluster drain`, or in its properties file";
     Err(ConfigError::invalid(CORDONED_LOG_DIRS, dirs, reason.into()))
 }
 
@@ -77,8 +96,21 @@ mod tests {
     }
 
     #[test]
-    fn a_cordon_in_the_properties_file_is_refused() {
-        assert!(BrokerConfig::from_file_settings(cordoning("")).is_ok());
-        assert!(BrokerConfig::from_file_settings(cordoning("*")).is_err());
+    fn the_properties_file_may_cordon_any_of_its_log_directories_and_no_other() {
+        let config = |cordoned| {
+            let settings = [("log.dirs", "/a,/b"), (CORDONED_LOG_DIRS, cordoned)];
+            BrokerConfig::from_file_settings(settings.into_iter().collect())
+        };
+        for (cordoned, expected) in [("", [false; 2]), ("/b/", [false, true]), ("*", [true; 2])] {
+            let config = config(cordoned).unwrap();
+            let lifted = (config.with_online(&Overrides::default(), &cordoning(""))).unwrap();
+            for (dir, expected) in ["/a", "/b"].map(Path::new).into_iter().zip(expected) {
+                assert_eq!(config.is_log_dir_cordoned(dir), expected);
+                assert_eq!(lifted.is_log_dir_cordoned_in_file(dir), expected);
+                assert!(!lifted.is_log_dir_cordoned(dir));
+            }
+        }
+        let refused = config("/a,/c").unwrap_err().to_string();
+        assert!(refused.contains("/c is not one of"), "{refused}");
     }
 }

@@ -8,7 +8,7 @@ pub const KEEP_REASSIGNMENTS_IN_PROGRESS: i32 = 10_000;
 /// tag. Its value is the node ids of the awaited replicas, each as a big-endian 32-bit integer.
 pub const AWAITED_REPLICAS: i32 = 10_001;
 
-/// A field of a DescribeQuorum response that lists the nodes with a hung or offline disk, and the brokers in a crash loop.
+/// A field of a DescribeQuorum response that lists the nodes with a hung or offline disk, the offline log directories, and the brokers in a crash loop.
 pub const NODE_FAULTS: i32 = 10_002;
 
 /// An empty field of a DescribeLogDirs request. In the response, each directory then has a field with this tag. Its value is the number of
@@ -21,6 +21,11 @@ pub const RESERVED_BYTES: i32 = 10_010;
 /// replica's local start offset, and the seconds for which its uploads have been stalled.
 #[doc(hidden)]
 pub const REMOTE_BYTES: i32 = 10_011;
+
+/// An empty field of a DescribeLogDirs request. In the response, each online directory then has a field with this tag. Its value is a
+/// big-endian 64-bit integer that is equal for the directories of this broker that share a file system, and therefore their space.
+#[doc(hidden)]
+pub const FILE_SYSTEM: i32 = 10_012;
 
 /// An empty field of a DescribeLogDirs request. If the cluster needs a remote store, the response then has a field with this tag. Its value
 /// is empty, or says why this broker cannot use the store.

@@ -215,6 +215,11 @@ fn faults(nodes: &Nodes, contacts: &Contacts, now: Monotonic) -> Vec<NodeFault> 
             directory: trouble.map_or_else(String::new, |trouble| trouble.directory.clone()),
         })
     };
-    let members = nodes.members();
-    members.filter_map(|member| fault_of(member.node)).collect()
+    let of_nodes = nodes.members().filter_map(|member| fault_of(member.node));
+    let reports = (nodes.log_dir_reports()).filter(|report| nodes.serves(report.node));
+    let of_log_dirs = reports.flat_map(|report| {
+        let offline = report.directories.iter().filter(|dir| dir.is_offline);
+        offline.map(|dir| NodeFault::of_log_dir(report.node, &dir.path))
+    });
+    of_nodes.chain(of_log_dirs).collect()
 }

@@ -97,7 +97,9 @@ impl DiskHealth {
         self.lock().directory = directory;
     }
 
-    pub(super) fn is_offline(&self) -> bool {
+    /// Whether the directory of the metadata log has failed, or all log directories have.
+    #[doc(hidden)]
+    pub fn is_offline(&self) -> bool {
         self.0.is_offline.load(SeqCst)
     }
 

@@ -1,15 +1,17 @@
 //! The rules of self-healing, as a state machine without I/O.
 //!
 //! - A broker is *lost* when it has replicas and has been down or faulty for the delay. Its replicas are replaced, the least redundant first.
+//! - A replica is lost when its log directory has been offline for the delay. It is replaced on another broker, and its broker keeps the rest.
 //! - A broker is *new* when it has been up for the delay and then has too few replicas. It gets its share once per start.
 //! - Nothing starts while more brokers with replicas are down than the config allows, because the cause is then more likely the network.
-//! - New brokers wait while any broker with replicas is down, and while an operator moves replicas. Repairs do not wait for operators.
+//! - New brokers wait while any replica is down or offline, and while an operator moves replicas. Repairs do not wait for operators.
 //! - A move starts only if every sound broker has just reported its disk, and the target has room for all replicas on their way to it.
-//! - A move in progress is left alone, unless its target includes a lost broker.
+//! - A move in progress is left alone, unless its target includes a lost broker or replica.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use super::offline_replicas::{OfflineReplicas, Replica};
 use super::presence::{Presence, Status};
 use super::state::{HealingState, Stop};
 use crate::command::Reassignment;
@@ -37,6 +39,7 @@ const NEW_BELOW_PERCENT: usize = 80;
 pub struct Healer {
     state: HealingState,
     presence: Presence,
+    offline: OfflineReplicas,
     checks_at: Option<Monotonic>,
     plans_at: Option<Monotonic>,
     /// The new brokers that do not have their share yet.
@@ -56,10 +59,24 @@ struct Check<'a> {
     now: Monotonic,
 }
 
-/// What there is to do. Exactly one of the lists is empty.
+/// What there is to do. `new` is empty exactly if something is lost.
 struct Work {
     lost: Vec<NodeId>,
+    lost_replicas: BTreeSet<Replica>,
     new: Vec<NodeId>,
+}
+
+impl Work {
+    fn first_to_repair(&self) -> Option<NodeId> {
+        let of_replica = self.lost_replicas.first().map(|(node, _)| node);
+        self.lost.first().or(of_replica).copied()
+    }
+
+    /// Whether one of these replicas of the partition is lost, alone or with its broker.
+    fn loses_any(&self, id: TopicPartition, replicas: &[NodeId]) -> bool {
+        (replicas.iter())
+            .any(|node| self.lost.contains(node) || self.lost_replicas.contains(&(*node, id)))
+    }
 }
 
 impl Healer {
@@ -110,6 +127,7 @@ impl Healer {
     fn find_work(&mut self, Check { image, config, now }: Check<'_>) -> Result<Work, HealingState> {
         if !config.is_enabled {
             self.presence.observe(image, std::iter::empty(), now);
+            self.offline = OfflineReplicas::default();
             return Err(HealingState::Off);
         }
         self.started
@@ -124,6 +142,7 @@ impl Healer {
         }
         let holders = || replica_counts.keys().copied();
         self.presence.observe(image, holders(), now);
+        self.offline.observe(image, now);
         if image.level() < ClusterLevel::Reassignment {
             return Err(HealingState::Stopped(Stop::LevelTooLow));
         }
@@ -138,14 +157,16 @@ impl Healer {
             self.presence
                 .has_been(*node, Status::Down, config.delay, now)
         });
-        if !lost.is_empty() {
-            return Ok(Work {
-                lost,
-                new: Vec::new(),
-            });
+        let repairs = Work {
+            lost,
+            lost_replicas: self.offline.offline_for(config.delay, now),
+            new: Vec::new(),
+        };
+        if repairs.first_to_repair().is_some() {
+            return Ok(repairs);
         }
-        if let Some(node) = down.first() {
-            return Err(HealingState::Waiting(*node));
+        if let Some(node) = down.first().copied().or(self.offline.first_broker()) {
+            return Err(HealingState::Waiting(node));
         }
         if !is_operator_moving {
             self.find_new_brokers(&replica_counts, config.delay, now);
@@ -154,7 +175,7 @@ impl Healer {
             return Err(HealingState::Idle);
         }
         let new = self.filling.iter().copied().collect();
-        Ok(Work { lost, new })
+        Ok(Work { new, ..repairs })
     }
 
     fn find_new_brokers(
@@ -183,8 +204,8 @@ impl Healer {
     }
 
     fn do_work(&mut self, check: Check<'_>, work: &Work) -> (HealingState, Vec<Reassignment>) {
-        let working = match work.lost.first() {
-            Some(node) => HealingState::Repairing(*node),
+        let working = match work.first_to_repair() {
+            Some(node) => HealingState::Repairing(node),
             None => HealingState::Spreading(work.new[0]),
         };
         // A stop lasts until a plan succeeds.
@@ -205,7 +226,7 @@ impl Healer {
             return (unplanned, Vec::new());
         }
         self.awaits_reports_since = None;
-        let running_count = self.running_count(check.image, &work.lost);
+        let running_count = self.running_count(check.image, work);
         let moves_max = check.config.moves_max.saturating_sub(running_count);
         if moves_max == 0 || self.plans_at.is_some_and(|at| check.now < at) {
             return (unplanned, Vec::new());
@@ -245,10 +266,10 @@ impl Healer {
 
     /// Counts the moves that use up `self.healing.moves.max`, including the repairs that an earlier controller started. A move that
     /// cannot proceed does not count.
-    fn running_count(&self, image: &MetadataImage, lost: &[NodeId]) -> usize {
+    fn running_count(&self, image: &MetadataImage, work: &Work) -> usize {
         let running = partitions(image).filter(|(id, partition)| {
-            (self.started.contains(id) || includes_any(&partition.removing, lost))
-                && !includes_any(partition.target_replicas(), lost)
+            (self.started.contains(id) || work.loses_any(*id, &partition.removing))
+                && !work.loses_any(*id, partition.target_replicas())
                 && partition
                     .leader
                     .is_some_and(|leader| image.nodes().fault(leader).is_none())
@@ -266,7 +287,7 @@ impl Healer {
             HealingState::Stopped(Stop::DiskFull)
         } else if has(Obstacle::TooFewBrokers) {
             HealingState::Stopped(Stop::TooFewBrokers)
-        } else if work.lost.is_empty() {
+        } else if work.first_to_repair().is_none() {
             self.filling.clear();
             HealingState::Idle
         } else {
@@ -286,7 +307,7 @@ impl Healer {
         let from_faulty_count = partitions(check.image)
             .filter(|(_, partition)| partition.is_reassigning() && has_faulty_leader(partition))
             .count();
-        let (mut ids, mut inputs) = (Vec::new(), Vec::new());
+        let (mut ids, mut inputs, mut lost) = (Vec::new(), Vec::new(), Vec::new());
         let mut incoming_bytes: BTreeMap<NodeId, u64> = BTreeMap::new();
         for (topic, all) in check.image.topics().enumerate() {
             for (id, partition) in all.partitions_from(0) {
@@ -307,7 +328,11 @@ impl Healer {
                     && (!has_faulty_leader(partition)
                         || from_faulty_count < check.config.moves_max)
                     && replicas.iter().all(is_valid)
-                    && (is_steady || includes_any(replicas, &work.lost));
+                    && (is_steady || work.loses_any(id, replicas));
+                let lost_here = replicas
+                    .iter()
+                    .filter(|node| work.lost_replicas.contains(&(**node, id)));
+                lost.extend(lost_here.map(|node| (ids.len(), *node)));
                 ids.push(id);
                 inputs.push(balance::Partition {
                     topic,
@@ -346,17 +371,13 @@ impl Healer {
         };
         (
             ids,
-            balance::plan_at_most(moves_max, &brokers, &inputs, goal),
+            balance::plan_replacing(&lost, moves_max, &brokers, &inputs, goal),
         )
     }
 }
 
 fn partitions(image: &MetadataImage) -> impl Iterator<Item = (TopicPartition, &Partition)> {
     image.topics().flat_map(|topic| topic.partitions_from(0))
-}
-
-fn includes_any(replicas: &[NodeId], nodes: &[NodeId]) -> bool {
-    replicas.iter().any(|replica| nodes.contains(replica))
 }
 
 #[cfg(test)]

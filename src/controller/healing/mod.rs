@@ -6,6 +6,7 @@
 //! After a crash: moves in progress continue, because they are in the metadata log. The next controller restarts every delay.
 
 mod healer;
+mod offline_replicas;
 mod presence;
 mod state;
 mod watch;

@@ -10,9 +10,9 @@ pub enum HealingState {
     #[default]
     Off,
     Idle,
-    /// A broker that has replicas is down, but not yet for `self.healing.delay.ms`.
+    /// A broker that has replicas is down, or some of its replicas are offline, but not yet for `self.healing.delay.ms`.
     Waiting(NodeId),
-    /// The replicas of this lost broker are being replaced.
+    /// The replicas of this lost broker, or this broker's offline replicas, are being replaced.
     Repairing(NodeId),
     /// Replicas are being moved to this new broker.
     Spreading(NodeId),
@@ -66,10 +66,12 @@ impl HealingState {
             Self::Off => tracing::info!("self-healing is off"),
             Self::Idle => tracing::info!("self-healing has nothing to do"),
             Self::Waiting(node) => tracing::info!(
-                "self-healing will replace the replicas of broker {node} if it stays down for self.healing.delay.ms"
+                "self-healing will replace the replicas of broker {node} if it stays down for self.healing.delay.ms, or those of them that stay offline"
             ),
             Self::Repairing(node) => {
-                tracing::warn!("self-healing is replacing the replicas of broker {node}")
+                tracing::warn!(
+                    "self-healing is replacing the replicas of broker {node} that are down or offline"
+                )
             }
             Self::Spreading(node) => {
                 tracing::info!("self-healing is moving replicas to broker {node}")

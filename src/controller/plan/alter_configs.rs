@@ -4,13 +4,12 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use super::group_configs::GroupConfigPlanner;
-use super::upgrade_gate;
+use super::{cordons, upgrade_gate};
 use crate::command::{ConfigChange, ConfigResource, SettingsChange};
 use crate::error::AlterConfigError;
 use corelog_base::config::{
     AlterOperation, AlterScope, Alteration, BrokerConfig, CORDONED_LOG_DIRS, ConfigError,
-    Overrides, ResourceKind, TopicTiering, alter_resource, check_cordoned_dirs, check_not_cordoned,
-    listener_override,
+    Overrides, ResourceKind, TopicTiering, alter_resource, check_not_cordoned, listener_override,
 };
 use corelog_base::model::internal_topic::is_internal;
 use corelog_base::model::{NodeId, TopicId};
@@ -233,8 +232,7 @@ fn plan_change(
             let changed = changed(image, AlterScope::Broker, config, &before, &change.settings)?;
             let after: Overrides = changed.iter().flatten().cloned().collect();
             if after.get(CORDONED_LOG_DIRS) != before.get(CORDONED_LOG_DIRS) {
-                let log_dir = (*node == config.node_id).then_some(config.log_dir.as_path());
-                check_cordoned_dirs(&after, log_dir)?;
+                cordons::check(image.nodes(), config, *node, &after)?;
             }
             Ok(
                 changed.map(|settings| MetadataRecord::BrokerSettingsReplaced {

@@ -14,25 +14,26 @@ pub(super) fn plan(
     let before = image
         .partition(id)
         .ok_or(ElectionError::UnknownPartition(id))?;
+    let nodes = &image.nodes().for_partition(id);
     match (election, before.leader) {
         (Election::Preferred, leader) => match before.replicas.first() {
             Some(first) if leader == Some(*first) => Err(ElectionError::NotNeeded),
             Some(first) if leader.is_some() && before.isr.contains(first) => Ok(before
                 .changed(|it| it.successor = Some(*first))
-                .checked(before, image.nodes())),
+                .checked(before, nodes)),
             _ => Err(ElectionError::PreferredNotInSync),
         },
         (Election::Unclean, Some(_)) => before
-            .after_ending_wait(image.nodes())
+            .after_ending_wait(nodes)
             .ok_or(ElectionError::NotNeeded),
         (Election::Unclean, None) => before
-            .after_unclean_election(image.nodes())
+            .after_unclean_election(nodes)
             .ok_or(ElectionError::NoCandidate),
         (Election::Next, Some(leader)) => {
             let after = before.isr.iter().skip_while(|it| **it != leader).nth(1);
             Ok(before
                 .changed(|it| it.set_leader(after.or(before.isr.first()).copied()))
-                .checked(before, image.nodes()))
+                .checked(before, nodes))
         }
         (Election::Next, None) => Err(ElectionError::NoCandidate),
     }

@@ -8,6 +8,7 @@
 
 mod alter_configs;
 mod change_member;
+mod cordons;
 mod create_partitions;
 mod create_topics;
 mod delete_topics;

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 
 use super::shard_spread;
 use crate::error::LayoutError;
-use corelog_base::config::is_cordoned;
 use corelog_base::model::NodeId;
 use corelog_base::model::limits::PARTITIONS_PER_CLUSTER_MAX;
 use corelog_metadata::placement::BrokerLoads;
@@ -13,7 +12,7 @@ use corelog_metadata::{MetadataImage, Partition, PartitionRecord};
 
 /// Whether `node` must get no new replicas.
 pub fn is_draining(image: &MetadataImage, node: NodeId) -> bool {
-    is_cordoned(&image.broker_settings(Some(node)))
+    image.is_draining(node)
 }
 
 pub(super) struct Placement {

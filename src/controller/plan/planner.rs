@@ -121,6 +121,9 @@ impl Planner {
             ControllerCommand::UpdateStoreIdentity { identity, .. } => {
                 Vec::from_iter(identity.as_ref().and_then(|identity| identity.grant(image)))
             }
+            ControllerCommand::ReportLogDirs { report, .. } => {
+                Vec::from_iter(report.grant(image.nodes()))
+            }
             ControllerCommand::AllocateProducerId { .. } => feasible([next_block(image)])
                 .map(|it| MetadataRecord::ProducerIdsAllocated {
                     next_producer_id: it.end,
@@ -167,6 +170,7 @@ impl Planner {
                     | ControllerCommand::Petitions { .. }
                     | ControllerCommand::ChangeRemoteLogs { .. }
                     | ControllerCommand::UpdateStoreIdentity { .. }
+                    | ControllerCommand::ReportLogDirs { .. }
             );
         let reply = match command {
             ControllerCommand::CreateTopics { topics, reply, .. } => {
@@ -236,6 +240,7 @@ impl Planner {
             ControllerCommand::UpdateStoreIdentity { reply, .. } => {
                 with(outcome.clone().ok(), reply)
             }
+            ControllerCommand::ReportLogDirs { reply, .. } => with(settle(Ok(()), outcome), reply),
             ControllerCommand::AllocateProducerId { reply } => {
                 with(self.next_producer_id(image, outcome), reply)
             }

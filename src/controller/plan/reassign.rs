@@ -90,7 +90,11 @@ fn plan_one(
         }
     };
     let min_in_sync_count = config.min_in_sync_count(target.len());
-    Ok(before.reassigned(target, min_in_sync_count, image.nodes()))
+    let nodes = image.nodes().for_partition(TopicPartition {
+        topic: topic.id,
+        partition: reassignment.partition,
+    });
+    Ok(before.reassigned(target, min_in_sync_count, &nodes))
 }
 
 /// As in Kafka, a target may name fenced brokers. The reassignment then waits for them. A draining broker may only keep its replica.

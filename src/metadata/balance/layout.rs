@@ -1,7 +1,7 @@
 //! The assignment of replicas to brokers while a plan is being made, with the load of each broker.
 
 use std::cell::Cell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use smallvec::SmallVec;
 
@@ -17,6 +17,8 @@ pub(super) struct Layout {
     partitions: Vec<Placed>,
     /// The replicas of each topic on each broker, at `topic * brokers.len() + broker`.
     topic_counts: Vec<u32>,
+    /// The replicas that must leave their brokers, by partition and broker.
+    lost: BTreeSet<(usize, NodeId)>,
     moved_count: usize,
     lacks_room: Cell<bool>,
 }
@@ -67,6 +69,7 @@ impl Layout {
             topic_counts: vec![0; topics.max().unwrap_or(0) * brokers.len()],
             brokers,
             partitions: Vec::with_capacity(partitions.len()),
+            lost: BTreeSet::new(),
             moved_count: 0,
             lacks_room: Cell::new(false),
         };
@@ -87,6 +90,14 @@ impl Layout {
             }
         }
         layout
+    }
+
+    pub fn set_lost(&mut self, lost: &[(usize, NodeId)]) {
+        self.lost = lost.iter().copied().collect();
+    }
+
+    pub fn is_lost(&self, partition: usize, broker: BrokerIndex) -> bool {
+        self.lost.contains(&(partition, self.brokers[broker].node))
     }
 
     pub fn brokers(&self) -> &[Load] {

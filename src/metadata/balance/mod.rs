@@ -109,8 +109,22 @@ pub fn plan_at_most(
     partitions: &[Partition],
     goal: Goal<'_>,
 ) -> Plan {
+    plan_replacing(&[], moves_max, brokers, partitions, goal)
+}
+
+/// Like [`plan_at_most`], and also replaces the `lost` replicas of brokers that stay. Each is a partition's position and a broker.
+#[doc(hidden)]
+pub fn plan_replacing(
+    lost: &[(usize, NodeId)],
+    moves_max: usize,
+    brokers: &[Broker],
+    partitions: &[Partition],
+    goal: Goal<'_>,
+) -> Plan {
     assert!(goal != Goal::Rebalance || moves_max == usize::MAX);
+    assert!(goal == Goal::Repair || lost.is_empty());
     let mut layout = Layout::new(brokers, partitions);
+    layout.set_lost(lost);
     let unrepaired = repair::run(&mut layout, moves_max);
     match goal {
         Goal::Repair => {}

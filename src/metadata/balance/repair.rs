@@ -1,4 +1,4 @@
-//! Replaces the replicas on leaving brokers, and gives each partition its replication factor.
+//! Replaces lost replicas and those on leaving brokers, and gives each partition its replication factor.
 
 use std::cmp::Reverse;
 
@@ -39,6 +39,7 @@ fn staying(layout: &Layout, partition: usize) -> Replicas {
     let replicas = layout.partitions()[partition].replicas.iter().copied();
     replicas
         .filter(|broker| layout.brokers()[*broker].state != BrokerState::Leaving)
+        .filter(|broker| !layout.is_lost(partition, *broker))
         .collect()
 }
 
@@ -71,7 +72,7 @@ pub(super) fn best_target(
 ) -> Result<BrokerIndex, Obstacle> {
     let mut free = layout
         .open_brokers()
-        .filter(|broker| !replicas.contains(broker))
+        .filter(|broker| !replicas.contains(broker) && !layout.is_lost(partition, *broker))
         .peekable();
     free.peek().ok_or(Obstacle::TooFewBrokers)?;
     let fitting = free.filter(|broker| layout.check_room(partition, *broker));

@@ -42,13 +42,15 @@ impl ConnectionFlags {
         }
     }
 
-    /// Adds the flags to the remedies that are `corelog` commands.
+    /// Adds the flags to the remedies that are `corelog` commands, except `corelog log`, which works on local files.
     pub fn add_to(&self, problems: &mut [Problem]) {
         for remedy in problems
             .iter_mut()
             .flat_map(|problem| &mut problem.remedies)
         {
-            if let Some(arguments) = remedy.command.strip_prefix(PROGRAM) {
+            if let Some(arguments) = remedy.command.strip_prefix(PROGRAM)
+                && !arguments.starts_with("log ")
+            {
                 remedy.command = self.command(arguments);
             }
         }

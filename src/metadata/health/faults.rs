@@ -5,8 +5,10 @@
 //! | node id | fault | directory length | directory (UTF-8) ... | the next entry ...      (big-endian)
 //! ```
 
+use std::collections::BTreeSet;
 use std::slice;
 
+use super::command::shell_word;
 use super::problem::{Problem, ProblemKind, Remedy, START_COMMAND, named};
 use super::verdict::{HealthReport, Verdict};
 use crate::BrokerFault;
@@ -19,15 +21,34 @@ const FAULTS: [BrokerFault; 3] = [
     BrokerFault::CrashLoop,
 ];
 
+/// Marks the fault of one log directory, because released types cannot grow. An older release shows these words as part of the path.
+const LOG_DIR_PREFIX: &str = "log directory ";
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeFault {
     pub node: NodeId,
     pub fault: BrokerFault,
-    /// The node's data directory. Empty if it is not known.
+    /// The node's data directory, or `log directory PATH` if the fault affects only that one. Empty if it is not known.
     pub directory: String,
 }
 
 impl NodeFault {
+    /// An offline log directory of a broker that runs.
+    #[doc(hidden)]
+    pub fn of_log_dir(node: NodeId, path: &str) -> Self {
+        Self {
+            node,
+            fault: BrokerFault::DiskOffline,
+            directory: format!("{LOG_DIR_PREFIX}{path}"),
+        }
+    }
+
+    /// The path of the offline log directory. `None` for a fault of the whole node.
+    #[doc(hidden)]
+    pub fn log_dir(&self) -> Option<&str> {
+        self.directory.strip_prefix(LOG_DIR_PREFIX)
+    }
+
     pub fn encode_all(faults: &[Self]) -> Vec<u8> {
         let mut bytes = Vec::new();
         for entry in faults {
@@ -70,7 +91,9 @@ impl NodeFault {
         } = self;
         Some(Problem {
             kind: ProblemKind::DiskUnwritable,
-            summary: if directory.is_empty() {
+            summary: if self.log_dir().is_some() {
+                format!("{directory} of node {node} is offline")
+            } else if directory.is_empty() {
                 format!("the disk of node {node} {state}")
             } else {
                 format!("the disk of node {node} ({directory}) {state}")
@@ -84,9 +107,14 @@ impl NodeFault {
 
 /// The metadata keeps a fault after its node has stopped. Only the reports of a running node name the directory.
 pub(super) fn runs_with_failed_disk(node: NodeId, faults: &[NodeFault]) -> bool {
-    faults.iter().any(|entry| {
-        entry.node == node && entry.fault != BrokerFault::CrashLoop && !entry.directory.is_empty()
-    })
+    let mut of_node =
+        (faults.iter()).filter(|entry| entry.node == node && entry.log_dir().is_none());
+    of_node.any(|entry| entry.fault != BrokerFault::CrashLoop && !entry.directory.is_empty())
+}
+
+/// Only a broker that is not fenced has such faults.
+pub(super) fn has_offline_log_dir(node: NodeId, faults: &[NodeFault]) -> bool {
+    (faults.iter()).any(|entry| entry.node == node && entry.log_dir().is_some())
 }
 
 /// For a report from the metadata that `node` has stored. While its disk hangs, it sees no controller even if the other voters run.
@@ -109,13 +137,13 @@ pub fn allow_for_own_fault(node: NodeId, faults: &[NodeFault], problems: &mut [P
     }
 }
 
-/// One remedy for each kind of disk fault among `nodes`.
+/// One remedy for each kind of disk fault among `nodes`, and one for each offline log directory.
 pub(super) fn disk_remedies(nodes: &[NodeId], faults: &[NodeFault]) -> Vec<Remedy> {
     let with = |fault| {
         let found = faults
             .iter()
             .filter(|entry| entry.fault == fault && nodes.contains(&entry.node));
-        let found: Vec<_> = found.map(|entry| entry.node).collect();
+        let found: BTreeSet<_> = found.map(|entry| entry.node).collect();
         (!found.is_empty()).then(|| named("node", &found))
     };
     let hangs = with(BrokerFault::DiskHangs).map(|nodes| {
@@ -124,13 +152,33 @@ pub(super) fn disk_remedies(nodes: &[NodeId], faults: &[NodeFault]) -> Vec<Remed
             "journalctl --dmesg",
         )
     });
+    let replacement = |entry: &NodeFault| {
+        let (node, path) = (entry.node, entry.log_dir()?);
+        Some(Remedy::new(
+            format!(
+                "if the data in {path} is lost, mount an empty disk there and run this on node {node}; partitions without another replica lose their records"
+            ),
+            format!(
+                "corelog log replace-dir {} && systemctl restart corelog",
+                shell_word(path)
+            ),
+        ))
+    };
+    let of_nodes = faults.iter().filter(|entry| nodes.contains(&entry.node));
+    let replacements: Vec<_> = of_nodes.filter_map(replacement).collect();
     let offline = with(BrokerFault::DiskOffline).map(|nodes| {
+        // An empty disk in place of one of several needs the next remedy.
+        let action = if replacements.is_empty() {
+            "repair or replace"
+        } else {
+            "repair or mount"
+        };
         Remedy::new(
-            format!("repair or replace the disk of {nodes}, and restart the broker"),
+            format!("{action} the disk of {nodes}, and restart the broker"),
             "systemctl restart corelog",
         )
     });
-    hangs.into_iter().chain(offline).collect()
+    (hangs.into_iter().chain(offline).chain(replacements)).collect()
 }
 
 impl HealthReport {
@@ -148,6 +196,7 @@ impl HealthReport {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::health::ConnectionFlags;
     use crate::health::detailed::{ClusterState, assess_with_faults, can_stop_with_faults};
 
     fn of_node_2(fault: BrokerFault) -> NodeFault {
@@ -239,6 +288,43 @@ mod tests {
             .iter()
             .map(|remedy| &remedy.command);
         assert!(commands.eq(["systemctl restart corelog", "corelog cluster drain 2 --yes"]));
+    }
+
+    #[test]
+    fn an_offline_log_directory_is_named_with_the_command_that_replaces_it() {
+        let faults = [NodeFault::of_log_dir(NodeId(2), "/disk 2")];
+        let faults = NodeFault::decode_all(&NodeFault::encode_all(&faults));
+        let cluster = ClusterState::example(&[], &[(&[1, 2, 3], &[1, 3], 2), (&[2], &[], 1)]);
+        let mut problems = assess_with_faults(&cluster, &faults).problems;
+        ConnectionFlags::new(&["a:1".into()]).add_to(&mut problems);
+        assert_eq!(problems.len(), 3);
+        assert_eq!(
+            problems[0].summary,
+            "log directory /disk 2 of node 2 is offline"
+        );
+        for problem in problems {
+            let commands = problem.remedies.iter().map(|remedy| &remedy.command);
+            assert_eq!(
+                Vec::from_iter(commands),
+                [
+                    "systemctl restart corelog",
+                    "corelog log replace-dir '/disk 2' && systemctl restart corelog"
+                ]
+            );
+        }
+    }
+
+    #[test]
+    fn a_voter_with_an_offline_log_directory_counts_towards_the_quorum() {
+        let mut cluster = ClusterState::example(&[], &[]);
+        let faults = [1, 2].map(|node| NodeFault::of_log_dir(NodeId(node), "/b"));
+        let report = assess_with_faults(&cluster, &faults);
+        assert_eq!(report.verdict, Verdict::Degraded);
+        cluster.controller = None;
+        assert_eq!(
+            starts(&assess_with_faults(&cluster, &faults).problems),
+            ["start or reconnect a majority of the voters (nodes 1, 2, 3)"]
+        );
     }
 
     #[test]

@@ -124,7 +124,8 @@ impl Problem {
             for node in partition.replicas.iter().copied().map(NodeId) {
                 let is_out_of_sync = !partition.in_sync.contains(&node.0);
                 // A broker with a failed disk need not be fenced, but it cannot catch up.
-                let has_failed = faults::runs_with_failed_disk(node, faults)
+                let has_failed = (faults::runs_with_failed_disk(node, faults)
+                    || faults::has_offline_log_dir(node, faults))
                     && (is_out_of_sync || partition.leader.is_none());
                 if !cluster.is_serving(node) || has_failed {
                     missing.insert(node);
@@ -143,7 +144,8 @@ impl Problem {
         }
         // A move copies from the leader, so it cannot help a partition without one.
         if kind != ProblemKind::Offline {
-            let lost = missing.iter().take(DRAIN_REMEDIES_MAX);
+            let lost = (missing.iter()).filter(|node| !faults::has_offline_log_dir(**node, faults));
+            let lost = lost.take(DRAIN_REMEDIES_MAX);
             remedies.extend(lost.map(|node| Remedy::drain(*node, cluster)));
         }
         Self {
@@ -243,6 +245,7 @@ impl Remedy {
     fn bring_back(nodes: &[NodeId], faults: &[NodeFault]) -> Vec<Self> {
         let mut stopped = nodes.to_vec();
         stopped.retain(|node| !faults::runs_with_failed_disk(*node, faults));
+        stopped.retain(|node| !faults::has_offline_log_dir(*node, faults));
         let mut remedies = faults::disk_remedies(nodes, faults);
         remedies.extend(Self::start(&stopped));
         remedies

@@ -101,7 +101,7 @@ fn partition_problem(
     let (state, last_resort) = match kind {
         ProblemKind::Offline => (
             "without a leader: reads and writes fail",
-            unclean_election(&partitions, cluster),
+            unclean_election(&partitions, cluster, faults),
         ),
         ProblemKind::UnverifiedLeader => {
             return Problem::unverified_leaders(partitions, cluster, faults);
@@ -117,8 +117,14 @@ fn partition_problem(
 }
 
 /// For the first partition that has a running replica to elect.
-fn unclean_election(offline: &[AffectedPartition], cluster: &ClusterState) -> Option<Remedy> {
-    let is_serving = |node: &i32| cluster.is_serving(NodeId(*node));
+fn unclean_election(
+    offline: &[AffectedPartition],
+    cluster: &ClusterState,
+    faults: &[NodeFault],
+) -> Option<Remedy> {
+    let is_serving = |&node: &i32| {
+        cluster.is_serving(NodeId(node)) && !faults::has_offline_log_dir(NodeId(node), faults)
+    };
     let first = offline
         .iter()
         .find(|partition| partition.replicas.iter().any(is_serving))?;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::error::{ApiError, Code};
-use corelog_base::config::{BrokerConfig, REGISTRY_TOPIC, is_cordoned};
+use corelog_base::config::{BrokerConfig, REGISTRY_TOPIC};
 use corelog_base::model::{IsolationLevel, LeaderEpoch, NodeId, PartitionIndex, TopicId};
 use corelog_client::cluster::Cluster;
 use corelog_client::connection::ClientOptions;
@@ -98,7 +98,7 @@ pub(super) fn check(image: &MetadataImage, static_config: &BrokerConfig) -> Resu
 /// The brokers that accept new replicas.
 fn brokers(image: &MetadataImage) -> impl Iterator<Item = &Registration> {
     let brokers = image.nodes().brokers();
-    brokers.filter(|broker| !is_cordoned(&image.broker_settings(Some(broker.node))))
+    brokers.filter(|broker| !image.is_draining(broker.node))
 }
 
 /// The replicas to which the topic should grow. It follows `offsets.topic.replication.factor` as brokers join, like the offsets topic,

@@ -1,5 +1,5 @@
 //! Measures the log directories' file systems periodically, to notice deletions and the writes of other programs. One shard does this for the
-//! whole broker, makes the disk report when the controller asks for one, and reports a missing remote store.
+//! whole broker, makes the disk report when the controller asks for one, and reports offline directories and a missing remote store.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -7,6 +7,7 @@ use std::time::Duration;
 use crate::context::ShardContext;
 use crate::log_dirs::LogDirIndex;
 use crate::upkeep::deletion_reserve;
+use crate::upkeep::log_dir_reporter::LogDirReporter;
 use corelog_base::metrics::Gauge;
 use corelog_base::model::TopicPartition;
 use corelog_io::disk::FileSystemSpace;
@@ -40,15 +41,22 @@ impl DiskWatch {
     /// Runs as long as the shard does. `replica_sizes` collects the sizes of the replicas of all shards.
     pub async fn run(self, replica_sizes: impl AsyncFn() -> Vec<(TopicPartition, u64)>) {
         let (healing, log_dirs) = (self.context.cluster().healing(), self.context.log_dirs());
+        let reporter = LogDirReporter::new(&self.context);
         for round in 0_u64.. {
             let spaces = self.measure().await;
             self.publish();
+            reporter.report_if_due();
             if !spaces.is_empty()
                 && healing.wants_report()
                 && let Ok(sizes) = executor::timeout(SIZES_WAIT_MAX, replica_sizes()).await
             {
+                // Self-healing must not count on the room of a cordoned directory.
+                let config = self.context.config();
+                let is_open = |index| {
+                    !log_dirs.has_table() || !config.is_log_dir_cordoned(log_dirs.get(index).path())
+                };
                 let total = |bytes: fn(FileSystemSpace) -> u64| {
-                    let all = spaces.iter();
+                    let all = spaces.iter().filter(|(index, _)| is_open(*index));
                     all.map(|(index, space)| bytes(*space) / log_dirs.sharer_count(*index))
                         .sum()
                 };

@@ -10,6 +10,7 @@ mod deleted_files;
 mod deletion_reserve;
 pub(super) mod disk_watch;
 pub(super) mod eviction;
+mod log_dir_reporter;
 pub(super) mod remover;
 pub(super) mod retention;
 pub(super) mod sealed_state;

@@ -1,7 +1,9 @@
 use super::*;
 use corelog_base::config::CORDONED_LOG_DIRS;
 use corelog_base::model::BrokerEpoch;
-use corelog_metadata::{BrokerFault, ClusterId, MetadataRecord, NodeRecord, Registration};
+use corelog_metadata::{
+    BrokerFault, ClusterId, LogDirReport, MetadataRecord, NodeRecord, Registration, ReportedLogDir,
+};
 
 const DELAY_S: u64 = 60;
 const PARTITION_BYTES: u64 = 10;
@@ -63,6 +65,21 @@ impl World {
             epoch,
             is_fenced,
         });
+    }
+
+    fn set_offline(&mut self, id: i32, indexes: &[i32]) {
+        let all = partitions(&self.image).map(|(id, _)| id);
+        let offline = all.filter(|id| indexes.contains(&id.partition.0));
+        let directory = |(path, is_offline): (&str, _)| ReportedLogDir {
+            path: path.into(),
+            is_offline,
+            is_cordoned_in_file: false,
+        };
+        self.apply(NodeRecord::LogDirsReported(Box::new(LogDirReport {
+            node: NodeId(id),
+            directories: [("/a", false), ("/b", true)].map(directory).into(),
+            offline_replicas: offline.collect(),
+        })));
     }
 
     fn set(&mut self, id: TopicPartition, partition: &Partition) {
@@ -349,4 +366,40 @@ fn the_registrations_of_a_broker_in_a_crash_loop_do_not_restart_the_delay() {
         world.complete_moves();
     }
     assert_eq!(world.replica_count(1), 0);
+}
+
+#[test]
+fn only_the_offline_replicas_of_a_broker_are_replaced_each_after_its_own_delay() {
+    let mut world = World::new(4, 4, 3);
+    world.set_offline(1, &[0, 2]);
+    assert_eq!(world.pass(DELAY_S), 0);
+    assert_eq!(world.state(), HealingState::Waiting(NodeId(1)));
+    world.set_offline(1, &[0, 2, 3]);
+    assert_eq!((world.heal(), world.replica_count(1)), (2, 7));
+    assert_eq!(
+        (world.pass(DELAY_S) + world.heal(), world.replica_count(1)),
+        (1, 6)
+    );
+    for (id, partition) in partitions(&world.image) {
+        assert_eq!(partition.replicas.len(), 3);
+        assert!(
+            !(partition.replicas.iter())
+                .any(|node| world.image.nodes().is_replica_offline(*node, id))
+        );
+    }
+}
+
+#[test]
+fn an_offline_replica_that_returns_in_time_or_has_no_other_broker_stays() {
+    let mut world = World::new(3, 3, 3);
+    world.set_offline(1, &[0]);
+    world.pass(DELAY_S - 1);
+    world.set_offline(1, &[]);
+    assert_eq!(
+        (world.pass(DELAY_S), world.state()),
+        (0, HealingState::Idle)
+    );
+    world.set_offline(1, &[0]);
+    assert_eq!(world.pass(2 * DELAY_S), 0);
+    assert_eq!(world.state(), HealingState::Stopped(Stop::TooFewBrokers));
 }

@@ -1,0 +1,138 @@
+//! What the cluster knows of a broker's log directories: which are offline or cordoned, and which replicas are offline with them.
+//!
+//! The broker decides where its replicas are, and reports to the controller. A broker that has only ever had one directory reports nothing,
+//! unless its properties file cordons that directory.
+//!
+//! - For its partition, an offline replica counts as a replica on a fenced broker: see [`Nodes::for_partition`].
+//! - A replica that goes offline may have lost unsynced records, so it becomes a last-known replica, even if no other replica can lead.
+//! - A report outlasts a restart of its broker, because the directory may still be offline. The next report replaces it.
+
+use std::borrow::Cow;
+use std::path::Path;
+
+use super::image::MetadataImage;
+use super::level::ClusterLevel;
+use super::nodes::{NodeRecord, Nodes};
+use super::partition::{Loss, Partition};
+use super::record::MetadataRecord;
+use corelog_base::config::healing::cordons;
+use corelog_base::config::{CORDONED_LOG_DIRS, is_cordoned};
+use corelog_base::model::{NodeId, TopicPartition};
+
+/// The archived layout is part of the file format: see `MetadataRecord`.
+#[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
+pub struct LogDirReport {
+    pub node: NodeId,
+    /// A report without directories removes the broker's earlier report.
+    pub directories: Vec<ReportedLogDir>,
+    /// Sorted.
+    pub offline_replicas: Vec<TopicPartition>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
+pub struct ReportedLogDir {
+    /// Absolute.
+    pub path: String,
+    pub is_offline: bool,
+    /// By `cordoned.log.dirs` in the broker's properties file. A dynamic value replaces that config.
+    pub is_cordoned_in_file: bool,
+}
+
+impl LogDirReport {
+    pub fn empty(node: NodeId) -> Self {
+        Self {
+            node,
+            directories: Vec::new(),
+            offline_replicas: Vec::new(),
+        }
+    }
+
+    /// Whether `nodes` lacks this report and can take it.
+    pub fn is_due(&self, nodes: &Nodes) -> bool {
+        let known = nodes.log_dirs(self.node);
+        known.map_or(!self.directories.is_empty(), |known| known != self)
+            && nodes.broker(self.node).is_some()
+            && nodes.level() >= ClusterLevel::StoreIdentity
+    }
+
+    /// The record that stores this report, if it is due.
+    pub fn grant(&self, nodes: &Nodes) -> Option<MetadataRecord> {
+        let record = || NodeRecord::LogDirsReported(Box::new(self.clone())).into();
+        self.is_due(nodes).then(record)
+    }
+
+    pub fn has_offline_replica(&self, id: TopicPartition) -> bool {
+        self.offline_replicas.binary_search(&id).is_ok()
+    }
+}
+
+impl Nodes {
+    /// Whether the replica of `id` on `node` is in an offline log directory.
+    #[doc(hidden)]
+    pub fn is_replica_offline(&self, node: NodeId, id: TopicPartition) -> bool {
+        (self.log_dirs(node)).is_some_and(|report| report.has_offline_replica(id))
+    }
+
+    /// The nodes by which the changes of one partition are decided: a broker whose replica of it is offline appears fenced.
+    #[doc(hidden)]
+    pub fn for_partition(&self, id: TopicPartition) -> Cow<'_, Self> {
+        let mut nodes = Cow::Borrowed(self);
+        for report in self.log_dir_reports() {
+            if report.has_offline_replica(id) {
+                nodes.to_mut().show_as_fenced(report.node);
+            }
+        }
+        nodes
+    }
+}
+
+impl MetadataImage {
+    /// Whether `node` must get no new replicas, because `cordoned.log.dirs` names all of its online log directories.
+    #[doc(hidden)]
+    pub fn is_draining(&self, node: NodeId) -> bool {
+        let overrides = self.broker_settings(Some(node));
+        let Some(report) = self.nodes().log_dirs(node) else {
+            return is_cordoned(&overrides);
+        };
+        let is_dir_cordoned = |dir: &ReportedLogDir| {
+            let dynamic = overrides.get(CORDONED_LOG_DIRS);
+            dynamic.map_or(dir.is_cordoned_in_file, |value| {
+                cordons(value, Path::new(&dir.path))
+            })
+        };
+        let has_online = report.directories.iter().any(|dir| !dir.is_offline);
+        let mut directories = report.directories.iter();
+        directories.all(|dir| is_dir_cordoned(dir) || dir.is_offline && has_online)
+    }
+
+    /// The partitions that change because the offline replicas of `node` were those of `before`, and are now those of this image.
+    pub(super) fn changes_after_report(
+        &self,
+        node: NodeId,
+        before: &Nodes,
+    ) -> Vec<(TopicPartition, Partition)> {
+        let reports = [before.log_dirs(node), self.nodes().log_dirs(node)];
+        let ids = (reports.into_iter().flatten()).flat_map(|report| &report.offline_replicas);
+        let change = |&id: &TopicPartition| {
+            let is_offline = self.nodes().is_replica_offline(node, id);
+            if is_offline == before.is_replica_offline(node, id) {
+                return None;
+            }
+            let (state, nodes) = (self.partition(id)?, self.nodes().for_partition(id));
+            let after = if !is_offline {
+                state.after_fencing(node, Loss::Nothing, &nodes, |_| 0)?
+            } else if state.isr.contains(&node) {
+                // The new leader epoch makes the leader forget what the replica has acknowledged.
+                let after = state.after_withdrawal(node, Loss::Something, &nodes);
+                after.checked(state, self.nodes())
+            } else {
+                state.after_fencing(node, Loss::Something, &nodes, |_| 0)?
+            };
+            Some((id, after))
+        };
+        ids.filter_map(change).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests;

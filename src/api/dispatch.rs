@@ -5,8 +5,8 @@ use kafka_protocol::messages::ApiKey;
 use kafka_protocol::protocol::{Decodable, Encodable};
 
 use crate::cluster::{
-    api_versions, describe_cluster, describe_log_dirs, describe_quorum, find_coordinator,
-    member_changes, metadata, update_features,
+    alter_replica_log_dirs, api_versions, describe_cluster, describe_log_dirs, describe_quorum,
+    find_coordinator, member_changes, metadata, update_features,
 };
 use crate::configs::{
     alter_configs, describe_configs, incremental_alter_configs, list_config_resources,
@@ -227,6 +227,7 @@ pub fn dispatch(
         ApiKey::ListPartitionReassignments => {
             body.answer(context, list_partition_reassignments::handle)
         }
+        ApiKey::AlterReplicaLogDirs => body.answer(context, alter_replica_log_dirs::handle),
         ApiKey::DescribeClientQuotas => body.answer(context, client_quotas::describe),
         ApiKey::AlterClientQuotas => body.answer(context, client_quotas::alter),
         ApiKey::DescribeQuorum => body.answer(context, describe_quorum::handle),

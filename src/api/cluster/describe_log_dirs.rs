@@ -1,22 +1,29 @@
-//! DescribeLogDirs (key 35), versions 1 to 4. KIP-113, KIP-827 (total and usable bytes from version 4 on).
+//! DescribeLogDirs (key 35), versions 1 to 5. KIP-113, KIP-827 (total and usable bytes from version 4), KIP-1066 (cordons from version 5).
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::TopicName as WireTopicName;
 use kafka_protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
 use kafka_protocol::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResponse, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
-use kafka_protocol::protocol::StrBytes;
+use kafka_protocol::protocol::{Encodable, StrBytes};
 
 use crate::admin_context::AdminContext;
 use crate::context::ApiContext;
 use crate::reply::{PendingReply, Reply, RequestId};
+use corelog_base::config::log_dirs::absolute_path;
 use corelog_base::model::{PartitionIndex, TopicPartition};
-use corelog_base::protocol::own_tags::{REMOTE_BYTES, RESERVED_BYTES, STORE_FAULT};
+use corelog_base::protocol::frame::SIZE_PREFIX_BYTES;
+use corelog_base::protocol::own_tags::{FILE_SYSTEM, REMOTE_BYTES, RESERVED_BYTES, STORE_FAULT};
+use corelog_metadata::Topic;
 use corelog_metadata::health::detailed::StoreFault;
 use corelog_shard::command::{Command, LogSize, Tiers};
+use corelog_shard::log_dirs::LogDirIndex;
+
+const CORDONED_FROM: i16 = 5;
 
 pub fn dispatch(
     context: &ApiContext,
@@ -43,92 +50,164 @@ pub fn dispatch(
         for call in calls {
             sizes.extend(call.await.into_iter().map(|size| (size.partition, size)));
         }
-        let log_dir = context.shard.log_dir();
-        let path =
-            std::path::absolute(log_dir.path()).unwrap_or_else(|_| log_dir.path().to_owned());
-        let path = StrBytes::from_string(path.display().to_string());
-        let mut result = DescribeLogDirsResult::default()
-            .with_log_dir(path)
-            .with_topics(topics(&context, &request, &sizes))
-            .with_total_bytes(-1)
-            .with_usable_bytes(-1);
-        if let Ok(space) = rustix::fs::statvfs(log_dir.path()) {
-            result = result
-                .with_total_bytes((space.f_blocks * space.f_frsize) as i64)
-                .with_usable_bytes((space.f_bavail * space.f_frsize) as i64);
-            if request.unknown_tagged_fields.contains_key(&RESERVED_BYTES) {
-                let reserved_bytes = space.f_bfree.saturating_sub(space.f_bavail) * space.f_frsize;
-                let value = reserved_bytes.to_be_bytes().to_vec();
-                result = result.with_unknown_tagged_field(RESERVED_BYTES, value.into());
-            }
+        let (log_dirs, config) = (context.shard.log_dirs(), context.config());
+        let (mut results, mut cordons) = (Vec::new(), Vec::new());
+        for (log_dir, topics) in log_dirs
+            .all()
+            .iter()
+            .zip(topics(&context, &request, &sizes))
+        {
+            let path = absolute_path(log_dir.path()).display().to_string();
+            let result = DescribeLogDirsResult::default().with_log_dir(StrBytes::from_string(path));
+            let is_online = log_dir.failure().is_none();
+            cordons.push(is_online && config.is_log_dir_cordoned(log_dir.path()));
+            results.push(if is_online {
+                with_space(result.with_topics(topics), log_dir.path(), &request)
+            } else {
+                result.with_error_code(ResponseError::KafkaStorageError.code())
+            });
         }
-        if log_dir.failure().is_some() {
-            result = result.with_error_code(ResponseError::KafkaStorageError.code());
-        }
-        let code = result.error_code;
-        let mut response = DescribeLogDirsResponse::default().with_results(vec![result]);
+        let mut response = DescribeLogDirsResponse::default().with_results(results);
         if wants_fault && context.image().needs_store() {
             let fault = match context.shard.store() {
-                Some(_) if context.config().is_store_read_only() => Some(StoreFault::read_only()),
+                Some(_) if config.is_store_read_only() => Some(StoreFault::read_only()),
                 Some(store) => store.standing().fault(context.shard.clock().monotonic()),
                 None => Some(StoreFault::unconfigured()),
             };
             let value = fault.map(|fault| fault.encode()).unwrap_or_default();
             response = response.with_unknown_tagged_field(STORE_FAULT, value.into());
         }
-        Ok(Reply::of(&id, &response)?.with_error_codes([code]))
+        let mut reply = Reply::of(&id, &response)?;
+        if id.version >= CORDONED_FROM {
+            reply.pieces = vec![with_cordons(&reply.pieces[0], &response, &cordons)];
+        }
+        Ok(reply.with_error_codes(response.results.iter().map(|result| result.error_code)))
     })
 }
 
-/// The requested topics, or all topics if the list is null. Topics and partitions without a replica on this broker are left out.
+fn with_space(
+    mut result: DescribeLogDirsResult,
+    path: &std::path::Path,
+    request: &DescribeLogDirsRequest,
+) -> DescribeLogDirsResult {
+    let Ok(space) = rustix::fs::statvfs(path) else {
+        return result;
+    };
+    let is_wanted = |tag| request.unknown_tagged_fields.contains_key(&tag);
+    let mut add = |tag, value: u64| {
+        (result.unknown_tagged_fields).insert(tag, value.to_be_bytes().to_vec().into());
+    };
+    if is_wanted(RESERVED_BYTES) {
+        let reserved_blocks = space.f_bfree.saturating_sub(space.f_bavail);
+        add(RESERVED_BYTES, reserved_blocks * space.f_frsize);
+    }
+    if is_wanted(FILE_SYSTEM)
+        && let Ok(status) = rustix::fs::stat(path)
+    {
+        add(FILE_SYSTEM, status.st_dev);
+    }
+    result
+        .with_total_bytes((space.f_blocks * space.f_frsize) as i64)
+        .with_usable_bytes((space.f_bavail * space.f_frsize) as i64)
+}
+
+/// For each log directory, the requested topics, or all topics if the list is null. Topics and partitions without a replica in the
+/// directory are left out. A replica that is moving also appears in its target.
 fn topics(
     context: &ApiContext,
     request: &DescribeLogDirsRequest,
     sizes: &BTreeMap<TopicPartition, LogSize>,
-) -> Vec<DescribeLogDirsTopic> {
+) -> Vec<Vec<DescribeLogDirsTopic>> {
     let wants_tiers = request.unknown_tagged_fields.contains_key(&REMOTE_BYTES);
-    let partition = |id: TopicPartition| {
-        let size = sizes.get(&id)?;
-        let partition = DescribeLogDirsPartition::default()
-            .with_partition_index(id.partition.0)
-            .with_partition_size(size.size_bytes as i64);
-        Some(match size.tiers.filter(|_| wants_tiers) {
-            Some(tiers) => partition.with_unknown_tagged_field(REMOTE_BYTES, tagged(tiers).into()),
-            None => partition,
-        })
+    let log_dirs = context.shard.log_dirs();
+    let moves = log_dirs.moves(|_| true).into_iter();
+    let moves: BTreeMap<_, _> = moves.map(|moving| (moving.id, moving)).collect();
+    let entries = |id: TopicPartition| {
+        let entry = |size_bytes: u64| {
+            DescribeLogDirsPartition::default()
+                .with_partition_index(id.partition.0)
+                .with_partition_size(size_bytes as i64)
+        };
+        let source = log_dirs.index_of(id);
+        let current = sizes.get(&id).map(|size| {
+            let tiers = size.tiers.filter(|_| wants_tiers);
+            let tags = tiers.map(|tiers| (REMOTE_BYTES, tagged(tiers).into()));
+            entry(size.size_bytes).with_unknown_tagged_fields(tags.into_iter().collect())
+        });
+        // Another shard may have just completed the move.
+        let moving = (moves.get(&id)).filter(|moving| Some(moving.target) != source);
+        let future = moving.map(|moving| {
+            let future = entry(moving.progress.copied_bytes).with_is_future_key(true);
+            (
+                moving.target,
+                future.with_offset_lag(moving.progress.offset_lag),
+            )
+        });
+        source.zip(current).into_iter().chain(future)
     };
-    let row = |name: &str, partitions: Vec<DescribeLogDirsPartition>| {
-        let name = WireTopicName(StrBytes::from_string(name.to_owned()));
-        DescribeLogDirsTopic::default()
-            .with_name(name)
-            .with_partitions(partitions)
+    let mut all = vec![Vec::new(); log_dirs.all().len()];
+    let mut add = |topic: &Topic, indexes: &mut dyn Iterator<Item = i32>| {
+        let ids = indexes.map(|index| TopicPartition {
+            topic: topic.id,
+            partition: PartitionIndex(index),
+        });
+        let mut by_directory = BTreeMap::<LogDirIndex, Vec<_>>::new();
+        for (directory, entry) in ids.flat_map(&entries) {
+            by_directory.entry(directory).or_default().push(entry);
+        }
+        for (directory, partitions) in by_directory {
+            let name = WireTopicName(StrBytes::from_string(topic.name.to_string()));
+            let row = DescribeLogDirsTopic::default().with_name(name);
+            all[directory.position()].push(row.with_partitions(partitions));
+        }
     };
     let image = context.image();
-    let mut topics: Vec<_> = match &request.topics {
-        None => image
-            .topics()
-            .map(|topic| {
-                let partitions = topic.partitions_from(0).filter_map(|(id, _)| partition(id));
-                row(topic.name.as_str(), partitions.collect())
-            })
-            .collect(),
-        Some(asked) => asked
-            .iter()
-            .filter_map(|asked| {
-                let topic = image.topic(&asked.topic)?;
-                let ids = asked.partitions.iter().map(|index| TopicPartition {
-                    topic: topic.id,
-                    partition: PartitionIndex(*index),
-                });
-                Some(row(
-                    topic.name.as_str(),
-                    ids.filter_map(partition).collect(),
-                ))
-            })
-            .collect(),
+    match &request.topics {
+        None => (image.topics()).for_each(|topic| add(topic, &mut (0..topic.partition_count()))),
+        Some(asked) => {
+            for asked in asked {
+                if let Some(topic) = image.topic(&asked.topic) {
+                    add(topic, &mut asked.partitions.iter().copied());
+                }
+            }
+        }
+    }
+    all
+}
+
+/// Turns `frame`, which is `response` in version 4, into version 5, which the codec lacks.
+///
+/// ```text
+/// | size | header | ... | result 1: fields, IsCordoned (new), tags | result 2: ... | tags |
+/// ```
+fn with_cordons(frame: &[u8], response: &DescribeLogDirsResponse, cordons: &[bool]) -> Bytes {
+    let tags_bytes = |tags: &BTreeMap<i32, Bytes>| {
+        let bare = DescribeLogDirsTopic::default();
+        // A list without tags takes one byte.
+        size_bytes(&bare.clone().with_unknown_tagged_fields(tags.clone())) + 1 - size_bytes(&bare)
     };
-    topics.retain(|topic| !topic.partitions.is_empty());
-    topics
+    let results_bytes: usize = response.results.iter().map(size_bytes).sum();
+    let mut end = frame.len() - tags_bytes(&response.unknown_tagged_fields) - results_bytes;
+    let size = i32::try_from(frame.len() - SIZE_PREFIX_BYTES + cordons.len());
+    let mut longer = Vec::with_capacity(frame.len() + cordons.len());
+    longer.extend(
+        size.expect("the cluster's partitions are bounded")
+            .to_be_bytes(),
+    );
+    let mut copied = SIZE_PREFIX_BYTES;
+    for (result, is_cordoned) in response.results.iter().zip(cordons) {
+        end += size_bytes(result);
+        let tags_start = end - tags_bytes(&result.unknown_tagged_fields);
+        longer.extend_from_slice(&frame[copied..tags_start]);
+        longer.push(u8::from(*is_cordoned));
+        copied = tags_start;
+    }
+    longer.extend_from_slice(&frame[copied..]);
+    longer.into()
+}
+
+fn size_bytes(part: &impl Encodable) -> usize {
+    (part.compute_size(CORDONED_FROM - 1)).expect("the whole response has been encoded")
 }
 
 fn tagged(tiers: Tiers) -> Vec<u8> {
@@ -140,4 +219,36 @@ fn tagged(tiers: Tiers) -> Vec<u8> {
         stall_seconds.to_be_bytes(),
     ];
     values.concat()
+}
+
+#[cfg(test)]
+mod tests {
+    use kafka_protocol::messages::ApiKey;
+
+    use super::*;
+    use corelog_base::protocol::response;
+
+    #[test]
+    fn version_5_has_a_cordon_before_the_tags_of_each_directory() {
+        let result =
+            |path| DescribeLogDirsResult::default().with_log_dir(StrBytes::from_static_str(path));
+        let first = result("a").with_unknown_tagged_field(7, Bytes::from_static(b"xy"));
+        let body = DescribeLogDirsResponse::default()
+            .with_results(vec![first, result("b")])
+            .with_unknown_tagged_field(9, Bytes::from_static(b"z"));
+        let frame = response::encode(ApiKey::DescribeLogDirs, 5, 1, &body).unwrap();
+        let expected: [&[u8]; 7] = [
+            b"\0\0\0\x42\0\0\0\x01\0\0\0\0\0\0\0\x03",
+            b"\0\0\x02a\x01",
+            &[0xff; 16],
+            b"\x01\x01\x07\x02xy",
+            b"\0\0\x02b\x01",
+            &[0xff; 16],
+            b"\0\0\x01\x09\x01z",
+        ];
+        assert_eq!(
+            with_cordons(&frame, &body, &[true, false]),
+            expected.concat()
+        );
+    }
 }

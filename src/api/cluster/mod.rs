@@ -1,5 +1,6 @@
 //! The APIs through which clients find brokers, and operators inspect and change the nodes.
 
+pub(crate) mod alter_replica_log_dirs;
 pub mod api_versions;
 mod awaited_replicas;
 pub(crate) mod brokers;

@@ -7,6 +7,7 @@ use kafka_protocol::messages::*;
 use kafka_protocol::protocol::{Request, StrBytes};
 
 use super::DENIED;
+use crate::cluster::alter_replica_log_dirs;
 use crate::security::client_quotas;
 
 pub trait Deniable: Request {
@@ -192,6 +193,12 @@ impl Deniable for AlterPartitionReassignmentsRequest {
             .with_error_code(code)
             .with_error_message(MESSAGE)
             .with_responses(topics.collect())
+    }
+}
+
+impl Deniable for AlterReplicaLogDirsRequest {
+    fn denied(self, code: i16, _version: i16) -> AlterReplicaLogDirsResponse {
+        alter_replica_log_dirs::refused(&self, code)
     }
 }
 

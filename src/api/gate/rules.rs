@@ -138,6 +138,9 @@ pub fn judge(gate: &impl Gate, body: &Body) -> Result<Verdict, DecodeError> {
                 on_cluster(Alter)
             })
         }
+        ApiKey::AlterReplicaLogDirs => {
+            require(body, |_: &AlterReplicaLogDirsRequest| on_cluster(Alter))
+        }
         ApiKey::ElectLeaders => require(body, |_: &ElectLeadersRequest| on_cluster(Alter)),
         ApiKey::UpdateFeatures => require(body, |_: &UpdateFeaturesRequest| on_cluster(Alter)),
         ApiKey::AddRaftVoter => require(body, |_: &AddRaftVoterRequest| on_cluster(Alter)),

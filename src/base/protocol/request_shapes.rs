@@ -485,6 +485,7 @@ pub const REQUEST_SHAPES: &[RequestShape] = &[
     request(ApiKey::DeleteAcls, 2, DELETE_ACLS),
     request(ApiKey::DescribeConfigs, 4, DESCRIBE_CONFIGS),
     request(ApiKey::AlterConfigs, 2, ALTER_CONFIGS),
+    request(ApiKey::AlterReplicaLogDirs, 2, reassignments::ALTER_DIRS),
     request(ApiKey::DescribeLogDirs, 2, DESCRIBE_LOG_DIRS),
     request(ApiKey::SaslAuthenticate, 2, sasl::AUTHENTICATE),
     request(ApiKey::CreatePartitions, 2, CREATE_PARTITIONS),

@@ -60,7 +60,8 @@ pub const SERVED: &[ServedApi] = &[
     api(ApiKey::DeleteAcls, 1, 3),
     api(ApiKey::DescribeConfigs, 1, 4),
     api(ApiKey::AlterConfigs, 0, 2),
-    api(ApiKey::DescribeLogDirs, 1, 4),
+    api(ApiKey::AlterReplicaLogDirs, 1, 2),
+    api(ApiKey::DescribeLogDirs, 1, 5),
     api(ApiKey::SaslAuthenticate, 0, 2),
     api(ApiKey::CreatePartitions, 0, 3),
     api(ApiKey::DeleteGroups, 0, 2),
@@ -106,6 +107,8 @@ pub fn served(key: i16) -> Option<&'static ServedApi> {
 pub fn codec_version(key: ApiKey, version: i16) -> i16 {
     match (key, version) {
         (ApiKey::ListOffsets, 11) => 10,
+        // Only the response differs, and its handler adds the new field.
+        (ApiKey::DescribeLogDirs, 5) => 4,
         _ => version,
     }
 }

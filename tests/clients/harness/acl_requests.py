@@ -138,6 +138,7 @@ def requests(target):
         "AlterUserScramCredentials": (CLUSTER_DENIED, {"Deletions": [{"Name": "nobody", "Mechanism": 1}]}),
         "DescribeClientQuotas": (CLUSTER_DENIED, {}),
         "AlterClientQuotas": (CLUSTER_DENIED, {"Entries": [quota]}),
+        "AlterReplicaLogDirs": (CLUSTER_DENIED, {"Dirs": [{"Path": "/absent"} | indexes]}),
         "DescribeLogDirs": (CLUSTER_DENIED, indexes),
         "DescribeQuorum": (CLUSTER_DENIED, {"Topics": [{"TopicName": "__cluster_metadata", "Partitions": [partition]}]}),
         "ElectLeaders": (CLUSTER_DENIED, {"TopicPartitions": indexes["Topics"]}),

@@ -1,4 +1,4 @@
-//! The shapes of AlterPartitionReassignments and ListPartitionReassignments.
+//! The shapes of AlterPartitionReassignments, ListPartitionReassignments and AlterReplicaLogDirs.
 
 use crate::protocol::field::{BOOL, Field, INT32, Kind, array, field};
 
@@ -31,3 +31,14 @@ pub(super) const LIST: &[Field] = &[
     )
     .nullable(),
 ];
+
+pub(super) const ALTER_DIRS: &[Field] = &[array(
+    "Dirs",
+    &Kind::Struct(&[
+        field("Path", Kind::String),
+        array(
+            "Topics",
+            &Kind::Struct(&[field("Name", Kind::String), array("Partitions", &INT32)]),
+        ),
+    ]),
+)];

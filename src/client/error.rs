@@ -259,6 +259,7 @@ impl ErrorCode {
             52 => "a newer coordinator has written a marker for this producer",
             53 => "not authorized for this transactional id",
             56 => "the broker's disk failed or is full",
+            57 => "the broker has no such log directory",
             68 => "the group still has members",
             69 => "the group does not exist",
             73 => "topic deletion is disabled (delete.topic.enable)",

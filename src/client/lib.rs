@@ -16,6 +16,8 @@ pub mod configs;
 pub mod connection;
 pub mod consumer_protocol;
 pub mod delete_records;
+#[doc(hidden)]
+pub mod directories;
 pub mod elections;
 pub mod error;
 mod features;

@@ -3,14 +3,15 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use kafka_protocol::messages::DescribeLogDirsRequest;
 use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
-use kafka_protocol::messages::{ApiKey, DescribeLogDirsRequest};
 
 use super::cluster::Cluster;
+use super::directories::{Directory, asking_for_reserve, total_space};
 use super::error::ClientError;
 use super::metadata::{Broker, TopicMetadata, TopicPartition, topic_name};
 use corelog_base::model::Offset;
-use corelog_base::protocol::own_tags::{REMOTE_BYTES, RESERVED_BYTES, STORE_FAULT};
+use corelog_base::protocol::own_tags::{REMOTE_BYTES, STORE_FAULT};
 use corelog_metadata::health::detailed::StoreFault;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -21,7 +22,7 @@ pub struct LogDirs {
     pub space: Option<DiskSpace>,
 }
 
-/// The sums over a broker's log directories.
+/// The sums over the file systems of a broker's online log directories.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DiskSpace {
     pub total_bytes: u64,
@@ -97,7 +98,7 @@ impl Cluster {
         Ok(value.and_then(|value| StoreFault::decode(&String::from_utf8_lossy(value))))
     }
 
-    /// A directory that has failed counts as having no usable space.
+    /// The space leaves out offline directories. If all are offline, none of it is usable.
     pub fn describe_log_dirs(&mut self, broker: &Broker) -> Result<LogDirs, ClientError> {
         self.log_dirs(broker, &DescribeLogDirsRequest::default().with_topics(None))
     }
@@ -138,42 +139,25 @@ impl Cluster {
         broker: &Broker,
         request: &DescribeLogDirsRequest,
     ) -> Result<(LogDirs, ReplicaTiers), ClientError> {
-        let response = self.ask(&broker.address, |connection| {
-            let response = connection.call(request)?;
-            let about = format!("broker {}", broker.node);
-            connection.refuse_error(ApiKey::DescribeLogDirs, &about, response.error_code, None)?;
-            Ok(response)
-        })?;
-        let (mut dirs, mut tiers) = (LogDirs::default(), ReplicaTiers::new());
-        for dir in &response.results {
-            let (total_bytes, usable_bytes) = match dir.error_code {
-                0 => (dir.total_bytes, dir.usable_bytes),
-                _ => (dir.total_bytes.max(0), 0),
-            };
-            if let (Ok(total_bytes), Ok(usable_bytes)) =
-                (u64::try_from(total_bytes), u64::try_from(usable_bytes))
-            {
-                let reserved = dir.unknown_tagged_fields.get(&RESERVED_BYTES);
-                let reserved_bytes = reserved
-                    .and_then(|value| value.first_chunk())
-                    .map_or(0, |value| u64::from_be_bytes(*value));
-                let total_bytes = total_bytes.saturating_sub(reserved_bytes);
-                let space = dirs.space.get_or_insert_default();
-                space.total_bytes = space.total_bytes.saturating_add(total_bytes);
-                space.usable_bytes = space.usable_bytes.saturating_add(usable_bytes);
-            }
-            for topic in &dir.topics {
-                for replica in topic.partitions.iter().filter(|log| !log.is_future_key) {
+        let results = self.log_dir_results(broker, request.clone())?;
+        let mut tiers = ReplicaTiers::new();
+        for topic in results.iter().flat_map(|result| &result.topics) {
+            for replica in topic.partitions.iter().filter(|log| !log.is_future_key) {
+                let size_bytes = replica.partition_size.max(0) as u64;
+                let tagged = replica.unknown_tagged_fields.get(&REMOTE_BYTES);
+                if let Some(found) = tagged.and_then(|value| Tiers::decode(size_bytes, value)) {
                     let name = TopicPartition::new(&topic.name, replica.partition_index);
-                    let size_bytes = replica.partition_size.max(0) as u64;
-                    let tagged = replica.unknown_tagged_fields.get(&REMOTE_BYTES);
-                    if let Some(found) = tagged.and_then(|value| Tiers::decode(size_bytes, value)) {
-                        tiers.insert(name.clone(), found);
-                    }
-                    dirs.replica_sizes.insert(name, size_bytes);
+                    tiers.insert(name, found);
                 }
             }
         }
+        let directories: Vec<_> = results.iter().map(Directory::from_wire).collect();
+        let space = total_space(&directories);
+        let replica_sizes = directories.into_iter().flat_map(|it| it.replica_sizes);
+        let dirs = LogDirs {
+            replica_sizes: replica_sizes.collect(),
+            space,
+        };
         Ok((dirs, tiers))
     }
 }
@@ -182,8 +166,4 @@ fn asking_for_store_fault() -> DescribeLogDirsRequest {
     DescribeLogDirsRequest::default()
         .with_topics(Some(Vec::new()))
         .with_unknown_tagged_field(STORE_FAULT, Default::default())
-}
-
-fn asking_for_reserve() -> DescribeLogDirsRequest {
-    DescribeLogDirsRequest::default().with_unknown_tagged_field(RESERVED_BYTES, Default::default())
 }

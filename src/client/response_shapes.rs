@@ -519,6 +519,7 @@ pub const SPOKEN: &[SpokenApi] = &[
     api(ApiKey::CreateAcls, (1, 3), 2, acls::CREATE),
     api(ApiKey::DeleteAcls, (1, 3), 2, acls::DELETE),
     api(ApiKey::DescribeConfigs, (1, 4), 4, DESCRIBE_CONFIGS),
+    api(ApiKey::AlterReplicaLogDirs, (1, 2), 2, replicas::MOVE),
     api(ApiKey::DescribeLogDirs, (1, 4), 2, replicas::LOG_DIRS),
     api(ApiKey::SaslAuthenticate, (0, 2), 2, login::AUTHENTICATE),
     api(ApiKey::CreatePartitions, (0, 3), 2, CREATE_PARTITIONS),

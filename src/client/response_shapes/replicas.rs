@@ -69,6 +69,20 @@ pub(super) const LOG_DIRS: &[Field] = &[
     ),
 ];
 
+const MOVED_PARTITION: Kind =
+    Kind::Struct(&[field("PartitionIndex", INT32), field("ErrorCode", INT16)]);
+
+pub(super) const MOVE: &[Field] = &[
+    field("ThrottleTimeMs", INT32),
+    array(
+        "Results",
+        &Kind::Struct(&[
+            field("TopicName", Kind::String),
+            array("Partitions", &MOVED_PARTITION),
+        ]),
+    ),
+];
+
 const TRIMMED_PARTITION: Kind = Kind::Struct(&[
     field("PartitionIndex", INT32),
     field("LowWatermark", INT64),

@@ -79,6 +79,7 @@ pub fn replica_bytes(broker: &BrokerAddress, topics: &[(&str, u32)]) -> Result<u
     let topics = response.results.iter().flat_map(|result| &result.topics);
     let partitions = topics.flat_map(|topic| &topic.partitions);
     Ok(partitions
+        .filter(|partition| !partition.is_future_key)
         .map(|partition| partition.partition_size.max(0) as u64)
         .sum())
 }

@@ -52,13 +52,13 @@ pub(super) enum Command {
         #[arg(long)]
         json: bool,
     },
-    /// Dump or verify log files.
+    /// Dump or verify log files, or declare a disk replaced.
     #[command(after_long_help = help::LOG)]
     Log {
         #[command(subcommand)]
         command: LogCommand,
     },
-    /// Check, describe and rebalance the cluster, drain and remove brokers, elect partition leaders, and change the voters.
+    /// Check, describe and rebalance the cluster, list and drain disks, drain and remove brokers, elect partition leaders, and change the voters.
     Cluster {
         #[command(subcommand)]
         command: ClusterCommand,
@@ -68,7 +68,7 @@ pub(super) enum Command {
         #[command(subcommand)]
         command: TopicCommand,
     },
-    /// Move partitions to other brokers, and list or cancel moves.
+    /// Move partitions to other brokers or disks, and list or cancel moves.
     #[command(after_long_help = help::PARTITION)]
     Partition {
         #[command(subcommand)]
@@ -143,9 +143,9 @@ pub(super) enum LogCommand {
     ///
     /// Batches that are only in the journal are shown and marked.
     Dump {
-        /// A .log, .index or .timeindex file, a partition's directory, or a broker's data directory.
-        #[arg(value_name = "DIR|FILE")]
-        path: PathBuf,
+        /// A .log, .index or .timeindex file, a partition's directory, or a log directory; may be several.
+        #[arg(value_name = "DIR|FILE", required = true)]
+        paths: Vec<PathBuf>,
         /// Print JSON, one document per line.
         #[arg(long)]
         json: bool,
@@ -157,15 +157,26 @@ pub(super) enum LogCommand {
     ///
     /// After a crash, this may report an incomplete batch or an unfinished segment roll. The broker repairs both at its next start.
     Verify {
-        /// A segment file, a partition's directory, or a broker's data directory.
-        #[arg(value_name = "DIR|FILE")]
-        path: PathBuf,
+        /// A segment file, a partition's directory, or a log directory; may be several.
+        #[arg(value_name = "DIR|FILE", required = true)]
+        paths: Vec<PathBuf>,
         /// Print JSON.
         #[arg(long)]
         json: bool,
         /// Also check each record, decompressing batches as needed.
         #[arg(long)]
         records: bool,
+    },
+    /// Declare that an empty directory replaces a lost disk of a broker with several directories.
+    ///
+    /// At its next start, the broker creates the lost replicas again. Partitions without another replica lose their local records.
+    ReplaceDir {
+        /// The empty directory on the new disk. The broker's user must be able to write to it.
+        #[arg(value_name = "DIR")]
+        directory: PathBuf,
+        /// Print JSON.
+        #[arg(long)]
+        json: bool,
     },
 }
 
@@ -181,9 +192,9 @@ pub(super) struct StaticConfigArguments {
     /// Set one config, overriding the file; may be repeated.
     #[arg(long, value_name = "NAME=VALUE")]
     pub(super) set: Vec<String>,
-    /// The data directory; sets log.dirs [default: ./corelog-data]
+    /// The data directory, or one for each disk, comma-separated or repeated; sets log.dirs [default: ./corelog-data]
     #[arg(long, value_name = "DIR")]
-    pub(super) data: Option<PathBuf>,
+    pub(super) data: Vec<PathBuf>,
 }
 
 #[derive(Args, Debug)]

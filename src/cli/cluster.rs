@@ -8,7 +8,8 @@ use super::cluster_arguments::ClusterArguments;
 use super::escape::printable;
 use super::exit::{CliError, Outcome};
 use super::health::{self, HEALTH_HELP, HealthArguments};
-use super::reassign::brokers::{self, NodeArguments};
+use super::reassign::brokers::{self, NodeArguments, Scope};
+use super::reassign::disks::{self, list::DisksArguments};
 use super::reassign::{MOVE_HELP, MoveOptions};
 use super::table::{Align, Table};
 use super::{print, to_json};
@@ -45,19 +46,36 @@ pub(super) enum ClusterCommand {
         #[command(flatten)]
         cluster: ClusterArguments,
     },
-    /// Spread replicas over the racks, and even out the brokers' replicas, leaders and bytes.
+    /// List each broker's log directories with their state, replicas, usage and moves.
+    Disks(DisksArguments),
+    /// Spread replicas over the racks, even out the brokers' replicas, leaders and bytes, and then each broker's disks.
     #[command(after_help = MOVE_HELP)]
-    Rebalance(MoveOptions),
-    /// Move all replicas off a broker, and give it no new ones. The broker may be down.
+    Rebalance {
+        /// Move replicas only between brokers, or only between the disks of each broker.
+        #[arg(long, value_enum)]
+        only: Option<Scope>,
+        #[command(flatten)]
+        options: MoveOptions,
+    },
+    /// Move all replicas off a broker or one of its disks, and give it no new ones. A whole broker may be down.
     #[command(after_help = MOVE_HELP)]
     Drain {
         /// The node.id of the broker.
         id: i32,
+        /// Empty only this log directory, into the broker's other directories; may be repeated.
+        #[arg(long, value_name = "DIR", value_delimiter = ',')]
+        log_dir: Vec<String>,
         #[command(flatten)]
         options: MoveOptions,
     },
-    /// Let a draining broker get replicas again, and cancel the moves away from it.
-    Undrain(NodeArguments),
+    /// Let a draining broker or disk get replicas again, and cancel the moves away from it.
+    Undrain {
+        /// Only this log directory; may be repeated [default: the broker and all its directories]
+        #[arg(long, value_name = "DIR", value_delimiter = ',')]
+        log_dir: Vec<String>,
+        #[command(flatten)]
+        arguments: NodeArguments,
+    },
     /// Remove a stopped node that has no replicas from the cluster and from the voters.
     Unregister(NodeArguments),
     /// Change the voters of the controller quorum, one node at a time.
@@ -89,9 +107,22 @@ pub(super) struct VoterArguments {
 pub(super) fn run(command: ClusterCommand) -> Result<Outcome, CliError> {
     print(&match command {
         ClusterCommand::Health(arguments) => return health::run(&arguments),
-        ClusterCommand::Rebalance(options) => return brokers::rebalance(&options),
-        ClusterCommand::Drain { id, options } => return brokers::drain(NodeId(id), &options),
-        ClusterCommand::Undrain(arguments) => return brokers::undrain(&arguments),
+        ClusterCommand::Disks(arguments) => return disks::list::run(&arguments),
+        ClusterCommand::Rebalance { only, options } => return brokers::rebalance(only, &options),
+        ClusterCommand::Drain {
+            id,
+            log_dir,
+            options,
+        } => {
+            return if log_dir.is_empty() {
+                brokers::drain(NodeId(id), &options)
+            } else {
+                disks::drain(NodeId(id), &log_dir, &options)
+            };
+        }
+        ClusterCommand::Undrain { log_dir, arguments } => {
+            return brokers::undrain(&arguments, &log_dir);
+        }
         ClusterCommand::Unregister(arguments) => return brokers::unregister(&arguments),
         ClusterCommand::Describe { cluster, json } => {
             let described = cluster.connect()?.describe()?;

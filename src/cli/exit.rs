@@ -7,7 +7,6 @@ use corelog_base::config::LoadError;
 use corelog_broker::{StartError, StopError};
 use corelog_client::error::ClientError;
 use corelog_client::security::SecurityFailure;
-use corelog_metadata::health::shell_word;
 
 use super::escape::{printable, printable_lines};
 use super::log_dump::DumpError;
@@ -37,11 +36,7 @@ impl From<Outcome> for ExitCode {
 pub(super) enum CliError {
     #[error(transparent)]
     Config(#[from] LoadError),
-    #[error(
-        "a broker cannot run here:\n{}\nsee all checks with: corelog preflight --data {}",
-        _0,
-        shell_word(_1)
-    )]
+    #[error("a broker cannot run here:\n{0}\nsee all checks with: corelog preflight {1}")]
     Preflight(String, String),
     #[error("cannot start logging: {0}")]
     Logging(#[source] io::Error),

@@ -152,12 +152,16 @@ These rules also apply to `cluster rebalance`, `cluster drain` and `topic alter 
 With --yes, a command plans again, starts all moves at once, and finally transfers each moved partition to its preferred leader. The estimated time \
 is what the busiest broker needs at the throttle's rate, or at 100 MB/s, without new records.
 
-A plan file is UTF-8, or UTF-16 with a byte order mark. Its optional log_dirs may only contain \"any\":
+A plan file is UTF-8, or UTF-16 with a byte order mark. Its optional log_dirs has an absolute path or \"any\" for each replica:
   {\"version\": 1, \"partitions\": [{\"topic\": \"payments\", \"partition\": 0, \"replicas\": [3, 2]}]}
 
 --throttle sets Kafka's four *.replication.throttled.* configs, and restores their previous values at the end. If the command is killed, or the cluster \
 is unreachable for too long, the moves continue and the throttle stays. `moves --wait` and `cancel` remove the throttles of all topics and running \
 brokers once no move is copying.
+
+Moves between the log directories of one broker follow the moves between brokers, and are then planned again. Their throttle is \
+replica.alter.log.dirs.io.max.bytes.per.second. JSON lists them in log_dir_moves. A rebalance evens out the used share of each disk, to within 5 % of \
+the logs' average share. It skips cordoned and offline directories.
 
 A command refuses, changes nothing and prints no JSON in these cases:
   rebalance, drain, --throttle  any move is in progress, including one of self-healing
@@ -167,6 +171,7 @@ A command refuses, changes nothing and prints no JSON in these cases:
                                 partition, or a new replica's broker is unknown, down,
                                 draining or too full
   drain, topic alter            too few brokers would remain, or none has room
+  drain --log-dir               the directory is offline, or the others lack room
 
 In JSON, status is planned, started, completed, cancelled or failed. Each partition's state is planned, in_progress, completed, cancelled, rejected or \
 superseded. The exit code is 1 for the last three, and if a drained broker still has replicas. A broker stays draining after Ctrl-C.
@@ -175,5 +180,5 @@ If two commands give a partition different targets at the same moment, the later
 stays. A move is superseded if `kafka-reassign-partitions.sh --additional` replaces its target.";
 
 pub(super) const LOG: &str = "\
-Both commands also read the journal. JSON reports its batches as only_in_journal (dump) and journal_batches (verify). On a running broker, the last \
+dump and verify also read the journal. JSON reports its batches as only_in_journal (dump) and journal_batches (verify). On a running broker, the last \
 batch of a log can appear incomplete.";

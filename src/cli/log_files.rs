@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use corelog_io::file_error::FileError;
-use corelog_storage::directory::partition_dir::PartitionDirName;
+use corelog_storage::directory::partition_dir::{FutureDirName, PartitionDirName};
 use corelog_storage::directory::partition_files::PartitionFiles;
 use corelog_storage::journal::guard::META_PROPERTIES;
 use corelog_storage::journal::stored::JournalError;
@@ -30,6 +30,17 @@ pub(super) enum LogFilesError {
         .0.display()
     )]
     Unknown(PathBuf),
+}
+
+/// Splits an argument in the form of `log.dirs`, unless a file has that name.
+pub(super) fn split_lists(paths: Vec<PathBuf>) -> Vec<PathBuf> {
+    let split = |path: PathBuf| {
+        let list = path.to_str().filter(|_| !path.exists()).unwrap_or_default();
+        let parts = list.split(',').filter(|part| !part.is_empty());
+        let parts: Vec<_> = parts.map(PathBuf::from).collect();
+        if parts.len() > 1 { parts } else { vec![path] }
+    };
+    paths.into_iter().flat_map(split).collect()
 }
 
 impl LogFiles {
@@ -63,8 +74,9 @@ impl LogFiles {
         partitions.sort();
         // A broker's data may have no partition yet, and a partition no segment.
         let name = dir.file_name().and_then(|name| name.to_str());
-        let is_ours =
-            name.and_then(PartitionDirName::parse).is_some() || dir.join(META_PROPERTIES).is_file();
+        let is_ours = name.and_then(PartitionDirName::parse).is_some()
+            || name.and_then(FutureDirName::parse).is_some()
+            || dir.join(META_PROPERTIES).is_file();
         if partitions.is_empty() && !is_ours {
             return Err(LogFilesError::Unknown(dir.to_owned()));
         }

@@ -1,15 +1,22 @@
 //! `corelog log verify`: checks logs and reports their problems.
 
 use std::fmt::Write;
-use std::path::Path;
+use std::fs;
+use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 
 use corelog_base::model::counted;
+use corelog_io::file_error::FileError;
+use corelog_shard::log_dirs::damaged_stamp;
+use corelog_storage::directory::move_count;
+use corelog_storage::directory::partition_dir::FutureDirName;
 use corelog_storage::verify::{Problem, Verification, verify_partition, verify_segment};
 
 use super::log_files::{LogFiles, LogFilesError};
 use super::log_journal::LogJournal;
+
+const DAMAGED: &str = "the file is damaged";
 
 /// What `corelog log verify` found, over everything that it was pointed at.
 #[derive(Debug, Default, Serialize)]
@@ -21,6 +28,8 @@ pub(super) struct VerifyReport {
     journal_batches: u64,
     records: u64,
     bytes: u64,
+    /// The copies of moving replicas. They are incomplete by nature, and are not read.
+    skipped_future_replicas: usize,
     problems: Vec<ReportedProblem>,
 }
 
@@ -34,15 +43,34 @@ struct ReportedProblem {
     problem: String,
 }
 
-/// Verifies the partitions or the segment at `path`.
-pub(super) fn verify(path: &Path, records: bool) -> Result<VerifyReport, LogFilesError> {
+/// Verifies the partitions or the segment at each path. Of several paths, one that cannot be read is a problem and no error, so that a
+/// failed disk does not hide the state of the others.
+pub(super) fn verify(paths: &[PathBuf], records: bool) -> Result<VerifyReport, LogFilesError> {
     let mut report = VerifyReport::default();
+    for path in paths {
+        match verify_into(&mut report, path, records) {
+            Err(error) if paths.len() > 1 => report.add_file_problem(path, error.to_string()),
+            verified => verified?,
+        }
+    }
+    Ok(report)
+}
+
+fn verify_into(report: &mut VerifyReport, path: &Path, records: bool) -> Result<(), LogFilesError> {
     let journal = match LogFiles::at(path)? {
         LogFiles::Partitions(dirs) => {
             let journal = LogJournal::around(path)?;
             for dir in journal.partitions(dirs)? {
                 report.add(verify_partition(&dir, journal.overlay(&dir)?, records)?);
+                let count = dir.join(move_count::FILE_NAME);
+                if count.exists() && move_count::read(&dir)? == 0 {
+                    report.add_file_problem(&count, DAMAGED.to_owned());
+                }
             }
+            if let Some(stamp) = damaged_stamp(path)? {
+                report.add_file_problem(&stamp, DAMAGED.to_owned());
+            }
+            report.skipped_future_replicas += future_count(path)?;
             journal
         }
         LogFiles::Segment { dir, name } => {
@@ -52,14 +80,17 @@ pub(super) fn verify(path: &Path, records: bool) -> Result<VerifyReport, LogFile
             journal
         }
     };
-    let losses = journal.losses().map(|loss| ReportedProblem {
-        path: loss.path.display().to_string(),
-        position: 0,
-        offset: None,
-        problem: loss.damage.to_string(),
-    });
-    report.problems.extend(losses);
-    Ok(report)
+    for loss in journal.losses() {
+        report.add_file_problem(&loss.path, loss.damage.to_string());
+    }
+    Ok(())
+}
+
+fn future_count(log_dir: &Path) -> Result<usize, FileError> {
+    let entries = fs::read_dir(log_dir).map_err(FileError::of("list", log_dir))?;
+    let names = entries.flatten().map(|entry| entry.file_name());
+    let futures = names.filter_map(|name| FutureDirName::parse(name.to_str()?));
+    Ok(futures.count())
 }
 
 impl VerifyReport {
@@ -88,6 +119,7 @@ impl VerifyReport {
             journal_batches,
             records,
             bytes,
+            skipped_future_replicas,
             problems,
         } = self;
         write!(
@@ -107,7 +139,20 @@ impl VerifyReport {
                 counted(journal_batches, "batch")
             );
         }
+        if *skipped_future_replicas > 0 {
+            let skipped = counted(skipped_future_replicas, "unfinished move");
+            text += &format!("; skipped the -future directories of {skipped}");
+        }
         text
+    }
+
+    fn add_file_problem(&mut self, path: &Path, problem: String) {
+        self.problems.push(ReportedProblem {
+            path: path.display().to_string(),
+            position: 0,
+            offset: None,
+            problem,
+        });
     }
 
     fn add(&mut self, found: Verification) {

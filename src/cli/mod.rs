@@ -23,6 +23,7 @@ mod list_settings;
 mod log_dump;
 mod log_files;
 mod log_journal;
+mod log_replace_dir;
 mod log_verify;
 mod logging;
 mod man_pages;
@@ -129,12 +130,16 @@ fn run(command: Command) -> Result<Outcome, CliError> {
 fn run_log(command: LogCommand) -> Result<Outcome, CliError> {
     let is_good = match command {
         LogCommand::Dump {
-            path,
+            paths,
             json,
             records,
         } => {
             let mut out = io::BufWriter::new(io::stdout().lock());
-            let dumped = log_dump::dump(&path, DumpOptions { json, records }, &mut out);
+            let options = DumpOptions { json, records };
+            let paths = log_files::split_lists(paths);
+            let dumped = paths.iter().try_fold(true, |is_good, path| {
+                Ok(log_dump::dump(path, options, &mut out)? && is_good)
+            });
             let flushed = out.flush().map_err(DumpError::Output);
             match dumped.and_then(|is_good| flushed.map(|()| is_good)) {
                 Err(DumpError::Output(error)) if error.kind() == io::ErrorKind::BrokenPipe => true,
@@ -142,17 +147,29 @@ fn run_log(command: LogCommand) -> Result<Outcome, CliError> {
             }
         }
         LogCommand::Verify {
-            path,
+            paths,
             json,
             records,
         } => {
-            let report = log_verify::verify(&path, records)?;
+            let report = log_verify::verify(&log_files::split_lists(paths), records)?;
             print(&if json {
                 to_json(&report)
             } else {
                 report.text()
             })?;
             report.is_good()
+        }
+        LogCommand::ReplaceDir { directory, json } => {
+            let declaration = log_replace_dir::declare(&directory)?;
+            print(&if json {
+                to_json(&declaration)
+            } else {
+                declaration.to_string()
+            })?;
+            for warning in &declaration.warnings {
+                tell(&format!("warning: {warning}"));
+            }
+            true
         }
     };
     Ok(if is_good {

@@ -1,5 +1,6 @@
 //! `corelog broker`: loads the configs, runs preflight, and runs the broker until it stops.
 
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use super::args::{BrokerArguments, StaticConfigArguments};
@@ -10,6 +11,7 @@ use super::{logging, signals};
 use corelog_base::config::{BrokerConfig, HostName, LoadError, Loaded, Sources, config_variables};
 use corelog_broker::Broker;
 use corelog_io::net;
+use corelog_metadata::health::shell_word;
 
 /// Runs a broker until it was asked to stop and has done so.
 pub(super) fn run(arguments: BrokerArguments) -> Result<Outcome, CliError> {
@@ -33,7 +35,8 @@ pub(super) fn run(arguments: BrokerArguments) -> Result<Outcome, CliError> {
         tracing::warn!("{warning}");
     }
     check_machine(&config)?;
-    let (node, data) = (config.node_id, config.log_dir.clone());
+    let (node, data) = (config.node_id, joined(&config.log_dirs()));
+    let metadata = config.metadata_log_dir().map(|it| it.display().to_string());
     let started = Arc::new(OnceLock::<Broker>::new());
     let asked = started.clone();
     signals::on_stop_signal(move || match asked.get() {
@@ -60,7 +63,8 @@ pub(super) fn run(arguments: BrokerArguments) -> Result<Outcome, CliError> {
     tracing::info!(
         %node,
         shards = broker.shard_count(),
-        data = %data.display(),
+        %data,
+        metadata,
         "ready: {serves}, console on {scheme}://{}/",
         broker.admin_address(),
     );
@@ -77,6 +81,7 @@ pub(super) fn load(
     let text = |raw: std::ffi::OsString| raw.to_string_lossy().into_owned();
     let variables =
         config_variables(std::env::vars_os().map(|(name, value)| (text(name), text(value))));
+    let data = (!arguments.data.is_empty()).then(|| joined(&arguments.data));
     let mut loaded = Loaded::from_sources(&Sources {
         file: arguments.config.as_deref(),
         variables: if arguments.config_from_env {
@@ -85,7 +90,7 @@ pub(super) fn load(
             &[]
         },
         assignments,
-        data: arguments.data.as_deref(),
+        data: data.as_deref().map(Path::new),
         host_name: HostName(net::host_name),
     })?;
     if !arguments.config_from_env && !variables.is_empty() {
@@ -114,13 +119,29 @@ fn check_machine(config: &BrokerConfig) -> Result<(), CliError> {
     }
     let failed: Vec<String> = report
         .with_status(Status::Fail)
+        // The start reports this one itself.
+        .filter(|finding| finding.check != preflight::LOG_DIRS)
         .map(ToString::to_string)
         .collect();
     if failed.is_empty() {
         return Ok(());
     }
-    Err(CliError::Preflight(
-        failed.join("\n"),
-        config.log_dir.display().to_string(),
-    ))
+    let mut flags = format!("--data {}", shell_word(&joined(&config.log_dirs())));
+    if config.has_several_directories() {
+        // The checks of several directories depend on these.
+        flags += &format!(" --set node.id={}", config.node_id);
+        if let Some(home) = config.metadata_log_dir() {
+            flags += &format!(
+                " --set metadata.log.dir={}",
+                shell_word(&home.to_string_lossy())
+            );
+        }
+    }
+    Err(CliError::Preflight(failed.join("\n"), flags))
+}
+
+/// In the form of `log.dirs`.
+fn joined(dirs: &[PathBuf]) -> String {
+    let dirs: Vec<_> = dirs.iter().map(|dir| dir.to_string_lossy()).collect();
+    dirs.join(",")
 }

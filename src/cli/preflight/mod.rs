@@ -6,6 +6,7 @@
 mod data_directory;
 mod discard;
 mod io_uring;
+mod log_dirs;
 mod log_file;
 mod machine;
 mod remote_store;
@@ -16,6 +17,7 @@ use std::path::Path;
 
 use corelog_base::config::BrokerConfig;
 
+pub(super) use log_dirs::LOG_DIRS;
 pub use report::{Finding, Report, Status};
 
 /// Runs every check for a broker with these settings. It raises this process's soft limits to the hard ones on its way, since a broker
@@ -28,7 +30,7 @@ pub fn run(data: &Path, config: &BrokerConfig) -> Report {
 pub(super) fn run_with_store(config: &BrokerConfig) -> Report {
     let mut findings = check_machine(&config.log_dir, config);
     findings.extend(config.remote_store().as_ref().map(remote_store::check));
-    Report::new(&config.log_dir, findings)
+    Report::new(&config.log_dir, findings).with_log_dirs(config.log_dirs())
 }
 
 fn check_machine(data: &Path, config: &BrokerConfig) -> Vec<Finding> {
@@ -47,11 +49,11 @@ fn check_machine(data: &Path, config: &BrokerConfig) -> Vec<Finding> {
         }
     };
     let mut findings = vec![machine::kernel(), rings];
-    findings.extend(data_directory::checks(
-        data,
-        config.disk_high_watermark,
-        check_log_file,
-    ));
+    findings.extend(if data == config.log_dir && config.has_several_directories() {
+        log_dirs::checks(config, check_log_file)
+    } else {
+        data_directory::checks(data, config.disk_high_watermark, check_log_file)
+    });
     findings.extend([
         locked_memory,
         open_files,

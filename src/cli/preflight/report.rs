@@ -83,12 +83,14 @@ impl fmt::Display for Finding {
     }
 }
 
-/// What all checks found for a data directory.
+/// What all checks found for a node.
 #[derive(Clone, Debug, Serialize)]
 pub struct Report {
     /// The worst of all.
     status: Status,
+    /// `metadata.log.dir`, or else the first log directory.
     data: PathBuf,
+    log_dirs: Vec<PathBuf>,
     checks: Vec<Finding>,
 }
 
@@ -98,8 +100,13 @@ impl Report {
         Self {
             status: status.unwrap_or(Status::Ok),
             data: data.to_owned(),
+            log_dirs: vec![data.to_owned()],
             checks,
         }
+    }
+
+    pub(super) fn with_log_dirs(self, log_dirs: Vec<PathBuf>) -> Self {
+        Self { log_dirs, ..self }
     }
 
     pub fn status(&self) -> Status {

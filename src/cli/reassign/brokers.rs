@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 use serde_json::json;
 
+use super::disks::{self, Undrain};
 use super::execution::{carry_out, carry_out_between};
 use super::partitions::cancel_moves;
-use super::proposal::Proposal;
+use super::proposal::{Proposal, ProposedMove};
 use super::survey::Survey;
 use super::{MoveOptions, some_of};
 use crate::cli::cluster_arguments::ClusterArguments;
@@ -44,11 +45,39 @@ pub(in crate::cli) struct NodeArguments {
     cluster: ClusterArguments,
 }
 
-pub(in crate::cli) fn rebalance(options: &MoveOptions) -> Result<Outcome, CliError> {
+/// What a rebalance evens out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(in crate::cli) enum Scope {
+    Brokers,
+    Disks,
+}
+
+pub(in crate::cli) fn rebalance(
+    only: Option<Scope>,
+    options: &MoveOptions,
+) -> Result<Outcome, CliError> {
     let mut cluster = options.cluster.connect()?;
     let survey = Survey::take(&mut cluster, &options.cluster, options.max_disk_usage)?;
-    let proposal = propose_rebalance(&survey, options.throttle)?;
-    carry_out(&mut cluster, proposal, options)
+    let proposal = if only == Some(Scope::Disks) {
+        survey.check_no_conflict(|_| true)?;
+        Proposal::new(&survey, Vec::new(), options.throttle)
+    } else {
+        propose_rebalance(&survey, options.throttle)?
+    };
+    let has_disks = (survey.brokers.values()).any(|broker| broker.directories.len() > 1);
+    if only == Some(Scope::Brokers) || only.is_none() && !has_disks {
+        return carry_out(&mut cluster, proposal, options);
+    }
+    let propose = |survey: &Survey, pending: &[ProposedMove]| {
+        disks::propose::rebalance(survey, pending, options.limits())
+    };
+    disks::carry_out(
+        &mut cluster,
+        (&survey, proposal),
+        options,
+        |_| Ok(()),
+        propose,
+    )
 }
 
 fn propose_rebalance(survey: &Survey, throttle: Option<u64>) -> Result<Proposal, CliError> {
@@ -199,12 +228,28 @@ pub(super) fn check_repaired(
     Ok(())
 }
 
-pub(in crate::cli) fn undrain(arguments: &NodeArguments) -> Result<Outcome, CliError> {
+/// Without `paths`, it covers the broker and all its log directories.
+pub(in crate::cli) fn undrain(
+    arguments: &NodeArguments,
+    paths: &[String],
+) -> Result<Outcome, CliError> {
     let node = NodeId(arguments.id);
     let mut cluster = arguments.cluster.connect()?;
     let survey = Survey::take(&mut cluster, &arguments.cluster, 100)?;
     let broker = survey.brokers.get(&node);
     let broker = broker.ok_or_else(|| CliError::Input(survey.unknown_broker(node)))?;
+    let is_partly_cordoned =
+        !broker.is_draining && (broker.directories.iter()).any(|directory| directory.is_cordoned);
+    if !paths.is_empty() || is_partly_cordoned {
+        let undrain = Undrain::new(&survey, node, paths)?;
+        let result = match paths {
+            [] => format!("broker {node} is not draining"),
+            _ => format!("broker {node} is not draining {}", paths.join(", ")),
+        };
+        return arguments.perform(&undrain.steps(), &result, || {
+            undrain.perform(&mut cluster, &arguments.cluster)
+        });
+    }
     let mut steps = Vec::new();
     let mut leaving = Vec::new();
     if broker.is_draining || broker.is_down {
@@ -221,8 +266,13 @@ pub(in crate::cli) fn undrain(arguments: &NodeArguments) -> Result<Outcome, CliE
         steps.push(format!("cancel {moves} away from broker {node}"));
     }
     arguments.perform(&steps, &format!("broker {node} is not draining"), || {
-        let name = CORDONED_LOG_DIRS.to_owned();
-        configure(&mut cluster, node, ConfigChange::Delete { name })?;
+        let change = if broker.is_down {
+            let name = CORDONED_LOG_DIRS.to_owned();
+            ConfigChange::Delete { name }
+        } else {
+            disks::lifting_all_cordons(&mut cluster, node)?
+        };
+        configure(&mut cluster, node, change)?;
         if !leaving.is_empty() {
             cancel_moves(&mut cluster, &leaving, false)?;
         }

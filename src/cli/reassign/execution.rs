@@ -1,11 +1,11 @@
 //! Carries out a proposal: sets the throttle, starts the moves, follows them, and cleans up.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use super::disks::DiskProposal;
 use super::progress::{Progress, ProgressBar};
 use super::proposal::{MoveState, Proposal, ProposedMove};
 use super::throttle::Throttle;
@@ -21,10 +21,10 @@ use corelog_client::metadata::{ClusterMetadata, TopicPartition};
 use corelog_client::outage::Outage;
 use corelog_metadata::health::ConnectionFlags;
 
-const POLL_INTERVAL: Duration = Duration::from_millis(400);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(400);
 
 /// Without `--timeout`, how long the cluster may be unavailable once the moves have started.
-const OUTAGE_MAX: Duration = Duration::from_secs(120);
+pub(super) const OUTAGE_MAX: Duration = Duration::from_secs(120);
 
 /// How long a move must look superseded before it counts as superseded. A broker's metadata may lag behind the controller's.
 const METADATA_LAG_MAX: Duration = Duration::from_secs(3);
@@ -56,17 +56,33 @@ pub(super) fn carry_out_between(
             result = verify(cluster);
         }
     }
+    conclude(&proposal, None, result, options)
+}
+
+/// Prints what became of the moves. `disks` is `None` if the command does not concern log directories.
+pub(super) fn conclude(
+    proposal: &Proposal,
+    disks: Option<&DiskProposal>,
+    result: Result<(), CliError>,
+    options: &MoveOptions,
+) -> Result<Outcome, CliError> {
+    let count = |state| proposal.count(state) + disks.map_or(0, |disks| disks.count(state));
+    let move_count = proposal.moves.len() + disks.map_or(0, |disks| disks.moves.len());
     let status = match &result {
-        Err(_) if proposal.count(MoveState::Cancelled) > 0 => "cancelled",
+        Err(_) if count(MoveState::Cancelled) > 0 => "cancelled",
         Err(_) => "failed",
         Ok(()) if !options.yes => "planned",
-        Ok(()) if proposal.count(MoveState::InProgress) > 0 => "started",
+        Ok(()) if count(MoveState::InProgress) > 0 => "started",
         Ok(()) => "completed",
     };
-    let moves = counted(proposal.moves.len(), "move");
+    let moves = counted(move_count, "move");
     if options.json {
-        print(&to_json(&proposal.to_json(status)))?;
-    } else if result.is_ok() && !proposal.moves.is_empty() {
+        let mut plan = proposal.to_json(status);
+        if let Some(disks) = disks {
+            disks.add_to_json(&mut plan);
+        }
+        print(&to_json(&plan))?;
+    } else if result.is_ok() && move_count > 0 {
         print(&match status {
             "planned" => "nothing was changed: add --yes to carry out this plan".to_owned(),
             "started" => format!(
@@ -79,7 +95,18 @@ pub(super) fn carry_out_between(
     result.map(|()| Outcome::Done)
 }
 
-fn execute(
+/// The flag that the first Ctrl-C or SIGTERM sets from now on. The steps of a command share it.
+pub(super) fn interruption() -> Result<&'static AtomicBool, CliError> {
+    static IS_WATCHED: AtomicBool = AtomicBool::new(false);
+    static IS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
+    if !IS_WATCHED.swap(true, Ordering::Relaxed) {
+        on_first_signal(|_| IS_INTERRUPTED.store(true, Ordering::Relaxed))
+            .map_err(CliError::Signals)?;
+    }
+    Ok(&IS_INTERRUPTED)
+}
+
+pub(super) fn execute(
     cluster: &mut Cluster,
     proposal: &mut Proposal,
     options: &MoveOptions,
@@ -91,9 +118,7 @@ fn execute(
         Some(rate) => Throttle::prepare(cluster, proposal, rate)?,
         None => Throttle::default(),
     };
-    let is_interrupted = Arc::new(AtomicBool::new(false));
-    let flag = is_interrupted.clone();
-    on_first_signal(move |_| flag.store(true, Ordering::Relaxed)).map_err(CliError::Signals)?;
+    let is_interrupted = interruption()?;
     let flags = options.cluster.flags();
     let (wait, cancel) = (flags.command(WAIT_FOR_MOVES), flags.command(CANCEL_MOVES));
     let left_running = |error: ClientError| {
@@ -104,7 +129,7 @@ fn execute(
     let mut run = Run::new(cluster, &options.cluster, &mut proposal.moves);
     let started = run.start(&throttle);
     if started.is_ok() && !options.no_wait {
-        run.follow(&is_interrupted).map_err(left_running)?;
+        run.follow(is_interrupted).map_err(left_running)?;
     }
     let was_interrupted = is_interrupted.load(Ordering::Relaxed);
     if was_interrupted {
@@ -341,21 +366,29 @@ impl<'a> Run<'a> {
         progress
     }
 
-    /// Repeats an idempotent request while the cluster is unavailable.
     fn retry<T>(
         &mut self,
-        mut request: impl FnMut(&mut Cluster) -> Result<T, ClientError>,
+        request: impl FnMut(&mut Cluster) -> Result<T, ClientError>,
     ) -> Result<T, ClientError> {
-        loop {
-            match request(self.cluster) {
-                Ok(answer) => {
-                    self.outage.end();
-                    return Ok(answer);
-                }
-                Err(error) => {
-                    let report = |error: &ClientError| tell(&format!("{error}; retrying"));
-                    self.outage.bear(self.cluster, error, report)?;
-                }
+        retry(self.cluster, &mut self.outage, request)
+    }
+}
+
+/// Repeats an idempotent request while the cluster is unavailable.
+pub(super) fn retry<T>(
+    cluster: &mut Cluster,
+    outage: &mut Outage,
+    mut request: impl FnMut(&mut Cluster) -> Result<T, ClientError>,
+) -> Result<T, ClientError> {
+    loop {
+        match request(cluster) {
+            Ok(answer) => {
+                outage.end();
+                return Ok(answer);
+            }
+            Err(error) => {
+                let report = |error: &ClientError| tell(&format!("{error}; retrying"));
+                outage.bear(cluster, error, report)?;
             }
         }
     }

@@ -6,6 +6,7 @@
 //! After a crash: the moves continue in the cluster, and the throttle stays until `corelog partition moves --wait` removes it.
 
 pub(super) mod brokers;
+pub(super) mod disks;
 mod execution;
 pub(super) mod partitions;
 mod plan_file;
@@ -45,7 +46,7 @@ pub(super) struct MoveOptions {
     /// Start the moves and exit. The throttle stays until `corelog partition moves --wait` removes it.
     #[arg(long, requires = "yes")]
     no_wait: bool,
-    /// Copy no replica to a broker whose disk would then be fuller than this.
+    /// Copy no replica to a disk that would then be fuller than this.
     #[arg(long, value_name = "PERCENT", default_value_t = 90, value_parser = clap::value_parser!(u8).range(1..=100))]
     max_disk_usage: u8,
     /// Print JSON. `corelog partition move --file` accepts the JSON of a plan.
@@ -59,6 +60,13 @@ impl MoveOptions {
     /// Whether a flag is given that only makes sense for moves.
     pub(super) fn asks_for_moves(&self) -> bool {
         self.yes || self.throttle.is_some()
+    }
+
+    fn limits(&self) -> disks::propose::Limits {
+        disks::propose::Limits {
+            disk_percent_max: self.max_disk_usage,
+            throttle: self.throttle,
+        }
     }
 }
 

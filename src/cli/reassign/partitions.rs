@@ -1,6 +1,6 @@
 //! `corelog partition`, and `corelog topic alter --replication-factor`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::atomic::AtomicBool;
 
@@ -9,8 +9,9 @@ use indicatif::DecimalBytes;
 use serde_json::json;
 
 use super::brokers::check_repaired;
+use super::disks::{self, DiskMove, DiskRun};
 use super::execution::{Run, carry_out};
-use super::plan_file::{self, Targets};
+use super::plan_file::{self, Placement, Targets, Wanted};
 use super::proposal::{MoveState, Proposal, ProposedMove};
 use super::survey::Survey;
 use super::{MOVE_HELP, MoveOptions, node_list, throttle};
@@ -26,7 +27,7 @@ use corelog_metadata::balance::{self, Goal, Move};
 
 #[derive(Debug, Subcommand)]
 pub(in crate::cli) enum PartitionCommand {
-    /// Give one partition, or the partitions of a plan file, other replicas.
+    /// Give one partition, or the partitions of a plan file, other replicas or log directories.
     #[command(after_help = MOVE_HELP)]
     Move(MoveArguments),
     /// List the moves in progress, or wait for them.
@@ -49,8 +50,11 @@ pub(in crate::cli) struct MoveArguments {
         visible_alias = "replicas"
     )]
     to: Vec<i32>,
+    /// The log directory of each replica in --to, comma-separated: an absolute path, or `any`.
+    #[arg(long, value_name = "DIR", value_delimiter = ',', requires = "to")]
+    log_dirs: Option<Vec<String>>,
     /// A plan in the JSON format of kafka-reassign-partitions.sh.
-    #[arg(long, value_name = "FILE.json", conflicts_with_all = ["topic", "to"])]
+    #[arg(long, value_name = "FILE.json", conflicts_with_all = ["topic", "to", "log_dirs"])]
     file: Option<PathBuf>,
     #[command(flatten)]
     options: MoveOptions,
@@ -96,21 +100,51 @@ pub(in crate::cli) fn run(command: PartitionCommand) -> Result<Outcome, CliError
 }
 
 fn move_partitions(arguments: &MoveArguments) -> Result<Outcome, CliError> {
-    let targets = match (&arguments.file, &arguments.topic, arguments.partition) {
+    let wanted = match (&arguments.file, &arguments.topic, arguments.partition) {
         (Some(path), ..) => plan_file::read(path)?,
         (None, Some(topic), Some(partition)) => {
             let name = TopicPartition::new(topic, partition);
-            let replicas =
-                plan_file::replica_list(&name, &arguments.to).map_err(CliError::Usage)?;
-            vec![(name, replicas)]
+            let mut wanted = Wanted::default();
+            (wanted.add(name, &arguments.to, arguments.log_dirs.as_deref()))
+                .map_err(CliError::Usage)?;
+            wanted
         }
         _ => unreachable!("clap requires a file or a partition"),
     };
     let options = &arguments.options;
     let mut cluster = options.cluster.connect()?;
     let survey = Survey::take(&mut cluster, &options.cluster, options.max_disk_usage)?;
-    let proposal = propose_targets(&survey, targets, options.throttle)?;
-    carry_out(&mut cluster, proposal, options)
+    let proposal = propose_targets(&survey, wanted.targets, options.throttle)?;
+    let placements = &wanted.placements;
+    if placements.is_empty() {
+        return carry_out(&mut cluster, proposal, options);
+    }
+    check_placed(&survey, &proposal, placements)?;
+    disks::carry_out(
+        &mut cluster,
+        (&survey, proposal),
+        options,
+        |cluster| disks::announce(cluster, &survey, placements),
+        |survey, _| disks::propose::placements(survey, placements, options.limits()),
+    )
+}
+
+/// Refuses a log directory on a broker that will have no replica of the partition.
+fn check_placed(survey: &Survey, proposal: &Proposal, all: &[Placement]) -> Result<(), CliError> {
+    let current = survey.partitions.iter().map(|it| (&it.name, &it.replicas));
+    let mut replicas: BTreeMap<_, _> = current.collect();
+    replicas.extend(proposal.moves.iter().map(|it| (&it.name, &it.target)));
+    for Placement { name, broker, path } in all {
+        if replicas
+            .get(name)
+            .is_some_and(|nodes| !nodes.contains(broker))
+        {
+            return Err(CliError::Input(format!(
+                "cannot move {name} to {path}: broker {broker} has no replica of it"
+            )));
+        }
+    }
+    Ok(())
 }
 
 fn propose_targets(
@@ -232,8 +266,9 @@ fn list_moves(arguments: &MovesArguments) -> Result<Outcome, CliError> {
             state: MoveState::InProgress,
         });
     }
+    let mut disk_moves = disks::in_progress(&survey);
     if !arguments.json {
-        print(&moves_text(&survey, &moves))?;
+        print(&moves_text(&survey, &moves, &disk_moves))?;
     }
     let mut verdict = Ok(());
     if arguments.wait {
@@ -241,24 +276,39 @@ fn list_moves(arguments: &MovesArguments) -> Result<Outcome, CliError> {
         run.follow(&AtomicBool::new(false))?;
         run.elect_preferred_leaders();
         verdict = run.verdict();
+        let mut run = DiskRun::new(&mut cluster, &arguments.cluster, &mut disk_moves);
+        run.follow(&AtomicBool::new(false))?;
+        verdict = verdict.and(run.verdict());
         if !arguments.keep_throttle {
             remove_idle_throttles(&mut cluster)?;
+            disks::remove_idle_throttles(&mut cluster, &arguments.cluster)?;
         }
     }
+    let move_count = moves.len() + disk_moves.len();
     if arguments.json {
-        print(&to_json(
-            &moves.iter().map(ProposedMove::to_json).collect::<Vec<_>>(),
-        ))?;
-    } else if arguments.wait && verdict.is_ok() && !moves.is_empty() {
-        print(&format!("{} completed", counted(moves.len(), "move")))?;
+        let all = moves.iter().map(ProposedMove::to_json);
+        let all = all.chain(disk_moves.iter().map(DiskMove::to_json));
+        print(&to_json(&all.collect::<Vec<_>>()))?;
+    } else if arguments.wait && verdict.is_ok() && move_count > 0 {
+        print(&format!("{} completed", counted(move_count, "move")))?;
     }
     verdict.map(|()| Outcome::Done)
 }
 
-fn moves_text(survey: &Survey, moves: &[ProposedMove]) -> String {
-    if moves.is_empty() {
-        return "no moves are in progress".to_owned();
+fn moves_text(survey: &Survey, moves: &[ProposedMove], disk_moves: &[DiskMove]) -> String {
+    match (moves, disk_moves) {
+        ([], []) => "no moves are in progress".to_owned(),
+        (_, []) => moves_table(survey, moves).to_string(),
+        ([], _) => DiskMove::table(disk_moves).to_string(),
+        _ => format!(
+            "{}\n\n{}",
+            moves_table(survey, moves),
+            DiskMove::table(disk_moves)
+        ),
     }
+}
+
+fn moves_table(survey: &Survey, moves: &[ProposedMove]) -> Table {
     let titles = ["PARTITION", "TARGET", "ADDING", "REMOVING", "SIZE"];
     let mut table = Table::new(&titles.map(|title| (title, Align::Left)));
     for (listed, proposed) in survey.in_progress.values().zip(moves) {
@@ -270,7 +320,7 @@ fn moves_text(survey: &Survey, moves: &[ProposedMove]) -> String {
             DecimalBytes(proposed.size_bytes).to_string(),
         ]);
     }
-    table.to_string()
+    table
 }
 
 fn cancel(arguments: &CancelArguments) -> Result<Outcome, CliError> {
@@ -279,7 +329,7 @@ fn cancel(arguments: &CancelArguments) -> Result<Outcome, CliError> {
         cluster.topic(topic)?;
     }
     let mut names: Vec<_> = cluster.list_reassignments()?.into_keys().collect();
-    names.retain(|name| {
+    let is_named = |name: &TopicPartition| {
         arguments
             .topic
             .as_ref()
@@ -287,14 +337,23 @@ fn cancel(arguments: &CancelArguments) -> Result<Outcome, CliError> {
             && arguments
                 .partition
                 .is_none_or(|partition| name.partition == partition)
-    });
+    };
+    names.retain(is_named);
     let cancelled = cancel_moves(&mut cluster, &names, arguments.keep_throttle)?;
+    let mut disk_moves = disks::ask_for_moves(&mut cluster, &arguments.cluster)?;
+    disk_moves.retain(|found| is_named(&found.name));
+    disks::cancel(&mut cluster, &arguments.cluster, &mut disk_moves)?;
+    if !arguments.keep_throttle {
+        disks::remove_idle_throttles(&mut cluster, &arguments.cluster)?;
+    }
     if arguments.json {
         let entry =
             |name: &TopicPartition| json!({"topic": name.topic, "partition": name.partition});
-        print(&to_json(&cancelled.iter().map(entry).collect::<Vec<_>>()))?;
+        let all = (cancelled.iter().map(entry)).chain(disk_moves.iter().map(DiskMove::to_json));
+        print(&to_json(&all.collect::<Vec<_>>()))?;
     } else {
-        print(&format!("{} cancelled", counted(cancelled.len(), "move")))?;
+        let moves = counted(cancelled.len() + disk_moves.len(), "move");
+        print(&format!("{moves} cancelled"))?;
     }
     Ok(Outcome::Done)
 }

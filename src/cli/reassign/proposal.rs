@@ -16,10 +16,10 @@ use corelog_client::metadata::TopicPartition;
 use corelog_metadata::balance::Move;
 
 /// The rate per broker from which the time is estimated if there is no throttle.
-const ASSUMED_BYTES_PER_SECOND: u64 = 100_000_000;
+pub(super) const ASSUMED_BYTES_PER_SECOND: u64 = 100_000_000;
 
 /// The text lists this many moves. JSON lists all.
-const MOVES_SHOWN_MAX: usize = 20;
+pub(super) const MOVES_SHOWN_MAX: usize = 20;
 
 #[derive(Debug)]
 pub(super) struct Proposal {
@@ -303,8 +303,8 @@ BROKER  REPLICAS  LEADERS  BYTES
 
     #[test]
     fn the_json_of_a_plan_is_a_plan_file() {
-        let targets = plan_file::parse(example().to_json("planned").to_string());
+        let wanted = plan_file::parse(example().to_json("planned").to_string());
         let expected = (TopicPartition::new("t", 0), vec![NodeId(3), NodeId(2)]);
-        assert_eq!(targets, Ok(vec![expected]));
+        assert_eq!(wanted.unwrap().targets, [expected]);
     }
 }

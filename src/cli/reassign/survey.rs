@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{CANCEL_MOVES, WAIT_FOR_MOVES, some_of};
 use crate::cli::cluster_arguments::ClusterArguments;
 use crate::cli::exit::CliError;
-use corelog_base::config::CORDONED_LOG_DIRS;
 use corelog_base::model::{NodeId, counted};
 use corelog_client::cluster::{Cluster, Topics};
 use corelog_client::configs::Resource;
+use corelog_client::directories::{Directory, mark_cordoned, one_per_file_system};
 use corelog_client::log_dirs::DiskSpace;
 use corelog_client::metadata::TopicPartition;
 use corelog_client::reassignments::Reassignment;
@@ -33,9 +33,12 @@ pub(super) struct SurveyedBroker {
     pub is_down: bool,
     /// Its disk hangs or is offline, or it crashes after each start.
     pub is_faulty: bool,
-    /// False for a broker that is down, because only a running broker describes its configs.
+    /// All its online directories are cordoned. False for a broker that is down, because only a running broker describes its configs.
     pub is_draining: bool,
+    /// In the directories that accept new replicas.
     pub room_bytes: u64,
+    /// Empty for a broker that is down.
+    pub directories: Vec<Directory>,
 }
 
 #[derive(Debug)]
@@ -54,7 +57,9 @@ impl Survey {
         disk_percent_max: u8,
     ) -> Result<Self, CliError> {
         let in_progress = cluster.list_reassignments()?;
-        let faults = cluster.node_faults()?;
+        let mut faults = cluster.node_faults()?;
+        // A broker with an offline directory still serves from its others.
+        faults.retain(|fault| fault.log_dir().is_none());
         let is_sound = |node| faults.iter().all(|fault| fault.node != node);
         let mut brokers = BTreeMap::new();
         for node in cluster.describe()?.nodes {
@@ -73,20 +78,15 @@ impl Survey {
             .iter()
             .filter(|broker| is_sound(broker.node))
         {
-            let dirs = cluster.unreserved_log_dirs(running)?;
+            let mut directories = cluster.directories(running)?;
             let configs = cluster.describe_configs(&Resource::Broker(running.node))?;
-            let cordoned = configs.iter().find(|entry| entry.name == CORDONED_LOG_DIRS);
-            let cordoned = cordoned.and_then(|entry| entry.value.as_deref());
-            let broker = brokers.entry(running.node).or_default();
-            broker.is_down = false;
-            broker.is_draining = cordoned.is_some_and(|dirs| !dirs.trim().is_empty());
-            broker.room_bytes = dirs
-                .space
-                .map_or(u64::MAX, |space| room_bytes(space, disk_percent_max));
-            for (name, size_bytes) in dirs.replica_sizes {
-                let largest = sizes.entry(name).or_default();
-                *largest = size_bytes.max(*largest);
+            mark_cordoned(&mut directories, &configs);
+            for (name, size_bytes) in directories.iter().flat_map(|it| &it.replica_sizes) {
+                let largest = sizes.entry(name.clone()).or_default();
+                *largest = (*largest).max(*size_bytes);
             }
+            let broker = brokers.entry(running.node).or_default();
+            broker.set_running(directories, disk_percent_max);
         }
         let mut partitions = Vec::new();
         for topic in metadata.topics {
@@ -204,13 +204,24 @@ impl Survey {
 }
 
 impl SurveyedBroker {
+    fn set_running(&mut self, directories: Vec<Directory>, disk_percent_max: u8) {
+        let open = one_per_file_system(directories.iter().filter(|it| it.is_open()));
+        let rooms = open
+            .map(|open| (open.space).map_or(u64::MAX, |space| room_bytes(space, disk_percent_max)));
+        self.is_down = false;
+        self.is_draining = directories.iter().any(|directory| directory.is_cordoned)
+            && !directories.iter().any(Directory::is_open);
+        self.room_bytes = rooms.fold(0, u64::saturating_add);
+        self.directories = directories;
+    }
+
     /// Whether the broker accepts new replicas.
     pub fn is_open(&self) -> bool {
         !self.is_down && !self.is_draining
     }
 }
 
-fn room_bytes(space: DiskSpace, percent_max: u8) -> u64 {
+pub(super) fn room_bytes(space: DiskSpace, percent_max: u8) -> u64 {
     let kept_free_bytes = space.total_bytes / 100 * u64::from(100 - percent_max);
     space.usable_bytes.saturating_sub(kept_free_bytes)
 }
@@ -244,5 +255,29 @@ impl Survey {
         self.brokers
             .get_mut(&NodeId(id))
             .expect("the broker exists")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_broker_drains_only_if_no_directory_is_open_and_has_the_room_of_the_open_file_systems() {
+        let directory = |file_system| Directory {
+            file_system: Some(file_system),
+            space: Some(DiskSpace {
+                total_bytes: 1_000,
+                usable_bytes: 500,
+            }),
+            ..Directory::default()
+        };
+        let mut all = [1, 1, 2, 3, 4].map(directory);
+        (all[3].is_cordoned, all[4].is_offline) = (true, true);
+        let mut broker = SurveyedBroker::default();
+        broker.set_running(all.to_vec(), 90);
+        assert_eq!((broker.is_draining, broker.room_bytes), (false, 800));
+        broker.set_running(all[3..].to_vec(), 90);
+        assert_eq!((broker.is_draining, broker.room_bytes), (true, 0));
     }
 }

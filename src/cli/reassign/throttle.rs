@@ -1,8 +1,10 @@
-//! Sets and removes Kafka's replication throttle: a rate on each broker, and the lists of throttled replicas on each topic.
+//! Sets and removes Kafka's replication throttle: a rate on each broker, and the lists of throttled replicas on each topic. Moves between log
+//! directories have a rate of their own.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::proposal::Proposal;
+use corelog_base::model::NodeId;
 use corelog_client::cluster::{Cluster, Topics};
 use corelog_client::configs::{ConfigChange, Resource, ResourceChanges};
 use corelog_client::error::ClientError;
@@ -15,6 +17,7 @@ const REPLICA_LISTS: [&str; 2] = [
     "leader.replication.throttled.replicas",
     "follower.replication.throttled.replicas",
 ];
+const DIRECTORY_RATE: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
 
 /// A longer replica list is replaced by `*`, because Kafka's clients cannot read a config value of more than 32,767 bytes.
 const LIST_BYTES_MAX: usize = 30_000;
@@ -70,6 +73,23 @@ impl Throttle {
         }
         Ok(throttle)
     }
+
+    /// Like `prepare`, for the moves between the log directories of these brokers.
+    pub fn prepare_for_directories(
+        cluster: &mut Cluster,
+        brokers: &BTreeSet<NodeId>,
+        rate: u64,
+    ) -> Result<Self, ClientError> {
+        let mut throttle = Self::default();
+        let resources: Vec<_> = brokers.iter().copied().map(Resource::Broker).collect();
+        for (resource, before) in cluster.own_configs(&resources, &[DIRECTORY_RATE])? {
+            let set = change(DIRECTORY_RATE, Some(rate.to_string()));
+            throttle.set.push((resource.clone(), vec![set]));
+            let restore = change(DIRECTORY_RATE, before.get(DIRECTORY_RATE).cloned());
+            throttle.restore.push((resource, vec![restore]));
+        }
+        Ok(throttle)
+    }
 }
 
 /// Removes the throttle configs of all topics and running brokers. Returns whether there were any.
@@ -84,7 +104,24 @@ pub(super) fn remove_all(cluster: &mut Cluster) -> Result<bool, ClientError> {
         .iter()
         .map(|broker| Resource::Broker(broker.node));
     let resources: Vec<_> = topics.chain(brokers).collect();
-    let found = cluster.own_configs(&resources, &[RATES, REPLICA_LISTS].concat())?;
+    remove(cluster, &resources, &[RATES, REPLICA_LISTS].concat())
+}
+
+/// Removes these brokers' throttles of moves between log directories. Returns whether there were any.
+pub(super) fn remove_for_directories(
+    cluster: &mut Cluster,
+    brokers: &BTreeSet<NodeId>,
+) -> Result<bool, ClientError> {
+    let resources: Vec<_> = brokers.iter().copied().map(Resource::Broker).collect();
+    remove(cluster, &resources, &[DIRECTORY_RATE])
+}
+
+fn remove(
+    cluster: &mut Cluster,
+    resources: &[Resource],
+    names: &[&str],
+) -> Result<bool, ClientError> {
+    let found = cluster.own_configs(resources, names)?;
     let removals: Vec<ResourceChanges> = found
         .into_iter()
         .filter(|(_, configs)| !configs.is_empty())

@@ -21,9 +21,14 @@ const FILE_BYTES_MAX: u64 = 256;
 /// A damaged file counts as 0. Blocks.
 pub fn read(directory: &Path) -> Result<u32, FileError> {
     let file = atomic_file::read(&directory.join(FILE_NAME), FILE_BYTES_MAX)?;
-    let body = file.and_then(|file| FRAME.unwrap(&file).ok());
+    Ok(file.map_or(0, |file| decode(&file)))
+}
+
+/// A damaged file counts as 0.
+pub fn decode(file: &[u8]) -> u32 {
+    let body = FRAME.unwrap(file).ok();
     let count = body.and_then(|body| body.as_slice().try_into().ok());
-    Ok(count.map_or(0, u32::from_le_bytes))
+    count.map_or(0, u32::from_le_bytes)
 }
 
 /// Also syncs the directory. Blocks.

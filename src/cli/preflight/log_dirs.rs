@@ -1,0 +1,158 @@
+//! Preflight checks of a node with several directories.
+//!
+//! Only the home directory can keep a broker from starting. A directory that may be an unmounted disk is neither created nor written to.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use super::data_directory::{self, nearest_existing};
+use super::report::{Finding, Status};
+use corelog_base::config::BrokerConfig;
+use corelog_base::config::log_dirs::{absolute_path, find_overlap};
+use corelog_shard::log_dirs::{LogDirsError, find_home, offline_at_start};
+
+/// The check of the directories as a set. A starting broker repeats it under its locks.
+pub(in crate::cli) const LOG_DIRS: &str = "log directories";
+
+const OFFLINE: &str = "offline directory";
+const SHARED: &str = "shared file system";
+
+pub(super) fn checks(
+    config: &BrokerConfig,
+    check_log_file: impl Fn(&Path) -> Finding,
+) -> Vec<Finding> {
+    let mut config = config.clone();
+    let offline = match survey(&mut config) {
+        Ok(offline) => offline,
+        Err(error) => {
+            let fix = "check log.dirs, metadata.log.dir and the mounts: findmnt";
+            return vec![Finding::fail(LOG_DIRS, error.to_string(), fix)];
+        }
+    };
+    let (log_dirs, home) = (config.log_dirs(), &config.log_dir);
+    let found = format!(
+        "{} in log.dirs; the metadata log is in {}",
+        log_dirs.len(),
+        home.display()
+    );
+    let mut findings = vec![Finding::ok(LOG_DIRS, found)];
+    let separate_home = Some(home).filter(|home| !log_dirs.contains(home));
+    for path in separate_home.into_iter().chain(&log_dirs) {
+        if let Some(why) = offline.get(path) {
+            let fix = "mount or repair its disk; if the disk is lost, run `corelog log replace-dir` on the new one";
+            let found = format!("{}: {why}", path.display());
+            findings.push(Finding::warn(OFFLINE, found, fix));
+            continue;
+        }
+        for mut finding in data_directory::checks(path, config.disk_high_watermark, &check_log_file)
+        {
+            let name = path.display().to_string();
+            if !finding.found.starts_with(&name) {
+                finding.found = format!("{name}: {}", finding.found);
+            }
+            if finding.status == Status::Fail && path != home {
+                finding.status = Status::Warn;
+                finding.found += "; the broker starts, but cannot rely on this directory";
+            }
+            findings.push(finding);
+        }
+    }
+    let online = log_dirs.iter().filter(|path| !offline.contains_key(*path));
+    findings.extend(shared_file_systems(online));
+    findings
+}
+
+/// Makes `config.log_dir` the home directory, and returns the directories that will be offline, each with the reason.
+fn survey(config: &mut BrokerConfig) -> Result<BTreeMap<PathBuf, String>, LogDirsError> {
+    let mut all = config.log_dirs();
+    all.extend(config.metadata_log_dir().filter(|home| !all.contains(home)));
+    let resolve = |path: &Path| path.canonicalize().unwrap_or_else(|_| absolute_path(path));
+    if let Some(overlap) = find_overlap(&all, resolve) {
+        return Err(LogDirsError::Overlap(overlap));
+    }
+    config.log_dir = find_home(config)?;
+    let offline = offline_at_start(config)?;
+    if offline.len() == config.log_dirs().len() {
+        return Err(LogDirsError::AllOffline);
+    }
+    Ok(offline.into_iter().collect())
+}
+
+fn shared_file_systems<'a>(paths: impl Iterator<Item = &'a PathBuf>) -> Vec<Finding> {
+    let mut by_device: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for path in paths {
+        if let Ok(found) = fs::metadata(nearest_existing(path)) {
+            let sharers = by_device.entry(found.dev()).or_default();
+            sharers.push(path.display().to_string());
+        }
+    }
+    let finding = |sharers: Vec<String>| {
+        let sharers = sharers.join(", ");
+        Finding::warn(
+            SHARED,
+            format!(
+                "{sharers} are on one file system: they share its space and speed, and fail together"
+            ),
+            "give each log directory a disk of its own, and check that all disks are mounted: findmnt",
+        )
+    };
+    let shared = by_device.into_values().filter(|sharers| sharers.len() > 1);
+    shared.map(finding).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn findings(parent: &Path, names: [&str; 2]) -> Vec<Finding> {
+        let dirs = names
+            .map(|name| parent.join(name).display().to_string())
+            .join(",");
+        let settings = [("log.dirs", dirs.as_str())].into_iter().collect();
+        let config = BrokerConfig::from_file_settings(settings).unwrap();
+        checks(&config, |_| Finding::ok("O_DIRECT", "on"))
+    }
+
+    fn worst(findings: &[Finding]) -> &Finding {
+        findings.iter().max_by_key(|it| it.status).unwrap()
+    }
+
+    #[test]
+    fn each_new_directory_is_checked_by_name_and_none_is_created() {
+        let parent = tempfile::tempdir().unwrap();
+        let all = findings(parent.path(), ["a", "b"]);
+        for name in ["a", "b"] {
+            let found = format!("{}: on", parent.path().join(name).display());
+            assert!(all.iter().any(|it| it.found == found), "{all:?}");
+        }
+        assert_eq!(worst(&all).check, SHARED);
+        assert_eq!(fs::read_dir(parent.path()).unwrap().count(), 0);
+    }
+
+    #[test]
+    fn a_broken_directory_does_not_keep_a_used_node_from_starting() {
+        let parent = tempfile::tempdir().unwrap();
+        fs::create_dir_all(parent.path().join("a/__metadata")).unwrap();
+        fs::write(parent.path().join("b"), "").unwrap();
+        let all = findings(parent.path(), ["b", "a"]);
+        assert_eq!(worst(&all).status, Status::Warn, "{all:?}");
+        assert!(all.iter().any(|it| it.check == OFFLINE), "{all:?}");
+    }
+
+    #[test]
+    fn directories_that_a_start_refuses_are_a_failure() {
+        let parent = tempfile::tempdir().unwrap();
+        fs::create_dir_all(parent.path().join("a/t-0")).unwrap();
+        std::os::unix::fs::symlink(parent.path().join("a"), parent.path().join("link")).unwrap();
+        for (other, words) in [
+            ("b", "no directory holds the metadata"),
+            ("link", "the same"),
+        ] {
+            let all = findings(parent.path(), ["a", other]);
+            assert_eq!(worst(&all).status, Status::Fail);
+            assert!(worst(&all).found.contains(words), "{all:?}");
+        }
+    }
+}

@@ -1,0 +1,338 @@
+//! Starts, follows and cancels moves between log directories.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use super::proposal::DiskMove;
+use crate::cli::cluster_arguments::ClusterArguments;
+use crate::cli::exit::CliError;
+use crate::cli::reassign::execution::{OUTAGE_MAX, POLL_INTERVAL, interruption, retry};
+use crate::cli::reassign::progress::{Progress, ProgressBar};
+use crate::cli::reassign::proposal::MoveState;
+use crate::cli::reassign::throttle::Throttle;
+use crate::cli::reassign::{CANCEL_MOVES, MoveOptions, WAIT_FOR_MOVES, some_of};
+use crate::cli::tell;
+use corelog_base::model::{NodeId, counted};
+use corelog_client::cluster::{Cluster, Topics};
+use corelog_client::directories::Directory;
+use corelog_client::error::ClientError;
+use corelog_client::metadata::{Broker, TopicPartition};
+use corelog_client::outage::Outage;
+
+/// How long a replica may be in its source without a move, before the move counts as ended. A response is not an atomic snapshot.
+const NOT_MOVING_MAX: Duration = Duration::from_secs(3);
+
+/// How long a replica may be in no directory. It is closed while it changes its directory, and after a restart.
+const ABSENT_MAX: Duration = Duration::from_secs(30);
+
+/// A move that completes just before its cancellation arrives starts to move back, and must be cancelled again.
+const CANCEL_ROUNDS_MAX: usize = 4;
+
+/// Runs the moves as `options` say.
+pub(super) fn execute(
+    cluster: &mut Cluster,
+    moves: &mut [DiskMove],
+    options: &MoveOptions,
+) -> Result<(), CliError> {
+    if moves.is_empty() {
+        return Ok(());
+    }
+    let brokers: BTreeSet<_> = moves.iter().map(|proposed| proposed.broker).collect();
+    let throttle = match options.throttle {
+        Some(rate) => Throttle::prepare_for_directories(cluster, &brokers, rate)?,
+        None => Throttle::default(),
+    };
+    let is_interrupted = interruption()?;
+    let flags = options.cluster.flags();
+    let (wait, cancel) = (flags.command(WAIT_FOR_MOVES), flags.command(CANCEL_MOVES));
+    let left_running = |error: ClientError| {
+        CliError::Input(format!(
+            "{error}; the moves continue: follow them with `{wait}`, or stop them with `{cancel}`"
+        ))
+    };
+    let mut run = DiskRun::new(cluster, &options.cluster, moves);
+    let started = run.start(&throttle);
+    if started.is_ok() && !options.no_wait {
+        run.follow(is_interrupted).map_err(left_running)?;
+    }
+    let was_interrupted = is_interrupted.load(Ordering::Relaxed);
+    if was_interrupted {
+        tell("cancelling the moves in progress; a second signal leaves them running");
+    }
+    if was_interrupted || started.is_err() {
+        let cancelled = run.cancel();
+        if started.is_ok() {
+            cancelled.map_err(left_running)?;
+        }
+    }
+    if run.busy_brokers().is_empty()
+        && let Err(error) = run.retry(|cluster| cluster.alter_many_configs(&throttle.restore))
+    {
+        tell(&format!(
+            "cannot remove the throttle: {error}; `{wait}` removes it"
+        ));
+    }
+    started?;
+    run.verdict()
+}
+
+/// Moves that a command has started or has found in progress.
+pub(in crate::cli::reassign) struct DiskRun<'a> {
+    cluster: &'a mut Cluster,
+    outage: Outage,
+    moves: &'a mut [DiskMove],
+    /// The positions of the moves that their broker no longer lists, and since when.
+    suspects: BTreeMap<usize, Instant>,
+    rejections: Vec<ClientError>,
+}
+
+/// What a broker's directories say about a move.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Sighting {
+    Copying { copied_bytes: u64 },
+    Arrived,
+    NotMoving,
+    Absent,
+}
+
+impl Sighting {
+    fn of(proposed: &DiskMove, directories: &[Directory]) -> Self {
+        let name = &proposed.name;
+        let at = |path: &str| directories.iter().find(|directory| directory.path == path);
+        let has_replica = |directory: &Directory| directory.replica_sizes.contains_key(name);
+        let is_online = |path| at(path).is_some_and(|directory| !directory.is_offline);
+        let target = at(&proposed.target);
+        if target.is_some_and(has_replica) {
+            Self::Arrived
+        } else if let Some(&copied_bytes) = target.and_then(|target| target.incoming.get(name)) {
+            Self::Copying { copied_bytes }
+        } else if directories.iter().any(has_replica)
+            || !is_online(&proposed.source)
+            || !is_online(&proposed.target)
+        {
+            Self::NotMoving
+        } else {
+            Self::Absent
+        }
+    }
+}
+
+impl<'a> DiskRun<'a> {
+    pub fn new(
+        cluster: &'a mut Cluster,
+        arguments: &ClusterArguments,
+        moves: &'a mut [DiskMove],
+    ) -> Self {
+        let limit = arguments.timeout_or(OUTAGE_MAX);
+        cluster.wait().restart(limit, Duration::ZERO);
+        Self {
+            cluster,
+            outage: Outage::new(limit),
+            moves,
+            suspects: BTreeMap::new(),
+            rejections: Vec::new(),
+        }
+    }
+
+    fn start(&mut self, throttle: &Throttle) -> Result<(), ClientError> {
+        self.retry(|cluster| cluster.alter_many_configs(&throttle.set))?;
+        let nodes: BTreeSet<_> = self.moves.iter().map(|proposed| proposed.broker).collect();
+        for node in nodes {
+            let broker = self.retry(|cluster| running_broker(cluster, node))?;
+            let mut changes = Vec::new();
+            for proposed in self.moves.iter_mut().filter(|it| it.broker == node) {
+                proposed.state = MoveState::InProgress;
+                changes.push((proposed.name.clone(), proposed.target.clone()));
+            }
+            let rejected = self.retry(|cluster| cluster.move_to_directories(&broker, &changes))?;
+            let mut rejected: BTreeMap<_, _> = rejected.into_iter().collect();
+            for proposed in self.moves.iter_mut().filter(|it| it.broker == node) {
+                if let Some(error) = rejected.remove(&proposed.name) {
+                    proposed.state = MoveState::Rejected;
+                    self.rejections.push(error);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns when no move is in progress, or when `is_interrupted` is set. A broker that restarts resumes its moves.
+    pub fn follow(&mut self, is_interrupted: &AtomicBool) -> Result<(), ClientError> {
+        let mut bar = ProgressBar::new();
+        while !is_interrupted.load(Ordering::Relaxed) {
+            let mut awaited = self.busy_brokers();
+            let metadata = self.retry(|cluster| cluster.metadata(Topics::None))?;
+            for broker in &metadata.brokers {
+                if awaited.contains(&broker.node) {
+                    match self.cluster.directories(broker) {
+                        Ok(directories) => self.refresh(broker.node, &directories),
+                        Err(error) if error.is_final() => return Err(error),
+                        Err(_) => continue,
+                    }
+                    awaited.remove(&broker.node);
+                }
+            }
+            if self.busy_brokers().is_empty() {
+                break;
+            }
+            bar.update(&self.progress(awaited));
+            thread::sleep(POLL_INTERVAL);
+        }
+        Ok(())
+    }
+
+    /// Cancels the moves that are still in progress. A broker that is down does not keep the others' moves running.
+    pub fn cancel(&mut self) -> Result<(), ClientError> {
+        let nodes = self.busy_brokers().into_iter();
+        let results: Vec<_> = nodes.map(|node| self.cancel_on(node)).collect();
+        results.into_iter().collect()
+    }
+
+    fn cancel_on(&mut self, node: NodeId) -> Result<(), ClientError> {
+        let broker = self.retry(|cluster| running_broker(cluster, node))?;
+        let own = self.in_progress().filter(|it| it.broker == node);
+        let own: BTreeSet<_> = own.map(|proposed| proposed.name.clone()).collect();
+        let mut directories = self.retry(|cluster| cluster.directories(&broker))?;
+        let running = |directories: &[Directory]| -> Vec<(TopicPartition, String)> {
+            let all = DiskMove::in_progress(node, directories).into_iter();
+            let running = all.filter(|found| own.contains(&found.name));
+            running.map(|found| (found.name, found.source)).collect()
+        };
+        for _ in 0..CANCEL_ROUNDS_MAX {
+            let changes = running(&directories);
+            if changes.is_empty() {
+                break;
+            }
+            self.retry(|cluster| cluster.move_to_directories(&broker, &changes))?;
+            directories = self.retry(|cluster| cluster.directories(&broker))?;
+        }
+        for proposed in self.moves.iter_mut() {
+            if proposed.broker == node && proposed.state == MoveState::InProgress {
+                proposed.state = match Sighting::of(proposed, &directories) {
+                    Sighting::Copying { .. } => MoveState::InProgress,
+                    Sighting::Arrived => MoveState::Completed,
+                    Sighting::NotMoving | Sighting::Absent => MoveState::Cancelled,
+                };
+            }
+        }
+        Ok(())
+    }
+
+    /// Fails unless every move has completed or is still in progress.
+    pub fn verdict(&self) -> Result<(), CliError> {
+        let with = |state| self.moves.iter().filter(move |it| it.state == state);
+        let mut problems = Vec::new();
+        if let Some(error) = self.rejections.first() {
+            let count = counted(self.rejections.len(), "move");
+            problems.push(format!("the brokers rejected {count}, first: {error}"));
+        }
+        let ended = with(MoveState::Superseded);
+        let ended = some_of(ended.map(|it| format!("{} on broker {}", it.name, it.broker)));
+        if !ended.is_empty() {
+            problems.push(format!(
+                "the move of {ended} ended early: a directory is full or offline (see the broker's log), or another operation \
+                 cancelled the move or removed the replica"
+            ));
+        }
+        let cancelled_count = with(MoveState::Cancelled).count();
+        if cancelled_count > 0 {
+            problems.push(format!("{} cancelled", counted(cancelled_count, "move")));
+        }
+        if problems.is_empty() {
+            return Ok(());
+        }
+        Err(CliError::Input(format!(
+            "{} of {} between log directories completed; {}",
+            with(MoveState::Completed).count(),
+            counted(self.moves.len(), "move"),
+            problems.join("; ")
+        )))
+    }
+
+    fn in_progress(&self) -> impl Iterator<Item = &DiskMove> {
+        (self.moves.iter()).filter(|proposed| proposed.state == MoveState::InProgress)
+    }
+
+    fn busy_brokers(&self) -> BTreeSet<NodeId> {
+        self.in_progress().map(|proposed| proposed.broker).collect()
+    }
+
+    fn refresh(&mut self, node: NodeId, directories: &[Directory]) {
+        for (position, proposed) in self.moves.iter_mut().enumerate() {
+            if proposed.broker != node || proposed.state != MoveState::InProgress {
+                continue;
+            }
+            let patience = match Sighting::of(proposed, directories) {
+                Sighting::Copying { copied_bytes } => {
+                    proposed.copied_bytes = copied_bytes;
+                    self.suspects.remove(&position);
+                    continue;
+                }
+                Sighting::Arrived => {
+                    proposed.copied_bytes = proposed.size_bytes;
+                    proposed.state = MoveState::Completed;
+                    continue;
+                }
+                Sighting::NotMoving => NOT_MOVING_MAX,
+                Sighting::Absent => ABSENT_MAX,
+            };
+            let since = self.suspects.entry(position).or_insert_with(Instant::now);
+            if since.elapsed() >= patience {
+                proposed.state = MoveState::Superseded;
+            }
+        }
+    }
+
+    fn progress(&self, awaited: BTreeSet<NodeId>) -> Progress {
+        let copy_bytes: u64 = self.moves.iter().map(|it| it.size_bytes).sum();
+        let left = (self.in_progress()).map(|it| it.size_bytes.saturating_sub(it.copied_bytes));
+        Progress {
+            ended_count: self.moves.len() - self.in_progress().count(),
+            move_count: self.moves.len(),
+            copied_bytes: copy_bytes - left.sum::<u64>(),
+            copy_bytes,
+            awaited: awaited.into_iter().collect(),
+        }
+    }
+
+    fn retry<T>(
+        &mut self,
+        request: impl FnMut(&mut Cluster) -> Result<T, ClientError>,
+    ) -> Result<T, ClientError> {
+        retry(self.cluster, &mut self.outage, request)
+    }
+}
+
+pub(super) fn running_broker(cluster: &mut Cluster, node: NodeId) -> Result<Broker, ClientError> {
+    let brokers = cluster.brokers()?;
+    let found = brokers.iter().find(|broker| broker.node == node);
+    found.cloned().ok_or_else(|| ClientError::UnknownNode {
+        node,
+        known: brokers.iter().map(|broker| broker.node).collect(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::reassign::disks::tests::directory;
+
+    #[test]
+    fn a_move_is_followed_from_its_copy_through_the_switch_to_its_arrival() {
+        let name = TopicPartition::new("t", 0);
+        let mut both = [directory("/a", 1, &[0]), directory("/b", 2, &[])];
+        let proposed = DiskMove::new(NodeId(1), &name, &both[0], &both[1]);
+        assert_eq!(Sighting::of(&proposed, &both), Sighting::NotMoving);
+        both[1].incoming.insert(name.clone(), 5);
+        let copying = Sighting::Copying { copied_bytes: 5 };
+        assert_eq!(Sighting::of(&proposed, &both), copying);
+        both = [directory("/a", 1, &[]), directory("/b", 2, &[])];
+        assert_eq!(Sighting::of(&proposed, &both), Sighting::Absent);
+        both[0].is_offline = true;
+        assert_eq!(Sighting::of(&proposed, &both), Sighting::NotMoving);
+        both[1].replica_sizes.insert(name, 9);
+        assert_eq!(Sighting::of(&proposed, &both), Sighting::Arrived);
+    }
+}

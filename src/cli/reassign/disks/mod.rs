@@ -1,0 +1,290 @@
+//! Moves between the log directories of one broker: the part of `rebalance`, `drain`, `undrain` and `partition` that concerns disks.
+//!
+//! `propose` makes a proposal from a survey, with the planner in `plan`, and `execution` carries it out. A command that also moves replicas
+//! between brokers does that first, and then plans the disks again.
+
+mod execution;
+pub(in crate::cli) mod list;
+mod plan;
+mod proposal;
+pub(super) mod propose;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::execution::{conclude, execute};
+use super::plan_file::Placement;
+use super::proposal::{MoveState, Proposal, ProposedMove};
+use super::survey::Survey;
+use super::{MoveOptions, some_of, throttle};
+use crate::cli::cluster_arguments::ClusterArguments;
+use crate::cli::exit::{CliError, Outcome};
+use crate::cli::{print, tell};
+use corelog_base::config::CORDONED_LOG_DIRS;
+use corelog_base::model::{NodeId, counted};
+use corelog_client::cluster::Cluster;
+use corelog_client::configs::{ConfigChange, Resource};
+use corelog_client::directories::Directory;
+use corelog_client::error::ClientError;
+use execution::running_broker;
+
+pub(super) use execution::DiskRun;
+pub(super) use proposal::{DiskMove, DiskProposal};
+
+/// Prints both plans. With `--yes`, runs `prepare`, the moves between brokers, and then the moves between log directories.
+///
+/// `propose` gets a survey, and the moves between brokers that the survey does not show yet.
+pub(super) fn carry_out(
+    cluster: &mut Cluster,
+    (survey, mut proposal): (&Survey, Proposal),
+    options: &MoveOptions,
+    prepare: impl FnOnce(&mut Cluster) -> Result<(), CliError>,
+    propose: impl Fn(&Survey, &[ProposedMove]) -> Result<DiskProposal, CliError>,
+) -> Result<Outcome, CliError> {
+    let mut disks = propose(survey, &proposal.moves)?;
+    let has_two_steps = !proposal.moves.is_empty() && !options.no_wait;
+    if has_two_steps && !options.yes {
+        let note =
+            "the moves between log directories are planned again after the moves between brokers";
+        disks.notes.push(note.to_owned());
+    }
+    let show = |text: String| if options.json { Ok(()) } else { print(&text) };
+    if !proposal.moves.is_empty() {
+        show(format!("{proposal}\n"))?;
+    } else if !proposal.notes.is_empty() {
+        show(proposal.notes.join("\n"))?;
+    }
+    let run = || {
+        if options.yes && has_two_steps {
+            prepare(cluster)?;
+            execute(cluster, &mut proposal, options)?;
+            let survey = Survey::take(cluster, &options.cluster, options.max_disk_usage)?;
+            disks = propose(&survey, &[])?;
+            show(disks.to_string())?;
+        } else {
+            show(disks.to_string())?;
+            if !options.yes {
+                return Ok(());
+            }
+            prepare(cluster)?;
+            execute(cluster, &mut proposal, options)?;
+        }
+        execution::execute(cluster, &mut disks.moves, options)
+    };
+    let result = run();
+    conclude(&proposal, Some(&disks), result, options)
+}
+
+/// `corelog cluster drain ID --log-dir DIR`
+pub(in crate::cli) fn drain(
+    node: NodeId,
+    paths: &[String],
+    options: &MoveOptions,
+) -> Result<Outcome, CliError> {
+    let mut cluster = options.cluster.connect()?;
+    let survey = Survey::take(&mut cluster, &options.cluster, options.max_disk_usage)?;
+    let mut disks = propose::drain(&survey, node, paths, options.limits())?;
+    let (all, sources) = propose::find(&survey, node, paths).map_err(CliError::Input)?;
+    if !options.json {
+        print(&disks.to_string())?;
+    }
+    let mut run = || {
+        cordon(&mut cluster, node, all, |at| {
+            all[at].is_cordoned || sources.contains(&at)
+        })?;
+        execution::execute(&mut cluster, &mut disks.moves, options)?;
+        if options.no_wait && !disks.moves.is_empty() {
+            return Ok(());
+        }
+        // A replica may have been created between the survey and the cordon.
+        let broker = running_broker(&mut cluster, node)?;
+        let is_source = |found: &&Directory| sources.iter().any(|at| all[*at].path == found.path);
+        for drained in cluster.directories(&broker)?.iter().filter(is_source) {
+            let (path, held) = (&drained.path, &drained.replica_sizes);
+            if drained.is_offline {
+                return Err(CliError::Input(format!(
+                    "{path} of broker {node} is offline"
+                )));
+            } else if !held.is_empty() {
+                return Err(CliError::Input(format!(
+                    "{path} of broker {node} still has {} ({}): run this command again",
+                    counted(held.len(), "replica"),
+                    some_of(held.keys())
+                )));
+            }
+            tell(&format!("{path} of broker {node} has no replicas"));
+        }
+        Ok(())
+    };
+    let result = if options.yes { run() } else { Ok(()) };
+    let none = Proposal::new(&survey, Vec::new(), options.throttle);
+    conclude(&none, Some(&disks), result, options)
+}
+
+/// What `corelog cluster undrain` does to the directories of a running broker.
+pub(super) struct Undrain<'a> {
+    node: NodeId,
+    all: &'a [Directory],
+    /// The positions of the directories whose cordon is lifted.
+    lifted: Vec<usize>,
+    /// Those out of these directories.
+    moves: Vec<DiskMove>,
+}
+
+impl<'a> Undrain<'a> {
+    /// Without `paths`, it covers all directories.
+    pub fn new(survey: &'a Survey, node: NodeId, paths: &[String]) -> Result<Self, CliError> {
+        let (all, mut lifted) = propose::find(survey, node, paths).map_err(CliError::Input)?;
+        if paths.is_empty() {
+            lifted.extend(0..all.len());
+        }
+        lifted.retain(|at| all[*at].is_cordoned);
+        let mut moves = DiskMove::in_progress(node, all);
+        moves.retain(|found| lifted.iter().any(|at| all[*at].path == found.source));
+        Ok(Self {
+            node,
+            all,
+            lifted,
+            moves,
+        })
+    }
+
+    pub fn steps(&self) -> Vec<String> {
+        let paths: Vec<_> = (self.lifted.iter().map(|at| self.all[*at].path.as_str())).collect();
+        let (node, paths) = (self.node, paths.join(", "));
+        let mut steps = Vec::new();
+        if !paths.is_empty() {
+            steps.push(format!("allow new replicas in {paths} of broker {node}"));
+        }
+        if !self.moves.is_empty() {
+            let moves = counted(self.moves.len(), "move");
+            steps.push(format!("cancel {moves} out of {paths}"));
+        }
+        steps
+    }
+
+    pub fn perform(
+        mut self,
+        cluster: &mut Cluster,
+        arguments: &ClusterArguments,
+    ) -> Result<(), CliError> {
+        let stays = |at: usize| self.all[at].is_cordoned && !self.lifted.contains(&at);
+        cordon(cluster, self.node, self.all, stays)?;
+        if !self.moves.is_empty() {
+            cancel(cluster, arguments, &mut self.moves)?;
+            remove_idle_throttles(cluster, arguments)?;
+        }
+        Ok(())
+    }
+}
+
+/// Makes `cordoned.log.dirs` name exactly the directories whose position `is_cordoned` accepts.
+fn cordon(
+    cluster: &mut Cluster,
+    node: NodeId,
+    all: &[Directory],
+    is_cordoned: impl Fn(usize) -> bool,
+) -> Result<(), ClientError> {
+    let positions = (0..all.len()).filter(|at| is_cordoned(*at));
+    let paths: Vec<_> = positions.map(|at| all[at].path.as_str()).collect();
+    let (name, value) = (CORDONED_LOG_DIRS.to_owned(), paths.join(","));
+    let change = if paths.is_empty() {
+        lifting_all_cordons(cluster, node)?
+    } else {
+        ConfigChange::Set { name, value }
+    };
+    cluster.alter_many_configs(&[(Resource::Broker(node), vec![change])])
+}
+
+/// For a running broker. A cordon in its properties file needs an empty dynamic value.
+pub(super) fn lifting_all_cordons(
+    cluster: &mut Cluster,
+    node: NodeId,
+) -> Result<ConfigChange, ClientError> {
+    let (name, value) = (CORDONED_LOG_DIRS.to_owned(), String::new());
+    let inherited = cluster.inherited_config(&Resource::Broker(node), &name)?;
+    Ok(if inherited.is_some_and(|(_, list)| !list.is_empty()) {
+        ConfigChange::Set { name, value }
+    } else {
+        ConfigChange::Delete { name }
+    })
+}
+
+/// Tells the brokers in which directories to create the replicas that they do not have yet. That saves a second copy.
+pub(super) fn announce(
+    cluster: &mut Cluster,
+    survey: &Survey,
+    wanted: &[Placement],
+) -> Result<(), CliError> {
+    let mut changes: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for Placement { name, broker, path } in wanted {
+        let found = propose::find(survey, *broker, std::slice::from_ref(path));
+        let (all, found) = found.map_err(CliError::Input)?;
+        if !all.iter().any(|it| it.replica_sizes.contains_key(name)) {
+            let change = (name.clone(), all[found[0]].path.clone());
+            changes.entry(*broker).or_default().push(change);
+        }
+    }
+    for (node, changes) in changes {
+        let broker = running_broker(cluster, node)?;
+        // The broker answers REPLICA_NOT_AVAILABLE, and remembers the directory.
+        cluster.move_to_directories(&broker, &changes)?;
+    }
+    Ok(())
+}
+
+pub(super) fn in_progress(survey: &Survey) -> Vec<DiskMove> {
+    let brokers = survey.brokers.iter();
+    let moves =
+        brokers.flat_map(|(node, broker)| DiskMove::in_progress(*node, &broker.directories));
+    moves.collect()
+}
+
+/// Like `in_progress`, without a survey, which fails if one broker does not answer.
+pub(super) fn ask_for_moves(
+    cluster: &mut Cluster,
+    arguments: &ClusterArguments,
+) -> Result<Vec<DiskMove>, ClientError> {
+    let listing = list::ask_running_brokers(cluster, arguments, Cluster::directories)?;
+    let moves = (listing.iter()).flat_map(|(node, all)| DiskMove::in_progress(*node, all));
+    Ok(moves.collect())
+}
+
+/// Leaves the cancelled moves in `moves`. The others had completed in the meantime.
+pub(super) fn cancel(
+    cluster: &mut Cluster,
+    arguments: &ClusterArguments,
+    moves: &mut Vec<DiskMove>,
+) -> Result<(), CliError> {
+    DiskRun::new(cluster, arguments, moves).cancel()?;
+    let running = moves.iter().filter(|it| it.state == MoveState::InProgress);
+    let running = some_of(running.map(|found| &found.name));
+    moves.retain(|found| found.state == MoveState::Cancelled);
+    if running.is_empty() {
+        return Ok(());
+    }
+    Err(CliError::Input(format!(
+        "cannot cancel the move of {running} between log directories"
+    )))
+}
+
+/// Removes the throttle of each broker that has several directories and moves nothing between them.
+pub(super) fn remove_idle_throttles(
+    cluster: &mut Cluster,
+    arguments: &ClusterArguments,
+) -> Result<(), CliError> {
+    let listing = list::ask_running_brokers(cluster, arguments, Cluster::directories)?;
+    let is_idle = |all: &[Directory]| all.len() > 1 && all.iter().all(|it| it.incoming.is_empty());
+    let idle = listing.iter().filter(|(_, all)| is_idle(all));
+    let idle: BTreeSet<_> = idle.map(|(node, _)| *node).collect();
+    if throttle::remove_for_directories(cluster, &idle)? {
+        tell("removed the throttles of moves between log directories");
+    }
+    Ok(())
+}
+
+/// Whether two directories of one broker are the same, or on the same file system.
+fn share_space(one: &Directory, other: &Directory) -> bool {
+    one.path == other.path || one.file_system.is_some() && one.file_system == other.file_system
+}

@@ -1,9 +1,10 @@
 //! Measures how fast the logs grow, for the estimate of when the disk will be full.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use corelog_base::metrics::{Counter, Gauge, MetricsRegistry};
+use super::log_dirs;
+use corelog_base::metrics::{Counter, Gauge, LogDirStatus, MetricsRegistry};
 
 /// How far back the growth looks.
 const WINDOW: Duration = Duration::from_secs(300);
@@ -11,12 +12,18 @@ const WINDOW: Duration = Duration::from_secs(300);
 /// Ticks of a shard from which on it has added up its partitions at least once.
 const TICKS_UNTIL_KNOWN: u64 = 2;
 
-/// What the logs have grown by over the last minutes: bytes appended less bytes deleted.
+/// What the logs and the disks have grown by over the last minutes.
 #[derive(Debug, Default)]
 pub(super) struct DiskGrowth {
-    /// When, and how many bytes all logs had; oldest first.
-    samples: VecDeque<(Duration, u64)>,
+    /// Bytes appended less bytes deleted.
+    logs: Samples,
+    /// The used bytes of each log directory's file system, by path. Empty on a broker with one directory, whose logs give a smoother rate.
+    directories: BTreeMap<String, Samples>,
 }
+
+/// Times and sizes in bytes, oldest first.
+#[derive(Debug, Default)]
+struct Samples(VecDeque<(Duration, u64)>);
 
 impl DiskGrowth {
     /// `at` is the time since the process started.
@@ -27,17 +34,54 @@ impl DiskGrowth {
         }
         let shards = metrics.shards().iter();
         let bytes = shards.map(|shard| shard.gauge(Gauge::DiskBytes)).sum();
-        self.samples.push_back((at, bytes));
-        while let Some((oldest, _)) = self.samples.front()
+        self.logs.add(at, bytes);
+        let statuses = metrics.directory().each();
+        for status in statuses.iter().filter(|_| statuses.len() > 1) {
+            if let Some(space) = log_dirs::space(status) {
+                let samples = self.directories.entry(status.path.clone()).or_default();
+                samples.add(at, space.used_bytes);
+            }
+        }
+    }
+
+    /// Of all logs.
+    pub(super) fn bytes_per_second(&self) -> f64 {
+        self.logs.bytes_per_second()
+    }
+
+    /// Until the first log directory refuses produce requests.
+    pub(super) fn seconds_until_full(&self, metrics: &MetricsRegistry) -> f64 {
+        let statuses = metrics.directory().each();
+        if statuses.len() <= 1 {
+            let space = metrics.directory().space();
+            return space.seconds_until_full(self.bytes_per_second());
+        }
+        let times = statuses
+            .iter()
+            .filter_map(|it| self.seconds_until_full_in(it));
+        times.fold(f64::INFINITY, f64::min)
+    }
+
+    /// `None` if the directory's space is unknown.
+    pub(super) fn seconds_until_full_in(&self, status: &LogDirStatus) -> Option<f64> {
+        let samples = self.directories.get(&status.path).unwrap_or(&self.logs);
+        Some(log_dirs::space(status)?.seconds_until_full(samples.bytes_per_second()))
+    }
+}
+
+impl Samples {
+    fn add(&mut self, at: Duration, bytes: u64) {
+        self.0.push_back((at, bytes));
+        while let Some((oldest, _)) = self.0.front()
             && at.saturating_sub(*oldest) > WINDOW
         {
-            self.samples.pop_front();
+            self.0.pop_front();
         }
     }
 
     /// Negative where more is deleted than appended; 0 until there are two samples.
-    pub(super) fn bytes_per_second(&self) -> f64 {
-        let (Some(first), Some(last)) = (self.samples.front(), self.samples.back()) else {
+    fn bytes_per_second(&self) -> f64 {
+        let (Some(first), Some(last)) = (self.0.front(), self.0.back()) else {
             return 0.0;
         };
         let seconds = (last.0 - first.0).as_secs_f64();
@@ -51,6 +95,7 @@ impl DiskGrowth {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use corelog_base::metrics::DirectorySpace;
     use corelog_base::model::ShardId;
 
     #[test]
@@ -73,5 +118,32 @@ mod tests {
         metrics.set_gauge(Gauge::DiskBytes, 705_000);
         growth.sample(Duration::from_secs(1_000), &registry);
         assert_eq!(growth.bytes_per_second(), -1_000.0);
+    }
+
+    #[test]
+    fn the_time_until_full_is_that_of_the_disk_that_fills_first() {
+        let registry = MetricsRegistry::new(1);
+        let metrics = registry.shard(ShardId(0));
+        metrics.count(Counter::Ticks, TICKS_UNTIL_KNOWN);
+        let status = |path: &str, used_bytes| LogDirStatus {
+            path: path.to_owned(),
+            space: DirectorySpace {
+                used_bytes,
+                free_bytes: 1_000 - used_bytes,
+                refused_from_bytes: 950,
+                guard_level: 0,
+            },
+            ..LogDirStatus::default()
+        };
+        let mut growth = DiskGrowth::default();
+        for (second, fullest, fastest) in [(0, 800, 50), (10, 810, 150)] {
+            metrics.record_log_dirs(vec![status("/a", fullest), status("/b", fastest)]);
+            growth.sample(Duration::from_secs(second), &registry);
+        }
+        assert_eq!(
+            growth.seconds_until_full_in(&status("/a", 810)),
+            Some(140.0)
+        );
+        assert_eq!(growth.seconds_until_full(&registry), 80.0);
     }
 }

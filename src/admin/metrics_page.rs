@@ -12,6 +12,7 @@ use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 
 use super::disk_growth::DiskGrowth;
+use super::log_dirs::{self, Devices};
 use super::process::ProcessFigures;
 use super::shard_series::{ShardSeries, ShardView};
 use corelog_base::metrics::{LOG_LINES_DROPPED, LOG_LINES_SUPPRESSED, MetricsRegistry};
@@ -23,6 +24,7 @@ pub(super) struct Figures {
     pub(super) view: ShardView,
     pub(super) started: SystemTime,
     pub(super) growth: Arc<Mutex<DiskGrowth>>,
+    pub(super) devices: Devices,
 }
 
 impl Collector for Figures {
@@ -137,7 +139,7 @@ impl Figures {
     fn encode_directory(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
         let space = self.metrics.directory().space();
         let growth = self.growth.lock().unwrap_or_else(PoisonError::into_inner);
-        let growth = growth.bytes_per_second();
+        log_dirs::encode(&self.metrics, &growth, &self.devices, encoder)?;
         let mut gauge = |name, help, value: f64| {
             ConstGauge::new(value).encode(encoder.encode_descriptor(
                 name,
@@ -148,27 +150,27 @@ impl Figures {
         };
         gauge(
             "corelog_log_directory_used_ratio",
-            "Used fraction of the log directory's file system, including other programs' files",
+            "Used fraction of the fullest log directory's file system, including other programs' files",
             space.used_ratio(),
         )?;
         gauge(
             "corelog_log_directory_used_bytes",
-            "Used bytes of the log directory's file system, including other programs' files",
+            "Used bytes of the fullest log directory's file system, including other programs' files",
             space.used_bytes as f64,
         )?;
         gauge(
             "corelog_log_directory_free_bytes",
-            "Free bytes of the log directory's file system",
+            "Free bytes of the fullest log directory's file system",
             space.free_bytes as f64,
         )?;
         gauge(
             "corelog_log_directory_limit_bytes",
-            "Used bytes of the log directory's file system at which produce requests are rejected",
+            "Used bytes of the fullest log directory's file system at which produce requests are rejected",
             space.refused_from_bytes as f64,
         )?;
         gauge(
             "corelog_disk_guard_level",
-            "0: all writes are accepted; 1: produce requests are rejected, because disk usage has \
+            "Of the fullest log directory. 0: all writes are accepted; 1: produce requests are rejected, because disk usage has \
              reached log.dirs.high.watermark; 2: writes to internal topics are also rejected, \
              because it has reached log.dirs.reserve.watermark",
             space.guard_level as f64,
@@ -176,13 +178,13 @@ impl Figures {
         gauge(
             "corelog_log_growth_bytes_per_second",
             "Bytes appended minus bytes deleted per second, over the last 5 minutes",
-            growth,
+            growth.bytes_per_second(),
         )?;
         gauge(
             "corelog_seconds_until_full",
-            "Seconds until the disk guard rejects produce requests, at the growth rate of the \
+            "Seconds until the disk guard rejects produce requests in a log directory, at the growth rate of the \
              last 5 minutes; +Inf if the logs are not growing",
-            space.seconds_until_full(growth),
+            growth.seconds_until_full(&self.metrics),
         )
     }
 }
@@ -203,7 +205,7 @@ fn write_gauge(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use corelog_base::metrics::{Counter, Deletion, DirectorySpace, Gauge};
+    use corelog_base::metrics::{Counter, Deletion, DirectorySpace, Gauge, LogDirStatus};
     use corelog_base::model::ShardId;
     use prometheus_client::encoding::prometheus_text;
     use prometheus_client::registry::Registry;
@@ -219,6 +221,7 @@ mod tests {
             view,
             started: SystemTime::now(),
             growth: Arc::default(),
+            devices: Devices::default(),
         }));
         let mut page = String::new();
         prometheus_text::encode(&mut page, &registry).unwrap();
@@ -265,6 +268,33 @@ mod tests {
             !page.contains("stage=\"disk\""),
             "a stage that never happened takes no room"
         );
+    }
+
+    #[test]
+    fn each_log_directory_has_its_series_and_an_offline_one_has_no_space() {
+        let registry = MetricsRegistry::new(1);
+        let status = |path: &str, failure: Option<&str>| LogDirStatus {
+            path: path.to_owned(),
+            failure: failure.map(Into::into),
+            space: DirectorySpace {
+                used_bytes: 80,
+                free_bytes: 20,
+                ..DirectorySpace::default()
+            },
+            replica_count: 3,
+            ..LogDirStatus::default()
+        };
+        let statuses = vec![status("/a\"", None), status("/b", Some("EIO"))];
+        registry.shard(ShardId(0)).record_log_dirs(statuses);
+        let page = page(&registry);
+        for line in [
+            r#"corelog_log_dir_used_ratio{log_dir="/a\""} 0.8"#,
+            r#"corelog_log_dir_offline{log_dir="/b"} 1.0"#,
+            r#"corelog_log_dir_replicas{log_dir="/b"} 3.0"#,
+        ] {
+            assert!(page.lines().any(|found| found == line), "{line}");
+        }
+        assert!(!page.contains(r#"corelog_log_dir_used_ratio{log_dir="/b"}"#));
     }
 
     #[test]

@@ -24,7 +24,7 @@ use super::console::{self, Console, Node};
 use super::disk_growth::DiskGrowth;
 use super::in_sync::{self, InSync};
 use super::liveness::{Liveness, SAMPLE_INTERVAL};
-use super::log_dirs;
+use super::log_dirs::Devices;
 use super::metrics_page::Figures;
 use super::node_metrics::NodeMetrics;
 use super::process::ProcessFigures;
@@ -261,6 +261,7 @@ impl Pages {
                 view,
                 started,
                 growth: Arc::clone(&growth),
+                devices: Devices::read(&config),
             }));
             registry.register_collector(Box::new(node.clone()));
             registry.register_collector(Box::new(ClusterFigures(cluster.clone())));

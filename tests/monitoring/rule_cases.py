@@ -37,6 +37,11 @@ def shards(name: str, *values: str | float, **labels: str) -> list[dict[str, str
     return [series(name, value, shard=str(shard), **labels) for shard, value in enumerate(values)]
 
 
+def disks(name: str, *values: str | float) -> list[dict[str, str]]:
+    """One series for each of the log directories /1 and /2 of node a."""
+    return [series(f"log_dir_{name}", value, log_dir=f"/{number}") for number, value in enumerate(values, 1)]
+
+
 def latencies(api: str, fast: int) -> list[dict[str, str]]:
     """Of 1,000 requests a minute, `fast` take up to 0.25 s and the others up to 2.25 s."""
     counts = {"0.25": fast, "2.25": 1000, "+Inf": 1000}
@@ -123,7 +128,7 @@ CASES = {
         "a refuses produce requests because its disk is full", NODE, nodes("disk_guard_level", 1, 0), nodes("disk_guard_level", JUST_NOW)
     ),
     "CorelogLogDirectoryOffline": Case(
-        "a took its data directory offline after an I/O error",
+        "a took its log directory offline",
         NODE,
         shards("log_directories_offline", JUST_NOW, JUST_NOW),
         shards("log_directories_offline", "1x39 0", 0),
@@ -282,6 +287,33 @@ CASES = {
     ),
 }
 
+# These brokers also have the series without the label log_dir, which must raise no second alert.
+DISK, ONLINE = NODE | {"log_dir": "/2"}, disks("offline", 0, 0)
+FILLING_NODE = nodes("seconds_until_full", 0) + nodes("disk_guard_level", 0)
+SEVERAL_DISKS = {
+    "CorelogDiskFull": Case(
+        "a refuses produce requests because its disk /2 is full",
+        DISK,
+        ONLINE + disks("guard_level", 0, 1) + nodes("disk_guard_level", 1),
+        ONLINE + disks("guard_level", 0, JUST_NOW),
+    ),
+    "CorelogLogDirectoryOffline": Case(
+        "a took its log directory /2 offline", DISK, disks("offline", 0, JUST_NOW) + shards("log_directories_offline", JUST_NOW), ONLINE
+    ),
+    "CorelogDiskFillingUp": Case(
+        "a will refuse produce requests for /2 in 2h 0m 0s at the current growth rate",
+        DISK,
+        ONLINE + disks("seconds_until_full", 0, 7200) + disks("guard_level", 1, 0) + FILLING_NODE,
+        ONLINE + disks("seconds_until_full", 0, 5 * 3600) + disks("guard_level", 1, 0),
+    ),
+    "CorelogDiskUsageHigh": Case(
+        "a uses 90% of its disk /2",
+        DISK,
+        ONLINE + disks("used_ratio", 0.5, 0.9) + nodes("log_directory_used_ratio", 0.9),
+        ONLINE + disks("used_ratio", 0.5, 0.84),
+    ),
+}
+
 
 def promtool_test(name: str, inputs: list[dict[str, str]], alerts: list[dict]) -> dict:
     return {
@@ -295,16 +327,17 @@ def promtool_test(name: str, inputs: list[dict[str, str]], alerts: list[dict]) -
 def every_alert_fires_in_one_case_and_is_quiet_in_another() -> None:
     assert CASES.keys() == RULES.keys(), CASES.keys() ^ RULES.keys()
     with tempfile.TemporaryDirectory() as folder:
-        for name, case in CASES.items():
+        cases = [*CASES.items(), *SEVERAL_DISKS.items()]
+        for number, (name, case) in enumerate(cases):
             # promtool evaluates every rule of a file in every case, so each rule gets a file of its own.
-            rule, rule_file = RULES[name], Path(folder, f"{name}.rules")
+            rule, rule_file = RULES[name], Path(folder, f"{number}-{name}.rules")
             rule_file.write_text(json.dumps({"groups": [{"name": name, "rules": [rule]}]}))
             alert = {"exp_labels": case.labels | rule["labels"], "exp_annotations": rule["annotations"] | {"summary": case.summary}}
             tests = [promtool_test(name, case.firing, [alert]), promtool_test(name, case.quiet, [])]
             suite = {"rule_files": [str(rule_file)], "evaluation_interval": "1m", "tests": tests}
-            Path(folder, f"{name}.cases").write_text(json.dumps(suite))
+            Path(folder, f"{number}-{name}.cases").write_text(json.dumps(suite))
         said = run(program("promtool"), "test", "rules", *sorted(Path(folder).glob("*.cases")))
-        assert said.count("SUCCESS") == len(RULES), said
+        assert said.count("SUCCESS") == len(cases), said
 
 
 CHECKS = [every_alert_fires_in_one_case_and_is_quiet_in_another]

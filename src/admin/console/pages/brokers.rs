@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use maud::{Markup, html};
 use serde::Serialize;
 
+use super::log_dirs::{self, LogDirRow, State};
 use super::{Context, Page, PageError};
 use crate::cluster_state::controller;
 use crate::console::html::parts::{self, Tone, badge};
@@ -13,9 +14,7 @@ use crate::console::html::table::{pager, search, table};
 use crate::console::html::units::{self, UNKNOWN, known, length};
 use crate::console::query::{Paged, Query};
 use crate::console::survey::{Coverage, Nodes, Surveyed};
-use corelog_base::metrics::{Gauge, MetricsRegistry};
 use corelog_base::model::NodeId;
-use corelog_client::log_dirs::DiskSpace;
 use corelog_controller::ClusterView;
 use corelog_metadata::Member;
 use corelog_metadata::health::{DiskState, NEARLY_FULL_RATIO};
@@ -66,7 +65,10 @@ struct BrokerRow {
     shard_count: u16,
     leader_count: usize,
     replica_count: usize,
+    /// The fullest log directory.
     disk: Option<Disk>,
+    /// Empty if the broker has not answered.
+    log_dirs: Vec<LogDirRow>,
 }
 
 #[derive(Clone, Copy, Serialize)]
@@ -125,12 +127,12 @@ pub(super) fn rows(
         let answer = answers
             .and_then(|answers| answers.get(&node))
             .filter(|_| nodes.serves(node));
-        let reported = answer.and_then(|answer| answer.disk).map(Disk::reported);
-        let measured = is_this_node
-            .then(|| Disk::measured(&context.console.node.metrics))
-            .flatten();
         // The summary of this node shows the same measurement.
-        let disk = measured.or(reported);
+        let own = is_this_node.then(|| log_dirs::own_rows(context));
+        let mut log_dirs: Vec<_> = own.into_iter().flatten().map(|own| own.row).collect();
+        if let Some(answer) = answer.filter(|_| log_dirs.is_empty()) {
+            log_dirs.extend(answer.directories.iter().map(LogDirRow::reported));
+        }
         NodeRow {
             node: node.0,
             is_this_node,
@@ -151,7 +153,7 @@ pub(super) fn rows(
                 is_silent: !broker.is_fenced && silent.iter().any(|silent| silent.broker == node.0),
                 fault: faults
                     .iter()
-                    .find(|entry| entry.node == node)
+                    .find(|entry| entry.node == node && entry.log_dir().is_none())
                     .map(|entry| entry.fault.name()),
                 listeners: broker
                     .listeners
@@ -164,7 +166,8 @@ pub(super) fn rows(
                 shard_count: broker.shard_count,
                 leader_count: leaders.get(&node).copied().unwrap_or(0),
                 replica_count: replicas.get(&node).copied().unwrap_or(0),
-                disk,
+                disk: Disk::of(&log_dirs),
+                log_dirs,
             }),
         }
     };
@@ -172,26 +175,27 @@ pub(super) fn rows(
 }
 
 impl Disk {
-    /// From this node's metrics. `None` before the first measurement.
-    fn measured(metrics: &MetricsRegistry) -> Option<Self> {
-        let space = metrics.directory().space();
-        let is_offline = metrics
-            .shards()
+    /// `None` before the first measurement.
+    fn of(log_dirs: &[LogDirRow]) -> Option<Self> {
+        let measured = log_dirs
             .iter()
-            .any(|shard| shard.gauge(Gauge::LogDirectoriesOffline) > 0);
-        (is_offline || space.used_bytes > 0 || space.free_bytes > 0).then(|| Self {
-            used_ratio: space.used_ratio(),
-            free_bytes: space.free_bytes,
-            is_writable: !is_offline && space.guard_level == 0,
+            .filter_map(|row| row.used_ratio.zip(row.free_bytes));
+        let fullest = measured.max_by(|a, b| a.0.total_cmp(&b.0));
+        let is_offline = |row: &LogDirRow| row.state == State::Offline;
+        let is_all_offline = !log_dirs.is_empty() && log_dirs.iter().all(is_offline);
+        let (used_ratio, free_bytes) = fullest.or(is_all_offline.then_some((1.0, 0)))?;
+        Some(Self {
+            used_ratio,
+            free_bytes,
+            is_writable: !is_all_offline && log_dirs.iter().all(|row| row.state != State::Full),
         })
     }
+}
 
-    fn reported(space: DiskSpace) -> Self {
-        Self {
-            used_ratio: 1.0 - space.usable_bytes as f64 / space.total_bytes.max(1) as f64,
-            free_bytes: space.usable_bytes,
-            is_writable: space.usable_bytes > 0,
-        }
+impl BrokerRow {
+    fn offline_count(&self) -> usize {
+        let all = self.log_dirs.iter();
+        all.filter(|row| row.state == State::Offline).count()
     }
 }
 
@@ -249,6 +253,9 @@ impl NodeRow {
                     Some(BrokerRow { fault: Some(fault), .. }) => (badge(Tone::Bad, &fault.replace('_', " "))),
                     Some(broker) if broker.state == "fenced" => (badge(Tone::Bad, broker.state)),
                     Some(broker) if broker.is_silent => (badge(Tone::Warn, "not answering")),
+                    Some(broker) if broker.offline_count() > 0 => {
+                        (badge(Tone::Bad, &format!("{} of {} disks offline", broker.offline_count(), broker.log_dirs.len())))
+                    }
                     Some(broker) => (badge(Tone::Good, broker.state)),
                     None => (badge(Tone::Plain, "no broker")),
                 }
@@ -313,11 +320,21 @@ impl Page for Brokers {
             Number("Shards"),
             Text("Last shutdown"),
         ];
+        let brokers =
+            (self.nodes.rows.iter()).filter_map(|row| Some((row.node, row.broker.as_ref()?)));
+        let several = brokers.filter(|(_, broker)| broker.log_dirs.len() > 1);
+        let directories =
+            several.flat_map(|(node, broker)| broker.log_dirs.iter().map(move |row| (node, row)));
+        let directories: Vec<_> = directories.collect();
         html! {
             div.tools { (search(query, "Node, address or rack")) }
             (short_table(&self.nodes.rows))
             (pager(query, &self.nodes))
             p.hint { "Each node's own console has its shards, latency and charts. A node is linked if its admin listener can be reached." }
+            @if !directories.is_empty() {
+                h2 { "Log directories" small { "the table above shows each broker's fullest" } }
+                (log_dirs::cluster_table(&directories))
+            }
             h2 { "Membership" }
             (table(&columns, &self.nodes.rows, "No node matches.", |row| html! {
                 (row.first_cells())

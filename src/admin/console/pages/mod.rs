@@ -10,6 +10,7 @@ pub(super) mod group;
 pub(super) mod groups;
 pub(super) mod hot;
 mod latencies;
+mod log_dirs;
 pub(super) mod moves;
 pub(super) mod node;
 mod node_summary;

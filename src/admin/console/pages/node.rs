@@ -4,6 +4,7 @@ use maud::{Markup, html};
 use serde::Serialize;
 
 use super::latencies::Latencies;
+use super::log_dirs::{self, OwnLogDirRow};
 use super::node_summary::{self, Activity, NodeSummary};
 use super::{Context, Page, PageError};
 use crate::console::history::Point;
@@ -24,6 +25,7 @@ pub struct NodePage {
     #[serde(flatten)]
     summary: NodeSummary,
     shards: Vec<ShardRow>,
+    log_dirs: Vec<OwnLogDirRow>,
     #[serde(flatten)]
     latencies: Latencies,
     history: Vec<Point>,
@@ -54,6 +56,7 @@ pub fn build(context: &Context) -> Result<NodePage, PageError> {
         shard,
         summary: NodeSummary::of(context, shard),
         shards: all.map(row).collect(),
+        log_dirs: log_dirs::own_rows(context),
         latencies: Latencies::of(node_summary::shards(context, shard)),
         history,
     })
@@ -94,6 +97,7 @@ impl Page for NodePage {
         html! {
             (self.summary.tiles())
             div.charts { (node_summary::main_charts(&self.history)) (node_summary::storage_charts(&self.history)) }
+            @if !self.log_dirs.is_empty() { h2 { "Log directories" } (log_dirs::own_table(&self.log_dirs)) }
             h2 { "Shards" @if self.shard.is_some() { a href="/node" { "Show the whole node" } } }
             (table(&load, &self.shards, "This node has no shards.", ShardRow::load_cells))
             (self.summary.details())

@@ -28,7 +28,7 @@ pub(super) struct NodeSummary {
     version: &'static str,
     commit: &'static str,
     uptime_seconds: f64,
-    /// `null` before the first measurement, and on a node that is only a controller.
+    /// Of the fullest log directory. `null` before the first measurement, and on a node that is only a controller.
     disk_used_ratio: Option<f64>,
     /// Until produce requests are rejected, at the growth of the last 5 minutes. `null`: the logs do not grow.
     seconds_until_full: Option<f64>,
@@ -129,7 +129,7 @@ impl Activity {
             cache_hit_ratio: (reads > 0).then(|| hits as f64 / reads as f64),
             shard_count: shards.len() as u64,
             direct_io_shard_count: sum(Gauge::DirectIo),
-            log_directories_offline: sum(Gauge::LogDirectoriesOffline),
+            log_directories_offline: max(Gauge::LogDirectoriesOffline),
         }
     }
 }
@@ -139,7 +139,7 @@ impl NodeSummary {
     pub(super) fn of(context: &Context, shard: Option<usize>) -> Self {
         let (node, process) = (&context.console.node, ProcessFigures::read());
         let space = node.metrics.directory().space();
-        let seconds_until_full = space.seconds_until_full(lock(&node.growth).bytes_per_second());
+        let seconds_until_full = lock(&node.growth).seconds_until_full(&node.metrics);
         Self {
             node: node.config.node_id.0,
             phase: node.readiness.phase().to_string(),

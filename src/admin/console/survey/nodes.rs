@@ -6,12 +6,13 @@ use super::brokers::Peers;
 use corelog_base::config::HostPort;
 use corelog_base::model::{NodeId, SecurityProtocol};
 use corelog_client::configs::Resource;
-use corelog_client::log_dirs::DiskSpace;
+use corelog_client::directories::{Directory, mark_cordoned};
 
 pub type Nodes = BTreeMap<NodeId, BrokerAnswer>;
 
 pub struct BrokerAnswer {
-    pub disk: Option<DiskSpace>,
+    /// Without their replicas.
+    pub directories: Vec<Directory>,
     pub console_url: Option<String>,
 }
 
@@ -20,8 +21,9 @@ pub(super) fn survey(peers: &Peers) -> Nodes {
     peers.ask(
         |_| has_several_nodes,
         |cluster, broker| {
-            let disk = cluster.unreserved_disk_space(broker)?;
+            let mut directories = cluster.directory_spaces(broker)?;
             let configs = cluster.describe_configs(&Resource::Broker(broker.node))?;
+            mark_cordoned(&mut directories, &configs);
             let value = |name| {
                 configs
                     .iter()
@@ -37,7 +39,10 @@ pub(super) fn survey(peers: &Peers) -> Nodes {
             };
             let console_url = value("admin.listener")
                 .and_then(|admin| console_url(scheme, admin, &broker.address));
-            Ok(BrokerAnswer { disk, console_url })
+            Ok(BrokerAnswer {
+                directories,
+                console_url,
+            })
         },
     )
 }

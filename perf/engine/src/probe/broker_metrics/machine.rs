@@ -13,7 +13,7 @@ pub struct BrokerMachine {
     pub shards: usize,
     /// Of the machine, or the cgroup limit if that is lower.
     pub memory_bytes: u64,
-    /// Size of the log directory's file system.
+    /// Size of the log directories' file systems.
     pub disk_bytes: u64,
     /// What can still be written before the broker rejects produce requests.
     pub disk_available_bytes: u64,
@@ -29,16 +29,30 @@ impl BrokerMachine {
         let value = |name: &str| named(name).map(|sample| sample.value as u64);
         let info = named("corelog_node_info")?;
         let node = info.label("node")?;
-        let used_bytes = value("corelog_log_directory_used_bytes")?;
+        // The series without a label describe only the fullest directory. Releases up to 0.2.0 have no others.
+        let total = |kind: &str| {
+            let name = format!("corelog_log_dir_{kind}_bytes");
+            let parts = samples.iter().filter(|sample| sample.name == name);
+            let parts = parts.filter_map(|part| {
+                let path = part.label("log_dir")?;
+                let sharers = samples.iter().find(|sample| {
+                    sample.name == "corelog_log_dir_file_system_sharers"
+                        && sample.has_label("log_dir", &path)
+                })?;
+                Some((part.value / sharers.value) as u64)
+            });
+            (parts.reduce(|sum, part| sum + part))
+                .or_else(|| value(&format!("corelog_log_directory_{kind}_bytes")))
+        };
+        let used_bytes = total("used")?;
         Some(Self {
             node_id: node.parse().ok()?,
             rack: info.label("rack").filter(|rack| !rack.is_empty()),
             cores: value("corelog_machine_cores")? as usize,
             shards: value("corelog_shards")? as usize,
             memory_bytes: value("corelog_machine_memory_bytes")?,
-            disk_bytes: used_bytes + value("corelog_log_directory_free_bytes")?,
-            disk_available_bytes: value("corelog_log_directory_limit_bytes")?
-                .saturating_sub(used_bytes),
+            disk_bytes: used_bytes + total("free")?,
+            disk_available_bytes: total("limit")?.saturating_sub(used_bytes),
             is_voter: samples.iter().any(|sample| {
                 sample.name == "corelog_node_voter"
                     && sample.has_label("node", &node)
@@ -76,5 +90,23 @@ mod tests {
         };
         assert_eq!(BrokerMachine::read(PAGE), Some(expected));
         assert_eq!(BrokerMachine::read("process_cpu_seconds_total 1"), None);
+    }
+
+    #[test]
+    fn the_disk_is_the_sum_of_the_log_directories_file_systems() {
+        let mut page = PAGE.to_owned();
+        for (path, sharers) in [("/a", 2), ("/b", 2), ("/c", 1)] {
+            for (name, value) in [
+                ("used_bytes", 100),
+                ("free_bytes", 900),
+                ("limit_bytes", 900),
+                ("file_system_sharers", sharers),
+            ] {
+                page += &format!("\ncorelog_log_dir_{name}{{log_dir=\"{path}\"}} {value}");
+            }
+        }
+        let machine = BrokerMachine::read(&page).unwrap();
+        assert_eq!(machine.disk_bytes, 2000);
+        assert_eq!(machine.disk_available_bytes, 1600);
     }
 }

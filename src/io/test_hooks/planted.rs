@@ -160,15 +160,30 @@ pub enum Planted {
     AckBufferFreedEarly,
     /// A truncation leaves the partition's entries in the ack buffer.
     AckBufferNotVoided,
+    /// A follower of a compacted topic continues from a restored disk, although the tombstones after its log end are gone.
+    RestoredReplicaContinues,
+    /// A move between log directories leaves the replica's entries in the source's journal.
+    MovedReplicaNotRevoked,
+    /// A move commits a copy whose segments are not synced.
+    MovedCopyUnsynced,
+    /// The replicas of a log directory that returns from a snapshot stay eligible.
+    StaleDiskTrusted,
+    /// The empty mount point of a missing disk is formatted as a new log directory.
+    MissingDiskFormatted,
 }
 
 impl Planted {
     /// The faults that the released array `ALL` has no room for.
     #[doc(hidden)]
-    pub const LATER: [Self; 3] = [
+    pub const LATER: [Self; 8] = [
         Self::AckBufferIgnored,
         Self::AckBufferFreedEarly,
         Self::AckBufferNotVoided,
+        Self::RestoredReplicaContinues,
+        Self::MovedReplicaNotRevoked,
+        Self::MovedCopyUnsynced,
+        Self::StaleDiskTrusted,
+        Self::MissingDiskFormatted,
     ];
 
     pub const ALL: [Self; 75] = [

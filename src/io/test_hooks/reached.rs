@@ -44,9 +44,35 @@ pub enum Reached {
     AppendAwaitedMemory,
     /// A read copied its records, because unsent records pinned too much memory.
     PinnedRecordsCopied,
+    /// A replica moved to another log directory.
+    ReplicaMoved,
+    /// A move began again, because its log was truncated or a resource was short.
+    MoveRestarted,
+    /// A disk error cancelled a move.
+    MoveFailed,
+    /// A start renamed the copy of a move that the table had committed.
+    MoveCompletedAtStart,
+    /// A start found a second copy of a replica.
+    SurplusCopyFound,
+    /// A start found a log directory that was older than the broker had left it.
+    StaleDiskFound,
+    /// A broker started without one of its log directories.
+    StartedWithOfflineDisk,
 }
 
 impl Reached {
+    /// The paths that the released array `ALL` has no room for.
+    #[doc(hidden)]
+    pub const LATER: [Self; 7] = [
+        Self::ReplicaMoved,
+        Self::MoveRestarted,
+        Self::MoveFailed,
+        Self::MoveCompletedAtStart,
+        Self::SurplusCopyFound,
+        Self::StaleDiskFound,
+        Self::StartedWithOfflineDisk,
+    ];
+
     pub const ALL: [Self; 22] = [
         Self::RingWrapped,
         Self::RingFull,

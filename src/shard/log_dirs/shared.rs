@@ -63,6 +63,7 @@ pub struct Placing<'a> {
     assignment_epoch: i32,
     is_counted_on: bool,
     was_never_served: bool,
+    move_count: u32,
 }
 
 impl<'a> Placing<'a> {
@@ -73,6 +74,7 @@ impl<'a> Placing<'a> {
             assignment_epoch: state.assignment_epoch(node).map_or(0, |epoch| epoch.0),
             is_counted_on: state.counts_on(node, Loss::Everything),
             was_never_served: false,
+            move_count: 0,
         }
     }
 
@@ -82,6 +84,12 @@ impl<'a> Placing<'a> {
             was_never_served,
             ..self
         }
+    }
+
+    /// A replica that is created again keeps its move count. Otherwise its former copy would outrank it if the removed directory returned.
+    #[must_use]
+    pub(super) fn after_moves(self, move_count: u32) -> Self {
+        Self { move_count, ..self }
     }
 
     /// Whether the directory at `location` holds nothing of this replica.
@@ -298,7 +306,7 @@ impl LogDirs {
         }
         let rank = Rank {
             assignment_epoch: replica.assignment_epoch,
-            move_count: 0,
+            move_count: replica.move_count,
         };
         let location = Location {
             directory,

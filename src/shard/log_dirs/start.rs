@@ -22,6 +22,7 @@ use corelog_controller::write_meta_properties;
 use corelog_io::clock::Monotonic;
 use corelog_io::disk::FileSystemSpace;
 use corelog_io::file_error::FileError;
+use corelog_io::reached::Reached;
 use corelog_io::{atomic_file, dir, fs};
 use corelog_metadata::{ClusterId, DirectoryId, Loss, MetadataImage, Partition};
 use corelog_storage::directory::partition_directory::PartitionDirectory;
@@ -241,6 +242,8 @@ impl<'a> Start<'a> {
             rank: Some(rank),
         }) = copies::successor(before.as_ref(), candidates)
         {
+            // The stored table also has the replicas of removed directories.
+            let before = before.or(self.survey.table.replicas.get(&own.id).copied());
             let is_older = before.is_some_and(|before| before.is_stale || rank < before.rank);
             let surveyed = &self.survey.directories[directory.position()];
             let location = Location {
@@ -263,6 +266,7 @@ impl<'a> Start<'a> {
             if location.is_none_or(|location| location.directory != copy.directory) {
                 let surveyed = &self.survey.directories[copy.directory.position()];
                 let is_older = |rank| location.is_some_and(|location| rank < location.rank);
+                Reached::SurplusCopyFound.count();
                 self.surplus.push(Surplus {
                     id: own.id,
                     log_dir: copy.directory,
@@ -290,6 +294,7 @@ impl<'a> Start<'a> {
         );
         for directory in &self.survey.directories {
             if self.survey.is_stale(directory) {
+                Reached::StaleDiskFound.count();
                 tracing::error!(directory = %directory.path.display(), "the log directory is older than this broker left it; its replicas are not eligible until they have caught up");
             }
         }
@@ -374,9 +379,11 @@ impl<'a> Start<'a> {
         self.doubtful
             .extend(stale.map(|(id, _)| (*id, Loss::Everything)));
 
-        let placings = self
-            .assigned()
-            .map(|own| Placing::of(own.topic, own.id, own.state, node));
+        let placings = self.assigned().map(|own| {
+            let stored = self.survey.table.replicas.get(&own.id);
+            Placing::of(own.topic, own.id, own.state, node)
+                .after_moves(stored.map_or(0, |stored| stored.rank.move_count))
+        });
         let placings: Vec<_> = placings.collect();
         let log_dirs = LogDirs::with_table(directories, &devices, &self.config.log_dir, self.table);
         log_dirs.place(&placings, self.config);

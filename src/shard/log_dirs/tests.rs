@@ -173,6 +173,31 @@ fn a_replaced_disk_is_formatted_and_its_copies_are_kept_if_it_returns() {
 }
 
 #[test]
+fn a_removed_disk_that_returns_does_not_win_with_its_move_count() {
+    let node = Node::new();
+    move_count::write(&node.path("b/t-1"), 1).unwrap();
+    let mut table = table::Table::read(&node.path("a")).unwrap().unwrap();
+    table.replicas.get_mut(&id(1)).unwrap().rank.move_count = 1;
+    table.write(&node.path("a")).unwrap();
+    assert_eq!(node.places(&node.start("a").unwrap()), ["a", "a"]);
+    node.create_replica("a", 1);
+    let started = node.start("a b").unwrap();
+    assert_eq!(node.places(&started), ["a", "a"]);
+    let kept = started.surplus[0].remove().unwrap().unwrap();
+    assert!(kept.to_str().unwrap().ends_with("-stray"));
+}
+
+#[test]
+fn the_source_of_a_move_is_doubtful_after_the_target_is_removed() {
+    let node = Node::new();
+    node.copy("a/t-0", "b/t-0");
+    move_count::write(&node.path("b/t-0"), 1).unwrap();
+    assert_eq!(node.places(&node.start("a b").unwrap()), ["b", "b"]);
+    let started = node.start("a").unwrap();
+    assert!(started.doubtful.contains(&(id(0), Loss::Everything)));
+}
+
+#[test]
 fn a_lost_home_needs_a_declaration_and_the_other_logs_are_kept() {
     let node = Node::new();
     node.rename("a", "lost");

@@ -10,6 +10,7 @@ use super::{StartError, journal_start, leftovers};
 use corelog_base::config::BrokerConfig;
 use corelog_base::model::TopicPartition;
 use corelog_io::clock::Clock;
+use corelog_io::reached::Reached;
 use corelog_metadata::{Loss, MetadataImage};
 use corelog_shard::lifecycle::created_replicas::CreatedReplicas;
 use corelog_shard::lifecycle::opening;
@@ -124,6 +125,7 @@ impl LogStart<'_> {
                 }
             }
         }
+        Reached::StartedWithOfflineDisk.count_if(log_dirs.in_use().count() < log_dirs.all().len());
         Ok(OpenedLogs {
             log_dirs,
             recovered,

@@ -17,6 +17,7 @@ use corelog_controller::{ClusterView, ClusterWatch, ControllerCommand, Election}
 use corelog_io::answer::Answer;
 use corelog_io::dir;
 use corelog_io::executor::Core;
+use corelog_io::reached::Reached;
 use corelog_io::simulation::{NodeId, Outcome, World};
 use corelog_shard::memory_share::MemoryShare;
 use corelog_storage::cache::CacheBudget;
@@ -127,6 +128,8 @@ impl Setup {
 pub struct Broker {
     /// The remote store of its next lives.
     pub store: Option<SimulatedStore>,
+    /// Whether a log directory was offline at its last start.
+    pub lacks_directory: bool,
     node: NodeId,
     stage: Stage,
     metrics: MetricsRegistry,
@@ -166,6 +169,7 @@ impl Broker {
     pub fn new(node: NodeId) -> Self {
         Self {
             store: None,
+            lacks_directory: false,
             node,
             stage: Stage::Off,
             cluster: ClusterWatch::default(),
@@ -274,7 +278,7 @@ impl Broker {
 
     /// Begins a process. Whatever was left of an earlier one is gone. `None`: `go_on` tells what becomes of it.
     pub fn begin(&mut self, world: &World, setup: &Setup) -> Option<Started> {
-        self.stage = Stage::Off;
+        (self.stage, self.lacks_directory) = (Stage::Off, false);
         world.begin_life(self.node);
         world.tell(format_args!("{setup:?}"));
         self.tail_cache_bytes = setup.tail_cache_bytes;
@@ -297,10 +301,16 @@ impl Broker {
         match mem::replace(&mut self.stage, Stage::Off) {
             Stage::Off => None,
             _ if !world.is_alive(self.node) => Some(Started::Died),
-            Stage::Joining(node) if node.is_answered() => self.enter(world, || {
-                let (node, events) = node.open(&NoProgress)?.serve();
-                Ok(Stage::Opened(node, events))
-            }),
+            Stage::Joining(node) if node.is_answered() => {
+                let offline_before = world.reached_count(Reached::StartedWithOfflineDisk);
+                let started = self.enter(world, || {
+                    let (node, events) = node.open(&NoProgress)?.serve();
+                    Ok(Stage::Opened(node, events))
+                });
+                self.lacks_directory =
+                    world.reached_count(Reached::StartedWithOfflineDisk) > offline_before;
+                started
+            }
             Stage::Opened(node, events) if events.serving.is_ready() => self.enter(world, || {
                 events.serving.wait()??;
                 Ok(Stage::Serving(node, events.ended))

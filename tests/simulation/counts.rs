@@ -3,6 +3,7 @@
 use std::fmt;
 
 use corelog_io::reached::Reached;
+use corelog_io::simulation::World;
 
 use crate::options::Kind;
 
@@ -46,8 +47,12 @@ pub struct Counts {
     pub events: u64,
     /// The most calls of io in one turn of a task.
     pub turn_steps_max: u64,
-    /// In the order of [`Reached::ALL`].
-    pub reached: [u64; Reached::ALL.len()],
+    /// In the order of [`all_paths`].
+    reached: [u64; Reached::ALL.len() + Reached::LATER.len()],
+}
+
+fn all_paths() -> impl Iterator<Item = Reached> {
+    Reached::ALL.into_iter().chain(Reached::LATER)
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -95,6 +100,12 @@ impl TieringCounts {
 }
 
 impl Counts {
+    pub fn set_reached(&mut self, world: &World) {
+        for path in all_paths() {
+            self.reached[path as usize] = world.reached_count(path);
+        }
+    }
+
     /// Work of which nothing succeeded. Many seeds without it have passed for no reason.
     pub fn never_done(&self, kind: Kind) -> Option<&'static str> {
         let reached = |path: Reached| self.reached[path as usize];
@@ -131,7 +142,16 @@ impl Counts {
             ("replay of the journal", reached(Reached::JournalReplayed)),
         ];
         let of_replicas = [("truncation", self.truncations)];
+        let of_disks = [
+            ("move between disks", reached(Reached::ReplicaMoved)),
+            (
+                "start without a disk",
+                reached(Reached::StartedWithOfflineDisk),
+            ),
+            ("start with two copies", reached(Reached::SurplusCopyFound)),
+        ];
         let work: &[_] = match kind {
+            Kind::Disks => &[&work[..], &of_transactions, &of_disks].concat(),
             Kind::Single | Kind::Copies => &work,
             Kind::Cluster => &of_cluster,
             Kind::Groups => &[("assignment", self.assignments), ("commit", self.commits)],
@@ -237,7 +257,9 @@ impl fmt::Display for Counts {
                 .map(|(what, count)| format!("{what} {count}"));
             write!(f, "\ntiered storage: {}", tiering.join(", "))?;
         }
-        let reached = Reached::ALL.map(|path| format!("{path:?} {}", self.reached[path as usize]));
+        let reached = Vec::from_iter(
+            all_paths().map(|path| format!("{path:?} {}", self.reached[path as usize])),
+        );
         write!(f, "\nreached: {}", reached.join(", "))
     }
 }

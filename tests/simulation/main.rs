@@ -11,6 +11,8 @@ mod committed;
 mod consumer;
 mod copies;
 mod counts;
+mod disk_moves;
+mod disk_set;
 mod faults;
 mod fetch_session;
 mod groups;

@@ -52,6 +52,9 @@ pub struct Options {
     /// Such clusters with groups whose members use both group protocols
     #[arg(long, conflicts_with_all = ["cluster", "copies", "transactions", "tiered"])]
     pub groups: bool,
+    /// Brokers with several disks; the seed chooses a single broker or a cluster, and the clients
+    #[arg(long, conflicts_with_all = ["cluster", "copies", "transactions", "tiered", "groups"])]
+    pub disks: bool,
     /// Checks replication throttles and the delay of reads from followers, on a cluster without faults
     #[arg(long)]
     pub replication_timing: bool,
@@ -90,10 +93,11 @@ pub enum Kind {
     SingleBrokerTransactions,
     Tiered,
     Groups,
+    Disks,
 }
 
 impl Kind {
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 8] = [
         Self::Single,
         Self::Cluster,
         Self::Copies,
@@ -101,6 +105,7 @@ impl Kind {
         Self::SingleBrokerTransactions,
         Self::Tiered,
         Self::Groups,
+        Self::Disks,
     ];
 
     pub fn flag(self) -> &'static str {
@@ -112,6 +117,7 @@ impl Kind {
             Self::SingleBrokerTransactions => "--transactions --single-broker ",
             Self::Tiered => "--tiered ",
             Self::Groups => "--groups ",
+            Self::Disks => "--disks ",
         }
     }
 }
@@ -126,6 +132,7 @@ impl Options {
     pub fn kind(&self) -> Kind {
         match (self.cluster, self.copies, self.transactions) {
             _ if self.tiered => Kind::Tiered,
+            _ if self.disks => Kind::Disks,
             _ if self.groups => Kind::Groups,
             (true, _, _) => Kind::Cluster,
             (_, true, _) => Kind::Copies,

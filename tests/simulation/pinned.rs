@@ -77,6 +77,9 @@ pub const ONCE_FAILED_WITH_TIERING: &[(u64, &str)] = &[
     (2_649_075_452, "the same as 2649075398"),
 ];
 
+/// The same of `--disks`.
+pub const ONCE_FAILED_WITH_DISKS: &[(u64, &str)] = &[];
+
 /// The same of `--copies`.
 pub const ONCE_FAILED_WITH_COPIES: &[(u64, &str)] = &[
     (56, "the checker judged by an old image"),
@@ -238,6 +241,7 @@ pub fn kind_of(planted: Planted) -> Kind {
         | Planted::StaleReplicaReused
         | Planted::RemovedReplicaNotRevoked
         | Planted::RestartedReplicaTrusted
+        | Planted::RestoredReplicaContinues
         | Planted::PowerLostStaysElectable => Kind::Copies,
         Planted::AbortedRecordRead
         | Planted::ReadBeyondLastStableOffset
@@ -251,6 +255,10 @@ pub fn kind_of(planted: Planted) -> Kind {
         Planted::TransactionUnsynced => Kind::SingleBrokerTransactions,
         Planted::EvictedBeforeCommit | Planted::SweepKeepsGarbage => Kind::Tiered,
         Planted::AssignedBeforeRevoked | Planted::RevokedPartitionNotAssigned => Kind::Groups,
+        Planted::MovedReplicaNotRevoked
+        | Planted::MovedCopyUnsynced
+        | Planted::StaleDiskTrusted
+        | Planted::MissingDiskFormatted => Kind::Disks,
         _ => Kind::Single,
     }
 }
@@ -336,5 +344,10 @@ pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
         Planted::SweepKeepsGarbage => (0, &["an unreferenced object stays"]),
         Planted::AssignedBeforeRevoked => (0, &["a partition has two owners"]),
         Planted::RevokedPartitionNotAssigned => (0, &["every group converges"]),
+        Planted::RestoredReplicaContinues => (0, &["a deleted key returns"]),
+        Planted::MovedReplicaNotRevoked => (0, &["a moved replica has journal entries"]),
+        Planted::MovedCopyUnsynced => (0, LOSS),
+        Planted::StaleDiskTrusted => (0, ELIGIBLE_AFTER_LOSS),
+        Planted::MissingDiskFormatted => (0, &["a missing disk"]),
     }
 }

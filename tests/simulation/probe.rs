@@ -5,11 +5,32 @@ use std::time::Duration;
 use corelog_io::executor;
 
 use crate::commits;
+use crate::ledger::Place;
 use crate::load::Load;
 use crate::producer::{self, Trial};
 
 const PAUSE: Duration = Duration::from_millis(200);
 const WITHIN: Duration = Duration::from_secs(30);
+
+/// A partition beside a faulty disk accepts a value within this time.
+const BESIDE_FAULT_WITHIN: Duration = Duration::from_secs(6);
+
+/// Those of `places` that accept no value.
+pub async fn refusing_places(load: Load, mut places: Vec<Place>) -> Vec<Place> {
+    let (mut client, number) = (load.client("probe"), load.new_producer());
+    for _ in 0..BESIDE_FAULT_WITHIN.div_duration_f64(PAUSE) as u32 {
+        for place in std::mem::take(&mut places) {
+            if let Trial::NotNow = producer::try_value(&load, &mut client, number, place).await {
+                places.push(place);
+            }
+        }
+        if places.is_empty() {
+            break;
+        }
+        executor::sleep(PAUSE).await;
+    }
+    places
+}
 
 /// What does not work after half a minute, if anything. To be asked only where nothing is broken.
 pub async fn run(load: Load) -> Result<(), String> {

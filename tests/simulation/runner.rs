@@ -75,19 +75,33 @@ fn play(
     planted: Option<Planted>,
     clients: Clients,
 ) -> Report {
-    match kind {
-        Kind::Copies => copies::run(Workload::Plain, seed, keeps_trace, planted),
-        Kind::Transactions => copies::run(Workload::Transactions, seed, keeps_trace, planted),
-        Kind::SingleBrokerTransactions => copies::run(
-            Workload::SingleBrokerTransactions,
-            seed,
-            keeps_trace,
-            planted,
-        ),
-        Kind::Tiered => copies::run(Workload::Tiered, seed, keeps_trace, planted),
+    let has_disks = kind == Kind::Disks;
+    let replicate = |workload| copies::run(workload, has_disks, seed, keeps_trace, planted);
+    match if has_disks {
+        kind_with_disks(seed, planted)
+    } else {
+        kind
+    } {
+        Kind::Copies => replicate(Workload::Plain),
+        Kind::Transactions => replicate(Workload::Transactions),
+        Kind::SingleBrokerTransactions => replicate(Workload::SingleBrokerTransactions),
+        Kind::Tiered => replicate(Workload::Tiered),
         Kind::Groups => groups::run(seed, keeps_trace, planted),
         Kind::Cluster => cluster::run(seed, keeps_trace, planted),
-        Kind::Single => scenario::run(seed, keeps_trace, planted, clients),
+        Kind::Single | Kind::Disks => scenario::run(has_disks, seed, keeps_trace, planted, clients),
+    }
+}
+
+/// The scenario that a seed of `--disks` plays. The scenarios choose their own steps by other divisors than 7.
+fn kind_with_disks(seed: u64, planted: Option<Planted>) -> Kind {
+    match (planted, seed % 7) {
+        (Some(Planted::MovedCopyUnsynced | Planted::MissingDiskFormatted), _) | (None, 0 | 1) => {
+            Kind::Single
+        }
+        (Some(_), _) | (None, 2 | 3) => Kind::Copies,
+        (None, 4) => Kind::Transactions,
+        (None, 5) => Kind::SingleBrokerTransactions,
+        (None, _) => Kind::Tiered,
     }
 }
 
@@ -203,7 +217,7 @@ fn tell_failure(seed: u64, failure: &str, options: &Options) -> String {
         .filter(|_| options.kind() == Kind::Single)
     {
         let less = clients.without(fewer);
-        let found = scenario::run(seed, false, planted, less).failure;
+        let found = scenario::run(false, seed, false, planted, less).failure;
         if found.is_some_and(|it| kind_of(&it) == kind_of(failure)) {
             clients = less;
         }
@@ -307,11 +321,13 @@ fn run_pinned(options: &Options) -> bool {
         single_broker: kind == Kind::SingleBrokerTransactions,
         tiered: kind == Kind::Tiered,
         groups: kind == Kind::Groups,
+        disks: kind == Kind::Disks,
         ..options.clone()
     };
     let once_failed = pass_again(pinned::ONCE_FAILED, &of(Kind::Single))
         & pass_again(pinned::ONCE_FAILED_IN_CLUSTER, &of(Kind::Cluster))
         & pass_again(pinned::ONCE_FAILED_WITH_COPIES, &of(Kind::Copies))
+        & pass_again(pinned::ONCE_FAILED_WITH_DISKS, &of(Kind::Disks))
         & pass_again(pinned::ONCE_FAILED_WITH_TIERING, &of(Kind::Tiered))
         & pass_again(
             pinned::ONCE_FAILED_WITH_TRANSACTIONS,

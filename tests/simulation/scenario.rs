@@ -10,12 +10,14 @@ use rand::rngs::StdRng;
 use crate::broker::{Broker, Setup, Started, settings};
 use crate::clients::Clients;
 use crate::counts::Counts;
+use crate::disk_set::DiskSet;
 use crate::ledger::Ending;
 use crate::load::Load;
 use crate::struck::{self, Struck};
-use crate::{faults, inspection, log_lines};
+use crate::{disk_moves, faults, inspection, log_lines};
 
 mod disturbances;
+mod several_disks;
 
 const DISK_BYTES: u64 = 96 << 20;
 const SLOW_SYNC_MAX: Duration = Duration::from_secs(10);
@@ -40,6 +42,8 @@ struct Scenario {
     node: NodeId,
     clients: NodeId,
     broker: Broker,
+    /// Only with `--disks`.
+    disks: Option<DiskSet>,
     load: Load,
     counts: Counts,
     struck: Struck,
@@ -65,7 +69,13 @@ enum End {
     Stop,
 }
 
-pub fn run(seed: u64, keeps_trace: bool, planted: Option<Planted>, present: Clients) -> Report {
+pub fn run(
+    has_disks: bool,
+    seed: u64,
+    keeps_trace: bool,
+    planted: Option<Planted>,
+    present: Clients,
+) -> Report {
     let world = World::new(seed, keeps_trace);
     world.plant(planted);
     world.limit_turn_steps(TURN_STEPS_MAX);
@@ -83,7 +93,9 @@ pub fn run(seed: u64, keeps_trace: bool, planted: Option<Planted>, present: Clie
         crate::fetch_session::are_used(seed, planted),
     );
     let settings = settings(&mut rng);
+    let disks = has_disks.then(|| DiskSet::add_to(&world, node, DISK_BYTES, &mut rng));
     let mut scenario = Scenario {
+        disks,
         seed,
         world,
         rng,
@@ -129,7 +141,7 @@ pub fn run(seed: u64, keeps_trace: bool, planted: Option<Planted>, present: Clie
         counts.assignments = it.assignment_count;
     });
     counts.virtual_seconds = world.now().as_secs();
-    counts.reached = world.reached_counts();
+    counts.set_reached(&world);
     counts.events = world.event_count();
     counts.turn_steps_max = world.turn_steps_max();
     Report {
@@ -148,6 +160,13 @@ impl Scenario {
             self.world
                 .spawn_on(self.clients, "clients", move || present.run(load)),
         );
+        if self.disks.is_some() {
+            let load = self.load.clone();
+            drop(
+                self.world
+                    .spawn_on(self.clients, "disk moves", || disk_moves::run(load)),
+            );
+        }
         let lives = self.rng.random_range(2..6);
         for _ in 0..lives {
             if self.has_failed() || !self.start_and_inspect() {
@@ -158,6 +177,13 @@ impl Scenario {
                 return;
             }
             self.end_life();
+            if self.disks.is_some()
+                && !self.has_failed()
+                && !self.is_disk_full
+                && self.rng.random_bool(0.3)
+            {
+                self.start_without_one_disk();
+            }
         }
         // At the end nothing strikes any more.
         if self.has_failed() || !self.start_and_inspect() {
@@ -178,6 +204,9 @@ impl Scenario {
             return;
         }
         self.load.close();
+        if self.disks.is_some() {
+            self.expect_single_copies();
+        }
         if !self.broker.stop(&self.world) {
             self.world
                 .fail("an undisturbed stop was not clean".to_owned());
@@ -209,7 +238,11 @@ impl Scenario {
                 let after = self.rng.random_range(0..within);
                 self.world.kill_at_operation(self.node, after);
             }
-            let setup = Setup::draw(&self.settings, 3, &mut self.rng);
+            // A start that finds the directories rearranged needs room for the table.
+            if let Some(disks) = self.disks.as_mut().filter(|_| !self.is_disk_full) {
+                disks.rearrange(&self.world, &mut self.rng);
+            }
+            let setup = self.draw_setup();
             self.counts.lives += 1;
             self.counts.truncations += self.broker.truncation_count();
             let is_disturbed = self.rng.random_bool(0.15);
@@ -226,6 +259,17 @@ impl Scenario {
             let started = self.broker.start(&self.world, &setup);
             self.world.set_disk_faults(self.node, DiskFaults::default());
             match started {
+                Started::Serves if self.broker.lacks_directory => {
+                    if !is_disturbed {
+                        self.world
+                            .fail("a sound log directory is offline".to_owned());
+                        return false;
+                    }
+                    self.world.kill(self.node);
+                    self.counts.refused_starts += 1;
+                    self.lose_power_or_not(0.3);
+                    continue;
+                }
                 Started::Serves if skips_partitions && self.rng.random_bool(0.5) => {
                     // The next start finds entries that were held, or partly released.
                     self.world
@@ -295,11 +339,22 @@ impl Scenario {
             self.unsynced_since = None;
             if std::mem::take(&mut self.is_disk_full) {
                 self.world.set_disk_capacity_bytes(self.node, DISK_BYTES);
+                self.disks
+                    .iter()
+                    .for_each(|disks| disks.end_faults(&self.world));
             }
             return !self.has_failed();
         }
         self.world.fail("twenty starts were not enough".to_owned());
         false
+    }
+
+    fn draw_setup(&mut self) -> Setup {
+        let mut settings = self.settings.clone();
+        if let Some(disks) = &self.disks {
+            settings.extend(disks.settings(&mut self.rng));
+        }
+        Setup::draw(&settings, 3, &mut self.rng)
     }
 
     fn note_struck(&mut self) {
@@ -324,6 +379,7 @@ impl Scenario {
                 return;
             }
             match self.rng.random_range(0..14) {
+                7 | 12 | 13 if self.disks.is_some() => self.disturb_one_disk(),
                 3 => self.cut_link(),
                 4..6 => self.elect_leaders(),
                 6 => self.stall_segment_writes(),
@@ -377,6 +433,10 @@ impl Scenario {
                     false => self.rng.random_range(0..600),
                 };
                 match self.rng.random_bool(0.4) {
+                    _ if self.disks.is_some() && self.rng.random_bool(0.7) => {
+                        let (word, after) = disk_moves::some_step(&mut self.rng);
+                        self.world.kill_in(self.node, word, after);
+                    }
                     true => {
                         let word = struck::some_word(&mut self.rng);
                         self.world.kill_in(self.node, word, after);
@@ -430,6 +490,9 @@ impl Scenario {
         }
         self.world.set_disk_faults(self.node, DiskFaults::default());
         self.world.set_network_faults(NetworkFaults::default());
+        for disk in self.disks.iter().flat_map(|disks| disks.disks(&self.world)) {
+            disk.set_faults(None);
+        }
     }
 
     /// From now on nothing is synced any more. Returns since when that may be so.

@@ -10,6 +10,11 @@ use rand::rngs::StdRng;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Step {
     Append,
+    MoveCopy,
+    MoveRename,
+    MoveCount,
+    LogDirTable,
+    LogDirStamp,
     AckBuffer,
     Journal,
     CachingMark,
@@ -38,7 +43,12 @@ pub enum Step {
 }
 
 /// The first one whose word is in the line is the step. `next-segment.tmp` stands before the segment whose name it gets.
-const WORDS: [(&str, Step); 31] = [
+const WORDS: [(&str, Step); 36] = [
+    ("move.count", Step::MoveCount),
+    ("-future to", Step::MoveRename),
+    ("-future", Step::MoveCopy),
+    ("log-directories", Step::LogDirTable),
+    ("directory.stamp", Step::LogDirStamp),
     (".acks", Step::AckBuffer),
     ("journal", Step::Journal),
     ("write.caching", Step::CachingMark),

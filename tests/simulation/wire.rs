@@ -17,8 +17,8 @@ pub const ANSWER_WITHIN: Duration = Duration::from_secs(40);
 
 /// What changes something, and what it was answered.
 fn trace(key: i16, request: &impl fmt::Debug, outcome: &impl fmt::Debug) {
-    // CreateTopics, DeleteTopics, DeleteRecords, CreatePartitions, IncrementalAlterConfigs, OffsetCommit, OffsetFetch.
-    if matches!(key, 19 | 20 | 21 | 37 | 44 | 8 | 9) {
+    // CreateTopics, DeleteTopics, DeleteRecords, CreatePartitions, IncrementalAlterConfigs, OffsetCommit, OffsetFetch, AlterReplicaLogDirs.
+    if matches!(key, 19 | 20 | 21 | 37 | 44 | 8 | 9 | 34) {
         let text = format!("{request:?} -> {outcome:?}");
         let text = text
             .replace(", unknown_tagged_fields: {}", "")

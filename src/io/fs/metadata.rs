@@ -56,7 +56,7 @@ impl Metadata {
         match &self.0 {
             Source::Real(metadata) => metadata.dev(),
             #[cfg(feature = "simulation")]
-            Source::Simulated(_) => 0,
+            Source::Simulated(stat) => stat.device,
         }
     }
 

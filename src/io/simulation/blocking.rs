@@ -13,6 +13,7 @@ use rand::RngExt;
 use rand::seq::SliceRandom;
 
 use super::context::{Here, enter, here, outside, world};
+use super::disks::DiskId;
 use super::node::Life;
 use super::schedule::Due;
 use super::world::Shared;
@@ -61,6 +62,7 @@ pub(crate) fn on_blocking_thread<T: 'static>(
         let world = super::context::world();
         let state = &mut *world.state.borrow_mut();
         let stalled_ns = std::mem::take(&mut state.stalled_ns);
+        let hung_on = state.hung_on.take();
         let at = state.now_ns + stalled_ns + wait_ns(&mut state.rng);
         let answer = move |_: &Rc<Shared>| {
             let waker = {
@@ -72,7 +74,7 @@ pub(crate) fn on_blocking_thread<T: 'static>(
                 waker.wake();
             }
         };
-        let answer = move |world: &Rc<Shared>| world.unless_hung(here, Box::new(answer));
+        let answer = move |world: &Rc<Shared>| world.unless_hung(here, hung_on, Box::new(answer));
         state.schedule.at(at, Due::Run(Box::new(answer)));
     };
     let state = &mut *world.state.borrow_mut();
@@ -91,7 +93,7 @@ pub(crate) fn on_blocking_thread<T: 'static>(
         let call = world.state.borrow_mut().calls.remove(&id);
         if let Some(call) = call {
             let mut state = world.state.borrow_mut();
-            (state.stalled_ns, state.is_in_call) = (0, true);
+            (state.stalled_ns, state.hung_on, state.is_in_call) = (0, None, true);
             drop(state);
             world.guarded(call.here, call.work);
             world.state.borrow_mut().is_in_call = false;
@@ -127,12 +129,19 @@ pub(crate) fn pause(duration: Duration) {
 type Completion = Box<dyn FnOnce(&Rc<Shared>)>;
 
 impl Shared {
-    /// Runs `complete` now, or when the node's disk no longer hangs or its process has died.
-    pub(super) fn unless_hung(self: &Rc<Self>, here: Here, complete: Completion) {
+    /// Runs `complete` now, or when neither the node's disks nor `disk` hang, or when the process has died.
+    pub(super) fn unless_hung(
+        self: &Rc<Self>,
+        here: Here,
+        disk: Option<DiskId>,
+        complete: Completion,
+    ) {
         let mut state = self.state.borrow_mut();
-        if state.node(here.node).faults.hangs && state.runs(here) {
+        let node = state.node(here.node);
+        let hangs = node.faults.hangs || disk.is_some_and(|disk| node.faults_of(disk).hangs);
+        if hangs && state.runs(here) {
             let at = state.now_ns + state.rng.random_range(1..HANG_POLL_NS_MAX);
-            let again = move |world: &Rc<Shared>| world.unless_hung(here, complete);
+            let again = move |world: &Rc<Shared>| world.unless_hung(here, disk, complete);
             state.schedule.at(at, Due::Run(Box::new(again)));
         } else {
             drop(state);
@@ -149,6 +158,7 @@ impl Shared {
         }
         let (until_ns, stalled_ns) = (state.now_ns + wait_ns(&mut state.rng), state.stalled_ns);
         state.schedule.at(until_ns, Due::Run(Box::new(|_| {})));
+        let hung_on = state.hung_on;
         state.is_in_call = false;
         state.interrupted_count += 1;
         drop(state);
@@ -158,7 +168,7 @@ impl Shared {
             }
         });
         let mut state = self.state.borrow_mut();
-        (state.stalled_ns, state.is_in_call) = (stalled_ns, true);
+        (state.stalled_ns, state.hung_on, state.is_in_call) = (stalled_ns, hung_on, true);
         state.interrupted_count -= 1;
     }
 

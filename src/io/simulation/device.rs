@@ -15,6 +15,7 @@ use rand::rngs::StdRng;
 
 use super::context::{Here, here, world};
 use super::disk::{ChangeMark, Inode};
+use super::disks::DiskId;
 use super::files::{Fate, Operation, SimulatedFile, SimulatedOpen};
 use super::schedule::Due;
 use super::world::{Shared, State};
@@ -81,6 +82,7 @@ type Answer = Rc<RefCell<(Option<io::Result<Done>>, Option<Waker>)>>;
 /// A request under way.
 pub(super) struct DeviceCall {
     here: Here,
+    disk: DiskId,
     inode: Inode,
     path: PathBuf,
     request: Request,
@@ -114,7 +116,7 @@ impl DeviceFile {
     pub fn free_bytes(&self) -> u64 {
         let world = world();
         let state = world.state.borrow();
-        let disk = &state.node(self.here.node).disk;
+        let disk = &state.node(self.here.node).disks[self.file.disk()];
         disk.capacity_bytes().saturating_sub(disk.used_bytes())
     }
 
@@ -152,7 +154,7 @@ impl DeviceFile {
         let mark = {
             let world = world();
             let state = world.state.borrow();
-            state.node(self.here.node).disk.mark(self.inode)
+            state.node(self.here.node).disks[self.file.disk()].mark(self.inode)
         };
         self.ask(Request::Sync { mark }).await.map(drop)
     }
@@ -169,7 +171,7 @@ impl DeviceFile {
                 && state
                     .node(self.here.node)
                     .failed_syncs
-                    .contains(&self.inode)
+                    .contains(&(self.file.disk(), self.inode))
             {
                 let path = self.file.path().display();
                 state.fail(format!(
@@ -178,14 +180,14 @@ impl DeviceFile {
                 ));
             }
             // Like the kernel, a request keeps its file.
-            let disk = &mut state.node_mut(self.here.node).disk;
-            disk.note_opened(self.inode);
+            let disk = self.file.disk();
+            state.node_mut(self.here.node).disks[disk].note_opened(self.inode);
             let longest_ns = match request {
                 Request::Sync { .. } => SYNC_NS_MAX,
                 _ => REQUEST_NS_MAX,
             };
             let mut after_ns = state.rng.random_range(REQUEST_NS_MIN..longest_ns);
-            let faults = state.node(self.here.node).faults;
+            let faults = state.node(self.here.node).faults_of(disk);
             let is_segment_write = matches!(request, Request::Write { .. })
                 && self
                     .file
@@ -206,6 +208,7 @@ impl DeviceFile {
             state.next_call += 1;
             let call = DeviceCall {
                 here: self.here,
+                disk,
                 inode: self.inode,
                 path: self.file.path().to_owned(),
                 request,
@@ -214,7 +217,11 @@ impl DeviceFile {
             state.device_calls.insert(id, call);
             let here = self.here;
             let complete = move |world: &Rc<Shared>| {
-                world.unless_hung(here, Box::new(move |world| world.complete_device_call(id)));
+                world.unless_hung(
+                    here,
+                    Some(disk),
+                    Box::new(move |world| world.complete_device_call(id)),
+                );
             };
             let at = state.now_ns + after_ns;
             state.schedule.at(at, Due::Run(Box::new(complete)));
@@ -252,9 +259,9 @@ impl Shared {
             let done = call.perform(state);
             let node = state.node_mut(call.here.node);
             if let (Request::Sync { .. }, Err(_)) = (&call.request, &done) {
-                node.failed_syncs.insert(call.inode);
+                node.failed_syncs.insert((call.disk, call.inode));
             }
-            node.disk.note_closed(call.inode);
+            node.disks[call.disk].note_closed(call.inode);
             let (answer, waker) = &mut *call.answer.borrow_mut();
             *answer = Some(done);
             waker.take()
@@ -284,7 +291,12 @@ impl Shared {
 impl DeviceCall {
     fn perform(&self, state: &mut State) -> io::Result<Done> {
         let operation = self.request.operation();
-        let fate = state.fate(self.here, operation, &self.request.describe(&self.path));
+        let fate = state.fate(
+            self.here,
+            self.disk,
+            operation,
+            &self.request.describe(&self.path),
+        );
         if let Request::Write { bytes, .. } = &self.request {
             state.trace.note(crc32fast::hash(bytes));
         }
@@ -300,7 +312,7 @@ impl DeviceCall {
         let node = &mut nodes[self.here.node.index()];
         match (&self.request, half) {
             (Request::Write { position, bytes }, Some(error)) => {
-                node.disk
+                node.disks[self.disk]
                     .write_torn(self.inode, *position, bytes, || rng.random_bool(0.5));
                 Err(error)
             }
@@ -308,8 +320,7 @@ impl DeviceCall {
             (Request::Write { position, bytes }, None) => {
                 let some = rng.random_range(0..bytes.len());
                 let now_ms = node.clock.now().0;
-                node.disk
-                    .write(self.inode, *position, &bytes[..some], now_ms)?;
+                node.disks[self.disk].write(self.inode, *position, &bytes[..some], now_ms)?;
                 Ok(Done::Bytes(some))
             }
             (_, None) => match self.happen(state)? {
@@ -326,7 +337,7 @@ impl DeviceCall {
     fn happen(&self, state: &mut State) -> io::Result<Done> {
         let node = state.node_mut(self.here.node);
         let now_ms = node.clock.now().0;
-        let disk = &mut node.disk;
+        let disk = &mut node.disks[self.disk];
         match &self.request {
             Request::Write { position, bytes } => {
                 disk.write(self.inode, *position, bytes, now_ms)?;
@@ -366,7 +377,7 @@ impl DeviceCall {
                 if let Request::Write { position, bytes } = &self.request {
                     let State { nodes, rng, .. } = state;
                     let rng: &mut StdRng = rng;
-                    nodes[self.here.node.index()].disk.write_torn(
+                    nodes[self.here.node.index()].disks[self.disk].write_torn(
                         self.inode,
                         *position,
                         bytes,

@@ -10,6 +10,7 @@ use rand::RngExt;
 
 use super::context::{Here, here, world, world_if_any};
 use super::disk::{Disk, Inode, Stat};
+use super::disks::DiskId;
 use super::node::{Life, Node};
 use super::world::State;
 use crate::clock::Clock;
@@ -71,14 +72,23 @@ pub(super) enum Fate {
 }
 
 impl State {
+    /// A blocking call that uses a hung disk does not complete.
+    pub(super) fn note_use(&mut self, here: Here, disk: DiskId) {
+        if self.is_in_call && self.node(here.node).faults_of(disk).hangs {
+            self.hung_on = Some(disk);
+        }
+    }
+
     /// Decides what becomes of one operation.
     pub(super) fn fate(
         &mut self,
         here: Here,
+        disk: DiskId,
         operation: Operation,
         what: &dyn fmt::Display,
     ) -> Fate {
         self.count_turn_step();
+        self.note_use(here, disk);
         let number = self.node(here.node).disk_operations;
         self.trace.note((here.node.0, number, operation as u8));
         let rng = &mut self.rng;
@@ -113,7 +123,7 @@ impl State {
                 _ => Fate::FailsAfter(dead()),
             };
         }
-        let faults = node.faults;
+        let faults = node.faults_of(disk);
         let is_failing_sync = operation == Operation::Sync && rng.random_bool(faults.sync_fails);
         let is_aimed_at = operation.changes()
             && faults.fails_in.is_some_and(|(words, share)| {
@@ -166,18 +176,34 @@ impl State {
     }
 }
 
-/// One operation of the current node's disk. `effect` may be half done where it is a write.
+/// The current node, and its disk that holds `path`.
+fn locate(path: &Path) -> (Here, DiskId) {
+    let here = here().expect("files are used by a node");
+    (
+        here,
+        world().state.borrow().node(here.node).disks.id_of(path),
+    )
+}
+
+/// One operation on a path of the current node. `effect` may be half done where it is a write.
 fn perform<T>(
     operation: Operation,
-    what: &dyn fmt::Display,
+    path: &Path,
     effect: impl FnOnce(&mut Disk, i64) -> io::Result<T>,
 ) -> io::Result<T> {
-    let here = here().expect("files are used by a node");
-    perform_as(here, operation, what, effect)
+    perform_as(locate(path), operation, &path.display(), effect)
+}
+
+/// Neither a rename nor a link crosses disks.
+fn locate_both(from: &Path, to: &Path) -> io::Result<(Here, DiskId)> {
+    let place = locate(from);
+    (place.1 == locate(to).1)
+        .then_some(place)
+        .ok_or_else(|| os_error(libc::EXDEV))
 }
 
 fn perform_as<T>(
-    here: Here,
+    (here, disk): (Here, DiskId),
     operation: Operation,
     what: &dyn fmt::Display,
     effect: impl FnOnce(&mut Disk, i64) -> io::Result<T>,
@@ -185,13 +211,13 @@ fn perform_as<T>(
     let world = world();
     world.interrupt_call();
     let mut state = world.state.borrow_mut();
-    let fate = state.fate(here, operation, what);
+    let fate = state.fate(here, disk, operation, what);
     let node = state.node_mut(here.node);
     let now_ms = node.clock.now().0;
     match fate {
-        Fate::Happens | Fate::Short => effect(&mut node.disk, now_ms),
+        Fate::Happens | Fate::Short => effect(&mut node.disks[disk], now_ms),
         Fate::Fails(error) | Fate::FailsHalf(error) => Err(error),
-        Fate::FailsAfter(error) => effect(&mut node.disk, now_ms).and(Err(error)),
+        Fate::FailsAfter(error) => effect(&mut node.disks[disk], now_ms).and(Err(error)),
     }
 }
 
@@ -208,7 +234,7 @@ pub(crate) fn random_u64() -> u64 {
 
 /// Used and free bytes of the current node's file system.
 pub(crate) fn space(path: &Path) -> io::Result<(u64, u64)> {
-    perform(Operation::Look, &path.display(), |disk, _| {
+    perform(Operation::Look, path, |disk, _| {
         disk.find(path)?;
         let used = disk.used_bytes();
         Ok((used, disk.capacity_bytes().saturating_sub(used)))
@@ -216,7 +242,7 @@ pub(crate) fn space(path: &Path) -> io::Result<(u64, u64)> {
 }
 
 pub(crate) fn stat(path: &Path) -> io::Result<Stat> {
-    perform(Operation::Look, &path.display(), |disk, _| {
+    perform(Operation::Look, path, |disk, _| {
         Ok(disk.stat(disk.find(path)?))
     })
 }
@@ -224,13 +250,13 @@ pub(crate) fn stat(path: &Path) -> io::Result<Stat> {
 /// The names in a directory, in an order that is the seed's.
 pub(crate) fn list(path: &Path) -> io::Result<Vec<OsString>> {
     use rand::seq::SliceRandom;
-    let mut names = perform(Operation::Open, &path.display(), |disk, _| disk.list(path))?;
+    let mut names = perform(Operation::Open, path, |disk, _| disk.list(path))?;
     names.shuffle(&mut world().state.borrow_mut().rng);
     Ok(names)
 }
 
 pub(crate) fn create_dir(path: &Path) -> io::Result<()> {
-    perform(Operation::Create, &path.display(), |disk, now_ms| {
+    perform(Operation::Create, path, |disk, now_ms| {
         disk.create_directory(path, now_ms).map(drop)
     })
 }
@@ -275,25 +301,30 @@ pub(crate) fn read(path: &Path) -> io::Result<Vec<u8>> {
 }
 
 pub(crate) fn remove_dir(path: &Path) -> io::Result<()> {
-    perform(Operation::Remove, &path.display(), |disk, _| {
+    perform(Operation::Remove, path, |disk, _| {
         disk.remove_directory(path)
     })
 }
 
 pub(crate) fn remove_file(path: &Path) -> io::Result<()> {
-    perform(Operation::Remove, &path.display(), |disk, _| {
-        disk.remove_file(path)
-    })
+    perform(Operation::Remove, path, |disk, _| disk.remove_file(path))
 }
 
 pub(crate) fn rename(from: &Path, to: &Path) -> io::Result<()> {
     let what = format!("{} to {}", from.display(), to.display());
-    perform(Operation::Rename, &what, |disk, _| disk.rename(from, to))
+    perform_as(
+        locate_both(from, to)?,
+        Operation::Rename,
+        &what,
+        |disk, _| disk.rename(from, to),
+    )
 }
 
 pub(crate) fn hard_link(from: &Path, to: &Path) -> io::Result<()> {
     let what = format!("{} as {}", from.display(), to.display());
-    perform(Operation::Link, &what, |disk, _| disk.link(from, to))
+    perform_as(locate_both(from, to)?, Operation::Link, &what, |disk, _| {
+        disk.link(from, to)
+    })
 }
 
 /// How a file is to be opened.
@@ -309,6 +340,7 @@ pub(crate) struct SimulatedOpen {
 #[derive(Debug)]
 pub(crate) struct SimulatedFile {
     here: Here,
+    disk: DiskId,
     inode: Inode,
     path: PathBuf,
     position: u64,
@@ -321,7 +353,8 @@ impl SimulatedOpen {
             true => Operation::Create,
             false => Operation::Open,
         };
-        let inode = perform(operation, &path.display(), |disk, now_ms| {
+        let (here, disk) = locate(path);
+        let inode = perform_as((here, disk), operation, &path.display(), |disk, now_ms| {
             let inode = match disk.find(path) {
                 Ok(_) if self.create_new => return Err(os_error(libc::EEXIST)),
                 Ok(inode) => inode,
@@ -340,7 +373,8 @@ impl SimulatedOpen {
             Ok(inode)
         })?;
         Ok(SimulatedFile {
-            here: here().expect("files are opened by a node"),
+            here,
+            disk,
             inode,
             path: path.to_owned(),
             position: 0,
@@ -349,6 +383,10 @@ impl SimulatedOpen {
 }
 
 impl SimulatedFile {
+    pub fn disk(&self) -> DiskId {
+        self.disk
+    }
+
     pub fn inode(&self) -> Inode {
         self.inode
     }
@@ -377,8 +415,8 @@ impl SimulatedFile {
         let world = world();
         world.interrupt_call();
         let mut state = world.state.borrow_mut();
-        let fate = state.fate(self.here, Operation::Sync, &self.path.display());
-        let disk = &mut state.node_mut(self.here.node).disk;
+        let fate = state.fate(self.here, self.disk, Operation::Sync, &self.path.display());
+        let disk = &mut state.node_mut(self.here.node).disks[self.disk];
         match fate {
             Fate::Happens | Fate::Short => {
                 sync(disk, self.inode);
@@ -408,17 +446,14 @@ impl SimulatedFile {
         let world = world();
         world.interrupt_call();
         let mut state = world.state.borrow_mut();
-        let len = match state.fate(self.here, Operation::Read, &self.path.display()) {
+        let len = match state.fate(self.here, self.disk, Operation::Read, &self.path.display()) {
             Fate::Happens => out.len(),
             Fate::Short => out.len().div_ceil(2),
             Fate::Fails(error) | Fate::FailsHalf(error) | Fate::FailsAfter(error) => {
                 return Err(error);
             }
         };
-        state
-            .node(self.here.node)
-            .disk
-            .read(self.inode, position, &mut out[..len])
+        state.node(self.here.node).disks[self.disk].read(self.inode, position, &mut out[..len])
     }
 
     pub fn write_at(&self, bytes: &[u8], position: u64) -> io::Result<usize> {
@@ -430,13 +465,13 @@ impl SimulatedFile {
             bytes.len(),
             self.path.display()
         );
-        let fate = state.fate(self.here, Operation::Write, &what);
+        let fate = state.fate(self.here, self.disk, Operation::Write, &what);
         state.trace.note(crc32fast::hash(bytes));
         let short = bytes.len() / 2;
         let State { nodes, rng, .. } = state;
         let node = &mut nodes[self.here.node.index()];
         let now_ms = node.clock.now().0;
-        let disk = &mut node.disk;
+        let disk = &mut node.disks[self.disk];
         match fate {
             Fate::Happens => disk
                 .write(self.inode, position, bytes, now_ms)
@@ -487,7 +522,12 @@ impl SimulatedFile {
         operation: Operation,
         effect: impl FnOnce(&mut Disk, i64) -> io::Result<T>,
     ) -> io::Result<T> {
-        perform_as(self.here, operation, &self.path.display(), effect)
+        perform_as(
+            (self.here, self.disk),
+            operation,
+            &self.path.display(),
+            effect,
+        )
     }
 }
 
@@ -500,17 +540,17 @@ fn sync(disk: &mut Disk, inode: Inode) {
 
 impl Drop for SimulatedFile {
     fn drop(&mut self) {
-        close(self.here, self.inode);
+        close(self.here, self.disk, self.inode);
     }
 }
 
-fn close(here: Here, inode: Inode) {
+fn close(here: Here, disk: DiskId, inode: Inode) {
     if let Some(world) = world_if_any()
         && let Ok(mut state) = world.state.try_borrow_mut()
     {
         let node = state.node_mut(here.node);
         if node.lives == here.life && node.life != Life::Off {
-            node.disk.note_closed(inode);
+            node.disks[disk].note_closed(inode);
         }
     }
 }

@@ -38,7 +38,9 @@ impl SimulatedMapping {
 
     /// It takes time, and never completes on a hung disk.
     pub async fn touch(&self) -> io::Result<()> {
-        crate::blocking::run(|| Ok(())).await
+        let (here, disk) = (here().expect("files are used by a node"), self.0.disk());
+        crate::blocking::run(move || world().state.borrow_mut().note_use(here, disk)).await;
+        Ok(())
     }
 
     pub fn store(&self, range: Range<u64>, fill: impl FnOnce(&mut [u8])) -> io::Result<()> {
@@ -47,7 +49,12 @@ impl SimulatedMapping {
         let (here, world) = (here().expect("files are used by a node"), world());
         let state = &mut *world.state.borrow_mut();
         let path = self.0.path().display();
-        let fate = state.fate(here, Operation::Store, &format_args!("{range:?} of {path}"));
+        let fate = state.fate(
+            here,
+            self.0.disk(),
+            Operation::Store,
+            &format_args!("{range:?} of {path}"),
+        );
         state.trace.note(crc32fast::hash(&bytes));
         let State { nodes, rng, .. } = state;
         let (len_bytes, result) = match fate {
@@ -56,7 +63,7 @@ impl SimulatedMapping {
             Fate::FailsHalf(error) => (rng.random_range(0..bytes.len()), Err(error)),
             Fate::FailsAfter(error) => (bytes.len(), Err(error)),
         };
-        let disk = &mut nodes[here.node.index()].disk;
+        let disk = &mut nodes[here.node.index()].disks[self.0.disk()];
         disk.store(self.0.inode(), range.start, &bytes[..len_bytes]);
         if rng.random_bool(REMEMBERED_SHARE) {
             disk.remember_pages(self.0.inode(), rng);

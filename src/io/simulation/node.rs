@@ -1,10 +1,11 @@
-//! A simulated machine: its disk, its clock, and whether its process is running.
+//! A simulated machine: its disks, its clock, and whether its process is running.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
-use super::disk::{Disk, Inode};
+use super::disk::Inode;
+use super::disks::{DiskId, Disks};
 use super::faults::DiskFaults;
 use crate::clock::Clock;
 use corelog_base::model::TimestampMs;
@@ -35,8 +36,10 @@ pub(super) enum Life {
 }
 
 pub(super) struct Node {
-    pub disk: Disk,
+    pub disks: Disks,
     pub faults: DiskFaults,
+    /// These replace `faults`.
+    pub faults_by_disk: BTreeMap<DiskId, DiskFaults>,
     pub clock: Clock,
     /// Parts in a million by which its clock is fast.
     pub drift_ppm: i64,
@@ -56,7 +59,7 @@ pub(super) struct Node {
     /// What calls that were under way at a kill may still do.
     pub operations_left: Option<u64>,
     /// Files whose sync has failed in this life: nobody may rely on another one.
-    pub failed_syncs: BTreeSet<Inode>,
+    pub failed_syncs: BTreeSet<(DiskId, Inode)>,
     pub next_port: u16,
     /// The name of the operation that a kill struck, for the trace.
     pub killed_in: Option<String>,
@@ -65,7 +68,8 @@ pub(super) struct Node {
 impl Node {
     pub fn new(capacity_bytes: u64, wall: TimestampMs) -> Self {
         Self {
-            disk: Disk::new(capacity_bytes),
+            disks: Disks::new(capacity_bytes),
+            faults_by_disk: BTreeMap::new(),
             faults: DiskFaults::default(),
             clock: Clock::manual(wall),
             drift_ppm: 0,
@@ -81,6 +85,10 @@ impl Node {
             next_port: 40_000,
             killed_in: None,
         }
+    }
+
+    pub fn faults_of(&self, disk: DiskId) -> DiskFaults {
+        *self.faults_by_disk.get(&disk).unwrap_or(&self.faults)
     }
 
     /// Its clock goes on while so much of the world's time passes.

@@ -2,18 +2,19 @@
 
 use std::path::{Path, PathBuf};
 
-use super::disk::Disk;
+use super::disks::Disks;
 
-pub struct Files<'a>(&'a mut Disk);
+pub struct Files<'a>(&'a mut Disks);
 
 impl<'a> Files<'a> {
-    pub(super) fn of(disk: &'a mut Disk) -> Self {
-        Self(disk)
+    pub(super) fn of(disks: &'a mut Disks) -> Self {
+        Self(disks)
     }
 
     /// In the order of their names; none where there is no such directory.
     pub fn list(&self, directory: &Path) -> Vec<PathBuf> {
         self.0
+            .of(directory)
             .list(directory)
             .unwrap_or_default()
             .iter()
@@ -23,7 +24,8 @@ impl<'a> Files<'a> {
 
     /// `None` if there is no such file.
     pub fn size_bytes(&self, path: &Path) -> Option<u64> {
-        Some(self.0.stat(self.0.find(path).ok()?).size_bytes)
+        let disk = self.0.of(path);
+        Some(disk.stat(disk.find(path).ok()?).size_bytes)
     }
 
     /// `None` if there is no such file.
@@ -33,28 +35,50 @@ impl<'a> Files<'a> {
 
     /// `None` unless the file has all of it.
     pub fn read(&self, path: &Path, position: u64, size_bytes: usize) -> Option<Vec<u8>> {
-        let file = self
-            .0
+        let disk = self.0.of(path);
+        let file = disk
             .find(path)
             .ok()
-            .filter(|it| position + size_bytes as u64 <= self.0.stat(*it).size_bytes)?;
+            .filter(|it| position + size_bytes as u64 <= disk.stat(*it).size_bytes)?;
         let mut bytes = vec![0; size_bytes];
-        self.0.read(file, position, &mut bytes).ok().map(|_| bytes)
+        disk.read(file, position, &mut bytes).ok().map(|_| bytes)
     }
 
     /// For good, and a directory with all that is in it. Does nothing where there is no such name.
     pub fn remove(&mut self, path: &Path) {
-        let Ok(found) = self.0.find(path) else {
+        let Ok(found) = self.0.of(path).find(path) else {
             return;
         };
-        if self.0.is_directory(found) {
-            self.list(path).iter().for_each(|it| self.remove(it));
-            self.0.remove_directory(path).expect("it is empty");
+        self.list(path).iter().for_each(|it| self.remove(it));
+        let disk = self.0.of_mut(path);
+        if disk.is_directory(found) {
+            disk.remove_directory(path).expect("it is empty");
         } else {
-            self.0.remove_file(path).expect("it was found");
+            disk.remove_file(path).expect("it was found");
         }
-        let parent = self.0.find(path.parent().expect("the root stays"));
-        self.0.sync_directory(parent.expect("it had that name"));
+        self.sync_parent(path);
+    }
+
+    /// Durably creates an empty directory. Panics unless the name is free and the disk has room.
+    #[doc(hidden)]
+    pub fn create_directory(&mut self, path: &Path) {
+        let created = self.0.of_mut(path).create_directory(path, 0);
+        created.expect("the directory can be created");
+        self.sync_parent(path);
+    }
+
+    /// Durably creates an empty file. Panics unless the name is free.
+    #[doc(hidden)]
+    pub fn create_file(&mut self, path: &Path) {
+        let created = self.0.of_mut(path).create_file(path, 0);
+        created.expect("the file can be created");
+        self.sync_parent(path);
+    }
+
+    fn sync_parent(&mut self, path: &Path) {
+        let disk = self.0.of_mut(path);
+        let parent = disk.find(path.parent().expect("the root stays"));
+        disk.sync_directory(parent.expect("the parent exists"));
     }
 
     /// For good. Panics unless the file has that byte.
@@ -65,10 +89,10 @@ impl<'a> Files<'a> {
 
     /// Writes and syncs `bytes`. Panics unless the file exists and the disk has room.
     pub fn overwrite(&mut self, path: &Path, position: u64, bytes: &[u8]) {
-        let file = self.0.find(path).expect("the file exists");
-        self.0
-            .write(file, position, bytes, self.0.stat(file).modified_ms)
+        let disk = self.0.of_mut(path);
+        let file = disk.find(path).expect("the file exists");
+        disk.write(file, position, bytes, disk.stat(file).modified_ms)
             .expect("it has its space");
-        self.0.sync_file(file, self.0.mark(file));
+        disk.sync_file(file, disk.mark(file));
     }
 }

@@ -17,7 +17,8 @@ use rand::{RngExt, SeedableRng};
 use super::blocking::Call;
 use super::context::{self, Here, enter};
 use super::device::DeviceCall;
-use super::disk::{Disk, PowerLoss};
+use super::disk::PowerLoss;
+use super::disks::{DiskId, Disks};
 use super::faults::{DiskFaults, NetworkFaults};
 use super::network::Network;
 use super::node::{Life, Node, NodeId};
@@ -48,6 +49,8 @@ pub(super) struct State {
     pub next_call: u64,
     /// What the blocking call that runs now has waited for its disk.
     pub stalled_ns: u64,
+    /// The hung disk that this call has used.
+    pub hung_on: Option<DiskId>,
     /// The code that runs now is that of a blocking call.
     pub is_in_call: bool,
     pub interrupted_count: usize,
@@ -58,7 +61,7 @@ pub(super) struct State {
     /// More of them are a failure.
     turn_steps_limit: u64,
     truncation_interval: Option<Duration>,
-    reached_counts: [u64; Reached::ALL.len()],
+    reached_counts: [u64; Reached::ALL.len() + Reached::LATER.len()],
     pub nodes: Vec<Node>,
     failure: Option<String>,
 }
@@ -153,7 +156,7 @@ pub enum Outcome {
 
 /// Nodes, their disks and networks, and the time that passes for all of them. One at a time on a thread.
 pub struct World {
-    shared: Rc<Shared>,
+    pub(super) shared: Rc<Shared>,
 }
 
 impl World {
@@ -169,6 +172,7 @@ impl World {
             calls: BTreeMap::new(),
             next_call: 0,
             stalled_ns: 0,
+            hung_on: None,
             is_in_call: false,
             interrupted_count: 0,
             device_calls: BTreeMap::new(),
@@ -320,27 +324,28 @@ impl World {
         }
         let state = &mut *self.shared.state.borrow_mut();
         state.tell(format_args!("node {} loses its power: {loss:?}", node.0));
-        let disk = &mut state.nodes[node.index()].disk;
-        disk.lose_power(loss, &mut state.rng);
+        for disk in state.nodes[node.index()].disks.iter_mut() {
+            disk.lose_power(loss, &mut state.rng);
+        }
     }
 
-    /// The disk of a node that has no process, as it is now.
+    /// The disks of a node that has no process, as they are now.
     pub fn copy_disk(&self, node: NodeId) -> DiskCopy {
         assert!(!self.is_alive(node), "a disk is copied at rest");
-        DiskCopy(self.shared.state.borrow().node(node).disk.clone())
+        DiskCopy(self.shared.state.borrow().node(node).disks.clone())
     }
 
     /// The files of a node, for whoever looks on; no fault strikes that.
     pub fn with_files<T>(&self, node: NodeId, work: impl FnOnce(super::Files<'_>) -> T) -> T {
         work(super::Files::of(
-            &mut self.shared.state.borrow_mut().node_mut(node).disk,
+            &mut self.shared.state.borrow_mut().node_mut(node).disks,
         ))
     }
 
     /// Puts another disk into a node that has no process.
     pub fn replace_disk(&self, node: NodeId, disk: &DiskCopy) {
         assert!(!self.is_alive(node), "a disk is replaced at rest");
-        self.shared.state.borrow_mut().node_mut(node).disk = disk.0.clone();
+        self.shared.state.borrow_mut().node_mut(node).disks = disk.0.clone();
     }
 
     pub fn is_alive(&self, node: NodeId) -> bool {
@@ -395,13 +400,13 @@ impl World {
     }
 
     pub fn disk_used_bytes(&self, node: NodeId) -> u64 {
-        self.shared.state.borrow().node(node).disk.used_bytes()
+        self.disk(node, DiskId::ROOT).used_bytes()
     }
 
     pub fn set_disk_capacity_bytes(&self, node: NodeId, bytes: u64) {
         let mut state = self.shared.state.borrow_mut();
         state.tell(format_args!("node {}: a disk of {bytes} bytes", node.0));
-        state.node_mut(node).disk.set_capacity_bytes(bytes);
+        state.node_mut(node).disks[DiskId::ROOT].set_capacity_bytes(bytes);
     }
 
     /// Since the world's beginning.
@@ -452,7 +457,12 @@ impl World {
 
     /// In the order of [`Reached::ALL`].
     pub fn reached_counts(&self) -> [u64; Reached::ALL.len()] {
-        self.shared.state.borrow().reached_counts
+        Reached::ALL.map(|path| self.reached_count(path))
+    }
+
+    #[doc(hidden)]
+    pub fn reached_count(&self, path: Reached) -> u64 {
+        self.shared.state.borrow().reached_counts[path as usize]
     }
 
     /// It changes with each power loss.
@@ -485,7 +495,7 @@ impl Drop for World {
 
 /// See [`World::copy_disk`].
 #[derive(Debug)]
-pub struct DiskCopy(Disk);
+pub struct DiskCopy(Disks);
 
 /// An executor under way.
 #[derive(Debug)]
@@ -554,7 +564,7 @@ impl Shared {
             it.life = Life::Off;
             it.killed_at = None;
             it.operations_left = None;
-            it.disk.close_all();
+            it.disks.iter_mut().for_each(|disk| disk.close_all());
             drop(state);
             drop(dropped);
             self.close_sockets(node, life);

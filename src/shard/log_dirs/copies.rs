@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use super::table::{Location, LogDirIndex, Rank};
 use corelog_base::model::{TopicName, TopicPartition};
 use corelog_io::file_error::FileError;
+use corelog_io::reached::Reached;
 use corelog_io::{dir, fs};
 use corelog_metadata::MetadataImage;
 use corelog_storage::directory::future_directory::{self, FutureDirectory};
@@ -47,6 +48,7 @@ impl Listing {
                     Some((location, topic)) if is_committed(&path, location)? => {
                         let future = FutureDirectory::new(log_dir, &topic.name, name.id);
                         future.promote(&mut Vec::new())?;
+                        Reached::MoveCompletedAtStart.count();
                         listing.names.insert(name.id);
                     }
                     _ => drop(future_directory::discard(&path, &name)?),

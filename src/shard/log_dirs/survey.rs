@@ -9,6 +9,7 @@ use corelog_base::config::BrokerConfig;
 use corelog_base::config::log_dirs::absolute_path;
 use corelog_controller::{DataDirectoryError, check_identity, evidence_of_use};
 use corelog_io::fs;
+use corelog_io::planted::Planted;
 use corelog_metadata::{ClusterId, DirectoryId};
 use corelog_storage::journal::guard::META_PROPERTIES;
 
@@ -81,7 +82,9 @@ impl Survey {
     pub fn is_stale(&self, directory: &Surveyed) -> bool {
         let number = directory.stamp().map_or(0, |stamp| stamp.number);
         match (&directory.found, self.entry(directory)) {
-            (Found::Own(_), Some(entry)) => number < entry.stamp_number,
+            (Found::Own(_), Some(entry)) => {
+                number < entry.stamp_number && !Planted::StaleDiskTrusted.is_here()
+            }
             (Found::Own(stamp), None) => stamp.is_some() && !self.table.directories.is_empty(),
             (Found::Blank { .. } | Found::Unreadable(_), _) => false,
         }
@@ -92,10 +95,12 @@ impl Survey {
         let was_formatted = (self.entry(directory)).is_some_and(|entry| entry.stamp_number > 0);
         match &directory.found {
             Found::Unreadable(why) => Some(why.clone()),
-            Found::Blank { .. } if was_formatted => Some(format!(
-                "it is empty or missing: mount its disk, or run `corelog log replace-dir {}`",
-                directory.path.display()
-            )),
+            Found::Blank { .. } if was_formatted && !Planted::MissingDiskFormatted.is_here() => {
+                Some(format!(
+                    "it is empty or missing: mount its disk, or run `corelog log replace-dir {}`",
+                    directory.path.display()
+                ))
+            }
             Found::Blank { .. } | Found::Own(_) => None,
         }
     }

@@ -1,11 +1,14 @@
 //! One node of the cluster over all its lives, with what each registration has to say.
 
+use std::path::Path;
+
 use corelog_base::model::BrokerEpoch;
 use corelog_io::simulation::{DiskCopy, NodeId, PowerLoss, World};
 use corelog_metadata::Ending;
 use rand::rngs::StdRng;
 
-use crate::broker::{Broker, Setup, Started};
+use crate::broker::{Broker, DATA, Setup, Started};
+use crate::disk_set::{self, DiskSet};
 
 pub struct Machine {
     pub host: NodeId,
@@ -14,6 +17,10 @@ pub struct Machine {
     pub excuses: &'static [&'static str],
     /// Whether its process plays release e9d3564. Changed only between two processes.
     pub is_old_release: bool,
+    /// Only with `--disks`.
+    pub disks: Option<DiskSet>,
+    /// One of them is not mounted.
+    pub may_lack_disk: bool,
     settings: Vec<(String, String)>,
     last_epoch: Option<BrokerEpoch>,
     /// Of the last life, if it ended now. Not known of one that does not come to serve.
@@ -29,6 +36,8 @@ impl Machine {
             broker: Broker::new(host),
             excuses: &[],
             is_old_release: false,
+            disks: None,
+            may_lack_disk: false,
             settings,
             last_epoch: None,
             ending: Some(Ending::NewDirectory),
@@ -38,7 +47,12 @@ impl Machine {
 
     pub fn begin(&mut self, world: &World, rng: &mut StdRng) {
         self.to_tell = self.ending.take();
-        let mut setup = Setup::draw(&self.settings, 2, rng);
+        let mut settings = self.settings.clone();
+        if let Some(disks) = &mut self.disks {
+            disks.rearrange(world, rng);
+            settings.extend(disks.settings(rng));
+        }
+        let mut setup = Setup::draw(&settings, 2, rng);
         setup.is_old_release = self.is_old_release;
         let started = self.broker.begin(world, &setup);
         self.judge(world, started);
@@ -97,8 +111,24 @@ impl Machine {
         had
     }
 
+    /// Its other disks stay. It has no process.
+    pub fn replace_home(&mut self, world: &World) {
+        disk_set::replace(world, self.host, Path::new(DATA));
+        self.ending = Some(Ending::NewDirectory);
+    }
+
     fn judge(&mut self, world: &World, started: Option<Started>) {
         match started {
+            Some(Started::Serves)
+                if self.broker.lacks_directory
+                    && !self.may_lack_disk
+                    && self.excuses.is_empty() =>
+            {
+                world.fail(format!(
+                    "a sound log directory of node {} is offline",
+                    self.host.0
+                ));
+            }
             Some(Started::Serves) => self.judge_registration(world),
             // The operator does what the message says.
             Some(Started::Refused(why))

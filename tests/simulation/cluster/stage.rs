@@ -15,6 +15,7 @@ use super::machine::Machine;
 use super::watcher::Watcher;
 use crate::broker::{self, PEER_PORT};
 use crate::counts::Counts;
+use crate::disk_set::DiskSet;
 use crate::scenario::Report;
 use crate::struck::Struck;
 
@@ -107,6 +108,19 @@ impl Stage {
         }
     }
 
+    /// Gives each broker several disks, before any has run.
+    pub fn add_disks(&mut self) {
+        for machine in &mut self.machines[self.first_broker..] {
+            machine.disks = Some(DiskSet::add_to(
+                &self.world,
+                machine.host,
+                DISK_BYTES,
+                &mut self.rng,
+            ));
+            self.empty_disk = self.world.copy_disk(machine.host);
+        }
+    }
+
     /// `played`: what the last step has given.
     pub fn report(self, played: Option<()>, of_clients: &Counts) -> Report {
         let Self {
@@ -121,7 +135,7 @@ impl Stage {
             world.fail("the seed has ended early".to_owned());
         }
         counts.add(of_clients);
-        counts.reached = world.reached_counts();
+        counts.set_reached(&world);
         counts.elections += watcher.term_count();
         for machine in &machines {
             machine.broker.add_counts(&mut counts);
@@ -154,6 +168,10 @@ impl Stage {
                 .set_disk_faults(machine.host, DiskFaults::default());
             self.world.set_disk_capacity_bytes(machine.host, DISK_BYTES);
             self.world.spare(machine.host);
+            machine
+                .disks
+                .iter()
+                .for_each(|disks| disks.end_faults(&self.world));
         }
     }
 

@@ -1,14 +1,14 @@
 //! Rules about disks that hold only after some seconds without other faults. Each check begins with a cluster that is whole and under load.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::time::Duration;
 
-use corelog_base::model::{NodeId, TopicPartition};
+use corelog_base::model::NodeId;
 use corelog_io::simulation::NodeId as Host;
 use corelog_storage::high_watermarks::{self, ENTRY_BYTES, HIGH_WATERMARKS_FILE};
 use rand::RngExt;
 
+use super::disks;
 use super::load::{Load, Topic};
 use crate::cluster::stage::Stage;
 
@@ -30,22 +30,24 @@ pub fn high_watermarks_are_stored(stage: &mut Stage, load: &Load) -> Option<()> 
     let what = "every replica stores its high watermark";
     stage.expect(what, STORED_WITHIN_MS, |stage| {
         Topic::ALL.into_iter().zip(ends).all(|(topic, end)| {
-            let id = load.partition(topic);
             let replicas = load.state(topic).replicas;
-            replicas.iter().all(|node| stored(stage, *node, id) >= end)
+            replicas
+                .iter()
+                .all(|node| stored(stage, load, *node, topic) >= end)
         })
     })
 }
 
-fn stored(stage: &Stage, node: NodeId, id: TopicPartition) -> i64 {
-    let path = Path::new("/data").join(HIGH_WATERMARKS_FILE);
+fn stored(stage: &Stage, load: &Load, node: NodeId, topic: Topic) -> i64 {
     let file: Vec<u8> = stage.world.with_files(Host(node.0 as u16), |files| {
+        let path = disks::log_dir(&files, topic).join(HIGH_WATERMARKS_FILE);
         let positions = (0..).step_by(ENTRY_BYTES);
         let entries = positions.map_while(|position| files.read(&path, position, ENTRY_BYTES));
         entries.flatten().collect()
     });
     let (all, _) = high_watermarks::decode(&file);
-    all.get(&id).map_or(0, |entry| entry.mark.offset.0)
+    all.get(&load.partition(topic))
+        .map_or(0, |entry| entry.mark.offset.0)
 }
 
 /// Holds the disks of one, several or all brokers above a mark of the disk guard. They give up leadership wherever an in-sync replica has
@@ -72,6 +74,10 @@ pub fn full_disks_do_not_lead(
     stage.expect("time passes", 2 * FULL_FOR.as_millis() as u64, |stage| {
         for &(node, used_ratio) in &full {
             let host = Host(node.0 as u16);
+            let others = stage.machines[node.0 as usize].disks.iter();
+            for disk in others.flat_map(|disks| disks.disks(&stage.world)) {
+                disk.set_capacity_bytes((disk.used_bytes() as f64 / used_ratio) as u64);
+            }
             let capacity_bytes = stage.world.disk_used_bytes(host) as f64 / used_ratio;
             stage
                 .world

@@ -20,6 +20,7 @@ use super::journal::Journaled;
 use super::load::{Load, Topic};
 use super::remote_logs::RemoteLogs;
 use crate::committed::SYNCED_AFTER;
+use crate::disk_set;
 
 pub const WHOLE_TOPICS: [Topic; 2] = [Topic::Kept, Topic::Deleting];
 
@@ -41,6 +42,8 @@ pub struct Disks {
     seen: [(i64, i32); 2],
     /// The least `min.insync.replicas` that each topic has had: a leader may not know of a later one yet.
     min_in_sync_counts: [Option<usize>; 2],
+    /// The log directory and the rank of each electable copy at the last check.
+    places: BTreeMap<(usize, NodeId), (PathBuf, (i32, u32))>,
     remote_logs: RemoteLogs,
 }
 
@@ -78,6 +81,7 @@ impl Disks {
                 let from = self.checked.remove(&key).filter(|it| {
                     it.header.base_offset >= state.log_start && it.header.base_offset.0 < now.0
                 });
+                let place = self.places.remove(&key);
                 if !state.is_electable(node) {
                     continue;
                 }
@@ -87,6 +91,8 @@ impl Disks {
                     let compared = compare_from(world, load, topic, node, since, from)
                         .or_else(|_| compare_from(world, load, topic, node, since, None));
                     load.journals.borrow().check()?;
+                    self.places
+                        .insert(key, check_move(world, load, topic, node, place)?);
                     let last = compared.map_err(|offset| format!("an electable copy lacks a record: {topic:?} at {offset} on node {node}, {state:?}"))?;
                     self.checked.extend(last.map(|it| (key, it)));
                 }
@@ -102,6 +108,41 @@ impl Disks {
     }
 }
 
+/// Returns the replica's log directory and rank. If it has just moved, its former journal must have no entry for it: a move back would
+/// bring the entries into force again.
+fn check_move(
+    world: &World,
+    load: &Load,
+    topic: Topic,
+    node: NodeId,
+    before: Option<(PathBuf, (i32, u32))>,
+) -> Result<(PathBuf, (i32, u32)), String> {
+    let host = Host(node.0 as u16);
+    let boot = (host.0, world.boot_count(host));
+    world.with_files(host, |files| {
+        let (log_dir, rank) = (
+            log_dir(&files, topic),
+            disk_set::rank(&files, &directory(&files, topic)),
+        );
+        if let Some((source, (epoch, move_count))) = before
+            && source != log_dir
+            && rank == (epoch, move_count + 1)
+            && load
+                .journals
+                .borrow_mut()
+                .entries(&files, &source, boot, load.partition(topic))
+                .iter()
+                .any(|entries| !entries.is_empty())
+        {
+            return Err(format!(
+                "a moved replica has journal entries in {}: {topic:?} on node {node}",
+                source.display()
+            ));
+        }
+        Ok((log_dir, rank))
+    })
+}
+
 /// A single replica deletes records without the controller. It checkpoints the new log start offset first.
 fn note_own_start(world: &World, load: &Load, topic: Topic, state: &Partition) {
     let own_start = &load.own_starts[topic as usize];
@@ -115,13 +156,13 @@ fn note_own_start(world: &World, load: &Load, topic: Topic, state: &Partition) {
 }
 
 fn checkpoint(files: &Files<'_>, topic: Topic) -> Option<PartitionCheckpoint> {
-    let file = files.read_all(&segment_path(topic, 0).with_file_name(CHECKPOINT_FILE))?;
+    let file = files.read_all(&directory(files, topic).join(CHECKPOINT_FILE))?;
     PartitionCheckpoint::decode(&file).ok()
 }
 
 /// 0 unless the replica has evicted records.
 pub fn local_start(files: &Files<'_>, topic: Topic) -> Offset {
-    let file = files.read_all(&segment_path(topic, 0).with_file_name(LOCAL_START_FILE));
+    let file = files.read_all(&directory(files, topic).join(LOCAL_START_FILE));
     let start = file.and_then(|file| LocalStart::decode(&file).ok());
     start.map_or(Offset::ZERO, |start| start.offset)
 }
@@ -164,7 +205,8 @@ fn compare_from(
     let boot = (host.0, world.boot_count(host));
     let stored = world.with_files(host, |files| {
         let mut journals = load.journals.borrow_mut();
-        let entries = journals.entries(&files, boot, load.partition(topic));
+        let entries =
+            journals.entries(&files, &log_dir(&files, topic), boot, load.partition(topic));
         batches(
             &files,
             &entries.map(|entries| replayed(&files, topic, entries)),
@@ -214,7 +256,7 @@ pub fn batches(
         || (segment_of(files, journaled, topic, start), 0),
         |it| (it.segment, it.position),
     );
-    let (mut found, mut path) = (Vec::<Stored>::new(), segment_path(topic, segment));
+    let (mut found, mut path) = (Vec::<Stored>::new(), segment_path(files, topic, segment));
     loop {
         match (
             batch_at(files, journaled, (&path, segment), position),
@@ -230,20 +272,31 @@ pub fn batches(
             }
             (None, Some(last)) if position > 0 => {
                 (segment, position) = (last.header.next_offset().0, 0);
-                path = segment_path(topic, segment);
+                path = segment_path(files, topic, segment);
             }
             (None, _) => return found,
         }
     }
 }
 
-pub fn segment_path(topic: Topic, base_offset: i64) -> PathBuf {
-    format!("/data/{}-0/{base_offset:020}.log", topic.name()).into()
+pub fn segment_path(files: &Files<'_>, topic: Topic, base_offset: i64) -> PathBuf {
+    directory(files, topic).join(format!("{base_offset:020}.log"))
+}
+
+pub fn directory(files: &Files<'_>, topic: Topic) -> PathBuf {
+    disk_set::replica_path(files, &format!("{}-0", topic.name()))
+}
+
+/// The log directory that has the topic's replica, and so its journal and its high watermark.
+pub fn log_dir(files: &Files<'_>, topic: Topic) -> PathBuf {
+    let mut path = directory(files, topic);
+    path.pop();
+    path
 }
 
 /// After a power loss, a new segment may exist only in the journal.
 fn segment_of(files: &Files<'_>, journaled: &[&[Journaled]], topic: Topic, offset: i64) -> i64 {
-    let paths = files.list(&segment_path(topic, 0).with_file_name(""));
+    let paths = files.list(&directory(files, topic));
     let bases = paths
         .iter()
         .filter_map(|it| it.file_name()?.to_str()?.strip_suffix(".log")?.parse().ok());

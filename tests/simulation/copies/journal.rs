@@ -13,8 +13,6 @@ use corelog_storage::journal::manifest::Manifest;
 use corelog_storage::journal::ring::{BlockSequence, HEADER_BYTES, RingHeader, RingId};
 use corelog_storage::journal::rings::ring_path;
 
-use crate::broker::DATA;
-
 /// Where a block stores its length, which excludes the CRC.
 const LENGTH_AT: u64 = 4;
 const CRC_BYTES: usize = 4;
@@ -55,27 +53,37 @@ impl RingKind {
 /// The ring that holds a partition's entries.
 pub struct RingFile {
     pub path: PathBuf,
+    pub manifest_path: PathBuf,
     pub header: RingHeader,
 }
 
 impl RingFile {
     /// `None` if no valid ring may have entries of `partition`.
-    pub fn of(files: &Files<'_>, partition: TopicPartition, kind: RingKind) -> Option<Self> {
-        let manifest = Manifest::from_file(&files.read_all(&manifest_path())?).ok()?;
+    pub fn of(
+        files: &Files<'_>,
+        log_dir: &Path,
+        partition: TopicPartition,
+        kind: RingKind,
+    ) -> Option<Self> {
+        let manifest = Manifest::from_file(&files.read_all(&Manifest::path(log_dir))?).ok()?;
         let held = manifest.held.as_ref();
         if held.is_some_and(|held| !held.contains(&partition)) {
             return None;
         }
         let shard = placement::owner_of(partition, manifest.ring_count);
         let (path, id) = match kind {
-            RingKind::Journal => (ring_path(Path::new(DATA), shard), manifest.ring_id(shard)),
+            RingKind::Journal => (ring_path(log_dir, shard), manifest.ring_id(shard)),
             RingKind::AckBuffer => (
-                ack_buffers::path(Path::new(DATA), shard),
+                ack_buffers::path(log_dir, shard),
                 manifest.ack_buffer_id(shard)?,
             ),
         };
         let header = RingHeader::decode(&files.read(&path, 0, HEADER_BYTES as usize)?).ok()?;
-        (header.id == id).then_some(Self { path, header })
+        (header.id == id).then_some(Self {
+            path,
+            manifest_path: Manifest::path(log_dir),
+            header,
+        })
     }
 
     /// The sequence and the position of the oldest block.
@@ -117,10 +125,6 @@ impl RingFile {
     }
 }
 
-pub fn manifest_path() -> PathBuf {
-    Manifest::path(Path::new(DATA))
-}
-
 /// What was read of each ring, so that a check reads only the new blocks.
 #[derive(Default)]
 pub struct Journals {
@@ -140,10 +144,11 @@ impl Journals {
     pub fn entries(
         &mut self,
         files: &Files<'_>,
+        log_dir: &Path,
         boot: (u16, u32),
         partition: TopicPartition,
     ) -> [&[Journaled]; 2] {
-        let paths = RingKind::ALL.map(|kind| self.read(files, boot, partition, kind));
+        let paths = RingKind::ALL.map(|kind| self.read(files, log_dir, boot, partition, kind));
         paths.map(|path| {
             path.map_or(&[][..], |path| {
                 self.rings[&(boot.0, path)].entries[&partition]
@@ -157,11 +162,12 @@ impl Journals {
     fn read(
         &mut self,
         files: &Files<'_>,
+        log_dir: &Path,
         (node, boot_count): (u16, u32),
         partition: TopicPartition,
         kind: RingKind,
     ) -> Option<PathBuf> {
-        let ring = RingFile::of(files, partition, kind)?;
+        let ring = RingFile::of(files, log_dir, partition, kind)?;
         let (version, tail) = ((ring.header.id, boot_count), ring.tail());
         let unread = || ReadRing {
             version,

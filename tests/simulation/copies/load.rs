@@ -219,7 +219,7 @@ impl Load {
 /// A client's connection to one broker.
 pub struct Way {
     pub broker: i32,
-    client: Client,
+    pub client: Client,
     session: FetchSession,
 }
 

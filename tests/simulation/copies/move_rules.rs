@@ -1,13 +1,11 @@
 //! What must hold while and after partitions are reassigned. `disks` checks that no record is lost.
 
-use std::path::{Path, PathBuf};
-
 use corelog_base::model::NodeId;
 use corelog_io::simulation::{NodeId as Host, World};
 use corelog_metadata::{Loss, MetadataImage, Partition};
 use corelog_storage::directory::partition_metadata::{PARTITION_METADATA_FILE, PartitionMetadata};
 
-use crate::broker::DATA;
+use crate::disk_set;
 
 /// Checks one change of the metadata. `may_lack`: the cluster cannot know yet what has happened to that node's disk.
 pub fn check_change(
@@ -28,13 +26,15 @@ pub fn check_change(
         if is_next_image {
             check_removal(was, is).map_err(describe)?;
         }
-        let path = directory(topic.name.as_str()).join(PARTITION_METADATA_FILE);
+        let name = format!("{}-0", topic.name);
         for &node in is
             .isr
             .iter()
             .filter(|node| !was.isr.contains(node) && !may_lack(**node))
         {
-            let file = world.with_files(Host(node.0 as u16), |files| files.read_all(&path));
+            let file = world.with_files(Host(node.0 as u16), |files| {
+                files.read_all(&disk_set::replica_path(&files, &name).join(PARTITION_METADATA_FILE))
+            });
             let stored = file.and_then(|file| PartitionMetadata::decode(&file).ok());
             if stored.is_some_and(|stored| {
                 stored.topic_id == topic.id && Some(stored.assignment) != is.assignment_epoch(node)
@@ -85,10 +85,9 @@ pub fn has_removed_replica(world: &World, image: &MetadataImage, node: NodeId) -
         .topics()
         .filter(|topic| !topic.partitions[0].replicas.contains(&node));
     world.with_files(Host(node.0 as u16), |files| {
-        elsewhere.any(|topic| !files.list(&directory(topic.name.as_str())).is_empty())
+        elsewhere.any(|topic| {
+            let copies = disk_set::copies(&files, &format!("{}-0", topic.name));
+            copies.iter().any(|copy| !files.list(copy).is_empty())
+        })
     })
-}
-
-fn directory(topic: &str) -> PathBuf {
-    Path::new(DATA).join(format!("{topic}-0"))
 }

@@ -44,6 +44,7 @@ mod only_replica;
 mod operators;
 mod resets;
 mod self_healing;
+mod several_disks;
 mod side_topic;
 mod silent_damage;
 mod single_broker;
@@ -51,8 +52,6 @@ mod tiered;
 mod tombstones;
 mod transactions;
 mod unclean_elections;
-
-use health::{batches_missing_on_new_replicas, is_healthy, is_moving_to};
 
 /// Small ones, so that things happen.
 const SETTINGS: [(&str, &str); 9] = [
@@ -77,9 +76,6 @@ const DISK_ERRORS: &[&str] = &["os error", "an earlier write failed"];
 const STRIKE_COUNT: i32 = 37;
 const HARMLESS_STRIKE_COUNT: i32 = 25;
 
-/// How often the wait for a healthy cluster starts again for a reassignment. The seed fails after that.
-const HEALTH_WAIT_EXTENSIONS_MAX: u32 = 3;
-
 /// Which clients a seed runs.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Workload {
@@ -98,6 +94,7 @@ struct Scenario {
     is_synced: bool,
     /// Whose disks may have lost something since the cluster was last whole.
     harmed: Rc<RefCell<BTreeSet<usize>>>,
+    ever_harmed: BTreeSet<usize>,
     /// Its disk fails, and stays offline until it is repaired.
     broken: Option<usize>,
     /// An operation may still take so long after the faults have ended.
@@ -109,10 +106,16 @@ struct Scenario {
     move_steps: Vec<Running<()>>,
 }
 
-pub fn run(workload: Workload, seed: u64, keeps_trace: bool, planted: Option<Planted>) -> Report {
+pub fn run(
+    workload: Workload,
+    has_disks: bool,
+    seed: u64,
+    keeps_trace: bool,
+    planted: Option<Planted>,
+) -> Report {
     let uses_transactions =
         workload != Workload::Plain && (workload != Workload::Tiered || seed % 2 == 1);
-    let is_drill = workload == Workload::Tiered && backup_drill::is_used(seed);
+    let is_drill = workload == Workload::Tiered && !has_disks && backup_drill::is_used(seed);
     let is_single = is_drill || workload == Workload::SingleBrokerTransactions;
     let mut stage = if is_single {
         Stage::single_broker(seed, keeps_trace, planted)
@@ -132,6 +135,9 @@ pub fn run(workload: Workload, seed: u64, keeps_trace: bool, planted: Option<Pla
     }
     if workload == Workload::Tiered {
         tiered::add_store(&mut stage, seed);
+    }
+    if has_disks {
+        stage.add_disks();
     }
     stage.start_all();
     let formed = stage.expect("the cluster forms", RECOVERS_WITHIN_MS, |it| it.is_whole());
@@ -156,6 +162,7 @@ pub fn run(workload: Workload, seed: u64, keeps_trace: bool, planted: Option<Pla
         disks: Rc::default(),
         is_synced,
         harmed: Rc::default(),
+        ever_harmed: BTreeSet::new(),
         broken: None,
         stall_max: Duration::ZERO,
         may_stall_until: Duration::ZERO,
@@ -173,6 +180,13 @@ pub fn run(workload: Workload, seed: u64, keeps_trace: bool, planted: Option<Pla
         Workload::Tiered if is_drill => scenario.play_backup_drill(),
         Workload::Tiered => scenario.play_tiered(seed, planted),
     };
+    let played = played.and_then(|()| {
+        if has_disks {
+            scenario.expect_moves_complete()
+        } else {
+            Some(())
+        }
+    });
     scenario
         .stage
         .report(played, &scenario.load.counts.borrow())
@@ -286,6 +300,10 @@ impl Scenario {
             }
             disks.borrow_mut().check(world, &load, may_lack)
         }));
+        if self.has_several_disks() {
+            self.move_steps
+                .push(self.spawn(several_disks::move_replicas));
+        }
         self.stage.run_for(20)
     }
 
@@ -302,6 +320,9 @@ impl Scenario {
     }
 
     fn strike(&mut self) -> Option<()> {
+        if self.has_several_disks() && self.stage.rng.random_bool(0.3) {
+            return self.strike_one_disk();
+        }
         if self.stage.rng.random_bool(0.06) {
             return self.without_moves(Self::lose_majority);
         }
@@ -313,6 +334,9 @@ impl Scenario {
 
     fn strike_among(&mut self, kind_count: i32) -> Option<()> {
         self.begin_move()?;
+        if self.has_several_disks() && self.stage.rng.random_bool(0.3) {
+            return self.crash_in_move();
+        }
         let coordinator = self.aim_at_commit()?;
         let stage = &mut self.stage;
         let state = self.load.state(Topic::ALL[stage.rng.random_range(0..3)]);
@@ -519,47 +543,6 @@ impl Scenario {
         self.stage
             .run_for(300 + std::mem::take(&mut self.stall_max).as_millis() as u64)?;
         self.heal()
-    }
-
-    /// Ends all faults. Completes when every partition is led, and every copy is in sync and has all that is known. No
-    /// reassignment is in progress then.
-    fn heal(&mut self) -> Option<()> {
-        self.without_moves(Self::await_health)
-    }
-
-    fn await_health(&mut self) -> Option<()> {
-        self.stage.end_faults();
-        for until in self.may_count_as_full_until.values_mut() {
-            *until = (*until).min(self.stage.world.now() + disk_rules::REFUSAL_COUNTS_FOR);
-        }
-        if let Some(at) = self.broken.take() {
-            self.stage.lose_power(at);
-        }
-        // A new replica copies a whole log that keeps growing. The wait starts again as long as each one leaves less to copy.
-        let (load, mut missing_count) = (&self.load, usize::MAX);
-        let (mut is_done, mut extension_count) = (false, 0);
-        while !is_done {
-            let until = self.stage.world.now() + Duration::from_millis(RECOVERS_WITHIN_MS);
-            // It also starts again if a reassignment's target may have refused leadership all the time because its disk was full.
-            let may_refuse = |node| self.may_count_as_full_until.get(&node) >= Some(&until);
-            self.stage
-                .expect("every follower catches up", RECOVERS_WITHIN_MS, |stage| {
-                    stage.start_all();
-                    is_done = is_healthy(stage, load);
-                    if is_done || stage.world.now() < until {
-                        return is_done;
-                    }
-                    let before = missing_count;
-                    missing_count = batches_missing_on_new_replicas(stage, load);
-                    extension_count < HEALTH_WAIT_EXTENSIONS_MAX
-                        && ((1..before).contains(&missing_count) || is_moving_to(load, may_refuse))
-                })?;
-            extension_count += 1;
-        }
-        if !self.harmed.take().is_empty() {
-            self.disks.borrow_mut().forget();
-        }
-        Some(())
     }
 
     fn spawn<F: Future<Output = ()> + 'static>(

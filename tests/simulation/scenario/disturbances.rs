@@ -133,7 +133,7 @@ impl Scenario {
     }
 
     /// Where nothing is broken, everything works within half a minute.
-    fn expect_service(&mut self, after: &str) {
+    pub(super) fn expect_service(&mut self, after: &str) {
         if self.is_disk_broken
             || self.is_disk_full
             || self.has_failed()

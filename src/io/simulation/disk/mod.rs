@@ -18,7 +18,7 @@ mod power_loss;
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::io;
-use std::path::{Component, Path};
+use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
@@ -112,6 +112,7 @@ pub(crate) struct Stat {
     pub is_directory: bool,
     pub link_count: u64,
     pub modified_ms: i64,
+    pub device: u64,
 }
 
 #[derive(Clone, Debug)]
@@ -125,6 +126,9 @@ pub(super) struct Disk {
     next: u64,
     unsynced_names: Vec<NameChange>,
     capacity_bytes: u64,
+    pub device: u64,
+    /// The path of its root directory. `None` for a node's root disk, and for a disk that is not mounted.
+    pub mount_point: Option<PathBuf>,
 }
 
 fn os_error(number: i32) -> io::Error {
@@ -149,6 +153,8 @@ impl Disk {
             next: ROOT.0 + 1,
             unsynced_names: Vec::new(),
             capacity_bytes,
+            device: 0,
+            mount_point: None,
         }
     }
 
@@ -177,7 +183,8 @@ impl Disk {
 
     pub fn find(&self, path: &Path) -> io::Result<Inode> {
         let mut at = ROOT;
-        for component in path.components() {
+        let depth = (self.mount_point.as_ref()).map_or(0, |at| at.components().count());
+        for component in path.components().skip(depth) {
             if let Component::Normal(name) = component {
                 let names = self.names(at)?;
                 at = *names.get(name).ok_or_else(|| os_error(libc::ENOENT))?;
@@ -197,6 +204,7 @@ impl Disk {
             is_directory,
             link_count: node.link_count,
             modified_ms: node.modified_ms,
+            device: self.device,
         }
     }
 
@@ -516,7 +524,9 @@ impl Disk {
     }
 
     fn place(&self, path: &Path) -> io::Result<(Inode, OsString)> {
-        let parent = path.parent().ok_or_else(|| os_error(libc::EEXIST))?;
+        let parent = (path.parent())
+            .filter(|_| self.mount_point.as_deref() != Some(path))
+            .ok_or_else(|| os_error(libc::EEXIST))?;
         let name = path.file_name().ok_or_else(|| os_error(libc::EINVAL))?;
         let directory = self.find(parent)?;
         self.names(directory)?;

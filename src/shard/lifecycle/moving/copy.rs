@@ -13,6 +13,7 @@ use corelog_base::model::{FilePosition, Offset};
 use corelog_io::disk::{DiskError, LogFile, OpenMode};
 use corelog_io::file_error::FileError;
 use corelog_io::os_error::OsErrorKind;
+use corelog_io::planted::Planted;
 use corelog_io::{atomic_file, blocking, executor};
 use corelog_storage::directory::batch_check::BatchCheck;
 use corelog_storage::directory::future_directory::FutureDirectory;
@@ -202,7 +203,9 @@ impl ReplicaCopy {
             let truncated = target.truncate(extent.size_bytes).await;
             truncated.map_err(|error| self.on_target_error(&error))?;
         }
-        (target.fdatasync().await).map_err(|error| self.on_target_error(&error))?;
+        if !Planted::MovedCopyUnsynced.is_here() {
+            (target.fdatasync().await).map_err(|error| self.on_target_error(&error))?;
+        }
         segment.is_complete = extent.is_final;
         Ok(Outcome::Copied)
     }

@@ -17,6 +17,7 @@ use crate::log_dirs::{LogDirIndex, ReplicaMove};
 use crate::upkeep::remover::Remover;
 use crate::upkeep::slow_removal;
 use corelog_base::model::{Offset, TopicPartition};
+use corelog_io::reached::Reached;
 use corelog_io::turns::Turns;
 use corelog_io::{blocking, executor};
 use corelog_storage::directory::future_directory::FutureDirectory;
@@ -98,13 +99,16 @@ impl Mover {
         let (moved, directory) = (self.copy_and_switch(&mut copy).await, directory.display());
         match &moved {
             Ok(()) => {
+                Reached::ReplicaMoved.count();
                 tracing::info!(%topic, partition = %id.partition, %directory, "moved a replica to another log directory");
             }
             Err(MoveError::Ended) => {}
             Err(MoveError::Interrupted(why)) => {
+                Reached::MoveRestarted.count();
                 tracing::info!(%topic, partition = %id.partition, %directory, %why, "a move between log directories begins again");
             }
             Err(MoveError::Failed(why)) => {
+                Reached::MoveFailed.count();
                 tracing::error!(%topic, partition = %id.partition, %directory, %why, "cancelled a move between log directories");
                 log_dirs.cancel_move(id, target);
             }

@@ -18,6 +18,7 @@ use crate::lifecycle::roles::Roles;
 use crate::upkeep::remover::Remover;
 use crate::upkeep::{single_start, slow_removal};
 use corelog_base::metrics::Deletion;
+use corelog_io::planted::Planted;
 use corelog_io::turns::Turn;
 use corelog_io::{blocking, executor};
 use corelog_metadata::{Petition, Wish};
@@ -112,7 +113,12 @@ impl Switcher {
             .set_pending(id, occasion, PartitionError::NotLeader);
         self.hosting.close(&partition, &PartitionError::NotLeader);
         let closed = partition.writer().close().await;
-        let moved = match closed.truncate(|_| ()).await {
+        let revoked = if Planted::MovedReplicaNotRevoked.is_here() {
+            Ok(())
+        } else {
+            closed.truncate(|_| ()).await
+        };
+        let moved = match revoked {
             Ok(()) => self.commit(copy).await,
             Err(offline) => Err(MoveError::Failed(offline.to_string())),
         };

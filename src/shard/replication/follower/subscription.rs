@@ -96,8 +96,9 @@ fn may_miss_tombstone_or_marker(
     let (replica, image) = (partition.replica(), context.newest_image());
     let copied_in = partition.replication().copied_in();
     let has_open_transaction = replica.producers().transactions().open_transactions().len() > 0;
-    let has_earlier_records =
-        copied_in.is_none() && replica.log().base() < replica.log().end().offset;
+    let has_earlier_records = copied_in.is_none()
+        && replica.log().base() < replica.log().end().offset
+        && !Planted::RestoredReplicaContinues.is_here();
     (has_earlier_records || has_open_transaction && copied_in != Some(epoch))
         && image.partition(partition.id()).is_some_and(|state| {
             replica.log().end().offset < state.bounds.compacted_end()

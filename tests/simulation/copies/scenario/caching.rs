@@ -121,8 +121,9 @@ impl Scenario {
 }
 
 fn has_mark(stage: &Stage, at: usize, topic: Topic) -> bool {
-    let path = disks::segment_path(topic, 0).with_file_name(MARK_FILE);
     stage.world.with_files(stage.machines[at].host, |files| {
-        files.size_bytes(&path).is_some()
+        files
+            .size_bytes(&disks::directory(&files, topic).join(MARK_FILE))
+            .is_some()
     })
 }

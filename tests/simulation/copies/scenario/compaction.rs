@@ -31,13 +31,12 @@ impl Scenario {
             insist_on_config(&load, Some(TOPIC), "cleanup.policy", "delete").await;
         });
         self.finish("the cleanup policy is changed", vec![change])?;
-        let path = disks::segment_path(TOPIC, 0).with_file_name(CLEANER_CHECKPOINT_FILE);
         for at in 0..self.stage.machines.len() {
             self.stage.kill(at);
             let host = self.stage.machines[at].host;
-            self.stage
-                .world
-                .with_files(host, |mut files| files.remove(&path));
+            self.stage.world.with_files(host, |mut files| {
+                files.remove(&disks::directory(&files, TOPIC).join(CLEANER_CHECKPOINT_FILE))
+            });
         }
         self.heal()
     }
@@ -78,12 +77,10 @@ impl Scenario {
         let at = preferred.0 as usize;
         self.harmed.borrow_mut().insert(at);
         self.stage.kill(at);
-        let segment = disks::segment_path(TOPIC, 0);
-        let directory = segment.parent().expect("a segment is in a directory");
         let host = self.stage.machines[at].host;
-        self.stage
-            .world
-            .with_files(host, |mut files| files.remove(directory));
+        self.stage.world.with_files(host, |mut files| {
+            files.remove(&disks::directory(&files, TOPIC))
+        });
         self.stage.run_for(3_000)?;
         self.heal()?;
         let load = self.load.clone();

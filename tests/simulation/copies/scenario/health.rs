@@ -1,12 +1,69 @@
-//! When a cluster counts as healthy again after its faults.
+//! Ends the faults of a cluster, and waits until it counts as healthy again.
+
+use std::time::Duration;
 
 use corelog_base::model::NodeId;
 
-use crate::cluster::stage::Stage;
+use super::Scenario;
+use crate::cluster::stage::{RECOVERS_WITHIN_MS, Stage};
+use crate::copies::disk_rules;
 use crate::copies::disks::{self, WHOLE_TOPICS};
 use crate::copies::load::Load;
 
-pub fn is_healthy(stage: &mut Stage, load: &Load) -> bool {
+/// How often the wait for a healthy cluster starts again for a reassignment. The seed fails after that.
+const HEALTH_WAIT_EXTENSIONS_MAX: u32 = 3;
+
+impl Scenario {
+    /// Ends all faults. Completes when every partition is led, and every copy is in sync and has all that is known. No
+    /// reassignment is in progress then.
+    pub(super) fn heal(&mut self) -> Option<()> {
+        self.without_moves(Self::await_health)
+    }
+
+    fn await_health(&mut self) -> Option<()> {
+        self.stage.end_faults();
+        for until in self.may_count_as_full_until.values_mut() {
+            *until = (*until).min(self.stage.world.now() + disk_rules::REFUSAL_COUNTS_FOR);
+        }
+        if let Some(at) = self.broken.take() {
+            self.stage.lose_power(at);
+        }
+        // A directory that was offline at a start stays so until the next one.
+        for at in 0..self.stage.machines.len() {
+            if self.stage.machines[at].broker.lacks_directory {
+                self.stage.kill(at);
+            }
+        }
+        self.ever_harmed.extend(self.harmed.borrow().iter());
+        // A new replica copies a whole log that keeps growing. The wait starts again as long as each one leaves less to copy.
+        let (load, mut missing_count) = (&self.load, usize::MAX);
+        let (mut is_done, mut extension_count) = (false, 0);
+        while !is_done {
+            let until = self.stage.world.now() + Duration::from_millis(RECOVERS_WITHIN_MS);
+            // It also starts again if a reassignment's target may have refused leadership all the time because its disk was full.
+            let may_refuse = |node| self.may_count_as_full_until.get(&node) >= Some(&until);
+            self.stage
+                .expect("every follower catches up", RECOVERS_WITHIN_MS, |stage| {
+                    stage.start_all();
+                    is_done = is_healthy(stage, load);
+                    if is_done || stage.world.now() < until {
+                        return is_done;
+                    }
+                    let before = missing_count;
+                    missing_count = batches_missing_on_new_replicas(stage, load);
+                    extension_count < HEALTH_WAIT_EXTENSIONS_MAX
+                        && ((1..before).contains(&missing_count) || is_moving_to(load, may_refuse))
+                })?;
+            extension_count += 1;
+        }
+        if !self.harmed.take().is_empty() {
+            self.disks.borrow_mut().forget();
+        }
+        Some(())
+    }
+}
+
+fn is_healthy(stage: &mut Stage, load: &Load) -> bool {
     load.image()
         .topics()
         .flat_map(|it| &it.partitions)
@@ -19,14 +76,14 @@ pub fn is_healthy(stage: &mut Stage, load: &Load) -> bool {
         })
 }
 
-pub fn is_moving_to(load: &Load, is_meant: impl Fn(NodeId) -> bool) -> bool {
+fn is_moving_to(load: &Load, is_meant: impl Fn(NodeId) -> bool) -> bool {
     load.image()
         .topics()
         .flat_map(|it| &it.partitions)
         .any(|it| it.is_reassigning() && it.target_replicas().iter().copied().all(&is_meant))
 }
 
-pub fn batches_missing_on_new_replicas(stage: &Stage, load: &Load) -> usize {
+fn batches_missing_on_new_replicas(stage: &Stage, load: &Load) -> usize {
     let mut count = 0;
     for topic in WHOLE_TOPICS {
         for &node in &load.state(topic).adding {

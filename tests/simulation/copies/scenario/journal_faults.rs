@@ -10,7 +10,8 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 
 use super::{DISK_ERRORS, Scenario};
-use crate::copies::journal::{RingFile, RingKind, manifest_path};
+use crate::copies::disks;
+use crate::copies::journal::{RingFile, RingKind};
 use crate::copies::load::Topic;
 
 /// Every block is at least this long.
@@ -77,7 +78,7 @@ impl Scenario {
         let done = stage
             .world
             .with_files(stage.machines[at].host, |mut files| {
-                let ring = RingFile::of(&files, partition, RingKind::Journal)?;
+                let ring = ring_of_kept(&files, partition, RingKind::Journal)?;
                 let Some(buffer) = ack_buffer_or_not(&files, partition, &mut stage.rng) else {
                     return Some((RingKind::Journal, damage(&mut files, &ring, &mut stage.rng)));
                 };
@@ -100,12 +101,20 @@ impl Scenario {
     }
 }
 
+pub(super) fn ring_of_kept(
+    files: &Files<'_>,
+    partition: TopicPartition,
+    kind: RingKind,
+) -> Option<RingFile> {
+    RingFile::of(files, &disks::log_dir(files, Topic::Kept), partition, kind)
+}
+
 pub(super) fn ack_buffer_or_not(
     files: &Files<'_>,
     partition: TopicPartition,
     rng: &mut StdRng,
 ) -> Option<RingFile> {
-    RingFile::of(files, partition, RingKind::AckBuffer).filter(|_| rng.random_bool(0.5))
+    ring_of_kept(files, partition, RingKind::AckBuffer).filter(|_| rng.random_bool(0.5))
 }
 
 fn damage(files: &mut Files<'_>, ring: &RingFile, rng: &mut StdRng) -> Damage {
@@ -134,10 +143,10 @@ fn damage(files: &mut Files<'_>, ring: &RingFile, rng: &mut StdRng) -> Damage {
         }
         Damage::Manifest => {
             // The file has two slots, and either is enough.
-            let path = manifest_path();
-            let slot_bytes = files.size_bytes(&path).expect("a ring has a manifest") / 2;
+            let path = &ring.manifest_path;
+            let slot_bytes = files.size_bytes(path).expect("a ring has a manifest") / 2;
             for slot in 0..2 {
-                files.flip_bit(&path, slot * slot_bytes + rng.random_range(0..40));
+                files.flip_bit(path, slot * slot_bytes + rng.random_range(0..40));
             }
         }
     }

@@ -15,7 +15,7 @@ use crate::copies::disks::min_in_sync_count;
 use crate::copies::load::{Load, Topic, Work};
 
 /// A broker whose disk hangs has left every ISR by then. Only requests that succeed after this time count as progress.
-const REACTION_MS: u64 = 10_000;
+pub(super) const REACTION_MS: u64 = 10_000;
 
 /// With `REACTION_MS`, this is less than a client waits for an answer from the faulty broker.
 const PROGRESS_WITHIN_MS: u64 = 15_000;
@@ -112,7 +112,7 @@ impl Scenario {
         match fault {
             Fault::DiskHangs => faults.hangs = true,
             Fault::DiskFails => faults.fails = 1.0,
-            Fault::LogDirectoryFails => faults.fails_in = Some(("/data/kept-0", 1.0)),
+            Fault::LogDirectoryFails => faults.fails_in = Some(("/kept-0", 1.0)),
             Fault::DiskFull => {
                 self.may_count_as_full_until
                     .insert(NodeId(at as i32), Duration::MAX);
@@ -161,14 +161,14 @@ impl Scenario {
     }
 }
 
-fn is_in_shared_isr(load: &Load, node: NodeId) -> bool {
+pub(super) fn is_in_shared_isr(load: &Load, node: NodeId) -> bool {
     let image = load.image();
     let mut partitions = image.topics().flat_map(|topic| &topic.partitions);
     partitions.any(|partition| partition.is_replicated() && partition.isr.contains(&node))
 }
 
 /// The operator changes `min.insync.replicas` at any time.
-fn has_enough_without(load: &Load, topic: Topic, node: NodeId) -> bool {
+pub(super) fn has_enough_without(load: &Load, topic: Topic, node: NodeId) -> bool {
     let image = load.image();
     let topic = image.topic(topic.name()).expect("it was made");
     let replicas = topic.partitions[0].replicas.iter();

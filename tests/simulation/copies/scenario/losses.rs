@@ -91,10 +91,8 @@ impl Scenario {
                     let within = stage
                         .rng
                         .random_range(CRC_COVERS_FROM..it.header.size_bytes());
-                    files.flip_bit(
-                        &disks::segment_path(Topic::Kept, it.segment),
-                        it.position + within as u64,
-                    );
+                    let path = disks::segment_path(&files, Topic::Kept, it.segment);
+                    files.flip_bit(&path, it.position + within as u64);
                 }
             });
     }
@@ -109,7 +107,7 @@ impl Scenario {
             .with_files(stage.machines[at].host, |mut files| {
                 let batches = disks::batches(&files, &[], Topic::Kept, 0, None);
                 let base = batches.first().map_or(0, |first| first.segment);
-                let first = disks::segment_path(Topic::Kept, base);
+                let first = disks::segment_path(&files, Topic::Kept, base);
                 if batches.iter().any(|it| it.segment > base) && stage.rng.random_bool(0.6) {
                     files.remove(&first);
                 } else {

@@ -2,7 +2,6 @@
 //! may be used again.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 use std::time::Duration;
 
 use corelog_base::model::{ProducerEpoch, ProducerId, Sequence};
@@ -24,9 +23,10 @@ use super::{Scenario, side_topic};
 use crate::admin::topic_name;
 use crate::cluster::stage::RECOVERS_WITHIN_MS;
 use crate::copies::load::Load;
+use crate::disk_set::replica_path;
 
 const TOPIC: &str = "only-replica";
-const DIRECTORY: &str = "/data/only-replica-0";
+const DIRECTORY: &str = "only-replica-0";
 
 /// Each batch has one record.
 const BATCH_COUNT: i64 = 12;
@@ -96,14 +96,14 @@ async fn append(load: &Load, offset: i64) {
 }
 
 fn is_checkpointed(files: &Files<'_>) -> bool {
-    let file = files.read_all(&Path::new(DIRECTORY).join(CHECKPOINT_FILE));
+    let file = files.read_all(&replica_path(files, DIRECTORY).join(CHECKPOINT_FILE));
     let checkpoint = file.and_then(|file| PartitionCheckpoint::decode(&file).ok());
     checkpoint.is_some_and(|stored| stored.recovery_point.offset.0 == BATCH_COUNT)
 }
 
 /// Flips a bit in any batch but the last, and removes a file so that recovery has to read that batch. Returns the batch's offset.
 fn damage_batch(files: &mut Files<'_>, rng: &mut StdRng) -> i64 {
-    let mut segments = files.list(Path::new(DIRECTORY));
+    let mut segments = files.list(&replica_path(files, DIRECTORY));
     segments.retain(|path| path.extension().is_some_and(|extension| extension == "log"));
     let offset = rng.random_range(0..BATCH_COUNT - 1);
     for path in &segments {

@@ -1,7 +1,6 @@
 //! What operators do to a tiered cluster: they switch tiering off and on, start a node with the wrong store, and restore an old disk.
 
 use std::ops::Range;
-use std::path::Path;
 
 use corelog_base::model::{NodeId, ProducerId};
 use corelog_io::planted::Planted;
@@ -15,9 +14,10 @@ use super::unclean_elections::start_all_but;
 use crate::cluster::stage::{RECOVERS_WITHIN_MS, Stage};
 use crate::copies::admin;
 use crate::copies::load::think;
+use crate::disk_set::replica_path;
 
 const TOPIC: &str = "operated";
-const DIRECTORY: &str = "/data/operated-0";
+const DIRECTORY: &str = "operated-0";
 
 /// Far above the ids that the cluster issues.
 const PRODUCER: ProducerId = ProducerId(1 << 42);
@@ -153,10 +153,12 @@ impl Scenario {
             self.move_leaders();
         }
         self.stage.run_for(2_000)?;
-        let first_segment = Path::new(DIRECTORY).join(format!("{:020}.log", 0));
+        let first_segment = format!("{:020}.log", 0);
         let (world, host) = (&self.stage.world, self.stage.machines[at].host);
         if world
-            .with_files(host, |files| files.size_bytes(&first_segment))
+            .with_files(host, |files| {
+                files.size_bytes(&replica_path(&files, DIRECTORY).join(first_segment))
+            })
             .unwrap_or(0)
             == 0
         {
@@ -261,11 +263,10 @@ impl Scenario {
 
 /// 0 if the replica on `node` has evicted nothing.
 fn local_start(stage: &Stage, node: NodeId) -> i64 {
-    let (host, path) = (
-        stage.machines[node.0 as usize].host,
-        Path::new(DIRECTORY).join(LOCAL_START_FILE),
-    );
-    let file = stage.world.with_files(host, |files| files.read_all(&path));
+    let host = stage.machines[node.0 as usize].host;
+    let file = stage.world.with_files(host, |files| {
+        files.read_all(&replica_path(&files, DIRECTORY).join(LOCAL_START_FILE))
+    });
     file.and_then(|file| LocalStart::decode(&file).ok())
         .map_or(0, |start| start.offset.0)
 }

@@ -1,8 +1,6 @@
 //! Every replica of a tiered partition loses its directory, one after the other, so that only the store remembers the records and their
 //! producer. Tiered storage is then switched off and on again in some seeds, and the topic is deleted.
 
-use std::path::Path;
-
 use corelog_base::model::ProducerId;
 use kafka_protocol::messages::DeleteRecordsRequest;
 use kafka_protocol::messages::delete_records_request::{
@@ -16,9 +14,10 @@ use super::tiered::GARBAGE_GOES_WITHIN;
 use crate::admin::topic_name;
 use crate::copies::load::{Load, think};
 use crate::copies::{admin, remote_logs};
+use crate::disk_set::replica_path;
 
 const TOPIC: &str = "reset";
-const DIRECTORY: &str = "/data/reset-0";
+const DIRECTORY: &str = "reset-0";
 
 /// Far above the ids that the cluster issues.
 const PRODUCER: ProducerId = ProducerId(1 << 40);
@@ -52,9 +51,9 @@ impl Scenario {
                 .tell(format_args!("node {at} loses {DIRECTORY}"));
             self.stage.kill(at);
             let host = self.stage.machines[at].host;
-            self.stage
-                .world
-                .with_files(host, |mut files| files.remove(Path::new(DIRECTORY)));
+            self.stage.world.with_files(host, |mut files| {
+                files.remove(&replica_path(&files, DIRECTORY))
+            });
             self.disturb_store()?;
             self.stage.start(at);
             if self.stage.rng.random_bool(0.4) {

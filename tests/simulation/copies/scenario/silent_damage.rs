@@ -9,10 +9,10 @@ use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 
 use super::Scenario;
-use super::journal_faults::{BLOCK_BYTES_MIN, ack_buffer_or_not};
+use super::journal_faults::{BLOCK_BYTES_MIN, ack_buffer_or_not, ring_of_kept};
 use crate::committed::SYNCED_AFTER;
 use crate::copies::disks;
-use crate::copies::journal::{RingFile, RingKind};
+use crate::copies::journal::RingKind;
 use crate::copies::load::Topic;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -105,7 +105,7 @@ fn damage_last_batch(files: &mut Files<'_>, rng: &mut StdRng) {
     let Some(last) = disks::batches(files, &[], Topic::Kept, 0, None).pop() else {
         return;
     };
-    let path = disks::segment_path(Topic::Kept, last.segment);
+    let path = disks::segment_path(files, Topic::Kept, last.segment);
     let end = last.position + last.header.size_bytes() as u64;
     if rng.random_bool(0.5) {
         let page = end.next_multiple_of(PAGE_BYTES as u64) - PAGE_BYTES as u64;
@@ -119,7 +119,7 @@ fn damage_last_batch(files: &mut Files<'_>, rng: &mut StdRng) {
 
 fn damage_newest_block(files: &mut Files<'_>, partition: TopicPartition, rng: &mut StdRng) {
     let buffer = ack_buffer_or_not(files, partition, rng);
-    let Some(ring) = buffer.or_else(|| RingFile::of(files, partition, RingKind::Journal)) else {
+    let Some(ring) = buffer.or_else(|| ring_of_kept(files, partition, RingKind::Journal)) else {
         return;
     };
     let newest = ring.blocks_from(files, ring.tail()).last();

@@ -4,7 +4,6 @@
 
 use std::collections::BTreeSet;
 use std::ops::Range;
-use std::path::Path;
 
 use corelog_base::model::{NodeId, ProducerEpoch, ProducerId, Sequence};
 use corelog_base::record::RecordBatchHeader;
@@ -31,9 +30,10 @@ use crate::cluster::stage::RECOVERS_WITHIN_MS;
 use crate::copies::load::{Load, Way, think};
 use crate::copies::mover;
 use crate::copies::transactions::coordinator::Coordinator;
+use crate::disk_set::replica_path;
 
 const TOPIC: &str = "tombstones";
-const DIRECTORY: &str = "/data/tombstones-0";
+const DIRECTORY: &str = "tombstones-0";
 
 /// Key `k` has its value at offset `k`, and its tombstone at offset `KEY_COUNT + k`.
 const KEY_COUNT: i64 = 6;
@@ -82,7 +82,9 @@ pub fn is_used(seed: u64, planted: Option<Planted>) -> bool {
 }
 
 pub fn restores_replica(seed: u64, planted: Option<Planted>) -> bool {
-    planted.is_none() && seed % 5 == 4
+    planted.map_or(seed % 5 == 4, |fault| {
+        fault == Planted::RestoredReplicaContinues
+    })
 }
 
 impl Scenario {
@@ -241,7 +243,8 @@ impl StoredLog {
     /// `None` while compaction replaces segments.
     fn read(files: &Files<'_>) -> Option<Self> {
         let mut offsets = BTreeSet::new();
-        for path in files.list(Path::new(DIRECTORY)) {
+        let directory = replica_path(files, DIRECTORY);
+        for path in files.list(&directory) {
             match path.extension().and_then(|extension| extension.to_str()) {
                 Some("swap" | "cleaned") => return None,
                 Some("log") => {}
@@ -254,7 +257,7 @@ impl StoredLog {
                 rest = rest.get(header.size_bytes()..).unwrap_or_default();
             }
         }
-        let checkpoint = files.read_all(&Path::new(DIRECTORY).join(CLEANER_CHECKPOINT_FILE));
+        let checkpoint = files.read_all(&directory.join(CLEANER_CHECKPOINT_FILE));
         let stored = checkpoint.and_then(|bytes| bytes.last_chunk().copied());
         Some(Self {
             offsets,

@@ -4,6 +4,7 @@ use crate::constraint::Constraint;
 use crate::estimate::Estimate;
 use crate::plan::{Planner, Target};
 use crate::source::Source;
+use crate::spread::BROKERS_MAX;
 
 /// Each step takes a search of its own.
 const STEPS_TO_THE_INGEST: u64 = 10;
@@ -31,8 +32,10 @@ impl NeededBrokers {
             }
             let planner = Planner::new(&demand, &estimate.broker);
             let target = Target::planned(estimate.headroom_percent);
-            if demand.partitions.value > PLACED_PARTITIONS_MAX {
-                return planner.even_brokers(target);
+            let (even, disks) = (planner.even_brokers(target), &estimate.broker.disk_count);
+            let for_disks = even.min(BROKERS_MAX) * disks.value;
+            if demand.partitions.value.max(for_disks) > PLACED_PARTITIONS_MAX {
+                return even;
             }
             planner.brokers_or_even(target)
         };

@@ -22,6 +22,9 @@ const EXCESS_MAX: f64 = 1.0 + 1e-12;
 /// Without `--partitions`, the search also tries so many partitions per broker, and per disk.
 const PARTITIONS_PER_BROKER: [u64; 5] = [1, 2, 4, 8, 16];
 
+/// Above this count, the search tries only one partition per disk, because each placement takes long.
+const PARTITIONS_FOR_DISKS_MAX: u64 = 4_096;
+
 /// Where the search for the size of an impossible cluster gives up.
 const RACK_SIZE_MAX: u64 = 1 << 48;
 
@@ -118,9 +121,11 @@ impl<'a> Planner<'a> {
         let mut counts = vec![least];
         if self.demand.partitions.source != Source::Flag {
             counts.push(least.next_multiple_of(brokers));
-            for units in [brokers, brokers * self.broker.disk_count.value] {
-                counts.extend(PARTITIONS_PER_BROKER.map(|count| count * units));
-            }
+            counts.extend(PARTITIONS_PER_BROKER.map(|count| count * brokers));
+            let disks = brokers * self.broker.disk_count.value;
+            let for_disks = PARTITIONS_PER_BROKER.map(|count| count * disks);
+            let count_max = PARTITIONS_FOR_DISKS_MAX.max(disks);
+            counts.extend(for_disks.into_iter().filter(|count| *count <= count_max));
             counts.retain(|count| {
                 *count == least
                     || *count > least && !self.shape(brokers, *count).has_too_many_partitions()

@@ -1,11 +1,15 @@
 //! The TLS settings and the login with which the console, the lag metrics and the schema registry connect to brokers.
 
 use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
 
 use corelog_base::config::BrokerConfig;
 use corelog_base::model::SecurityProtocol;
-use corelog_client::security::{Security, read_properties};
+use corelog_client::security::{Security, read_properties, unused_properties};
 use corelog_sasl::jaas;
+
+/// The unused properties of `admin.client.config` when it was last read.
+static UNUSED: Mutex<Vec<String>> = Mutex::new(Vec::new());
 
 /// Blocks. It reads the files on each call, so that renewed certificates and passwords apply without a restart.
 pub fn security(config: &BrokerConfig) -> Result<Security, String> {
@@ -15,9 +19,32 @@ pub fn security(config: &BrokerConfig) -> Result<Security, String> {
             format!("cannot use the inter-broker listener's settings, so set admin.client.config: {error}")
         });
     };
+    let warn = |properties: &BTreeMap<String, String>| {
+        let mut earlier = UNUSED.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(names) = newly_unused(properties, &mut earlier) {
+            tracing::warn!(
+                target: "corelog::http::own_client",
+                file = %path.display(),
+                properties = names,
+                "admin.client.config is used only to connect, and these properties have no effect"
+            );
+        }
+    };
     read_properties(&path)
+        .inspect(warn)
         .and_then(|properties| Security::from_properties(&properties))
         .map_err(|error| format!("admin.client.config={}: {error}", path.display()))
+}
+
+/// The names to warn of. None if they are the `earlier` ones, because the file is read again for every connection.
+fn newly_unused(
+    properties: &BTreeMap<String, String>,
+    earlier: &mut Vec<String>,
+) -> Option<String> {
+    let unused = unused_properties(properties);
+    let is_new = !unused.is_empty() && unused != *earlier;
+    *earlier = unused;
+    is_new.then(|| earlier.join(", "))
 }
 
 fn of_inter_broker_listener(config: &BrokerConfig) -> Result<BTreeMap<String, String>, String> {
@@ -38,4 +65,25 @@ fn of_inter_broker_listener(config: &BrokerConfig) -> Result<BTreeMap<String, St
         }
     }
     Err("the inter-broker listener needs a login, but its sasl.jaas.config has no username; set admin.client.config".into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unused_properties_are_named_once_and_again_after_the_file_has_changed() {
+        let mut earlier = Vec::new();
+        let mut read = |name: &str| {
+            let properties = [(name.to_owned(), "PLAINTEXT".to_owned())];
+            newly_unused(&properties.into(), &mut earlier)
+        };
+        assert_eq!(
+            read("security.protocl").as_deref(),
+            Some("security.protocl")
+        );
+        assert_eq!(read("security.protocl"), None);
+        assert_eq!(read("security.protocol"), None);
+        assert_eq!(read("acks").as_deref(), Some("acks"));
+    }
 }

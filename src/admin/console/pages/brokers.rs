@@ -14,7 +14,7 @@ use crate::console::html::table::{pager, search, table};
 use crate::console::html::units::{self, UNKNOWN, known, length};
 use crate::console::query::{Paged, Query};
 use crate::console::survey::{Coverage, Nodes, Surveyed};
-use corelog_base::model::NodeId;
+use corelog_base::model::{NodeId, counted};
 use corelog_controller::ClusterView;
 use corelog_metadata::Member;
 use corelog_metadata::health::{DiskState, NEARLY_FULL_RATIO};
@@ -254,7 +254,7 @@ impl NodeRow {
                     Some(broker) if broker.state == "fenced" => (badge(Tone::Bad, broker.state)),
                     Some(broker) if broker.is_silent => (badge(Tone::Warn, "not answering")),
                     Some(broker) if broker.offline_count() > 0 => {
-                        (badge(Tone::Bad, &format!("{} of {} disks offline", broker.offline_count(), broker.log_dirs.len())))
+                        (badge(Tone::Bad, &format!("{} offline", counted(broker.offline_count(), "disk"))))
                     }
                     Some(broker) => (badge(Tone::Good, broker.state)),
                     None => (badge(Tone::Plain, "no broker")),

@@ -17,6 +17,7 @@ import ipaddress
 import json
 import os
 import pwd
+import re
 import resource
 import shutil
 import signal
@@ -59,10 +60,15 @@ KILL_WAIT_S = WORKER_WAIT_S = 60
 DPKG_LOCK_WAIT_S = 300
 POLL_S = 0.2
 FAILURE_LOG_LINES, SAVED_LOG_LINES = 20, 5000
+DIRECTORIES = "data directory"
 
 
 class Failure(Exception):
     pass
+
+
+def split_paths(paths: str) -> list[Path]:
+    return [Path(path) for path in paths.split(",")]
 
 
 @dataclasses.dataclass(frozen=True)
@@ -74,6 +80,7 @@ class Request:
     node_id: str
     data_dir: str
     log_dir: str
+    metadata_dir: str  # metadata.log.dir, or empty.
     disk_bytes_min: int
     package_format: str
     package_hash: str
@@ -86,11 +93,18 @@ class Request:
     def is_broker(self) -> bool:
         return "kafka" in self.endpoints
 
+    def with_metadata_dir(self, paths: str) -> list[Path]:
+        """Adds metadata.log.dir, unless it lies in a data directory."""
+        home = Path(self.metadata_dir)
+        is_separate = self.metadata_dir and not set(split_paths(self.data_dir)) & {home, *home.parents}
+        return [*split_paths(paths), *([home] if is_separate else [])]
+
     @property
     def identity(self) -> dict[str, str]:
-        """What cannot change once a broker is deployed."""
+        """What cannot change once a broker is deployed, except that it may gain and lose some of its directories."""
         addresses = {f"{name} address": endpoint for name, endpoint in self.endpoints.items()}
-        return {"node id": self.node_id, "data directory": str(Path(self.log_dir)), "package format": self.package_format, **addresses}
+        directories = ",".join(map(str, self.with_metadata_dir(self.log_dir)))
+        return {"node id": self.node_id, DIRECTORIES: directories, "package format": self.package_format, **addresses}
 
     def program(self, name: str) -> str:
         return f"{'/usr' if self.package_format == 'deb' else '/usr/local'}/bin/{name}"
@@ -284,8 +298,12 @@ def entries(folder: Path) -> list[str]:
     return sorted(set(os.listdir(folder)) - {"lost+found"}) if folder.is_dir() else []
 
 
+def nearest_existing(path: Path) -> Path:
+    return next(part for part in (path, *path.parents) if part.exists())
+
+
 def space_problems(path: Path, needed_bytes: float, used_max: float, advice: str) -> Iterator[str]:
-    disk = shutil.disk_usage(next(part for part in (path, *path.parents) if part.exists()))
+    disk = shutil.disk_usage(nearest_existing(path))
     room_bytes = max(0, used_max * (disk.used + disk.free) - disk.used)
     if room_bytes < needed_bytes:
         amounts = f"it has room for {room_bytes / 1e9:.1f} GB, but {needed_bytes / 1e9:.1f} GB are needed"
@@ -309,14 +327,32 @@ def endpoint_problems(request: Request) -> Iterator[str]:
             yield f"port {port} is in use"
 
 
+def new_directory_problems(data: Path) -> Iterator[str]:
+    if any(os.path.lexists(part) and not part.is_dir() for part in (data, *data.parents)):
+        yield f"the data directory {data} is not a directory"
+    elif entries(data):
+        yield f"the data directory {data} is not empty: it contains {entries(data)[0]}"
+    if HAS_SYSTEMD and any(str(part) in HIDDEN_OR_READ_ONLY for part in (data.resolve(), *data.resolve().parents)):
+        yield f"the systemd unit cannot write to {data}; set corelog_data_dir to a directory such as /srv/corelog"
+
+
+def removed_directory_problems(data: Path, node_id: str) -> Iterator[str]:
+    """A disk that is dead or unmounted may go."""
+    with contextlib.suppress(OSError):
+        if (data / "__metadata").exists():
+            yield f"the data directory {data} holds the metadata log, and cannot be removed"
+        elif any(re.search(r"-\d+$", name) for name in entries(data)):
+            yield f"the data directory {data} still has replicas; run: corelog cluster drain {node_id} --log-dir {data} --yes"
+
+
 def new_host_problems(request: Request) -> Iterator[str]:
-    data = Path(request.data_dir)
+    directories = request.with_metadata_dir(request.data_dir)
     patterns = [f"{prefix}/{name}" for prefix in ("/usr", "/usr/local") for name in INSTALLED_FILES]
     patterns += [str(CONFIG.parent), "/var/lib/dpkg/info/corelog.list"]
     # Later steps stop and kill the unit by its name, wherever it is defined.
     patterns += [f"{folder}/corelog.service*" for folder in UNIT_DIRECTORIES]
     found = [path for pattern in patterns for path in glob.glob(pattern)]
-    if request.is_broker and entries(HOME) and HOME not in (data, *data.parents):
+    if request.is_broker and entries(HOME) and all(HOME not in (data, *data.parents) for data in directories):
         found.append(str(HOME))
     if found:
         yield f"Corelog is already installed, and not by these playbooks: {found[0]} exists"
@@ -325,14 +361,13 @@ def new_host_problems(request: Request) -> Iterator[str]:
     yield from space_problems(Path("/usr"), INSTALLATION_BYTES, 1, "")
     if not request.is_broker:
         return
-    if any(os.path.lexists(part) and not part.is_dir() for part in (data, *data.parents)):
-        yield f"the data directory {data} is not a directory"
-    elif entries(data):
-        yield f"the data directory {data} is not empty: it contains {entries(data)[0]}"
-    if HAS_SYSTEMD and any(str(part) in HIDDEN_OR_READ_ONLY for part in (data.resolve(), *data.resolve().parents)):
-        yield f"the systemd unit cannot write to {data}; set corelog_data_dir to a directory such as /srv/corelog"
+    for data in directories:
+        yield from new_directory_problems(data)
     advice = "; lower --rate or --minutes, or set corelog_data_dir" if request.run else "; see corelog_disk_bytes_min"
-    yield from space_problems(data, request.disk_bytes_min, DISK_USED_MAX, advice)
+    paths = split_paths(request.data_dir)
+    devices = [nearest_existing(data).stat().st_dev for data in paths]
+    for device, data in {device: paths[index] for index, device in enumerate(devices)}.items():
+        yield from space_problems(data, request.disk_bytes_min * devices.count(device) / len(paths), DISK_USED_MAX, advice)
 
 
 def deployed_host_problems(request: Request, record: Record, is_running: bool) -> Iterator[str]:
@@ -341,8 +376,14 @@ def deployed_host_problems(request: Request, record: Record, is_running: bool) -
     elif request.run:
         yield "Corelog is already installed: this host belongs to a deployed cluster"
     else:
+        old, new = (set(split_paths(identity[DIRECTORIES])) for identity in (record.identity, request.identity))
         for name, value in request.identity.items():
-            if record.identity[name] != value:
+            if name == DIRECTORIES and old & new:
+                for data in sorted(new - old):
+                    yield from new_directory_problems(data)
+                for data in sorted(old - new):
+                    yield from removed_directory_problems(data, request.node_id)
+            elif record.identity[name] != value:
                 yield f"the {name} cannot change from {record.identity[name]} to {value}"
         if request.action == "deploy" and record.package_hash not in ("", request.package_hash):
             yield "another package is installed; deploy with that package, or upgrade"
@@ -410,13 +451,19 @@ def install(request: Request) -> None:
         return
     CONFIG.parent.mkdir(exist_ok=True)
     # systemd would create HOME, or change its owner, without a record.
-    for folder in (HOME, Path(request.data_dir), Path(request.log_dir)):
+    used = split_paths(record.identity[DIRECTORIES]) if record.package_hash else []
+    for folder in (HOME, *split_paths(request.data_dir), *split_paths(request.identity[DIRECTORIES])):
+        # One of several disks may be dead or unmounted.
+        if len(used) > 1 and folder in used:
+            continue
         if folder.exists() and str(folder) not in record.created:
             status = folder.stat()
             record.owners.setdefault(str(folder), [status.st_uid, status.st_gid, status.st_mode & 0o7777])
         record.will_create(folder)
         folder.mkdir(mode=0o750, parents=True, exist_ok=True)
         shutil.chown(folder, USER, USER)
+    record.identity[DIRECTORIES] = request.identity[DIRECTORIES]
+    record.save()
 
 
 def start_broker(request: Request, record: Record) -> None:
@@ -521,9 +568,9 @@ def clean(request: Request) -> None:
     for service in services:
         service.kill()
     log = "".join(service.log(SAVED_LOG_LINES) for service in services)
-    log_dir = record.identity["data directory"]
-    if log_dir in record.created and os.path.exists(log_dir):
-        shutil.rmtree(log_dir)
+    for log_dir in record.identity[DIRECTORIES].split(","):
+        if log_dir in record.created and os.path.exists(log_dir):
+            shutil.rmtree(log_dir)
     if record.identity["package format"] == "deb":
         dpkg("--purge", "corelog")
     for path in reversed(record.created):

@@ -12,8 +12,8 @@
     rules:
       - broken: "{{ not (corelog_package is abs and corelog_package is file) }}"
         text: set corelog_package to the absolute path of a .deb or a tarball from scripts/package
-      - broken: "{{ corelog_data_dir is not abs }}"
-        text: corelog_data_dir must be an absolute path
+      - broken: "{{ corelog_data_paths | length == 0 or corelog_data_paths | reject('abs') | list | length > 0 }}"
+        text: corelog_data_dir must be an absolute path, or a list of them
       - broken: "{{ corelog_configs is not mapping or corelog_configs.values() | select('none') | list | length > 0 }}"
         text: corelog_configs must map config names to values
       - broken: "{{ ['node.id', 'broker.id', 'broker.rack', 'log.dir', 'log.dirs'] | select('in', corelog_configs) | list | length > 0 }}"
@@ -43,7 +43,10 @@
   ansible.builtin.script:
     cmd: >-
       {{ (corelog_scratch ~ '/' ~ corelog_package_hash ~ '/corelog') | quote }} preflight
-      --data {{ (corelog_data_dir if corelog_is_broker else '/var/tmp') | quote }}
+      --data {{ (corelog_data_paths | join(',') if corelog_is_broker else '/var/tmp') | quote }}
+      {% if corelog_is_broker and corelog_data_paths | length > 1 -%}
+      --set node.id={{ corelog_node.id | quote }} --set metadata.log.dir={{ corelog_metadata_dir | quote }}
+      {%- endif %}
   register: corelog_preflight
   changed_when: false
   check_mode: false

@@ -33,8 +33,12 @@ corelog_endpoints: >-
   {{ (corelog_broker_endpoints if corelog_is_broker else {})
      | combine({'worker': corelog_url_host ~ ':' ~ corelog_worker_port} if corelog_is_worker else {}) }}
 
+# A list, or paths separated by commas.
+corelog_data_paths: "{{ (corelog_data_dir.split(',') if corelog_data_dir is string else corelog_data_dir) | map('trim') | list }}"
+corelog_metadata_dir: "{{ corelog_configs['metadata.log.dir'] | default('') }}"
+
 # A reproduction keeps its logs in a directory of its own, which the clean-up can delete as a whole.
-corelog_log_dir: "{{ corelog_data_dir ~ ('/reproduce-' ~ corelog_run if corelog_run else '') }}"
+corelog_log_dir: "{{ corelog_data_paths | product(['/reproduce-' ~ corelog_run if corelog_run else '']) | map('join') | join(',') }}"
 
 corelog_base_configs:
   node.id: "{{ corelog_node.id }}"
@@ -69,7 +73,8 @@ corelog_request:
   alone: "{{ groups.brokers | length == 1 }}"
   endpoints: "{{ corelog_endpoints }}"
   node_id: "{{ corelog_node.id }}"
-  data_dir: "{{ corelog_data_dir }}"
+  data_dir: "{{ corelog_data_paths | join(',') }}"
+  metadata_dir: "{{ corelog_metadata_dir }}"
   log_dir: "{{ corelog_log_dir }}"
   disk_bytes_min: >-
     {{ (corelog_load_bytes * corelog_load_share | float + corelog_spare_bytes if corelog_load_bytes and corelog_is_broker

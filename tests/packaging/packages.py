@@ -51,7 +51,7 @@ def packaged_files_belong_to_root_and_only_root_can_write_them(installed: Instal
         assert re.match(f"({modes}) root/root ", line), line
     assert re.match(r"libc6 \(>= 2\.\d+", run("dpkg-deb", "--field", installed.deb, "Depends"))
     assert "ca-certificates" in run("dpkg-deb", "--field", installed.deb, "Depends").strip().split(", ")
-    assert run("dpkg-deb", "--info", installed.deb, "conffiles") == "/etc/corelog/server.properties\n"
+    assert run("dpkg-deb", "--info", installed.deb, "conffiles") == "/etc/corelog/server.properties\n/etc/needrestart/conf.d/corelog.conf\n"
 
 
 def installing_creates_the_user_and_neither_starts_nor_stops_a_broker(installed: Installation) -> None:

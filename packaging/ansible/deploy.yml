@@ -15,6 +15,26 @@
     - ansible.builtin.import_role: {name: corelog, tasks_from: check}
     - ansible.builtin.import_role: {name: corelog, tasks_from: install}
       when: not corelog_state.running
+
+# The cluster may never become healthy while such a broker runs, so this comes before the wait.
+- name: Correct the brokers whose last change failed, one at a time
+  hosts: brokers
+  gather_facts: false
+  become: true
+  any_errors_fatal: true
+  serial: 1
+  tasks:
+    - when: corelog_state.running and not corelog_state.current and not corelog_state.was_healthy
+      block:
+        - ansible.builtin.import_role: {name: corelog, tasks_from: can_stop}
+        - ansible.builtin.import_role: {name: corelog, tasks_from: install}
+
+- name: Check the cluster through every broker
+  hosts: brokers
+  gather_facts: false
+  become: true
+  any_errors_fatal: true
+  tasks:
     - ansible.builtin.import_role: {name: corelog, tasks_from: health}
 
 - name: Restart the brokers whose package or configs differ, one at a time
@@ -24,7 +44,7 @@
   any_errors_fatal: true
   serial: 1
   tasks:
-    - when: corelog_state.running and not corelog_state.current
+    - when: corelog_state.running and not corelog_state.current and corelog_state.was_healthy
       block:
         - ansible.builtin.import_role: {name: corelog, tasks_from: can_stop}
         - ansible.builtin.import_role: {name: corelog, tasks_from: install}

@@ -253,6 +253,34 @@ def a_second_deployment_changes_nothing_and_no_reproduction_touches_it(site):
     assert [old == new for old, new in zip(pids, site.broker_pids(), strict=True)] == [True, False, True]
 
 
+def a_deployment_undoes_a_bad_config_without_stopping_a_broker_that_is_needed(site):
+    site.is_yaml = True
+    site.variables["corelog_environment"] = {"AWS_SECRET_ACCESS_KEY": (key := 'a "key" with $HOME, \\ and\na second line')}
+    first, second, _ = site.brokers
+    first.shell("mkdir /etc/corelog; touch /etc/corelog/ca.crt")
+    site.run("deploy", site.tarball)
+    assert f"AWS_SECRET_ACCESS_KEY={key}" in first.shell("cat /proc/$(pgrep --exact corelog)/environ; test -f /etc/needrestart/*/corelog*")
+    site.corelog("topic create orders -p 3 -r 3")
+    pids = site.broker_pids()
+    with site.setting("broker-1", corelog_configs=site.configs | {"listeners": f"PLAINTEXT://{first.address}:9099"}):
+        assert "must include corelog_port" in site.run("deploy", site.tarball, code=1)
+    assert site.broker_pids() == pids
+    elsewhere = {"listeners": "PLAINTEXT://127.0.0.1:9092", "advertised.listeners": f"PLAINTEXT://{first.address}:9092"}
+    with site.setting("broker-1", corelog_configs=site.configs | elsewhere):
+        assert "does not listen on" in site.run("deploy", site.tarball, code=1)
+
+    misconfigured = first.pids("corelog")
+    second.shell(f"kill -STOP {pids[1][0]}")
+    until("broker 2 is fenced", lambda: "fenced" in site.brokers[2].shell(f"/usr/local/bin/corelog cluster describe -b {address(3)}"))
+    with site.setting("broker-1", corelog_health_timeout="5s"):
+        assert "quorum would be lost" in site.run("deploy", site.tarball, code=1)
+    assert first.pids("corelog") == misconfigured
+    second.shell(f"kill -CONT {pids[1][0]}")
+
+    site.run("deploy", site.tarball)
+    assert first.pids("corelog") != misconfigured and site.broker_pids()[1:] == pids[1:]
+
+
 def a_rolling_upgrade_stops_at_an_unhealthy_broker_and_loses_nothing(site):
     def programs():
         return [host.shell("sha1sum </proc/$(pgrep --exact corelog)/exe") for host in site.brokers]

@@ -39,6 +39,7 @@ class TestMachines:
             "a_reproduction_whose_broker_cannot_start_restores_the_hosts",
             "clean_removes_what_a_killed_reproduction_left",
             "a_second_deployment_changes_nothing_and_no_reproduction_touches_it",
+            "a_deployment_undoes_a_bad_config_without_stopping_a_broker_that_is_needed",
             "a_rolling_upgrade_stops_at_an_unhealthy_broker_and_loses_nothing",
         ],
     )

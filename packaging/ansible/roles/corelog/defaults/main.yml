@@ -2,6 +2,7 @@
 corelog_package: ""
 corelog_data_dir: /var/lib/corelog
 corelog_configs: {}
+corelog_environment: {}
 corelog_port: 9092
 corelog_peer_port: 9093
 corelog_admin_port: 9644

@@ -13,6 +13,7 @@ import errno
 import fcntl
 import glob
 import grp
+import http.client
 import ipaddress
 import json
 import os
@@ -32,6 +33,10 @@ from pathlib import Path
 
 STATE = Path("/var/lib/corelog-ansible")
 RECORD, PACKAGE = STATE / "record.json", STATE / "package"
+ENVIRONMENT = Path("/etc/corelog/ansible.env")
+# systemd applies drop-ins in the order of their names.
+DROP_IN = Path("/etc/systemd/system/corelog.service.d/zz-ansible.conf")
+NEEDRESTART_CONFIG = Path("/etc/needrestart/conf.d/corelog.conf")
 HAS_SYSTEMD = Path("/run/systemd/system").is_dir()
 
 # These follow packaging/corelog.service.
@@ -45,7 +50,7 @@ HIDDEN_OR_READ_ONLY = ("/home", "/root", "/run/user", "/tmp", "/var/tmp", "/usr"
 INSTALLED_FILES = (
     "bin/corelog",
     "bin/corelog-perf",
-    "lib/systemd/system/corelog.service*",
+    "lib/systemd/system/corelog.service",
     "share/corelog",
     "share/doc/corelog",
     "share/man/man1/corelog*",
@@ -58,6 +63,7 @@ DISK_USED_MAX = 0.9
 INSTALLATION_BYTES = 300e6
 KILL_WAIT_S = WORKER_WAIT_S = 60
 DPKG_LOCK_WAIT_S = 300
+ANSWER_WAIT_S = 10
 POLL_S = 0.2
 FAILURE_LOG_LINES, SAVED_LOG_LINES = 20, 5000
 DIRECTORIES = "data directory"
@@ -77,8 +83,9 @@ class Request:
     run: str  # The id of a reproduction; empty for a lasting cluster.
     alone: bool
     endpoints: dict[str, str]  # A broker has kafka, peer and admin. A load machine has worker.
+    bootstrap: str  # The kafka endpoints of all brokers.
     node_id: str
-    data_dir: str
+    data_dir: str  # One path or several, separated by commas, as is log_dir.
     log_dir: str
     metadata_dir: str  # metadata.log.dir, or empty.
     disk_bytes_min: int
@@ -204,6 +211,13 @@ def birth(pid: int) -> str | None:
     return None if (state, threads) == ("Z", "1") else f"{Path('/proc/sys/kernel/random/boot_id').read_text().strip()}/{start_ticks}"
 
 
+def environment() -> dict[str, str]:
+    """The variables that the playbooks have written for the broker."""
+    text = ENVIRONMENT.read_text() if ENVIRONMENT.exists() else ""
+    assignments = re.findall(r'^(\w+)="((?:[^"\\]|\\.)*)"$', text, re.MULTILINE | re.DOTALL)
+    return {name: re.sub(r"\\(.)", r"\1", value) for name, value in assignments}
+
+
 class Process:
     """A worker, or the broker of a host without systemd. Nothing restarts it after a crash or a reboot."""
 
@@ -232,9 +246,10 @@ class Process:
             os.setgid(user.pw_gid)
             os.setuid(user.pw_uid)
 
+        env = environment() if self.name == "broker" else {}
         with self.output.open("a") as log:
             pid = subprocess.Popen(
-                command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd="/", env={}, start_new_session=True, preexec_fn=in_child
+                command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd="/", env=env, start_new_session=True, preexec_fn=in_child
             ).pid
         self.record.processes[self.name] = (pid, birth(pid) or "")
 
@@ -348,9 +363,10 @@ def removed_directory_problems(data: Path, node_id: str) -> Iterator[str]:
 def new_host_problems(request: Request) -> Iterator[str]:
     directories = request.with_metadata_dir(request.data_dir)
     patterns = [f"{prefix}/{name}" for prefix in ("/usr", "/usr/local") for name in INSTALLED_FILES]
-    patterns += [str(CONFIG.parent), "/var/lib/dpkg/info/corelog.list"]
+    # Certificates next to the config, and drop-ins of the unit, are preparations and no installation.
+    patterns += [str(CONFIG), "/var/lib/dpkg/info/corelog.list"]
     # Later steps stop and kill the unit by its name, wherever it is defined.
-    patterns += [f"{folder}/corelog.service*" for folder in UNIT_DIRECTORIES]
+    patterns += [f"{folder}/corelog.service" for folder in UNIT_DIRECTORIES]
     found = [path for pattern in patterns for path in glob.glob(pattern)]
     if request.is_broker and entries(HOME) and all(HOME not in (data, *data.parents) for data in directories):
         found.append(str(HOME))
@@ -404,7 +420,8 @@ def inspect(request: Request) -> None:
     if not is_running:
         problems += endpoint_problems(request)
     is_current = record is not None and (record.package_hash, record.config_hash) == (request.package_hash, request.config_hash)
-    print(json.dumps({"problems": problems, "running": is_running, "current": is_current}))
+    was_healthy = record is not None and record.was_healthy
+    print(json.dumps({"problems": problems, "running": is_running, "current": is_current, "was_healthy": was_healthy}))
 
 
 @contextlib.contextmanager
@@ -431,6 +448,25 @@ def claim(request: Request) -> None:
     record.save()
 
 
+def configure_service(request: Request, record: Record) -> None:
+    record.will_create(ENVIRONMENT)
+    # The Debian package installs this file itself.
+    needrestart = Path("/usr/local/share/corelog/needrestart.conf")
+    if request.package_format == "tarball" and needrestart.exists() and not NEEDRESTART_CONFIG.exists():
+        record.will_create(NEEDRESTART_CONFIG)
+        NEEDRESTART_CONFIG.parent.mkdir(parents=True, exist_ok=True)
+        shutil.copyfile(needrestart, NEEDRESTART_CONFIG)
+    if HAS_SYSTEMD:
+        record.will_create(DROP_IN)
+        DROP_IN.parent.mkdir(exist_ok=True)
+        # The broker waits for its mounts but does not require them, so it starts with a dead disk. RequiresMountsFor would prevent that.
+        paths = {part for data in split_paths(request.identity[DIRECTORIES]) for part in (data, *data.parents)}
+        mounts = " ".join(run("systemd-escape", "--path", "--suffix=mount", *sorted(paths)).split())
+        # In a reproduction, a restart would hide a crash.
+        DROP_IN.write_text(f"[Unit]\nAfter={mounts}\n[Service]\nEnvironmentFile={ENVIRONMENT}\n" + ("Restart=no\n" if request.run else ""))
+        reload_units()
+
+
 @locked()
 def install(request: Request) -> None:
     record = Record.of(request)
@@ -450,6 +486,7 @@ def install(request: Request) -> None:
     if not request.is_broker:
         return
     CONFIG.parent.mkdir(exist_ok=True)
+    configure_service(request, record)
     # systemd would create HOME, or change its owner, without a record.
     used = split_paths(record.identity[DIRECTORIES]) if record.package_hash else []
     for folder in (HOME, *split_paths(request.data_dir), *split_paths(request.identity[DIRECTORIES])):
@@ -499,19 +536,42 @@ def start(request: Request) -> None:
         start_worker(request, record)
 
 
+def health_command(request: Request, bootstrap: str, *arguments: str) -> list[str]:
+    credentials = ["--command-config", request.command_config] if request.command_config else []
+    return [request.program("corelog"), "cluster", "health", "--bootstrap", bootstrap, *credentials, *arguments]
+
+
+def is_ready_elsewhere(request: Request) -> bool:
+    """Whether the broker is ready, but not on its kafka endpoint. False if the admin listener has TLS or another address."""
+    try:
+        with contextlib.closing(http.client.HTTPConnection(*host_and_port(request.endpoints["admin"]), timeout=1)) as admin:
+            admin.request("GET", "/readyz")
+            if admin.getresponse().status != http.HTTPStatus.OK:
+                return False
+    except (OSError, http.client.HTTPException):
+        return False
+    try:
+        socket.create_connection(host_and_port(request.endpoints["kafka"]), 1).close()
+    except OSError as error:
+        return isinstance(error, ConnectionRefusedError)
+    return False
+
+
 def await_check(request: Request, *arguments: str) -> None:
-    """Asks this broker, so that a pass also shows that it serves clients. Fails at once if the broker exits."""
+    """Asks this broker, so that a pass also shows that it serves clients. Fails at once if it exits or listens elsewhere."""
     broker = broker_of(Record.of(request))
-    command = [request.program("corelog"), "cluster", "health", "--bootstrap", request.endpoints["kafka"], *arguments]
-    command += ["--wait", "--timeout", request.health_timeout]
-    if request.command_config:
-        command += ["--command-config", request.command_config]
+    command = health_command(request, request.endpoints["kafka"], *arguments, "--wait", "--timeout", request.health_timeout)
     with tempfile.TemporaryFile("w+") as output:
         with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output) as check:
+            next_probe_s = time.monotonic() + ANSWER_WAIT_S
             while check.poll() is None:
-                if not broker.is_running():
+                problem = None if broker.is_running() else "has exited"
+                if not problem and time.monotonic() > next_probe_s:
+                    next_probe_s = time.monotonic() + ANSWER_WAIT_S
+                    problem = f"does not listen on {request.endpoints['kafka']}; correct listeners" if is_ready_elsewhere(request) else None
+                if problem:
                     check.kill()
-                    raise Failure(f"the broker has exited:\n{broker.log(FAILURE_LOG_LINES)}")
+                    raise Failure(f"the broker {problem}:\n{broker.log(FAILURE_LOG_LINES)}")
                 time.sleep(POLL_S)
         if check.returncode != 0:
             output.seek(0)
@@ -530,8 +590,16 @@ def await_health(request: Request) -> None:
 
 
 def await_can_stop(request: Request) -> None:
-    await_check(request)
-    await_check(request, "--can-stop", request.node_id, *(["--allow", request.allow_stop] if request.allow_stop else []))
+    arguments = ["--can-stop", request.node_id, *(["--allow", request.allow_stop] if request.allow_stop else [])]
+    if Record.of(request).was_healthy:
+        await_check(request)
+        await_check(request, *arguments)
+        return
+    # The broker's last change failed, so it may not answer, but it may hold replicas that others depend on. Any broker can tell.
+    # Another exit code than 3 means that no broker answers or that this one never joined, so there is no service to protect.
+    command = health_command(request, request.bootstrap, *arguments)
+    if subprocess.run([*command, "--timeout", f"{ANSWER_WAIT_S}s"], stdin=subprocess.DEVNULL, capture_output=True).returncode == 3:
+        run(*command, "--wait", "--timeout", request.health_timeout)
 
 
 @locked()

@@ -18,6 +18,14 @@
         text: corelog_configs must map config names to values
       - broken: "{{ ['node.id', 'broker.id', 'broker.rack', 'log.dir', 'log.dirs'] | select('in', corelog_configs) | list | length > 0 }}"
         text: set node_id, rack and corelog_data_dir in the inventory, not their configs in corelog_configs
+      - broken: >-
+          {{ corelog_is_broker and corelog_configs is mapping
+             and (corelog_all_configs.listeners | string) is not search(':' ~ corelog_port ~ '(?![0-9])') }}
+        text: "listeners in corelog_configs must include corelog_port ({{ corelog_port }}), on which the playbooks check the broker"
+      - broken: >-
+          {{ corelog_environment is not mapping or corelog_environment.values() | select('none') | list | length > 0
+             or corelog_environment | map('string') | reject('match', '[A-Za-z_][A-Za-z0-9_]*$') | list | length > 0 }}
+        text: corelog_environment must map the names of environment variables to values
       - broken: "{{ corelog_voters is string or corelog_voters | reject('in', groups.brokers) | list | length > 0 }}"
         text: corelog_voters must be a list of hosts of the group 'brokers'
     problems: "{{ rules | selectattr('broken') | map(attribute='text') | list }}"

@@ -13,5 +13,10 @@
   diff: false
   when: corelog_is_broker
 
+- name: Write the broker's environment
+  ansible.builtin.template: {src: environment.j2, dest: /etc/corelog/ansible.env, owner: root, group: root, mode: "0600"}
+  diff: false
+  when: corelog_is_broker
+
 - name: Start or restart Corelog
   ansible.builtin.script: {cmd: "host.py start {{ corelog_argument }}", executable: "{{ corelog_python }}"}

@@ -12,6 +12,7 @@ corelog_nodes: >-
           'id': host.node_id | default(loop.index) | string,
           'number': host.node_id | default(loop.index) | int,
           'rack': host.rack | default('') | string,
+          'kafka': ('[%s]:%s' if ':' in address else '%s:%s') | format(address, host.corelog_port | default(9092)),
           'peer': ('[%s]:%s' if ':' in address else '%s:%s') | format(address, host.corelog_peer_port | default(9093))}}) -%}
   {%- endfor -%}
   {{ nodes }}
@@ -72,6 +73,7 @@ corelog_request:
   run: "{{ corelog_run }}"
   alone: "{{ groups.brokers | length == 1 }}"
   endpoints: "{{ corelog_endpoints }}"
+  bootstrap: "{{ corelog_nodes.values() | map(attribute='kafka') | join(',') }}"
   node_id: "{{ corelog_node.id }}"
   data_dir: "{{ corelog_data_paths | join(',') }}"
   metadata_dir: "{{ corelog_metadata_dir }}"
@@ -81,7 +83,9 @@ corelog_request:
         else corelog_disk_bytes_min) | int }}
   package_format: "{{ 'deb' if corelog_package.endswith('.deb') else 'tarball' }}"
   package_hash: "{{ corelog_package_hash | default('') }}"
-  config_hash: "{{ corelog_all_configs | to_json(sort_keys=true) | hash('sha256') if corelog_is_broker else '' }}"
+  config_hash: >-
+    {{ ([corelog_all_configs, corelog_environment] if corelog_environment else corelog_all_configs)
+       | to_json(sort_keys=true) | hash('sha256') if corelog_is_broker else '' }}
   health_timeout: "{{ corelog_health_timeout | string }}"
   allow_stop: "{{ corelog_allow_stop if corelog_allow_stop is string else corelog_allow_stop | join(',') }}"
   command_config: "{{ corelog_command_config }}"

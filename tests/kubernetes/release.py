@@ -90,7 +90,7 @@ class Release:
         return self.node.folder / "volumes" / self.get(f"pvc/data-{index}-corelog-{broker}")["spec"]["volumeName"]
 
     def replicas(self, topic):
-        return [partition["replicas"] for partition in json.loads(self.corelog("topic", "describe", topic, "--json"))["partitions"]]
+        return [partition["replicas"] for partition in json.loads(self.corelog("topic", "describe", topic, "--json"))[0]["partitions"]]
 
     @contextlib.contextmanager
     def audited_load(self, topic):

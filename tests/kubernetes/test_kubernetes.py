@@ -12,12 +12,12 @@ import releases
 from certificates import Authority
 from harness.suite import CHECKOUT
 from node import ADDRESS, NAME, ZONE
-from one_node import build_images, eventually, started_node
+from one_node import CHART, build_images, eventually, started_node
 from release import WITH_IO_URING, Release
 
 EARLIER_RELEASE = "9d6cf59b"
 BACKLOG_MB, CATCH_UP_BYTES_PER_S = 60, 3_000_000
-PASSWORD = ' a "pass\\word" $1'
+PASSWORD = 'a "pass\\word" $1'
 
 
 @contextlib.contextmanager
@@ -35,8 +35,8 @@ def slow_follower(release, stop):
     assert probe(release, 2, "/readyz") == "ready" and "not in sync" in probe(release, 2, "/readyz?in-sync")
     yield
     release.await_rollout()
-    release.corelog("topic", "delete", "backlog", "--yes")
-    release.corelog("config", "alter", "--broker=2", f"--delete={throttle.partition('=')[0]}")
+    release.corelog("topic", "delete", "backlog")
+    release.corelog("config", "alter", "--broker=2", f"--unset={throttle.partition('=')[0]}")
 
 
 def probe(release, broker, path):
@@ -96,7 +96,7 @@ def release(node):
 @pytest.mark.alone
 @pytest.mark.sequence
 @pytest.mark.timeout(2400)
-class TestLifeOfACluster:
+class TestOnOneNode:
     def test_the_earlier_release_installs_under_the_restricted_policy(self, release):
         release.install(*WITH_IO_URING, "--set=image.tag=old,scaling.refuseKubectlScale=true")
         release.await_rollout()
@@ -162,7 +162,7 @@ class TestLifeOfACluster:
 
     def test_scaling_moves_replicas_and_drops_none(self, release):
         def brokers():
-            replicas = [replicas for topic in ("scaling", "upgrade") for replicas in release.replicas(topic)]
+            replicas = [replicas for topic in ("upgrade", "emptied", "scaling") for replicas in release.replicas(topic)]
             assert {len(of_partition) for of_partition in replicas} == {3}
             return set().union(*replicas)
 
@@ -173,7 +173,7 @@ class TestLifeOfACluster:
             release.corelog("topic", "create", "wide", "--replication-factor=4")
             assert "too few brokers" in release.upgrade("--set=replicas=3", code=1)
             assert len(release.pods()) == 5
-            release.corelog("topic", "delete", "wide", "--yes")
+            release.corelog("topic", "delete", "wide")
             release.upgrade("--set=replicas=3")
             assert brokers() == {0, 1, 2} and node_ids(release) == [0, 1, 2]
             # The new broker gets the volume of the removed one.
@@ -186,20 +186,16 @@ class TestLifeOfACluster:
 
     def test_perf_runs_with_worker_pods_and_its_report_sizes_a_cluster(self, release, folder, optimized_binary):
         run_perf(release, folder / "report", "1-topic-16-partitions-1kb", "--replication-factor=3", "--acks=all")
-        sizing = release.node.run(f"{optimized_binary}-perf", "size", f"--from={folder}/report/report.json", "--ingest=100MB/s")
-        assert "brokers" in sizing
+        plan = ("--disk-rate=500MB/s", "--ingest=1MB/s", "--disk-space=10TB")
+        assert "Brokers needed" in release.node.run(f"{optimized_binary}-perf", "size", f"--from={folder}/report", *plan)
+        assert "MB/s" in release.shell("corelog-perf baseline --dir /var/lib/corelog --baseline-seconds 100ms --baseline-bytes 16MiB")
 
     def test_an_uninstallation_does_not_wait_for_brokers_that_never_return(self, release):
         release.uninstall()
 
-
-@pytest.mark.long
-@pytest.mark.alone
-@pytest.mark.timeout(2400)
-class TestValues:
     def test_a_pod_without_io_uring_names_both_choices_and_unconfined_works(self, node):
         release = Release(node, "seccomp", policy="privileged")
-        release.install("--set=replicas=1,voters=1")
+        release.helm("install", "corelog", CHART, "--set=replicas=1,voters=1,image.tag=new,image.pullPolicy=Never")
         eventually("the pod says what to choose", lambda: "seccomp.type=Localhost" in json.dumps(release.pods()))
         assert "seccomp.type=Unconfined" in json.dumps(release.pods())
         release.upgrade("--set=seccomp.type=Unconfined")
@@ -219,9 +215,8 @@ class TestValues:
         put_secret(release, "sasl", {"password": PASSWORD, "users.properties": "shop=shop-password\n"})
         put_secret(release, "store", {"AWS_REGION": "test-region"})
         claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
-        release.kubectl("create", "--filename=-", stdin=json.dumps(
-            {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "store"}, "spec": claim}
-        ))  # fmt: skip
+        metadata = {"name": "store", "namespace": release.namespace}
+        node.create({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": claim})
         values = {
             "tls": {"secretName": "tls"},
             "sasl": {"secretName": "sasl"},
@@ -238,7 +233,7 @@ class TestValues:
         assert release.shell("printenv AWS_REGION") == "test-region\n"
         release.helm("test", "corelog")
         (folder / "driver.yaml").write_text("replicationFactor: 3\n")
-        run_perf(release, folder / "report", "--driver", folder / "driver.yaml")
+        run_perf(release, folder / "secure-report", "--driver", folder / "driver.yaml")
 
         def outside(*arguments, user="admin", password=PASSWORD, **options):
             login = [f"--bootstrap={ADDRESS}:31091", f"--tls-ca={ca}", f"--sasl-username={user}"]

@@ -20,11 +20,11 @@ join_key_stores() {
 
 write_initial_users() {
     local password=${CORELOG_SASL_PASSWORD//\\/\\\\}
-    if [[ $password == *$'\n'* ]]; then
-        echo "the password in the Secret of sasl.secretName contains a line break; create it with --from-literal" >&2
+    if [[ -z $password || $password == *$'\n'* || $password == [[:space:]]* || $password == *[[:space:]] ]]; then
+        echo "the password in the Secret of sasl.secretName is empty, has a line break, or starts or ends with a space" >&2
         return 2
     fi
-    printf '%s=%s\n' "$SUPER_USER" "${password// /\\ }"
+    printf '%s=%s\n' "$SUPER_USER" "$password"
     [[ ! -f /etc/corelog/sasl/users.properties ]] || cat /etc/corelog/sasl/users.properties
 }
 

@@ -60,7 +60,7 @@ fn one_refused_broker_config_does_not_hide_the_other_findings() {
     let mut configs = entries(
         ConfigSource::StaticBroker,
         &[
-            "log.dirs=/a,/b",
+            "log.dirs=/a,/a/b",
             "listeners=OUT://127.0.0.1:9092,IN://127.0.0.1:9094",
             "listener.security.protocol.map=OUT:SASL_PLAINTEXT,IN:PLAINTEXT",
             "inter.broker.listener.name=IN",
@@ -86,7 +86,7 @@ fn one_refused_broker_config_does_not_hide_the_other_findings() {
     assert_findings(
         &findings,
         &[
-            ("refused", "only one directory"),
+            ("refused", "/a/b lies inside /a"),
             ("refused", "did you mean log.retention.hours"),
             ("refused", "GSSAPI"),
             ("refused", "delegation tokens"),

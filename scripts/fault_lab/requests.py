@@ -1,5 +1,6 @@
 """Single requests to a chosen broker, which a client library does not offer. Each raises one of `FAILURES` unless it succeeds."""
 
+import pathlib
 import struct
 import time
 from collections.abc import Iterable
@@ -13,6 +14,7 @@ from harness.group_wire import FETCH, Wire, array, int32, int64, string
 from .history import Partition
 
 TIMEOUT_S = 5
+ALTER_REPLICA_LOG_DIRS = 34
 CONSUMER, READ_COMMITTED = -1, 1
 EARLIEST_LOCAL, EARLIEST, LATEST = -4, -2, -1
 
@@ -87,6 +89,14 @@ def local_start(address: str, partition: Partition) -> int:
 def delete_records(address: str, partition: Partition, offset: int) -> None:
     with Wire(address, TIMEOUT_S) as wire:
         wire.ask(replicated.DELETE_RECORDS, 1, of_partition(partition, int64(offset)) + int32(1000))
+
+
+def move_to_directory(address: str, partition: Partition, log_dir: pathlib.Path) -> None:
+    """Starts, redirects or cancels a move between the broker's log directories."""
+    with Wire(address, TIMEOUT_S) as wire:
+        answer = wire.ask(ALTER_REPLICA_LOG_DIRS, 1, array([string(str(log_dir)) + of_partition(partition, b"")]))
+    answer.int32()
+    expect_success(answer, partition)
 
 
 def fetch_body(topic: str, offsets: Iterable[tuple[int, int]], partition_bytes: int) -> bytes:

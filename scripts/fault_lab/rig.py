@@ -50,6 +50,8 @@ class Rig:
         self.disks = {broker: Disk(claim, self.folder / f"node-{broker}") for broker in BROKERS}
         self.store = Disk(claim, self.folder / "store")
         self.store.data.mkdir()
+        # The second disk of whichever broker a fault gives it to.
+        self.spare_disk = Disk(claim, self.folder / "spare")
         self.store_configs = ["remote.log.storage.system.enable=true", f"remote.storage.url={self.store.data.as_uri()}"]
         self.memory = {broker: claim.create_group(broker) for broker in BROKERS}
         self.running: set[int] = set()

@@ -66,7 +66,7 @@ def interrupt_with_a_frozen_disk(binary, folder, number):
 
 
 def assert_released(claim):
-    assert (len(claim.groups), len(claim.mounts)) == (5, 6), "five brokers, and a disk for the remote store"
+    assert (len(claim.groups), len(claim.mounts)) == (5, 7), "five brokers, a disk for the remote store, and a spare disk"
     assert not [path for path in [*claim.groups, claim.folder, machine.CLAIMS / claim.name] if path.exists()]
     assert not [mount for mount in claim.mounts if mount.is_attached()]
     assert not [process for process in psutil.process_iter(["cmdline"]) if claim.name in " ".join(process.info["cmdline"] or [])]

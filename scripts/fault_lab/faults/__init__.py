@@ -3,12 +3,12 @@
 from collections.abc import Callable
 
 from ..rounds import Round
-from . import copies, damage, devices, full_disks, links, mistakes, moves, processes, resources, store
+from . import copies, damage, devices, full_disks, links, mistakes, moves, processes, resources, several_disks, store
 
 Fault = Callable[[Round], None]
 
 FAULTS: dict[str, Fault] = {
     fault.__name__.replace("_", "-"): fault
-    for module in (processes, links, devices, damage, full_disks, resources, moves, store, mistakes, copies)
+    for module in (processes, links, devices, damage, full_disks, resources, moves, store, mistakes, copies, several_disks)
     for fault in module.FAULTS
 }

@@ -371,6 +371,8 @@ fn the_registrations_of_a_broker_in_a_crash_loop_do_not_restart_the_delay() {
 #[test]
 fn only_the_offline_replicas_of_a_broker_are_replaced_each_after_its_own_delay() {
     let mut world = World::new(4, 4, 3);
+    // A broker that has just started would get its share again after the repair.
+    assert_eq!(world.pass(2 * DELAY_S), 0);
     world.set_offline(1, &[0, 2]);
     assert_eq!(world.pass(DELAY_S), 0);
     assert_eq!(world.state(), HealingState::Waiting(NodeId(1)));

@@ -1,4 +1,4 @@
-"""Runs on the node until stdin closes: audited_load.py BOOTSTRAP TOPIC PARTITIONS. Answers each line once the clients have made progress."""
+"""Runs on the node until stdin closes: audited_load.py BOOTSTRAP TOPIC PARTITIONS. Answers each line after the clients progress."""
 
 import sys
 

@@ -335,6 +335,7 @@ mod tests {
                 "admin.client.config",
                 "broker.rack",
                 "cluster.level.pin",
+                "metadata.log.dir",
                 "remote.storage.endpoint",
                 "remote.storage.takeover",
                 "remote.storage.url",

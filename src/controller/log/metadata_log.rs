@@ -309,9 +309,9 @@ mod tests {
     #[test]
     fn what_a_later_program_wrote_is_refused_by_name() {
         let refusal = |config| MetadataLog::open(config).map(drop).unwrap_err().to_string();
-        let (_data, config) = directory_of(4);
+        let (_data, config) = directory_of(5);
         assert!(refusal(&config).contains(
-            "metadata.log: the batch at position 0 cannot be used: it has format version 4"
+            "metadata.log: the batch at position 0 cannot be used: it has format version 5"
         ));
         let (_data, config) = directory_of(2);
         let (mut log, image) = MetadataLog::open(&config).unwrap();

@@ -225,6 +225,9 @@ impl Scenario {
             clients.push(self.spawn(mover::run));
         }
         self.stage.run_for(300)?;
+        if planted == Some(Planted::StaleDiskTrusted) {
+            self.without_moves(Self::restore_disks_in_turn)?;
+        }
         self.vary_moves(3)?;
         if self.stage.rng.random_bool(0.3) {
             self.outlast_group_writes()?;

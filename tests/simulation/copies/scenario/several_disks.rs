@@ -281,6 +281,18 @@ impl Scenario {
         partitions.all(|state| state.isr.iter().any(|other| *other != node))
     }
 
+    /// Random strikes seldom restore a disk that has had `Kept` all the time.
+    pub(super) fn restore_disks_in_turn(&mut self) -> Option<()> {
+        for node in self.load.state(Topic::Kept).replicas {
+            let at = node.0 as usize;
+            let path = log_dir_of(&self.stage, at, "kept-0");
+            if path != Path::new(DATA) {
+                self.restore_one_disk(at, path)?;
+            }
+        }
+        Some(())
+    }
+
     /// A disk returns to its state before the broker's last start, while the other replicas of `Kept` are down.
     fn restore_one_disk(&mut self, at: usize, path: &Path) -> Option<()> {
         let host = self.stage.machines[at].host;

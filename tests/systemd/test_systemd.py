@@ -34,6 +34,7 @@ class Site:
         environment = os.environ | {"ANSIBLE_CONFIG": str(PLAYBOOKS / "ansible.cfg"), "ANSIBLE_TIMEOUT": "60"}
         done = subprocess.run(command, env=environment, stdin=subprocess.DEVNULL, capture_output=True, text=True)
         assert done.returncode == code and "a second line" not in done.stdout, done.stdout + done.stderr
+        print(done.stdout)
         return " ".join(done.stdout.split())
 
     def deploy(self, configs=None, code=0):

@@ -347,7 +347,7 @@ pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
         Planted::RestoredReplicaContinues => (0, &["a deleted key returns"]),
         Planted::MovedReplicaNotRevoked => (0, &["a moved replica has journal entries"]),
         Planted::MovedCopyUnsynced => (0, LOSS),
-        Planted::StaleDiskTrusted => (0, ELIGIBLE_AFTER_LOSS),
+        Planted::StaleDiskTrusted => (5, ELIGIBLE_AFTER_LOSS),
         Planted::MissingDiskFormatted => (0, &["a missing disk"]),
     }
 }

@@ -49,11 +49,13 @@ fn check_machine(data: &Path, config: &BrokerConfig) -> Vec<Finding> {
         }
     };
     let mut findings = vec![machine::kernel(), rings];
-    findings.extend(if data == config.log_dir && config.has_several_directories() {
-        log_dirs::checks(config, check_log_file)
-    } else {
-        data_directory::checks(data, config.disk_high_watermark, check_log_file)
-    });
+    findings.extend(
+        if data == config.log_dir && config.has_several_directories() {
+            log_dirs::checks(config, check_log_file)
+        } else {
+            data_directory::checks(data, config.disk_high_watermark, check_log_file)
+        },
+    );
     findings.extend([
         locked_memory,
         open_files,

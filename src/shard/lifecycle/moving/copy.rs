@@ -262,14 +262,16 @@ impl ReplicaCopy {
     /// The last pass does not wait. The next move pays for its bytes.
     async fn throttle(&self, size_bytes: usize, pass: Pass) -> Result<(), MoveError> {
         let debt = self.context.disk().charge_move(size_bytes);
-        while pass == Pass::Ahead {
+        if pass == Pass::Last {
+            return Ok(());
+        }
+        loop {
             self.check()?;
             match self.context.disk().throttle_wait(debt) {
                 Some(wait) => executor::sleep(wait).await,
-                None => break,
+                None => return Ok(()),
             }
         }
-        Ok(())
     }
 
     fn on_copied(&mut self, size_bytes: usize, end: Option<Offset>) {

@@ -101,6 +101,7 @@ impl Candidate {
 pub(super) fn successor(
     location: Option<&Location>,
     candidates: &[Candidate],
+    is_in_table: impl Fn(LogDirIndex) -> bool,
 ) -> Option<Candidate> {
     let copies = || candidates.iter().filter(|copy| copy.rank.is_some());
     let newest = *copies().max_by_key(|copy| copy.rank)?;
@@ -108,8 +109,10 @@ pub(super) fn successor(
         return Some(newest);
     };
     let is_present = copies().any(|copy| copy.directory == location.directory);
-    // A rank above the table's shows that the table itself comes from a snapshot.
-    let is_newer = newest.rank > Some(location.rank) && newest.directory != location.directory;
+    // A rank above the table's shows that the table itself comes from a snapshot, unless the copy's directory was removed and has returned.
+    let is_newer = newest.rank > Some(location.rank)
+        && newest.directory != location.directory
+        && is_in_table(newest.directory);
     (!is_present || is_newer).then_some(newest)
 }
 

@@ -86,7 +86,12 @@ pub fn start(
     start.locate_replicas()?;
     start.report_losses();
     if start.table != start.survey.table {
-        start.table.write(&config.log_dir)?;
+        match start.table.write(&config.log_dir) {
+            // The broker must start on a full disk, and the next start can work out new paths again.
+            Err(error)
+                if error.is_disk_full() && start.table.has_same_locations(&start.survey.table) => {}
+            written => written?,
+        }
     }
     for index in start.online() {
         let stamped = start.stamp(index);
@@ -237,10 +242,11 @@ impl<'a> Start<'a> {
 
     fn choose_among(&mut self, own: Assigned<'_>, candidates: &[Candidate]) {
         let before = self.table.replicas.get(&own.id).copied();
+        let is_in_table = |at: LogDirIndex| self.survey.directories[at.position()].known.is_some();
         if let Some(Candidate {
             directory,
             rank: Some(rank),
-        }) = copies::successor(before.as_ref(), candidates)
+        }) = copies::successor(before.as_ref(), candidates, is_in_table)
         {
             // The stored table also has the replicas of removed directories.
             let before = before.or(self.survey.table.replicas.get(&own.id).copied());

@@ -2,7 +2,7 @@
 //!
 //! The file is an archived `Stored` in a `ChecksumFrame`, so the archived layout of the types below is the file format.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use super::error::LogDirsError;
@@ -137,6 +137,19 @@ impl Table {
             moves: self.moves.clone().into_iter().collect(),
         };
         atomic_file::replace(&path(home), &FRAME.wrap(&archive::encode(&stored)))
+    }
+
+    /// Whether the tables differ at most in the directories' order and paths, and in the moves.
+    pub fn has_same_locations(&self, other: &Self) -> bool {
+        let content = |table: &Self| {
+            let ids = BTreeSet::from_iter(table.directories.iter().map(|entry| entry.id.0));
+            let replicas = table.replicas.iter().map(|(id, at)| {
+                let directory = table.directories[at.directory.position()].id;
+                (*id, directory, at.rank, at.is_stale)
+            });
+            (ids, Vec::from_iter(replicas))
+        };
+        content(self) == content(other)
     }
 
     pub fn remove(&mut self, id: TopicPartition) {

@@ -297,3 +297,20 @@ fn a_replica_that_an_operator_has_moved_is_found() {
     assert_eq!(node.places(&started), ["b", "b"]);
     assert_eq!(started.doubtful, [(id(0), Loss::Something)]);
 }
+
+#[test]
+fn a_copy_in_a_returning_directory_never_outranks_the_replica() {
+    let node = Node::new();
+    node.start("a").unwrap();
+    node.create_replica("a", 1);
+    move_count::write(&node.path("b/t-1"), 5).unwrap();
+    assert_eq!(node.places(&node.start("a b").unwrap()), ["a", "a"]);
+}
+
+#[test]
+fn reordered_paths_start_on_a_full_disk() {
+    use corelog_io::fault_point::planned::{self, Fault};
+    let node = Node::new();
+    let (started, _) = planned::with(0, Fault::DiskFull, || node.start("b a"));
+    assert_eq!(node.places(&started.unwrap()), ["a", "b"]);
+}

@@ -142,6 +142,7 @@ fn only_configs_without_a_default_are_described_as_null() {
             "admin.client.config",
             "broker.rack",
             "cluster.level.pin",
+            "metadata.log.dir",
             "remote.storage.endpoint",
             "remote.storage.takeover",
             "remote.storage.url",

@@ -194,7 +194,8 @@ def test_the_worker_is_confined_restarts_and_ends_with_the_broker(start_cluster)
     assert workers(cluster) == []
     registry.register("a", '"int"')
     [worker] = workers(cluster)
-    assert worker.rlimit(psutil.RLIMIT_NOFILE) == (0, 0) and worker.num_fds() == 5
+    score_files = [file for file in worker.open_files() if file.path.endswith("/oom_score_adj")]
+    assert worker.rlimit(psutil.RLIMIT_NOFILE) == (0, 0) and len(score_files) <= 1 and worker.num_fds() - len(score_files) == 5
     worker.kill()
     until("the worker has ended", lambda: not workers(cluster))
     registry.register("b", '"long"')

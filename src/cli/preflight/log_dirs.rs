@@ -75,7 +75,7 @@ fn survey(config: &mut BrokerConfig) -> Result<BTreeMap<PathBuf, String>, LogDir
     config.log_dir = find_home(config)?;
     let offline = offline_at_start(config)?;
     if offline.len() == config.log_dirs().len() {
-        return Err(LogDirsError::AllOffline);
+        return Err(LogDirsError::AllOffline(offline));
     }
     Ok(offline.into_iter().collect())
 }

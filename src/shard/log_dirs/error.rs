@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use corelog_controller::DataDirectoryError;
 use corelog_io::file_error::FileError;
+use corelog_writer::log_dir::LogDir;
 
 #[derive(Debug, thiserror::Error)]
 pub enum LogDirsError {
@@ -44,12 +45,25 @@ pub enum LogDirsError {
     },
     #[error("{} has format version {version}, which needs a newer release", path.display())]
     Version { path: PathBuf, version: u32 },
-    #[error("all log directories are offline")]
-    AllOffline,
+    /// Each directory with the reason.
+    #[error("all log directories are offline: {}", list_failures(.0))]
+    AllOffline(Vec<(PathBuf, String)>),
     #[error(transparent)]
     Identity(#[from] DataDirectoryError),
     #[error(transparent)]
     Journal(#[from] corelog_storage::journal::stored::JournalError),
     #[error(transparent)]
     File(#[from] FileError),
+}
+
+impl LogDirsError {
+    pub fn all_offline(directories: &[LogDir]) -> Self {
+        let failure = |dir: &LogDir| Some((dir.path().to_owned(), dir.failure()?.to_string()));
+        Self::AllOffline(directories.iter().filter_map(failure).collect())
+    }
+}
+
+fn list_failures(failures: &[(PathBuf, String)]) -> String {
+    let describe = |(path, reason): &(PathBuf, String)| format!("{} ({reason})", path.display());
+    failures.iter().map(describe).collect::<Vec<_>>().join(", ")
 }

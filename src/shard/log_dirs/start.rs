@@ -373,7 +373,7 @@ impl<'a> Start<'a> {
             }
         }
         if self.online().is_empty() {
-            return Err(LogDirsError::AllOffline);
+            return Err(LogDirsError::all_offline(&directories));
         }
         let (image, node) = (self.image, self.config.node_id);
         let is_assigned = |id: &TopicPartition| {

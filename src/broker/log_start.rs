@@ -101,7 +101,7 @@ impl LogStart<'_> {
         let journals = restart_journals(&log_dirs, &recovered, config, shard_count)?;
         recovered.close_offline(&log_dirs);
         if log_dirs.in_use().next().is_none() {
-            return Err(LogDirsError::AllOffline.into());
+            return Err(LogDirsError::all_offline(log_dirs.all()).into());
         }
 
         // A copy is deleted only if the replica that replaces it is open and has lost nothing.
@@ -113,7 +113,9 @@ impl LogStart<'_> {
         let unsound: BTreeSet<_> = lost.map(|(id, _)| *id).chain(unopened).collect();
         for copy in started.surplus {
             let log_dir = log_dirs.get(copy.log_dir);
-            if !unsound.contains(&copy.id) && log_dir.failure().is_none() {
+            // A replica that was placed during this start has displaced what had its name, so the path is now its own.
+            let is_replica = log_dirs.index_of(copy.id) == Some(copy.log_dir);
+            if !is_replica && !unsound.contains(&copy.id) && log_dir.failure().is_none() {
                 match copy.remove() {
                     Ok(renamed) => {
                         tell_of_strays(renamed.as_slice());

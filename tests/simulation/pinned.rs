@@ -78,7 +78,10 @@ pub const ONCE_FAILED_WITH_TIERING: &[(u64, &str)] = &[
 ];
 
 /// The same of `--disks`.
-pub const ONCE_FAILED_WITH_DISKS: &[(u64, &str)] = &[];
+pub const ONCE_FAILED_WITH_DISKS: &[(u64, &str)] = &[
+    (1023, "a refused start named no offline directory"),
+    (1032, "a new replica was renamed as a surplus copy"),
+];
 
 /// The same of `--copies`.
 pub const ONCE_FAILED_WITH_COPIES: &[(u64, &str)] = &[

@@ -42,7 +42,7 @@ pub struct Disks {
     seen: [(i64, i32); 2],
     /// The least `min.insync.replicas` that each topic has had: a leader may not know of a later one yet.
     min_in_sync_counts: [Option<usize>; 2],
-    /// The log directory and the rank of each electable copy at the last check.
+    /// The log directory and the rank of each eligible replica at the last check.
     places: BTreeMap<(usize, NodeId), (PathBuf, (i32, u32))>,
     remote_logs: RemoteLogs,
 }

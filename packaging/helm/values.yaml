@@ -51,6 +51,7 @@ seccomp:
 rack:
   # podLabel: the zone that Kubernetes 1.35 copies to each pod. node: read nodeLabel from the API, which needs a ClusterRole. none: no racks.
   source: podLabel
+  # Another label needs source: node.
   nodeLabel: topology.kubernetes.io/zone
 
 # TLS for clients, the console and the registry.

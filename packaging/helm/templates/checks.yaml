@@ -42,6 +42,12 @@
 {{- if and $values.seccomp.installer.enabled (ne $values.seccomp.type "Localhost") -}}
   {{- $problems = append $problems "seccomp.installer.enabled: needs seccomp.type=Localhost" -}}
 {{- end -}}
+{{- if and (eq $values.rack.source "podLabel") (ne $values.rack.nodeLabel "topology.kubernetes.io/zone") -}}
+  {{- $problems = append $problems "rack.nodeLabel: needs rack.source=node, because a pod gets only its zone as a label" -}}
+{{- end -}}
+{{- if and $values.sasl.superUsers (not $values.sasl.secretName) -}}
+  {{- $problems = append $problems "sasl.secretName: is required with sasl.superUsers; without it there are no logins" -}}
+{{- end -}}
 {{- if and (or $values.tieredStorage.endpoint $values.tieredStorage.secretName) (not $values.tieredStorage.url) -}}
   {{- $problems = append $problems "tieredStorage.url: is required with an endpoint or a Secret" -}}
 {{- end -}}

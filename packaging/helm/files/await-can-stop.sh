@@ -2,7 +2,9 @@
 # await-can-stop.sh SECONDS KINDS: delays the pod's stop until it causes no outage, except of these kinds. Kubernetes allows no veto.
 set -uo pipefail
 
-readonly NO_CONTROLLER_WAIT_S=30
+readonly NO_ANSWER_WAIT_S=30
+# Exit codes of the check.
+readonly NO_ANSWER=1 REFUSED=3
 readonly limit_s=$1 allowed=$2 id=${POD_NAME##*-}
 # The pod's own name is in /etc/hosts, so it needs no DNS.
 export CORELOG_BOOTSTRAP=$POD_NAME.$BROKER_DOMAIN:9092
@@ -15,17 +17,19 @@ is_uninstalled() {
 # Kubernetes discards a hook's output, so it goes to the broker's log.
 exec >/proc/1/fd/2 2>&1
 
-controller_seen_s=0
+answered_s=0
 while ((SECONDS < limit_s)); do
     report=$(corelog cluster health --can-stop "$id" ${allowed:+"--allow=$allowed"} --wait --timeout 5s --json)
-    # 3 is a refusal. Any other failure means that this broker serves no clients.
-    if (($? != 3)) || is_uninstalled; then
+    code=$?
+    if ((code != REFUSED && code != NO_ANSWER)) || is_uninstalled; then
         exit 0
     fi
-    [[ $report == *'"no_controller"'* ]] || controller_seen_s=$SECONDS
-    if ((SECONDS - controller_seen_s >= NO_CONTROLLER_WAIT_S)); then
-        echo "stopping, because there is no active controller, and the restart may be the repair"
+    # A busy broker may miss one request, which does not make its stop safe.
+    [[ $code == "$NO_ANSWER" || $report == *'"no_controller"'* ]] || answered_s=$SECONDS
+    if ((SECONDS - answered_s >= NO_ANSWER_WAIT_S)); then
+        echo "stopping, because the broker does not answer or has no active controller, and the restart may be the repair"
         exit 0
     fi
+    ((code == REFUSED)) || sleep 1
 done
 echo "stopping although the check has not passed within restart.canStopWaitSeconds=$limit_s"

@@ -74,11 +74,12 @@ settle() {
     done
     [[ $REBALANCE == true ]] || return 0
     local is_growing=$((REPLICAS > REPLICAS_BEFORE || $(node_ids 1 | wc -l) < REPLICAS))
-    ((!is_growing)) || retry all_are_serving
-    # An abandoned scale-down leaves its brokers draining.
-    for ((id = 0; id < REPLICAS; id++)); do
-        corelog cluster undrain "$id" --yes || ((!is_growing))
+    # An abandoned scale-down leaves its brokers draining. This comes before the wait, during which a rollback may start another drain.
+    # shellcheck disable=SC2016
+    for id in $(node_ids '$1 < replicas && $3 != "-"'); do
+        if ((is_growing)); then retry corelog cluster undrain "$id" --yes; else corelog cluster undrain "$id" --yes || true; fi
     done
+    ((!is_growing)) || retry all_are_serving
     if ((is_growing)) || has_empty_broker; then
         retry move rebalance
     fi

@@ -75,9 +75,13 @@ impl Petition {
             let Wish::Withdraw(loss) = self.wish else {
                 return None;
             };
-            return before
-                .counts_on(from, loss)
-                .then(|| before.changed(|it| it.drop_out(from, loss)));
+            return before.counts_on(from, loss).then(|| {
+                before.changed(|state| {
+                    state.drop_out(from, loss);
+                    // An election may have waited for this replica, and no unfencing follows if only the replica is offline.
+                    state.elect(nodes, |_| 0);
+                })
+            });
         }
         if self.leader_epoch != before.leader_epoch {
             return None;

@@ -81,6 +81,7 @@ pub const ONCE_FAILED_WITH_TIERING: &[(u64, &str)] = &[
 pub const ONCE_FAILED_WITH_DISKS: &[(u64, &str)] = &[
     (1023, "a refused start named no offline directory"),
     (1032, "a new replica was renamed as a surplus copy"),
+    (9020, "a leader waited for a replica that had lost its log"),
 ];
 
 /// The same of `--copies`.

@@ -1,6 +1,7 @@
 use crate::{
-    ClusterId, ClusterLevel, Ending, IsrChange, LogEnd, MetadataImage, MetadataRecord, NodeRecord,
-    Partition, Petition, Registration, Wish, decode_records, encode_records, layout_version_of,
+    ClusterId, ClusterLevel, Ending, IsrChange, LogEnd, Loss, MetadataImage, MetadataRecord,
+    NodeRecord, Partition, Petition, Registration, Wish, decode_records, encode_records,
+    layout_version_of,
 };
 use corelog_base::model::{
     BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId, TopicPartition,
@@ -195,6 +196,25 @@ fn nothing_waits_without_a_second_log_or_below_the_level() {
     cluster.set_fenced(&[2, 3], true);
     assert!(cluster.change_isr(&[], 1));
     cluster.restart(1, Ending::Killed);
+    cluster.expect(1, &[]);
+}
+
+#[test]
+fn no_election_waits_for_a_fenced_replica_that_has_lost_its_log() {
+    let mut cluster = after_kill_of_all(&[1, 2]);
+    cluster.expect(1, &[2]);
+    let epoch = cluster.state().leader_epoch;
+    assert!(cluster.ask(2, Wish::Withdraw(Loss::Everything)));
+    cluster.expect(1, &[]);
+    assert!(cluster.state().leader_epoch > epoch);
+
+    let mut cluster = Cluster::new(&[1, 2]);
+    cluster.set_fenced(&[1, 2], true);
+    cluster.restart(1, Ending::PowerLost);
+    assert!(cluster.ask(2, Wish::Withdraw(Loss::Something)));
+    cluster.report(1, 5);
+    assert_eq!(cluster.state().leader, None);
+    assert!(cluster.ask(2, Wish::Withdraw(Loss::Everything)));
     cluster.expect(1, &[]);
 }
 

@@ -110,6 +110,10 @@ impl Syncer {
     /// Puts the partition into the next round.
     pub fn request(self: &Rc<Self>, partition: &Rc<OpenPartition>) {
         self.waiting.add(partition);
+        self.start_rounds();
+    }
+
+    fn start_rounds(self: &Rc<Self>) {
         if !self.is_running.replace(true) {
             executor::spawn_local(self.clone().run_rounds()).detach();
         }
@@ -162,7 +166,10 @@ impl Syncer {
     }
 
     fn schedule(&self, partition: &Rc<OpenPartition>, now: Monotonic) {
-        let shared = |wait| self.context.disk().shared_wait(wait, now);
+        let shared = |wait| match awaits_buffer_flush(partition) {
+            true => wait,
+            false => self.context.disk().shared_wait(wait, now),
+        };
         if let Some(wait) = flush_interval(partition).map(shared)
             && partition
                 .places()
@@ -179,7 +186,7 @@ impl Syncer {
     }
 
     /// Requests a sync of every partition whose `flush.ms` has expired. Partitions whose `flush.ms` is half over join that round, because
-    /// one large round costs less than many small ones.
+    /// one large round costs less than many small ones, unless a flush of the ack buffer will sync them anyway.
     pub fn sync_what_is_due(self: &Rc<Self>) {
         let now = self.context.clock().monotonic();
         if self.unsynced.first().is_none_or(|(due, _)| due > now) {
@@ -188,7 +195,12 @@ impl Syncer {
         let round = self.unsynced.earliest(|due, partition| {
             due <= now + flush_interval(partition).unwrap_or_default() / 2
         });
-        round.iter().for_each(|partition| self.request(partition));
+        for partition in round {
+            let is_due = partition.places().due(Deadline::Sync) <= Some(now);
+            if is_due || !awaits_buffer_flush(&partition) {
+                self.request(&partition);
+            }
+        }
     }
 
     pub(crate) fn ahead_bytes(&self) -> u64 {
@@ -196,8 +208,8 @@ impl Syncer {
             .unwrap_or_else(|| self.context.disk().sync_interval_bytes())
     }
 
-    /// Requests a sync of the partition that is due next, once `ahead_bytes` are written. Some devices stall all writes while
-    /// they flush their cache, for longer the more it holds. But each sync also commits the file system's journal, which costs many writes.
+    /// Starts an early sync once `ahead_bytes` are written. Some devices stall all writes while they flush their cache, for longer the more
+    /// it holds. A sync of the journal flushes that cache, and unlike that of a growing segment it has no file system metadata to commit.
     pub fn sync_ahead(self: &Rc<Self>, now: Monotonic, is_paced: bool) {
         let has_passed = |last| is_paced || now.since(last).as_millis() >= SYNC_AHEAD_INTERVAL_MS;
         let ahead_bytes = if is_paced {
@@ -214,19 +226,23 @@ impl Syncer {
         if let Some((_, next)) = self.unsynced.first() {
             self.last_ahead.set(Some(now));
             self.is_early_round.set(!is_paced);
-            self.request(&next);
+            if is_paced || self.journal.is_none() {
+                self.waiting.add(&next);
+            }
+            self.start_rounds();
         }
     }
 
     async fn run_rounds(self: Rc<Self>) {
         loop {
             let round = self.waiting.take();
-            if round.is_empty() {
+            let is_early = self.is_early_round.take();
+            if round.is_empty() && !is_early {
                 return self.is_running.set(false);
             }
             self.unsynced_bytes.set(0);
             let clock = self.context.clock();
-            let early_since = self.is_early_round.take().then(|| clock.monotonic());
+            let early_since = is_early.then(|| clock.monotonic());
             let journal = self.journal.as_ref();
             let journal_end = journal.map(|journal| journal.ring().progress().written_below);
             let journal_end = journal_end.unwrap_or_default();
@@ -237,7 +253,9 @@ impl Syncer {
             let needs_journal = with_segments.iter().any(|(_, plan)| plan.needs_journal);
             let syncer = self.clone();
             let journal_sync = executor::spawn_local(async move {
-                if needs_journal {
+                if is_early && let Some(journal) = &syncer.journal {
+                    let _offline = journal.sync_now().await;
+                } else if needs_journal {
                     // It runs beside the syncs of the segments.
                     let _offline = syncer.sync_journal(journal_end).await;
                 }
@@ -443,6 +461,11 @@ fn is_unsynced(partition: &OpenPartition) -> bool {
     let replica = partition.replica();
     let marks = replica.log().marks();
     marks.durable().offset > marks.durable_synced().offset
+}
+
+/// Whether a flush of the ack buffer is due or in progress. A sync of the partition follows it.
+fn awaits_buffer_flush(partition: &OpenPartition) -> bool {
+    partition.places().due(Deadline::BufferFlush).is_some() || partition.flush().is_some()
 }
 
 /// `None` if `flush.ms` is never.

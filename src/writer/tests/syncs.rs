@@ -3,6 +3,7 @@
 use super::fixture::TestWriter;
 use crate::partition::OpenPartition;
 use crate::partition::places::Deadline;
+use corelog_base::metrics::Latency;
 use corelog_io::disk::{LogFile, OpenMode};
 use corelog_io::simulation::DiskFaults;
 
@@ -34,6 +35,41 @@ fn a_round_takes_what_is_due_or_half_due_and_leaves_the_rest() {
             .iter()
             .map(|partition| partition.places().due(Deadline::Sync).is_some());
         assert!(are_due.eq([false, false, true]));
+    });
+}
+
+#[test]
+fn a_busy_partition_with_an_ack_buffer_is_synced_once_per_flush() {
+    TestWriter::run_buffered(async |test| {
+        // A shorter `flush.ms` bypasses the buffer, and starts a round at every second tick.
+        let hasty = test.open("hasty", &[("flush.ms", "200")]);
+        let busy = test.open("busy", &[("segment.bytes", "100000000")]);
+        let mut synced_ends = Vec::new();
+        for _ in 0..90 {
+            test.produce(&hasty, 10).await.unwrap();
+            test.produce(&busy, 300_000).await.unwrap();
+            test.tick_for(100).await;
+            let end = busy.replica().log().marks().durable_synced().offset.0;
+            assert!(busy.replica().log().durable().offset.0 - end <= 11);
+            synced_ends.push(end);
+        }
+        synced_ends.dedup();
+        assert!((9..=13).contains(&synced_ends.len()), "{synced_ends:?}");
+    });
+}
+
+#[test]
+fn an_early_sync_flushes_the_device_without_syncing_a_segment() {
+    TestWriter::run(async |test| {
+        let partition = test.open("t", &[("segment.bytes", "100000000")]);
+        let sync_count = || test.metrics.latency(Latency::Fdatasync).count();
+        let count_before = sync_count();
+        for _ in 0..8 {
+            test.produce(&partition, 1_000_000).await.unwrap();
+        }
+        test.pass(1).await;
+        assert!(sync_count() > count_before);
+        assert_eq!(synced(&partition), 0);
     });
 }
 

@@ -31,7 +31,8 @@ impl DirectoryLocks {
             if log_dirs::is_formatted(path).unwrap_or(false) {
                 match locks.add(path) {
                     // A directory that cannot be written goes offline later in the start.
-                    Err(DirLockError::Io { .. }) => {}
+                    Err(DirLockError::Io { source, .. })
+                        if !log_dirs::is_process_shortage(&source) => {}
                     added => added?,
                 }
             }

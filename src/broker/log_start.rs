@@ -169,14 +169,16 @@ fn only_directory(config: &BrokerConfig) -> Result<StartedLogDirs, StartError> {
     })
 }
 
-/// An error of the home directory ends the start. Any other directory goes offline.
-pub fn offline_if_failed<T, E: Error>(
+/// An error of the home directory ends the start, as does a shortage in the process. Any other directory goes offline.
+pub fn offline_if_failed<T, E: Error + 'static>(
     log_dirs: &LogDirs,
     log_dir: &LogDir,
     result: Result<T, E>,
 ) -> Result<Option<T>, E> {
     match result {
-        Err(error) if log_dir.path() != log_dirs.home() => {
+        Err(error)
+            if log_dir.path() != log_dirs.home() && !log_dirs::is_process_shortage(&error) =>
+        {
             log_dir.fail(&error);
             Ok(None)
         }

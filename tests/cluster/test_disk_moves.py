@@ -2,12 +2,14 @@
 
 import random
 import shutil
+import subprocess
 import threading
 import time
 
 import pytest
+import releases
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
-from harness.local_cluster import run, until
+from harness.local_cluster import WAIT_S, run, until
 from harness.replicated import Replicated
 from harness.schema_wire import SchemaWire, error_codes
 
@@ -37,6 +39,49 @@ def is_ready(cluster, node):
         return False
 
 
+def refusal(binary, log_dir):
+    """What a broker with this directory says as it refuses to start."""
+    configs = ["--set=node.id=1", "--set=listeners=PLAINTEXT://127.0.0.1:0", "--set=admin.listener=127.0.0.1:0"]
+    command = [binary, "broker", *configs, "--data", log_dir]
+    ended = subprocess.run(command, capture_output=True, text=True, timeout=WAIT_S, check=False)
+    assert ended.returncode > 0
+    return ended.stderr
+
+
+def test_a_replica_that_is_moved_by_hand_after_a_kill_loses_no_journaled_record(start_cluster, folder):
+    cluster = start(start_cluster, folder, 1)
+    topic = Replicated(cluster, "orders", replicas=(1,))
+    topic.confirm(1, VALUES)
+    cluster.script("kill", 1)
+    former, moved = folder / "a1/orders-0", folder / "b1/orders-0"
+    assert disks_with(folder, 1, "orders-0") == ["a"]
+    former.rename(moved)
+    cluster.script("restart", 1, "--no-wait")
+    until("the start is refused", lambda: "has its newest records" in cluster.path(1, "broker.log").read_text())
+    moved.rename(former)
+    cluster.script("restart", 1)
+    cluster.script("stop", 1)
+    former.rename(moved)
+    cluster.script("restart", 1)
+    until("the records are served", lambda: topic.shown(1) == VALUES)
+
+
+@pytest.mark.long
+def test_release_0_2_0_refuses_each_directory_of_a_broker_with_several_and_changes_nothing(start_cluster, folder):
+    cluster, old = start(start_cluster, folder, 1), releases.build("9d6cf59b")
+    Replicated(cluster, "orders", replicas=(1,), partitions=3).confirm(1, VALUES)
+    cluster.script("kill", 1)
+
+    def files():
+        paths = (path for disk in DISKS for path in (folder / f"{disk}1").rglob("*"))
+        return {path: hash(path.read_bytes()) for path in paths if path.is_file() and path.name != ".lock"}
+
+    before = files()
+    assert "format version 4" in refusal(old, folder / "a1")
+    assert "__metadata is missing" in refusal(old, folder / "b1")
+    assert files() == before
+
+
 def test_an_only_replica_is_offline_while_its_disk_is_missing_and_whole_when_it_returns(start_cluster, folder):
     cluster = start(start_cluster, folder, 1)
     topic = Replicated(cluster, "orders", replicas=(1,))
@@ -54,6 +99,24 @@ def test_an_only_replica_is_offline_while_its_disk_is_missing_and_whole_when_it_
     (folder / "unmounted").rename(folder / "b1")
     cluster.script("restart", 1)
     until("the records are served", lambda: topic.shown(1) == [*VALUES, "after"])
+
+
+@pytest.mark.long
+def test_a_broker_whose_home_is_replaced_keeps_its_other_logs_and_names_the_lost_ones(start_cluster, folder):
+    cluster = start(start_cluster, folder, 3)
+    topics = {disk: Replicated(cluster, f"on-{disk}", replicas=(1,)) for disk in "ab"}
+    for disk, topic in topics.items():
+        topic.confirm(1, VALUES)
+        request_move(cluster, folder, 1, f"on-{disk}", disk)
+        until("the replica is in place", lambda disk=disk: disks_with(folder, 1, f"on-{disk}-0*") == [disk])
+    cluster.script("kill", 1)
+    shutil.rmtree(folder / "a1")
+    (folder / "a1").mkdir()
+    run(cluster.binary, "log", "replace-dir", folder / "a1")
+    cluster.script("restart", 1)
+    until("the other log is served", lambda: topics["b"].shown(1) == VALUES)
+    (line,) = (line for line in cluster.path(1, "broker.log").read_text().splitlines() if "have lost their local records" in line)
+    assert "on-a-0" in line and "on-b-0" not in line
 
 
 @pytest.mark.long

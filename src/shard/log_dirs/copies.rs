@@ -116,6 +116,14 @@ pub(super) fn successor(
     (!is_present || is_newer).then_some(newest)
 }
 
+/// Where the replica is, if an operator has moved it. A move by the broker would have raised its rank.
+pub(super) fn moved_by_hand(location: &Location, candidates: &[Candidate]) -> Option<LogDirIndex> {
+    let copies = || candidates.iter().filter(|copy| copy.rank.is_some());
+    let is_present = copies().any(|copy| copy.directory == location.directory);
+    let same = copies().find(|copy| copy.rank == Some(location.rank))?;
+    (!is_present && !location.is_stale).then_some(same.directory)
+}
+
 /// A copy that is not the replica.
 #[derive(Debug)]
 pub struct Surplus {

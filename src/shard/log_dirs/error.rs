@@ -1,9 +1,13 @@
 //! Why a broker refuses to start with its log directories.
 
+use std::error::Error;
 use std::path::PathBuf;
+use std::{io, iter};
 
+use corelog_base::model::counted;
 use corelog_controller::DataDirectoryError;
 use corelog_io::file_error::FileError;
+use corelog_io::os_error::Shortage;
 use corelog_writer::log_dir::LogDir;
 
 #[derive(Debug, thiserror::Error)]
@@ -34,14 +38,36 @@ pub enum LogDirsError {
     )]
     Undeclared { path: PathBuf },
     #[error(
-        "log.dirs has the new directory {0}, and no longer has {1}, which holds the only replica of {partition}: correct log.dirs, or give \
+        "{} cannot be used ({reason}), and the list of this broker's replicas in it is lost: repair its disk, or give up those \
+         replicas by removing it from log.dirs",
+        path.display()
+    )]
+    Unlisted { path: PathBuf, reason: String },
+    #[error(
+        "this single node has lost its metadata log, and with it the topics whose logs are in {0}: mount the disk that has \
+         __metadata. To start without topics, empty each log directory and run `corelog log replace-dir` on it",
+        used.display()
+    )]
+    TopicsLost { used: PathBuf },
+    #[error(
+        "log.dirs has the new directory {0}, and no longer has {1}, which holds {2}: correct log.dirs and check the mounts, or give \
          up the replicas in {1} with `corelog log replace-dir {0}`",
-        added.display(), removed.display()
+        added.display(), removed.display(), counted(*replica_count, "replica")
     )]
     Mistyped {
         added: PathBuf,
         removed: PathBuf,
+        replica_count: usize,
+    },
+    #[error(
+        "{partition} was moved from {0} to {1} after an unclean stop, but the journal of {0} has its newest records: move it back, start \
+         the broker, and then use `corelog partition move`",
+        former.display(), found.display()
+    )]
+    MovedWithoutJournal {
         partition: String,
+        former: PathBuf,
+        found: PathBuf,
     },
     #[error("{} has format version {version}, which needs a newer release", path.display())]
     Version { path: PathBuf, version: u32 },
@@ -61,6 +87,14 @@ impl LogDirsError {
         let failure = |dir: &LogDir| Some((dir.path().to_owned(), dir.failure()?.to_string()));
         Self::AllOffline(directories.iter().filter_map(failure).collect())
     }
+}
+
+/// Whether the process has run out of something, such as file descriptors. That says nothing about a disk, so it ends a start instead of
+/// taking a directory offline. A lack of space does concern one disk.
+pub fn is_process_shortage(error: &(dyn Error + 'static)) -> bool {
+    let causes = iter::successors(Some(error), |error| (*error).source());
+    let mut shortages = causes.filter_map(|cause| Shortage::of(cause.downcast_ref::<io::Error>()?));
+    shortages.any(|shortage| shortage != Shortage::Space)
 }
 
 fn list_failures(failures: &[(PathBuf, String)]) -> String {

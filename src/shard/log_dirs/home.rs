@@ -1,8 +1,8 @@
 //! Finds the home directory: the one that holds the metadata log, the voter's identity and the table of replica locations.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use super::error::LogDirsError;
+use super::error::{LogDirsError, is_process_shortage};
 use super::stamp;
 use corelog_base::config::BrokerConfig;
 use corelog_controller::{METADATA_DIRECTORY, evidence_of_use};
@@ -11,7 +11,13 @@ use corelog_io::fs;
 /// Changes nothing. Blocks.
 pub fn find_home(config: &BrokerConfig) -> Result<PathBuf, LogDirsError> {
     if !config.has_several_directories() {
-        return Ok(config.log_dir.clone());
+        let only = config.log_dir.clone();
+        // Opening the metadata log reports errors.
+        let lacks_home = matches!(fs::try_exists(only.join(METADATA_DIRECTORY)), Ok(false));
+        if lacks_home && stamp::is_formatted(&only)? {
+            return Err(LogDirsError::HomeMissing { used: only });
+        }
+        return Ok(only);
     }
     let (mut all, configured) = (config.log_dirs(), config.metadata_log_dir());
     all.extend(configured.clone().filter(|home| !all.contains(home)));
@@ -24,26 +30,36 @@ pub fn find_home(config: &BrokerConfig) -> Result<PathBuf, LogDirsError> {
             Err(LogDirsError::HomeElsewhere { configured, found })
         }
         (Some(found), None, _) => Ok(found),
-        (None, _, configured) => new_home(&all, configured),
+        (None, _, configured) => new_home(&all, configured, config.cluster.is_single),
     }
 }
 
-/// A node that has been in use gets a new home only on an operator's word, because the old one may just be unmounted.
-fn new_home(all: &[PathBuf], configured: Option<PathBuf>) -> Result<PathBuf, LogDirsError> {
-    // A directory that cannot be read may be the home.
-    let may_be_used = |dir: &Path| !matches!(evidence_of_use(dir), Ok(None));
-    let is_used = |dir: &&PathBuf| matches!(evidence_of_use(dir), Ok(Some(_)));
-    let Some(used) = all.iter().find(is_used) else {
-        for dir in all {
-            evidence_of_use(dir)?;
+/// A node that has been in use gets a new home only on an operator's word, because the old one may just be unmounted. It may be any empty or
+/// unreadable directory, so the declaration of another directory is not enough.
+fn new_home(
+    all: &[PathBuf],
+    configured: Option<PathBuf>,
+    is_single: bool,
+) -> Result<PathBuf, LogDirsError> {
+    let (mut used, mut unreadable) = (None, None);
+    let (mut declared, mut undeclared) = (Vec::new(), None);
+    for dir in all {
+        match evidence_of_use(dir) {
+            Ok(Some(_)) => used = used.or(Some(dir.clone())),
+            Ok(None) if stamp::is_declared_replaced(dir)? => declared.push(dir.clone()),
+            Ok(None) => undeclared = undeclared.or(Some(dir.clone())),
+            Err(error) if is_process_shortage(&error) => return Err(error.into()),
+            Err(error) => unreadable = unreadable.or(Some(error)),
         }
-        return Ok(configured.unwrap_or_else(|| all[0].clone()));
-    };
-    let declared = all.iter().find(|dir| {
-        configured.as_ref().is_none_or(|home| home == *dir)
-            && !may_be_used(dir)
-            && stamp::is_declared_replaced(dir).unwrap_or(false)
-    });
-    let missing = || LogDirsError::HomeMissing { used: used.clone() };
-    declared.cloned().ok_or_else(missing)
+    }
+    let home = configured.or(declared.first().cloned());
+    let home = home.unwrap_or_else(|| all[0].clone());
+    match (used, unreadable, undeclared) {
+        (Some(used), ..) if !declared.contains(&home) => Err(LogDirsError::HomeMissing { used }),
+        (_, Some(error), _) => Err(error.into()),
+        (.., Some(path)) if !declared.is_empty() => Err(LogDirsError::Undeclared { path }),
+        // It would found a new cluster, to which the used directories are foreign.
+        (Some(used), ..) if is_single => Err(LogDirsError::TopicsLost { used }),
+        _ => Ok(home),
+    }
 }

@@ -18,7 +18,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 
-pub use error::LogDirsError;
+pub use error::{LogDirsError, is_process_shortage};
 pub use home::find_home;
 pub use inspect::{damaged_stamp, offline_at_start};
 pub use shared::{LogDirs, MoveProgress, MoveRefusal, Placing, ReplicaMove};

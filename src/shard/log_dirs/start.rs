@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::copies::{self, Candidate, Listing, Surplus};
-use super::error::LogDirsError;
+use super::error::{LogDirsError, is_process_shortage};
 use super::shared::{LogDirs, Placing};
 use super::stamp::{REPLACED_FILE, Stamp};
 use super::survey::{Found, Survey};
@@ -75,15 +75,13 @@ pub fn start(
         config,
         image,
         table: reordered_table(&survey),
-        failures: (survey.directories.iter())
-            .map(|directory| survey.failure(directory))
-            .collect(),
+        failures: survey.failures(),
         survey,
         doubtful: Vec::new(),
         surplus: Vec::new(),
     };
-    start.check_removals()?;
     start.locate_replicas()?;
+    start.survey.check_all_listed(&start.failures)?;
     start.report_losses();
     if start.table != start.survey.table {
         match start.table.write(&config.log_dir) {
@@ -157,7 +155,7 @@ impl<'a> Start<'a> {
         all.filter(|index| self.is_online(*index)).collect()
     }
 
-    /// An error of the home directory ends the start. Any other directory goes offline.
+    /// An error of the home directory ends the start, as does a shortage in the process. Any other directory goes offline.
     fn offline_if_failed<T>(
         &mut self,
         index: LogDirIndex,
@@ -170,41 +168,12 @@ impl<'a> Start<'a> {
                 | LogDirsError::Journal(JournalError::Version { .. })),
             ) => Err(error),
             Err(error) if self.path(index) == self.config.log_dir => Err(error),
+            Err(error) if is_process_shortage(&error) => Err(error),
             Err(error) => {
                 self.failures[index.position()].get_or_insert(error.to_string());
                 Ok(None)
             }
         }
-    }
-
-    /// The only replicas that the stored table has in a directory which `log.dirs` no longer has, each with that directory.
-    fn only_replicas_of_removed(&self) -> impl Iterator<Item = (Assigned<'a>, &Directory)> {
-        let stored = &self.survey.table;
-        let only = self.assigned().filter(|own| !own.state.is_replicated());
-        only.filter_map(move |own| {
-            let directory = stored.replicas.get(&own.id)?.directory;
-            let is_removed = self.survey.place_of(directory).is_none();
-            is_removed.then(|| (own, &stored.directories[directory.position()]))
-        })
-    }
-
-    /// A mistyped path looks like one removed and one added directory, and would empty the only replicas of a sound disk.
-    fn check_removals(&self) -> Result<(), LogDirsError> {
-        let mut all = self.survey.directories.iter();
-        let Some(added) = all.find(|at| at.known.is_none() && at.found == Found::UNDECLARED) else {
-            return Ok(());
-        };
-        for (own, removed) in self.only_replicas_of_removed() {
-            let stamp = Stamp::read(Path::new(&removed.path));
-            if stamp.is_ok_and(|stamp| stamp.is_some_and(|stamp| stamp.id == removed.id)) {
-                return Err(LogDirsError::Mistyped {
-                    added: added.path.clone(),
-                    removed: PathBuf::from(&removed.path),
-                    partition: own.name(),
-                });
-            }
-        }
-        Ok(())
     }
 
     fn locate_replicas(&mut self) -> Result<(), LogDirsError> {
@@ -219,6 +188,7 @@ impl<'a> Start<'a> {
                 );
             }
         }
+        let mut moved_by_hand = BTreeMap::<_, Vec<_>>::new();
         for own in self.assigned() {
             let listed = listings
                 .iter()
@@ -234,10 +204,37 @@ impl<'a> Start<'a> {
                 candidates.extend(self.offline_if_failed(index, candidate)?.flatten());
             }
             if located.is_none_or(|index| self.is_online(index)) {
+                if let Some(location) = self.table.replicas.get(&own.id)
+                    && let Some(found) = copies::moved_by_hand(location, &candidates)
+                {
+                    let of_former = moved_by_hand.entry(location.directory).or_default();
+                    of_former.push((own, found));
+                }
                 self.choose_among(own, &candidates);
             }
         }
+        for (former, replicas) in moved_by_hand {
+            self.check_not_journaled(former, &replicas)?;
+        }
         Ok(())
+    }
+
+    /// A journal is replayed only into its own directory, and is then emptied. Each of `moved` has the directory in which it was found.
+    fn check_not_journaled(
+        &mut self,
+        former: LogDirIndex,
+        moved: &[(Assigned<'_>, LogDirIndex)],
+    ) -> Result<(), LogDirsError> {
+        let journal = StoredJournal::read(self.path(former));
+        let journal = self.offline_if_failed(former, journal)?.unwrap_or_default();
+        match moved.iter().find(|(own, _)| journal.has_entries(own.id)) {
+            Some((own, found)) => Err(LogDirsError::MovedWithoutJournal {
+                partition: own.name(),
+                former: self.path(former).to_owned(),
+                found: self.path(*found).to_owned(),
+            }),
+            None => Ok(()),
+        }
     }
 
     fn choose_among(&mut self, own: Assigned<'_>, candidates: &[Candidate]) {
@@ -292,11 +289,14 @@ impl<'a> Start<'a> {
                 );
             }
         }
-        let lost = self.only_replicas_of_removed().map(|(own, _)| own);
-        let lost = lost.filter(|own| !self.table.replicas.contains_key(&own.id));
+        let is_lost = |own: &Assigned| {
+            (self.survey.is_table_lost || self.survey.table.replicas.contains_key(&own.id))
+                && !self.table.replicas.contains_key(&own.id)
+        };
+        let only = || self.assigned().filter(|own| !own.state.is_replicated());
         log_names(
-            lost,
-            "these partitions had their only replica in that directory, and have lost their local records",
+            only().filter(is_lost),
+            "the only replica of these partitions is in none of the log directories, so they have lost their local records",
         );
         for directory in &self.survey.directories {
             if self.survey.is_stale(directory) {
@@ -306,9 +306,8 @@ impl<'a> Start<'a> {
         }
         let is_stale =
             |own: &Assigned| (self.table.replicas.get(&own.id)).is_some_and(|at| at.is_stale);
-        let only = self.assigned().filter(|own| !own.state.is_replicated());
         log_names(
-            only.filter(is_stale),
+            only().filter(is_stale),
             "these partitions have no other replica, and may have lost acknowledged records",
         );
     }

@@ -1,8 +1,9 @@
 //! Looks at each path in `log.dirs` at a start, and decides which of the table's directories it is. Changes nothing.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use super::error::LogDirsError;
+use super::error::{LogDirsError, is_process_shortage};
 use super::stamp::{self, Stamp};
 use super::table::{Directory, LogDirIndex, Table};
 use corelog_base::config::BrokerConfig;
@@ -63,7 +64,48 @@ impl Survey {
             return Err(LogDirsError::Undeclared { path });
         }
         survey.match_missing();
+        survey.check_all_listed(&survey.failures())?;
+        survey.check_removals()?;
         Ok(survey)
+    }
+
+    /// Without a table, the replicas of an offline directory are unknown, and would be created again elsewhere.
+    pub fn check_all_listed(&self, failures: &[Option<String>]) -> Result<(), LogDirsError> {
+        let mut all = self.directories.iter().zip(failures);
+        let offline = all.find_map(|(directory, why)| Some((directory.path.clone(), why.clone()?)));
+        match offline.filter(|_| self.is_table_lost) {
+            Some((path, reason)) => Err(LogDirsError::Unlisted { path, reason }),
+            None => Ok(()),
+        }
+    }
+
+    /// A mistyped path looks like one removed and one added directory, and so does a new mount point whose disk is not mounted. Each
+    /// directory that is declared replaced accounts for one removal.
+    fn check_removals(&self) -> Result<(), LogDirsError> {
+        let new = || self.directories.iter().filter(|at| at.known.is_none());
+        let is_unexplained =
+            |at: &&Surveyed| matches!(at.found, Found::UNDECLARED | Found::Unreadable(_));
+        let Some(added) = new().find(is_unexplained) else {
+            return Ok(());
+        };
+        let mut replica_counts = BTreeMap::<_, usize>::new();
+        for location in self.table.replicas.values() {
+            *replica_counts.entry(location.directory).or_default() += 1;
+        }
+        replica_counts.retain(|stored, _| self.place_of(*stored).is_none());
+        let path_of = |stored: LogDirIndex| &self.table.directories[stored.position()].path;
+        let mut removed = Vec::from_iter(replica_counts);
+        let declared = new().filter(|at| at.found == Found::DECLARED);
+        let declared: Vec<_> = declared.map(|at| absolute_path(&at.path)).collect();
+        removed.sort_by_key(|(stored, _)| !declared.contains(&path_of(*stored).into()));
+        match removed.get(declared.len()) {
+            Some(&(stored, replica_count)) => Err(LogDirsError::Mistyped {
+                added: added.path.clone(),
+                removed: path_of(stored).into(),
+                replica_count,
+            }),
+            None => Ok(()),
+        }
     }
 
     /// The table's entry for a surveyed directory.
@@ -88,6 +130,12 @@ impl Survey {
             (Found::Own(stamp), None) => stamp.is_some() && !self.table.directories.is_empty(),
             (Found::Blank { .. } | Found::Unreadable(_), _) => false,
         }
+    }
+
+    /// In the order of `log.dirs`.
+    pub fn failures(&self) -> Vec<Option<String>> {
+        let all = self.directories.iter();
+        all.map(|directory| self.failure(directory)).collect()
     }
 
     /// Why the directory must stay offline, if it must.
@@ -119,7 +167,7 @@ impl Survey {
             Err(
                 error @ (LogDirsError::File(_)
                 | LogDirsError::Identity(DataDirectoryError::Io { .. })),
-            ) => Ok(Found::Unreadable(error.to_string())),
+            ) if !is_process_shortage(&error) => Ok(Found::Unreadable(error.to_string())),
             found => found,
         }
     }
@@ -195,7 +243,7 @@ impl Survey {
             directory.known = Some(stored);
         }
         for directory in &mut self.directories {
-            if directory.found == (Found::Blank { is_declared: true }) {
+            if directory.found == Found::DECLARED {
                 directory.known = None;
             }
         }
@@ -210,6 +258,7 @@ impl Survey {
 }
 
 impl Found {
+    pub const DECLARED: Self = Self::Blank { is_declared: true };
     pub const UNDECLARED: Self = Self::Blank { is_declared: false };
 }
 

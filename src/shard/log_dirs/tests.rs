@@ -8,6 +8,7 @@ use corelog_base::config::BrokerConfig;
 use corelog_base::model::{NodeId, PartitionIndex, TopicId, TopicName, TopicPartition};
 use corelog_controller::{METADATA_DIRECTORY, write_meta_properties};
 use corelog_io::clock::Monotonic;
+use corelog_io::fault_point::planned::{self, Fault};
 use corelog_metadata::{ClusterId, DirectoryId, Loss, MetadataImage, MetadataRecord, Partition};
 use corelog_storage::directory::future_directory::FutureDirectory;
 use corelog_storage::directory::move_count;
@@ -19,6 +20,7 @@ const NODE: NodeId = NodeId(1);
 struct Node {
     root: tempfile::TempDir,
     image: MetadataImage,
+    is_single: bool,
 }
 
 fn id(index: i32) -> TopicPartition {
@@ -47,6 +49,7 @@ impl Node {
         let node = Self {
             root: tempfile::tempdir().unwrap(),
             image: MetadataImage::new(cluster()).apply(&[created]).unwrap(),
+            is_single: false,
         };
         assert_eq!(node.places(&node.start("a b").unwrap()), ["a", "b"]);
         node.create_replica("a", 0);
@@ -70,6 +73,7 @@ impl Node {
         let dirs = paths.collect::<Vec<_>>().join(",");
         let settings = [("node.id", "1"), ("log.dirs", &dirs)];
         let mut config = BrokerConfig::from_file_settings(settings.into_iter().collect()).unwrap();
+        config.cluster.is_single = self.is_single;
         config.log_dir = find_home(&config)?;
         fs::create_dir_all(config.log_dir.join(METADATA_DIRECTORY)).unwrap();
         write_meta_properties(&config.log_dir, cluster(), NODE, DirectoryId(1)).unwrap();
@@ -210,13 +214,80 @@ fn a_lost_home_needs_a_declaration_and_the_other_logs_are_kept() {
 }
 
 #[test]
-fn a_mistyped_path_does_not_empty_an_only_replica() {
+fn a_mistyped_path_or_an_unmounted_new_mount_point_empties_no_replica() {
     let node = Node::new();
-    assert!(matches!(
-        node.start("a bb"),
-        Err(LogDirsError::Mistyped { .. })
-    ));
-    assert_eq!(node.places(&node.start("a b").unwrap()), ["a", "b"]);
+    let is_refused = |names| matches!(node.start(names), Err(LogDirsError::Mistyped { .. }));
+    fs::write(node.path("file"), "").unwrap();
+    assert!(is_refused("a bb") && is_refused("a file/b"));
+    node.rename("b", "unmounted");
+    assert!(is_refused("a c"));
+    node.rename("unmounted", "c");
+    assert_eq!(node.places(&node.start("a c").unwrap()), ["a", "c"]);
+}
+
+#[test]
+fn a_disk_can_be_added_at_the_start_at_which_another_is_replaced() {
+    for replacement in ["b", "c"] {
+        let node = Node::new();
+        node.rename("b", "lost");
+        node.declare_replaced(replacement);
+        let started = node.start(&format!("a {replacement} new")).unwrap();
+        assert_eq!(started.log_dirs.in_use().count(), 3);
+    }
+}
+
+#[test]
+fn replacing_one_disk_does_not_give_up_an_unmounted_home() {
+    for names in ["a b", "a b c"] {
+        let node = Node::new();
+        node.start(names).unwrap();
+        node.rename("a", "unmounted");
+        node.rename("b", "lost");
+        node.declare_replaced("b");
+        let refused = node.start(names);
+        assert!(matches!(refused, Err(LogDirsError::Undeclared { path }) if path.ends_with("a")));
+        node.rename("unmounted", "a");
+        assert_eq!(node.places(&node.start(names).unwrap())[0], "a");
+    }
+}
+
+#[test]
+fn a_single_node_without_its_home_founds_no_cluster_beside_its_old_logs() {
+    let mut node = Node::new();
+    node.is_single = true;
+    let refused = node.start("b");
+    assert!(matches!(refused, Err(LogDirsError::HomeMissing { .. })));
+    node.rename("a", "lost");
+    node.declare_replaced("a");
+    let refused = node.start("a b");
+    assert!(matches!(refused, Err(LogDirsError::TopicsLost { .. })));
+}
+
+#[test]
+fn without_the_table_the_replicas_of_an_unreadable_directory_are_not_created_elsewhere() {
+    for unreadable in ["b/directory.stamp", "b/t-1/move.count"] {
+        let node = Node::new();
+        fs::remove_file(node.path("a/__metadata/log-directories")).unwrap();
+        let _absent = fs::remove_file(node.path(unreadable));
+        std::os::unix::fs::symlink(node.path(unreadable), node.path(unreadable)).unwrap();
+        let refused = node.start("a b");
+        assert!(matches!(refused, Err(LogDirsError::Unlisted { .. })));
+        fs::remove_file(node.path(unreadable)).unwrap();
+        assert_eq!(node.places(&node.start("a b").unwrap()), ["a", "b"]);
+    }
+}
+
+#[test]
+fn a_shortage_of_memory_ends_the_start_and_takes_no_directory_offline() {
+    let change_count = planned::for_each_change(|at| {
+        let node = Node::new();
+        let fault = Fault::Fails(std::io::ErrorKind::OutOfMemory);
+        let (started, is_met) = planned::with(at, fault, || node.start("a b c"));
+        let started = started.or_else(|_| node.start("a b c")).unwrap();
+        assert_eq!(started.log_dirs.in_use().count(), 3, "change {at}");
+        is_met
+    });
+    assert!(change_count > 0);
 }
 
 #[test]
@@ -309,7 +380,6 @@ fn a_copy_in_a_returning_directory_never_outranks_the_replica() {
 
 #[test]
 fn reordered_paths_start_on_a_full_disk() {
-    use corelog_io::fault_point::planned::{self, Fault};
     let node = Node::new();
     let (started, _) = planned::with(0, Fault::DiskFull, || node.start("b a"));
     assert_eq!(node.places(&started.unwrap()), ["a", "b"]);

@@ -8,11 +8,11 @@ use std::time::{Duration, Instant};
 use super::disks::DiskProposal;
 use super::progress::{Progress, ProgressBar};
 use super::proposal::{MoveState, Proposal, ProposedMove};
+use super::supervision::{Moves, POLL_INTERVAL, allow_outage, supervise, verdict};
 use super::throttle::Throttle;
-use super::{CANCEL_MOVES, MoveOptions, WAIT_FOR_MOVES, some_of};
+use super::{MoveOptions, WAIT_FOR_MOVES, some_of};
 use crate::cli::cluster_arguments::ClusterArguments;
 use crate::cli::exit::{CliError, Outcome};
-use crate::cli::signals::on_first_signal;
 use crate::cli::{print, tell, to_json};
 use corelog_base::model::{NodeId, counted};
 use corelog_client::cluster::{Cluster, Topics};
@@ -20,11 +20,6 @@ use corelog_client::error::{ClientError, ErrorCode};
 use corelog_client::metadata::{ClusterMetadata, TopicPartition};
 use corelog_client::outage::Outage;
 use corelog_metadata::health::ConnectionFlags;
-
-pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(400);
-
-/// Without `--timeout`, how long the cluster may be unavailable once the moves have started.
-pub(super) const OUTAGE_MAX: Duration = Duration::from_secs(120);
 
 /// How long a move must look superseded before it counts as superseded. A broker's metadata may lag behind the controller's.
 const METADATA_LAG_MAX: Duration = Duration::from_secs(3);
@@ -95,17 +90,6 @@ pub(super) fn conclude(
     result.map(|()| Outcome::Done)
 }
 
-/// The flag that the first Ctrl-C or SIGTERM sets from now on. The steps of a command share it.
-pub(super) fn interruption() -> Result<&'static AtomicBool, CliError> {
-    static IS_WATCHED: AtomicBool = AtomicBool::new(false);
-    static IS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
-    if !IS_WATCHED.swap(true, Ordering::Relaxed) {
-        on_first_signal(|_| IS_INTERRUPTED.store(true, Ordering::Relaxed))
-            .map_err(CliError::Signals)?;
-    }
-    Ok(&IS_INTERRUPTED)
-}
-
 pub(super) fn execute(
     cluster: &mut Cluster,
     proposal: &mut Proposal,
@@ -118,49 +102,13 @@ pub(super) fn execute(
         Some(rate) => Throttle::prepare(cluster, proposal, rate)?,
         None => Throttle::default(),
     };
-    let is_interrupted = interruption()?;
-    let flags = options.cluster.flags();
-    let (wait, cancel) = (flags.command(WAIT_FOR_MOVES), flags.command(CANCEL_MOVES));
-    let left_running = |error: ClientError| {
-        CliError::Input(format!(
-            "{error}; the moves continue: follow them with `{wait}`, or stop them with `{cancel}`"
-        ))
-    };
     let mut run = Run::new(cluster, &options.cluster, &mut proposal.moves);
-    let started = run.start(&throttle);
-    if started.is_ok() && !options.no_wait {
-        run.follow(is_interrupted).map_err(left_running)?;
-    }
-    let was_interrupted = is_interrupted.load(Ordering::Relaxed);
-    if was_interrupted {
-        tell("cancelling the moves in progress; a second signal leaves them running");
-    }
-    if was_interrupted || started.is_err() {
-        let cancelled = run.cancel();
-        // Why the start failed matters more than why the cancellation then failed too.
-        if started.is_ok() {
-            cancelled.map_err(left_running)?;
-        }
-    }
-    if run.has_met_conflict() && !throttle.set.is_empty() {
-        // The other operation may have set its throttle after this command read the values to restore.
-        tell(&format!(
-            "the throttle stays for the other operation: `{wait}` removes it"
-        ));
-    } else if run.in_progress().next().is_none() {
-        let restored = run.retry(|cluster| cluster.alter_many_configs(&throttle.restore));
-        if let Err(error) = restored {
-            tell(&format!(
-                "cannot remove the throttle: {error}; `{wait}` removes it"
-            ));
-        }
-    }
-    started?;
+    supervise(&mut run, &throttle, options)?;
     run.elect_preferred_leaders();
     run.verdict()
 }
 
-/// Moves that a command has started or has found in progress.
+/// Moves between brokers.
 pub(super) struct Run<'a> {
     cluster: &'a mut Cluster,
     flags: ConnectionFlags,
@@ -177,73 +125,14 @@ impl<'a> Run<'a> {
         arguments: &ClusterArguments,
         moves: &'a mut [ProposedMove],
     ) -> Self {
-        let limit = arguments.timeout_or(OUTAGE_MAX);
-        cluster.wait().restart(limit, Duration::ZERO);
         Self {
+            outage: allow_outage(cluster, arguments),
             cluster,
             flags: arguments.flags(),
-            outage: Outage::new(limit),
             moves,
             suspects: BTreeMap::new(),
             rejections: Vec::new(),
         }
-    }
-
-    fn start(&mut self, throttle: &Throttle) -> Result<(), CliError> {
-        self.retry(|cluster| cluster.alter_many_configs(&throttle.set))?;
-        let mut changes = Vec::new();
-        for proposed in self.moves.iter_mut() {
-            proposed.state = MoveState::InProgress;
-            changes.push((proposed.name.clone(), Some(proposed.target.clone())));
-        }
-        let rejected = self.retry(|cluster| cluster.start_reassignments(&changes))?;
-        let mut rejected: BTreeMap<_, _> = rejected.into_iter().collect();
-        for proposed in self.moves.iter_mut() {
-            if let Some(error) = rejected.remove(&proposed.name) {
-                proposed.state = MoveState::Rejected;
-                self.rejections.push(error);
-            }
-        }
-        Ok(())
-    }
-
-    /// Returns when no move is in progress, or when `is_interrupted` is set.
-    pub fn follow(&mut self, is_interrupted: &AtomicBool) -> Result<(), ClientError> {
-        let mut bar = ProgressBar::new();
-        while !is_interrupted.load(Ordering::Relaxed) {
-            let metadata = self.refresh()?;
-            if self.in_progress().next().is_none() {
-                break;
-            }
-            bar.update(&self.measure(&metadata));
-            thread::sleep(POLL_INTERVAL);
-        }
-        Ok(())
-    }
-
-    /// Cancels the moves that still have the target that this command gave them.
-    fn cancel(&mut self) -> Result<(), ClientError> {
-        let listed = self.retry(Cluster::list_reassignments)?;
-        let own = self.in_progress().filter(|proposed| {
-            let listed = listed.get(&proposed.name);
-            listed.is_some_and(|listed| listed.target == proposed.target)
-        });
-        let changes: Vec<_> = own.map(|proposed| (proposed.name.clone(), None)).collect();
-        let rejected = self.retry(|cluster| cluster.alter_reassignments(&changes))?;
-        let mut continuing = BTreeSet::new();
-        for (name, error) in rejected {
-            if error.code() != Some(ErrorCode::NO_REASSIGNMENT_IN_PROGRESS) {
-                continuing.insert(name);
-                self.rejections.push(error);
-            }
-        }
-        self.refresh()?;
-        for proposed in self.moves.iter_mut() {
-            if proposed.state == MoveState::InProgress && !continuing.contains(&proposed.name) {
-                proposed.state = MoveState::Cancelled;
-            }
-        }
-        Ok(())
     }
 
     /// A reassignment keeps the leader if it can, so a new preferred leader needs an election. Failure only delays the change of leader.
@@ -280,24 +169,8 @@ impl<'a> Run<'a> {
                 "another operation cancelled or replaced the move of {names}"
             ));
         }
-        let cancelled_count = with(MoveState::Cancelled).count();
-        if cancelled_count > 0 {
-            problems.push(format!("{} cancelled", counted(cancelled_count, "move")));
-        }
-        if problems.is_empty() {
-            return Ok(());
-        }
-        Err(CliError::Input(format!(
-            "{} of {} completed; {}",
-            with(MoveState::Completed).count(),
-            counted(self.moves.len(), "move"),
-            problems.join("; ")
-        )))
-    }
-
-    fn has_met_conflict(&self) -> bool {
-        let mut codes = self.rejections.iter().map(ClientError::code);
-        codes.any(|code| code == Some(ErrorCode::REASSIGNMENT_IN_PROGRESS))
+        let all = counted(self.moves.len(), "move");
+        verdict(&all, |state| with(state).count(), problems)
     }
 
     fn in_progress(&self) -> impl Iterator<Item = &ProposedMove> {
@@ -365,32 +238,75 @@ impl<'a> Run<'a> {
         }
         progress
     }
-
-    fn retry<T>(
-        &mut self,
-        request: impl FnMut(&mut Cluster) -> Result<T, ClientError>,
-    ) -> Result<T, ClientError> {
-        retry(self.cluster, &mut self.outage, request)
-    }
 }
 
-/// Repeats an idempotent request while the cluster is unavailable.
-pub(super) fn retry<T>(
-    cluster: &mut Cluster,
-    outage: &mut Outage,
-    mut request: impl FnMut(&mut Cluster) -> Result<T, ClientError>,
-) -> Result<T, ClientError> {
-    loop {
-        match request(cluster) {
-            Ok(answer) => {
-                outage.end();
-                return Ok(answer);
-            }
-            Err(error) => {
-                let report = |error: &ClientError| tell(&format!("{error}; retrying"));
-                outage.bear(cluster, error, report)?;
+impl Moves for Run<'_> {
+    fn start(&mut self) -> Result<(), ClientError> {
+        let mut changes = Vec::new();
+        for proposed in self.moves.iter_mut() {
+            proposed.state = MoveState::InProgress;
+            changes.push((proposed.name.clone(), Some(proposed.target.clone())));
+        }
+        let rejected = self.retry(|cluster| cluster.start_reassignments(&changes))?;
+        let mut rejected: BTreeMap<_, _> = rejected.into_iter().collect();
+        for proposed in self.moves.iter_mut() {
+            if let Some(error) = rejected.remove(&proposed.name) {
+                proposed.state = MoveState::Rejected;
+                self.rejections.push(error);
             }
         }
+        Ok(())
+    }
+
+    fn follow(&mut self, is_interrupted: &AtomicBool) -> Result<(), ClientError> {
+        let mut bar = ProgressBar::new();
+        while !is_interrupted.load(Ordering::Relaxed) {
+            let metadata = self.refresh()?;
+            if !self.is_in_progress() {
+                break;
+            }
+            bar.update(&self.measure(&metadata));
+            thread::sleep(POLL_INTERVAL);
+        }
+        Ok(())
+    }
+
+    /// Cancels the moves that still have the target that this command gave them.
+    fn cancel(&mut self) -> Result<(), ClientError> {
+        let listed = self.retry(Cluster::list_reassignments)?;
+        let own = self.in_progress().filter(|proposed| {
+            let listed = listed.get(&proposed.name);
+            listed.is_some_and(|listed| listed.target == proposed.target)
+        });
+        let changes: Vec<_> = own.map(|proposed| (proposed.name.clone(), None)).collect();
+        let rejected = self.retry(|cluster| cluster.alter_reassignments(&changes))?;
+        let mut continuing = BTreeSet::new();
+        for (name, error) in rejected {
+            if error.code() != Some(ErrorCode::NO_REASSIGNMENT_IN_PROGRESS) {
+                continuing.insert(name);
+                self.rejections.push(error);
+            }
+        }
+        self.refresh()?;
+        for proposed in self.moves.iter_mut() {
+            if proposed.state == MoveState::InProgress && !continuing.contains(&proposed.name) {
+                proposed.state = MoveState::Cancelled;
+            }
+        }
+        Ok(())
+    }
+
+    fn has_met_conflict(&self) -> bool {
+        let mut codes = self.rejections.iter().map(ClientError::code);
+        codes.any(|code| code == Some(ErrorCode::REASSIGNMENT_IN_PROGRESS))
+    }
+
+    fn is_in_progress(&self) -> bool {
+        self.in_progress().next().is_some()
+    }
+
+    fn connection(&mut self) -> (&mut Cluster, &mut Outage) {
+        (self.cluster, &mut self.outage)
     }
 }
 

@@ -12,6 +12,7 @@ pub(super) mod partitions;
 mod plan_file;
 mod progress;
 mod proposal;
+mod supervision;
 mod survey;
 mod throttle;
 

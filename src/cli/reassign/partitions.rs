@@ -13,6 +13,7 @@ use super::disks::{self, DiskMove, DiskRun};
 use super::execution::{Run, carry_out};
 use super::plan_file::{self, Placement, Targets, Wanted};
 use super::proposal::{MoveState, Proposal, ProposedMove};
+use super::supervision::Moves;
 use super::survey::Survey;
 use super::{MOVE_HELP, MoveOptions, node_list, throttle};
 use crate::cli::cluster_arguments::ClusterArguments;

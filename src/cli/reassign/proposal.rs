@@ -16,7 +16,7 @@ use corelog_client::metadata::TopicPartition;
 use corelog_metadata::balance::Move;
 
 /// The rate per broker from which the time is estimated if there is no throttle.
-pub(super) const ASSUMED_BYTES_PER_SECOND: u64 = 100_000_000;
+const ASSUMED_BYTES_PER_SECOND: u64 = 100_000_000;
 
 /// The text lists this many moves. JSON lists all.
 pub(super) const MOVES_SHOWN_MAX: usize = 20;
@@ -52,6 +52,13 @@ pub(super) enum MoveState {
     Rejected,
     /// Another operation cancelled the move, gave the partition another target, or deleted the topic.
     Superseded,
+}
+
+/// What a plan copies, and how fast.
+pub(super) struct Cost {
+    pub copy_bytes: u64,
+    pub busiest_broker_bytes: u64,
+    pub throttle: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -170,14 +177,14 @@ impl Proposal {
         self.moves.iter().map(ProposedMove::copy_bytes).sum()
     }
 
-    /// The time that the busiest broker needs to send or receive its share.
-    fn estimated_seconds(&self) -> u64 {
+    fn cost(&self) -> Cost {
         let loads = self.loads.values();
-        let busiest = loads
-            .map(|load| load.sent_bytes.max(load.received_bytes))
-            .max();
-        let rate = self.throttle.unwrap_or(ASSUMED_BYTES_PER_SECOND);
-        busiest.unwrap_or(0).div_ceil(rate)
+        let busiest = loads.map(|load| load.sent_bytes.max(load.received_bytes));
+        Cost {
+            copy_bytes: self.copy_bytes(),
+            busiest_broker_bytes: busiest.max().unwrap_or(0),
+            throttle: self.throttle,
+        }
     }
 
     /// A superset of Kafka's reassignment JSON.
@@ -192,7 +199,7 @@ impl Proposal {
             "partitions": partitions.collect::<Vec<_>>(),
             "brokers": brokers.collect::<Vec<_>>(),
             "copy_bytes": self.copy_bytes(),
-            "estimated_seconds": self.estimated_seconds(),
+            "estimated_seconds": self.cost().estimated_seconds(),
             "throttle_bytes_per_second": self.throttle,
             "notes": self.notes,
         })
@@ -246,27 +253,53 @@ impl Load {
     }
 }
 
+impl Cost {
+    pub fn estimated_seconds(&self) -> u64 {
+        self.busiest_broker_bytes.div_ceil(self.bytes_per_second())
+    }
+
+    fn bytes_per_second(&self) -> u64 {
+        self.throttle.unwrap_or(ASSUMED_BYTES_PER_SECOND)
+    }
+}
+
+impl fmt::Display for Cost {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "{} to copy, about {} at {}/s per broker ({})",
+            DecimalBytes(self.copy_bytes),
+            HumanDuration(Duration::from_secs(self.estimated_seconds().max(1))),
+            DecimalBytes(self.bytes_per_second()),
+            self.throttle
+                .map_or("assumed; no throttle", |_| "throttled")
+        )
+    }
+}
+
+/// `moves` has the first `MOVES_SHOWN_MAX` of `move_count` moves.
+pub(super) fn write_tables(
+    f: &mut fmt::Formatter<'_>,
+    moves: &Table,
+    move_count: usize,
+    loads: &Table,
+) -> fmt::Result {
+    writeln!(f, "{moves}")?;
+    if move_count > MOVES_SHOWN_MAX {
+        let more = move_count - MOVES_SHOWN_MAX;
+        writeln!(f, "and {more} more; --json lists all")?;
+    }
+    write!(f, "\n{loads}\n\n")
+}
+
 impl fmt::Display for Proposal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.moves.is_empty() {
             f.write_str("no replica needs to move")?;
         } else {
-            writeln!(f, "{}", self.moves_table())?;
-            if self.moves.len() > MOVES_SHOWN_MAX {
-                let more = self.moves.len() - MOVES_SHOWN_MAX;
-                writeln!(f, "and {more} more; --json lists all")?;
-            }
-            write!(
-                f,
-                "\n{}\n\n{}, {} to copy, about {} at {}/s per broker ({})",
-                self.loads_table(),
-                counted(self.moves.len(), "move"),
-                DecimalBytes(self.copy_bytes()),
-                HumanDuration(Duration::from_secs(self.estimated_seconds().max(1))),
-                DecimalBytes(self.throttle.unwrap_or(ASSUMED_BYTES_PER_SECOND)),
-                self.throttle
-                    .map_or("assumed; no throttle", |_| "throttled")
-            )?;
+            let (moves, loads) = (self.moves_table(), self.loads_table());
+            write_tables(f, &moves, self.moves.len(), &loads)?;
+            write!(f, "{}, {}", counted(self.moves.len(), "move"), self.cost())?;
         }
         self.notes.iter().try_for_each(|note| write!(f, "\n{note}"))
     }

@@ -8,12 +8,11 @@ use std::time::{Duration, Instant};
 use super::proposal::DiskMove;
 use crate::cli::cluster_arguments::ClusterArguments;
 use crate::cli::exit::CliError;
-use crate::cli::reassign::execution::{OUTAGE_MAX, POLL_INTERVAL, interruption, retry};
 use crate::cli::reassign::progress::{Progress, ProgressBar};
 use crate::cli::reassign::proposal::MoveState;
+use crate::cli::reassign::supervision::{Moves, POLL_INTERVAL, allow_outage, supervise, verdict};
 use crate::cli::reassign::throttle::Throttle;
-use crate::cli::reassign::{CANCEL_MOVES, MoveOptions, WAIT_FOR_MOVES, some_of};
-use crate::cli::tell;
+use crate::cli::reassign::{MoveOptions, some_of};
 use corelog_base::model::{NodeId, counted};
 use corelog_client::cluster::{Cluster, Topics};
 use corelog_client::directories::Directory;
@@ -44,41 +43,12 @@ pub(super) fn execute(
         Some(rate) => Throttle::prepare_for_directories(cluster, &brokers, rate)?,
         None => Throttle::default(),
     };
-    let is_interrupted = interruption()?;
-    let flags = options.cluster.flags();
-    let (wait, cancel) = (flags.command(WAIT_FOR_MOVES), flags.command(CANCEL_MOVES));
-    let left_running = |error: ClientError| {
-        CliError::Input(format!(
-            "{error}; the moves continue: follow them with `{wait}`, or stop them with `{cancel}`"
-        ))
-    };
     let mut run = DiskRun::new(cluster, &options.cluster, moves);
-    let started = run.start(&throttle);
-    if started.is_ok() && !options.no_wait {
-        run.follow(is_interrupted).map_err(left_running)?;
-    }
-    let was_interrupted = is_interrupted.load(Ordering::Relaxed);
-    if was_interrupted {
-        tell("cancelling the moves in progress; a second signal leaves them running");
-    }
-    if was_interrupted || started.is_err() {
-        let cancelled = run.cancel();
-        if started.is_ok() {
-            cancelled.map_err(left_running)?;
-        }
-    }
-    if run.busy_brokers().is_empty()
-        && let Err(error) = run.retry(|cluster| cluster.alter_many_configs(&throttle.restore))
-    {
-        tell(&format!(
-            "cannot remove the throttle: {error}; `{wait}` removes it"
-        ));
-    }
-    started?;
+    supervise(&mut run, &throttle, options)?;
     run.verdict()
 }
 
-/// Moves that a command has started or has found in progress.
+/// Moves between log directories.
 pub(in crate::cli::reassign) struct DiskRun<'a> {
     cluster: &'a mut Cluster,
     outage: Outage,
@@ -125,69 +95,13 @@ impl<'a> DiskRun<'a> {
         arguments: &ClusterArguments,
         moves: &'a mut [DiskMove],
     ) -> Self {
-        let limit = arguments.timeout_or(OUTAGE_MAX);
-        cluster.wait().restart(limit, Duration::ZERO);
         Self {
+            outage: allow_outage(cluster, arguments),
             cluster,
-            outage: Outage::new(limit),
             moves,
             suspects: BTreeMap::new(),
             rejections: Vec::new(),
         }
-    }
-
-    fn start(&mut self, throttle: &Throttle) -> Result<(), ClientError> {
-        self.retry(|cluster| cluster.alter_many_configs(&throttle.set))?;
-        let nodes: BTreeSet<_> = self.moves.iter().map(|proposed| proposed.broker).collect();
-        for node in nodes {
-            let broker = self.retry(|cluster| running_broker(cluster, node))?;
-            let mut changes = Vec::new();
-            for proposed in self.moves.iter_mut().filter(|it| it.broker == node) {
-                proposed.state = MoveState::InProgress;
-                changes.push((proposed.name.clone(), proposed.target.clone()));
-            }
-            let rejected = self.retry(|cluster| cluster.move_to_directories(&broker, &changes))?;
-            let mut rejected: BTreeMap<_, _> = rejected.into_iter().collect();
-            for proposed in self.moves.iter_mut().filter(|it| it.broker == node) {
-                if let Some(error) = rejected.remove(&proposed.name) {
-                    proposed.state = MoveState::Rejected;
-                    self.rejections.push(error);
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Returns when no move is in progress, or when `is_interrupted` is set. A broker that restarts resumes its moves.
-    pub fn follow(&mut self, is_interrupted: &AtomicBool) -> Result<(), ClientError> {
-        let mut bar = ProgressBar::new();
-        while !is_interrupted.load(Ordering::Relaxed) {
-            let mut awaited = self.busy_brokers();
-            let metadata = self.retry(|cluster| cluster.metadata(Topics::None))?;
-            for broker in &metadata.brokers {
-                if awaited.contains(&broker.node) {
-                    match self.cluster.directories(broker) {
-                        Ok(directories) => self.refresh(broker.node, &directories),
-                        Err(error) if error.is_final() => return Err(error),
-                        Err(_) => continue,
-                    }
-                    awaited.remove(&broker.node);
-                }
-            }
-            if self.busy_brokers().is_empty() {
-                break;
-            }
-            bar.update(&self.progress(awaited));
-            thread::sleep(POLL_INTERVAL);
-        }
-        Ok(())
-    }
-
-    /// Cancels the moves that are still in progress. A broker that is down does not keep the others' moves running.
-    pub fn cancel(&mut self) -> Result<(), ClientError> {
-        let nodes = self.busy_brokers().into_iter();
-        let results: Vec<_> = nodes.map(|node| self.cancel_on(node)).collect();
-        results.into_iter().collect()
     }
 
     fn cancel_on(&mut self, node: NodeId) -> Result<(), ClientError> {
@@ -236,19 +150,8 @@ impl<'a> DiskRun<'a> {
                  cancelled the move or removed the replica"
             ));
         }
-        let cancelled_count = with(MoveState::Cancelled).count();
-        if cancelled_count > 0 {
-            problems.push(format!("{} cancelled", counted(cancelled_count, "move")));
-        }
-        if problems.is_empty() {
-            return Ok(());
-        }
-        Err(CliError::Input(format!(
-            "{} of {} between log directories completed; {}",
-            with(MoveState::Completed).count(),
-            counted(self.moves.len(), "move"),
-            problems.join("; ")
-        )))
+        let all = counted(self.moves.len(), "move") + " between log directories";
+        verdict(&all, |state| with(state).count(), problems)
     }
 
     fn in_progress(&self) -> impl Iterator<Item = &DiskMove> {
@@ -296,12 +199,68 @@ impl<'a> DiskRun<'a> {
             awaited: awaited.into_iter().collect(),
         }
     }
+}
 
-    fn retry<T>(
-        &mut self,
-        request: impl FnMut(&mut Cluster) -> Result<T, ClientError>,
-    ) -> Result<T, ClientError> {
-        retry(self.cluster, &mut self.outage, request)
+impl Moves for DiskRun<'_> {
+    fn start(&mut self) -> Result<(), ClientError> {
+        let nodes: BTreeSet<_> = self.moves.iter().map(|proposed| proposed.broker).collect();
+        for node in nodes {
+            let broker = self.retry(|cluster| running_broker(cluster, node))?;
+            let mut changes = Vec::new();
+            for proposed in self.moves.iter_mut().filter(|it| it.broker == node) {
+                proposed.state = MoveState::InProgress;
+                changes.push((proposed.name.clone(), proposed.target.clone()));
+            }
+            let rejected = self.retry(|cluster| cluster.move_to_directories(&broker, &changes))?;
+            let mut rejected: BTreeMap<_, _> = rejected.into_iter().collect();
+            for proposed in self.moves.iter_mut().filter(|it| it.broker == node) {
+                if let Some(error) = rejected.remove(&proposed.name) {
+                    proposed.state = MoveState::Rejected;
+                    self.rejections.push(error);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// A broker that restarts resumes its moves.
+    fn follow(&mut self, is_interrupted: &AtomicBool) -> Result<(), ClientError> {
+        let mut bar = ProgressBar::new();
+        while !is_interrupted.load(Ordering::Relaxed) {
+            let mut awaited = self.busy_brokers();
+            let metadata = self.retry(|cluster| cluster.metadata(Topics::None))?;
+            for broker in &metadata.brokers {
+                if awaited.contains(&broker.node) {
+                    match self.cluster.directories(broker) {
+                        Ok(directories) => self.refresh(broker.node, &directories),
+                        Err(error) if error.is_final() => return Err(error),
+                        Err(_) => continue,
+                    }
+                    awaited.remove(&broker.node);
+                }
+            }
+            if !self.is_in_progress() {
+                break;
+            }
+            bar.update(&self.progress(awaited));
+            thread::sleep(POLL_INTERVAL);
+        }
+        Ok(())
+    }
+
+    /// Cancels the moves that are still in progress. A broker that is down does not keep the others' moves running.
+    fn cancel(&mut self) -> Result<(), ClientError> {
+        let nodes = self.busy_brokers().into_iter();
+        let results: Vec<_> = nodes.map(|node| self.cancel_on(node)).collect();
+        results.into_iter().collect()
+    }
+
+    fn is_in_progress(&self) -> bool {
+        self.in_progress().next().is_some()
+    }
+
+    fn connection(&mut self) -> (&mut Cluster, &mut Outage) {
+        (self.cluster, &mut self.outage)
     }
 }
 

@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::execution::{conclude, execute};
 use super::plan_file::Placement;
 use super::proposal::{MoveState, Proposal, ProposedMove};
+use super::supervision::Moves;
 use super::survey::Survey;
 use super::{MoveOptions, some_of, throttle};
 use crate::cli::cluster_arguments::ClusterArguments;

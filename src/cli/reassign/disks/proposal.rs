@@ -2,13 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::time::Duration;
 
-use indicatif::{DecimalBytes, HumanDuration};
+use indicatif::DecimalBytes;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::cli::reassign::proposal::{ASSUMED_BYTES_PER_SECOND, MOVES_SHOWN_MAX, MoveState};
+use crate::cli::reassign::proposal::{Cost, MOVES_SHOWN_MAX, MoveState, write_tables};
 use crate::cli::reassign::survey::Survey;
 use crate::cli::table::{Align, Table};
 use corelog_base::model::{NodeId, counted};
@@ -146,27 +145,26 @@ impl DiskProposal {
         self.moves.iter().filter(|it| it.state == state).count()
     }
 
-    fn copy_bytes(&self) -> u64 {
-        self.moves.iter().map(|proposed| proposed.size_bytes).sum()
-    }
-
-    /// The time that the busiest broker needs.
-    fn estimated_seconds(&self) -> u64 {
+    fn cost(&self) -> Cost {
         let mut bytes: BTreeMap<_, u64> = BTreeMap::new();
         for proposed in &self.moves {
             *bytes.entry(proposed.broker).or_default() += proposed.size_bytes;
         }
-        let rate = self.throttle.unwrap_or(ASSUMED_BYTES_PER_SECOND);
-        bytes.into_values().max().unwrap_or(0).div_ceil(rate)
+        Cost {
+            copy_bytes: bytes.values().sum(),
+            busiest_broker_bytes: bytes.into_values().max().unwrap_or(0),
+            throttle: self.throttle,
+        }
     }
 
     /// Adds these moves to the JSON of the moves between brokers.
     pub fn add_to_json(&self, plan: &mut Value) {
         plan["log_dir_moves"] = self.moves.iter().map(DiskMove::to_json).collect();
         plan["log_dirs"] = json!(self.loads);
+        let cost = self.cost();
         for (total, added) in [
-            ("copy_bytes", self.copy_bytes()),
-            ("estimated_seconds", self.estimated_seconds()),
+            ("copy_bytes", cost.copy_bytes),
+            ("estimated_seconds", cost.estimated_seconds()),
         ] {
             plan[total] = json!(plan[total].as_u64().unwrap_or(0) + added);
         }
@@ -237,22 +235,10 @@ impl fmt::Display for DiskProposal {
         if self.moves.is_empty() {
             f.write_str("no replica needs to move between log directories")?;
         } else {
-            let (shown, more) = self.moves.split_at(self.moves.len().min(MOVES_SHOWN_MAX));
-            writeln!(f, "{}", DiskMove::table(shown))?;
-            if !more.is_empty() {
-                writeln!(f, "and {} more; --json lists all", more.len())?;
-            }
-            write!(
-                f,
-                "\n{}\n\n{} between log directories, {} to copy, about {} at {}/s per broker ({})",
-                self.loads_table(),
-                counted(self.moves.len(), "move"),
-                DecimalBytes(self.copy_bytes()),
-                HumanDuration(Duration::from_secs(self.estimated_seconds().max(1))),
-                DecimalBytes(self.throttle.unwrap_or(ASSUMED_BYTES_PER_SECOND)),
-                self.throttle
-                    .map_or("assumed; no throttle", |_| "throttled")
-            )?;
+            let shown = DiskMove::table(&self.moves[..self.moves.len().min(MOVES_SHOWN_MAX)]);
+            write_tables(f, &shown, self.moves.len(), &self.loads_table())?;
+            let moves = counted(self.moves.len(), "move");
+            write!(f, "{moves} between log directories, {}", self.cost())?;
         }
         self.notes.iter().try_for_each(|note| write!(f, "\n{note}"))
     }

@@ -111,12 +111,13 @@ pub fn mark_cordoned(directories: &mut [Directory], configs: &[ConfigEntry]) {
 }
 
 fn mark_listed(directories: &mut [Directory], list: &str) {
-    // A broker accepts only paths of its own directories.
+    // Only a broker with one directory accepts a relative path, and only its own. An absolute path may have left `log.dirs` since.
     let is_only = directories.len() == 1;
     for directory in directories {
         let mut paths = list.split(',').map(str::trim).filter(|it| !it.is_empty());
-        directory.is_cordoned =
-            paths.any(|path| is_only || path == "*" || directory.has_path(path));
+        directory.is_cordoned = paths.any(|path| {
+            path == "*" || directory.has_path(path) || is_only && Path::new(path).is_relative()
+        });
     }
 }
 
@@ -275,6 +276,20 @@ mod tests {
         ] {
             mark_listed(&mut all, list);
             assert_eq!(all.each_ref().map(|it| it.is_cordoned), expected, "{list}");
+        }
+    }
+
+    #[test]
+    fn the_cordon_of_a_removed_directory_does_not_pass_to_the_last_one() {
+        let mut only = [Directory::from_wire(&result("/m/a", 1))];
+        for (list, expected) in [
+            ("/m/b", false),
+            ("/m/a", true),
+            ("../m/a/x/..", true),
+            (".", true),
+        ] {
+            mark_listed(&mut only, list);
+            assert_eq!(only[0].is_cordoned, expected, "{list}");
         }
     }
 }

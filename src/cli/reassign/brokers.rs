@@ -254,6 +254,13 @@ pub(in crate::cli) fn undrain(
     let mut leaving = Vec::new();
     if broker.is_draining || broker.is_down {
         steps.push(format!("allow new replicas on broker {node}"));
+    } else {
+        let configs = cluster.describe_configs(&Resource::Broker(node))?;
+        let cordon = configs.iter().find(|entry| entry.name == CORDONED_LOG_DIRS);
+        let paths = cordon.and_then(|entry| entry.value.as_deref());
+        steps.extend(paths.filter(|paths| !paths.is_empty()).map(|paths| {
+            format!("remove the cordon of {paths}, which broker {node} no longer has")
+        }));
     }
     // The moves away from a broker that is down restore redundancy, so they continue.
     if broker.is_draining {

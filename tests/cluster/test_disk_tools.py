@@ -85,6 +85,33 @@ def test_a_drained_directory_gets_no_replicas_until_a_rebalance_fills_it_again(s
 
 
 @pytest.mark.long
+def test_the_cordon_of_removed_directories_spares_the_last_one_and_can_be_lifted(start_cluster, folder):
+    disks = Disks(start_cluster, folder)
+    disks.fill(3)
+    disks.corelog.run(f"cluster drain 1 --log-dir {disks.path('b')},{disks.path('c')} {ROOMY} --yes")
+    disks.cluster.script("stop", 1)
+    properties = disks.cluster.path(1, "server.properties")
+    properties.write_text(properties.read_text().replace(disks.log_dirs(), str(disks.path("a"))))
+    disks.cluster.script("restart", 1)
+    assert [row["state"] for row in disks.listed().values()] == ["online"]
+    disks.expect_records(3)
+    assert "remove the cordon" in disks.corelog.run("cluster undrain 1 --yes").stdout
+    assert "remove the cordon" not in disks.corelog.run("cluster undrain 1 --yes").stdout
+
+
+@pytest.mark.long
+def test_a_directory_is_not_reported_drained_while_a_replica_cannot_be_opened(start_cluster, folder):
+    disks = Disks(start_cluster, folder)
+    disks.fill(3)
+    disks.cluster.script("stop", 1)
+    (replica,) = disks.path("c").glob("t-*")
+    replica.rename(folder / "saved")
+    replica.write_text("not a directory")
+    disks.cluster.script("restart", 1)
+    disks.corelog.fails(f"cluster drain 1 --log-dir {disks.path('c')} {ROOMY} --yes", REFUSED, f"has not opened {replica.name}")
+
+
+@pytest.mark.long
 def test_slow_moves_between_directories_can_be_listed_cancelled_interrupted_and_awaited(start_cluster, folder):
     disks = Disks(start_cluster, folder)
     corelog = disks.corelog

@@ -24,10 +24,11 @@ use crate::cli::exit::{CliError, Outcome};
 use crate::cli::{print, tell};
 use corelog_base::config::CORDONED_LOG_DIRS;
 use corelog_base::model::{NodeId, counted};
-use corelog_client::cluster::Cluster;
+use corelog_client::cluster::{Cluster, Topics};
 use corelog_client::configs::{ConfigChange, Resource};
 use corelog_client::directories::Directory;
 use corelog_client::error::ClientError;
+use corelog_client::metadata::{ClusterMetadata, TopicPartition};
 use execution::running_broker;
 
 pub(super) use execution::DiskRun;
@@ -101,7 +102,18 @@ pub(in crate::cli) fn drain(
         // A replica may have been created between the survey and the cordon.
         let broker = running_broker(&mut cluster, node)?;
         let is_source = |found: &&Directory| sources.iter().any(|at| all[*at].path == found.path);
-        for drained in cluster.directories(&broker)?.iter().filter(is_source) {
+        let (metadata, after) = (
+            cluster.metadata(Topics::All)?,
+            cluster.directories(&broker)?,
+        );
+        let unopened = some_of(unopened(&metadata, node, &after).iter());
+        if !unopened.is_empty() {
+            return Err(CliError::Input(format!(
+                "broker {node} has not opened {unopened}, so a drained directory may still hold replicas: see the broker's log, and \
+                 run this command again"
+            )));
+        }
+        for drained in after.iter().filter(is_source) {
             let (path, held) = (&drained.path, &drained.replica_sizes);
             if drained.is_offline {
                 return Err(CliError::Input(format!(
@@ -121,6 +133,20 @@ pub(in crate::cli) fn drain(
     let result = if options.yes { run() } else { Ok(()) };
     let none = Proposal::new(&survey, Vec::new(), options.throttle);
     conclude(&none, Some(&disks), result, options)
+}
+
+/// The replicas of `node` that none of its directories lists. Empty if a directory is offline, because that lists none of its replicas.
+fn unopened(metadata: &ClusterMetadata, node: NodeId, all: &[Directory]) -> Vec<TopicPartition> {
+    if all.iter().any(|directory| directory.is_offline) {
+        return Vec::new();
+    }
+    let assigned = metadata.topics.iter().flat_map(|topic| {
+        let own = (topic.partitions.iter()).filter(|partition| partition.replicas.contains(&node));
+        own.map(|partition| TopicPartition::new(&topic.name, partition.index))
+    });
+    let is_listed =
+        |name: &_| (all.iter()).any(|directory| directory.replica_sizes.contains_key(name));
+    assigned.filter(|name| !is_listed(name)).collect()
 }
 
 /// What `corelog cluster undrain` does to the directories of a running broker.

@@ -78,7 +78,7 @@ containers:
       - {name: tls, mountPath: /etc/corelog/tls}
       {{- end }}
 volumes:
-  - {name: chart, configMap: {name: {{ include "corelog.name" .root }}}}
+  - {name: chart, configMap: {name: {{ include "corelog.name" .root }}, optional: true}}
   - {name: tmp, emptyDir: {}}
   {{- if and $values.tls.secretName $values.tls.caKey }}
   - name: tls

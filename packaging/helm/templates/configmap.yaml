@@ -6,7 +6,7 @@ metadata:
 data:
   server.properties: | {{- include "corelog.serverProperties" . | trim | nindent 4 }}
   client.properties: | {{- include "corelog.clientProperties" . | nindent 4 }}
-  {{- (.Files.Glob "files/*.sh").AsConfig | nindent 2 }}
+  {{- (.Files.Glob "files/{await-can-stop,read-rack,start-broker}.sh").AsConfig | nindent 2 }}
   {{- /* scripts/kubernetes-perf reads this. */}}
   {{- $pod := include "corelog.clientPod" (dict "root" . "command" list "env" dict "placement" .Values.perf) | fromYaml }}
   {{- $urls := list }}

@@ -21,7 +21,8 @@ spec:
     metadata:
       labels: {{- include "corelog.labels" $ | nindent 8 }}
     spec:
-      {{- $command := list "bash" "/etc/corelog/chart/scale.sh" $step }}
+      {{- /* The first hook runs before the ConfigMap is created or restored. Kubernetes reads $$ as $. */}}
+      {{- $command := list "bash" "-c" ($.Files.Get "files/scale.sh" | replace "$" "$$") "scale.sh" $step }}
       {{- include "corelog.clientPod" (dict "root" $ "command" $command "env" $env "placement" $placement) | nindent 6 }}
 {{- end }}
 {{- if .Values.scaling.refuseKubectlScale }}

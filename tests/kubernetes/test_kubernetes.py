@@ -60,6 +60,14 @@ def evict(release, broker, code=0):
     return release.kubectl("create", f"--raw={path}", "--filename=-", stdin=json.dumps(eviction), code=code)
 
 
+def restart_with_empty_volume(release, broker, index):
+    release.kubectl("cordon", NAME)
+    release.kubectl("delete", f"pod/corelog-{broker}")
+    release.node.run("find", release.volume(broker, index), "-mindepth", "1", "-delete")
+    release.kubectl("uncordon", NAME)
+    eventually(f"broker {broker} is ready", lambda: release.is_ready(broker))
+
+
 def node_ids(release):
     return sorted(node["id"] for node in json.loads(release.corelog("cluster", "describe", "--json"))["nodes"])
 
@@ -137,11 +145,7 @@ class TestOnOneNode:
 
     def test_a_broker_with_an_emptied_volume_catches_up_and_votes_again(self, release):
         with release.audited_load("emptied"):
-            release.kubectl("cordon", NAME)
-            release.kubectl("delete", "pod/corelog-1")
-            release.node.run("find", release.volume(1), "-mindepth", "1", "-delete")
-            release.kubectl("uncordon", NAME)
-            eventually("broker 1 is ready", lambda: release.is_ready(1))
+            restart_with_empty_volume(release, broker=1, index=0)
             release.corelog("cluster", "health", "--can-stop=0")
             release.await_rollout()
         assert list(release.volume(1).glob("upgrade-0/*.log"))
@@ -154,6 +158,15 @@ class TestOnOneNode:
             release.helm("rollback", "corelog")
             release.await_rollout()
         assert [release.uids()[broker] for broker in (0, 1)] == [before[0], before[1]]
+
+    def test_an_upgrade_restores_a_deleted_config_map_but_removes_no_broker_without_it(self, release):
+        release.upgrade("--set=replicas=4")
+        release.kubectl("delete", "configmap/corelog")
+        assert "no broker is removed" in release.upgrade("--set=replicas=3", code=1)
+        release.upgrade("--set=replicas=4")
+        release.upgrade("--set=replicas=3")
+        release.await_rollout()
+        assert node_ids(release) == [0, 1, 2]
 
     def test_what_would_break_the_cluster_is_refused(self, release):
         for value in ("voters=1", "storage.volumes=2", "peerTls.enabled=false"):
@@ -195,7 +208,8 @@ class TestOnOneNode:
 
     def test_a_pod_without_io_uring_names_both_choices_and_unconfined_works(self, node):
         release = Release(node, "seccomp", policy="privileged")
-        release.helm("install", "corelog", CHART, "--set=replicas=1,voters=1,image.tag=new,image.pullPolicy=Never")
+        notes = release.helm("install", "corelog", CHART, "--set=replicas=1,voters=1,image.tag=new,image.pullPolicy=Never")
+        assert "rack.source=node" in notes
         eventually("the pod says what to choose", lambda: "seccomp.type=Localhost" in json.dumps(release.pods()))
         assert "seccomp.type=Unconfined" in json.dumps(release.pods())
         release.upgrade("--set=seccomp.type=Unconfined")
@@ -260,12 +274,16 @@ class TestOnOneNode:
         assert release.uids() == before
         release.uninstall()
 
-    def test_a_broker_spreads_its_partitions_over_several_volumes(self, node):
+    def test_a_broker_spreads_its_partitions_over_several_volumes_and_replaces_an_emptied_one(self, node):
         release = Release(node, "volumes")
         release.install(*WITH_IO_URING, "--set=storage.volumes=2")
         release.await_rollout()
         with release.audited_load("orders"):
             release.kubectl("rollout", "restart", "statefulset/corelog")
             release.await_rollout()
+            # Volume 0 also holds the metadata log.
+            for index in range(2):
+                restart_with_empty_volume(release, broker=1, index=index)
+                release.await_rollout()
         assert all(list(release.volume(0, index).glob("orders-*")) for index in range(2))
         release.uninstall()

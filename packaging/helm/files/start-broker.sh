@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Adds the configs that differ between pods, and runs the broker with these arguments. templates/statefulset.yaml sets the variables.
+# Adds the configs that differ between pods, and runs the broker. templates/statefulset.yaml sets the variables.
 set -euo pipefail
 umask 027
 
@@ -28,6 +28,25 @@ write_initial_users() {
     [[ ! -f /etc/corelog/sasl/users.properties ]] || cat /etc/corelog/sasl/users.properties
 }
 
+# A broker with several directories takes an empty one for an unmounted disk. But a container starts only with all its volumes mounted.
+declare_replaced_volumes() {
+    local directory empty=() is_used=false
+    for directory in ${LOG_DIRS//,/ }; do
+        if [[ $(find "$directory" -mindepth 1 -maxdepth 1 ! -name lost+found -print -quit) ]]; then
+            is_used=true
+        else
+            empty+=("$directory")
+        fi
+    done
+    $is_used || return 0
+    # The only voter's first volume has the only copy of the metadata. Replacing it would give up all topics, so the broker refuses to start.
+    [[ $VOTERS != 1 || $id != 0 || ${empty[0]:-} != "${LOG_DIRS%%,*}" ]] || return 0
+    for directory in "${empty[@]}"; do
+        # The broker reports a volume that is not writable, and runs on the others.
+        corelog log replace-dir "$directory" || true
+    done
+}
+
 bracketed() {
     if [[ $1 == *:* ]]; then echo "[$1]"; else echo "$1"; fi
 }
@@ -46,7 +65,7 @@ listeners=INTERNAL://$any:9092 advertised=INTERNAL://$host:9092
 if [[ -v EXTERNAL_TYPE ]]; then
     listeners+=,EXTERNAL://$any:9094 advertised+=,EXTERNAL://$(external_address)
 fi
-configs=("node.id=$id" "listeners=$listeners" "advertised.listeners=$advertised")
+configs=("node.id=$id" "log.dirs=$LOG_DIRS" "listeners=$listeners" "advertised.listeners=$advertised")
 configs+=("peer.listener=$any:9093" "advertised.peer.listener=$host:9093" "admin.listener=$any:9644")
 [[ ! -v REGISTRY_PORT ]] || configs+=("schema.registry.listener=$any:$REGISTRY_PORT")
 
@@ -58,9 +77,10 @@ elif [[ $RACK_SOURCE != none ]]; then
 fi
 
 [[ ! -v SUPER_USER ]] || write_initial_users >/run/corelog/users.properties
+declare_replaced_volumes
 join_key_stores
 while sleep $CERTIFICATE_CHECK_S; do join_key_stores || true; done &
 
 # The image sets these for `docker run`.
 unset KAFKA_LOG_DIRS KAFKA_LISTENERS KAFKA_ADVERTISED_LISTENERS KAFKA_ADMIN_LISTENER
-exec corelog broker --config /etc/corelog/chart/server.properties "${configs[@]/#/--set=}" "$@"
+exec corelog broker --config /etc/corelog/chart/server.properties "${configs[@]/#/--set=}"

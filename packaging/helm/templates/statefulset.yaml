@@ -89,8 +89,6 @@ spec:
               localhostProfile: {{ include "corelog.seccompProfile" . | quote }}
               {{- end }}
           command: [bash, /etc/corelog/chart/start-broker.sh]
-          args:
-            - --set=log.dirs={{ join "," $directories }}
           resources: {{ toJson .Values.resources }}
           ports:
             - {name: kafka, containerPort: 9092}
@@ -106,6 +104,8 @@ spec:
             {{- include "corelog.clientEnv" . | nindent 12 }}
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
+            - {name: LOG_DIRS, value: {{ join "," $directories | quote }}}
+            - {name: VOTERS, value: {{ .Values.voters | quote }}}
             - {name: RACK_SOURCE, value: {{ .Values.rack.source }}}
             - {name: RACK, valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}}
             {{- if .Values.sasl.secretName }}

@@ -134,7 +134,7 @@ class TestUnderSystemd:
         guest.shell(f"echo kept | corelog produce orders --create {CLIENT}; kill -KILL {guest.unit('MainPID')}")
         eventually("systemd restarts the broker", lambda: guest.unit("NRestarts") == "1")
         guest.await_ready()
-        assert guest.shell(f"corelog consume orders --until-end --quiet {CLIENT}") == "kept"
+        assert guest.shell(f"corelog consume orders --until-end {CLIENT}") == "kept"
 
     def test_the_advice_to_enable_io_uring_outlasts_a_reboot(self, guest):
         guest.shell("echo kernel.io_uring_disabled=2 >>/etc/sysctl.conf")

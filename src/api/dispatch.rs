@@ -23,6 +23,7 @@ use crate::reply_budget::{REPLY_GRANT_BYTES_MIN, ReplyBudget, ReplySize};
 use crate::security::acls;
 use crate::security::client_quotas;
 use crate::security::{sasl_session, scram_credentials};
+use crate::share;
 use crate::topics::{
     alter_partition_reassignments, create_partitions, create_topics, delete_topics,
     describe_topic_partitions, elect_leaders, list_partition_reassignments,
@@ -57,7 +58,7 @@ pub struct DecodeError {
 /// What decides how large the reply to such a request is.
 pub fn reply_size(key: ApiKey) -> ReplySize {
     match key {
-        ApiKey::Fetch => ReplySize::OfGrant,
+        ApiKey::Fetch | ApiKey::ShareFetch => ReplySize::OfGrant,
         ApiKey::Metadata
         | ApiKey::ConsumerGroupDescribe
         | ApiKey::DeleteAcls
@@ -74,6 +75,8 @@ pub fn reply_size(key: ApiKey) -> ReplySize {
         | ApiKey::DescribeTransactions
         | ApiKey::ListTransactions
         | ApiKey::ListPartitionReassignments
+        | ApiKey::ShareGroupDescribe
+        | ApiKey::DescribeShareGroupOffsets
         | ApiKey::OffsetFetch => ReplySize::OfState,
         // Joining brings the members' data to the leader, but must not wait for one another: two members may share a connection.
         _ => ReplySize::OfRequest,
@@ -87,6 +90,8 @@ pub fn collected_bytes(context: &ApiContext, key: ApiKey) -> Option<usize> {
         ApiKey::ConsumerGroupDescribe
         | ApiKey::DescribeGroups
         | ApiKey::ListGroups
+        | ApiKey::ShareGroupDescribe
+        | ApiKey::DescribeShareGroupOffsets
         | ApiKey::OffsetFetch => context.shard.budgets().group_bytes(),
         ApiKey::DescribeTransactions | ApiKey::ListTransactions => {
             context.shard.budgets().transaction_bytes()
@@ -143,6 +148,26 @@ pub fn dispatch(
             is_exclusive: context.throttle.fetch_bytes_max(&context.shard).is_some(),
             holds_bytes: true,
         }),
+        ApiKey::ShareFetch => Ok(Dispatch {
+            reply: share::fetch::fetch(context, replies, body)?,
+            is_exclusive: context.throttle.fetch_bytes_max(&context.shard).is_some(),
+            holds_bytes: true,
+        }),
+        ApiKey::ShareAcknowledge => shared(share::fetch::acknowledge(context, replies, body)?),
+        ApiKey::ShareGroupHeartbeat => shared(share::heartbeat::dispatch(
+            context,
+            id,
+            &client_id,
+            &body.decode()?,
+        )),
+        ApiKey::ShareGroupDescribe => body.answer(context, share::describe::handle),
+        ApiKey::DescribeShareGroupOffsets => shared(share::describe_offsets::dispatch(
+            context,
+            id,
+            body.decode()?,
+        )),
+        ApiKey::AlterShareGroupOffsets => body.answer(context, share::alter_offsets::handle),
+        ApiKey::DeleteShareGroupOffsets => body.answer(context, share::delete_offsets::handle),
         ApiKey::ListOffsets => shared(list_offsets::dispatch(context, id, body.decode()?)),
         ApiKey::OffsetForLeaderEpoch => shared(offset_for_leader_epoch::dispatch(
             context,

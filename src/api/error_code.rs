@@ -15,6 +15,8 @@ use corelog_coordinator::group::GroupError;
 use corelog_coordinator::transaction::TransactionError;
 use corelog_partition::replica::ProducerRefusal;
 use corelog_shard::command::PartitionError;
+use corelog_shard::share_command::{AcknowledgeError, ShareError};
+use corelog_shard::share_sessions::SessionError;
 use corelog_shard::verification::VerifyRefusal;
 
 /// The controller is stopping with this broker; a client looks for another controller and tries again.
@@ -259,6 +261,32 @@ pub fn of_partition(error: &PartitionError) -> ResponseError {
     }
 }
 
+/// Java's share consumer fails on a fetch error that it does not expect, so these are errors after which it fetches again.
+pub(crate) fn of_share(error: &ShareError) -> ResponseError {
+    match error {
+        ShareError::Partition(
+            PartitionError::FencedLeaderEpoch { .. } | PartitionError::OffsetOutOfRange { .. },
+        )
+        | ShareError::Fenced => ResponseError::NotLeaderOrFollower,
+        ShareError::Partition(error) => of_partition(error),
+        ShareError::Acknowledge(AcknowledgeError::NotHeld(_)) | ShareError::RenewalDisabled => {
+            ResponseError::InvalidRecordState
+        }
+        ShareError::Acknowledge(AcknowledgeError::NotDelivered(_)) => ResponseError::InvalidRequest,
+        ShareError::UnknownGroup => ResponseError::UnknownTopicOrPartition,
+        ShareError::NotStored => ResponseError::RequestTimedOut,
+        ShareError::TooManyPartitions => ResponseError::UnknownServerError,
+    }
+}
+
+pub(crate) fn of_share_session(error: SessionError) -> ResponseError {
+    match error {
+        SessionError::NotFound => ResponseError::ShareSessionNotFound,
+        SessionError::WrongEpoch(_) => ResponseError::InvalidShareSessionEpoch,
+        SessionError::LimitReached => ResponseError::ShareSessionLimitReached,
+    }
+}
+
 pub fn of_group(error: GroupError) -> ResponseError {
     match error {
         GroupError::InvalidGroupId => ResponseError::InvalidGroupId,
@@ -288,7 +316,7 @@ pub fn of_group(error: GroupError) -> ResponseError {
         GroupError::UnreleasedInstance => ResponseError::UnreleasedInstanceId,
         GroupError::CommitVersionTooOld => ResponseError::UnsupportedVersion,
         GroupError::InvalidRegex(_) => ResponseError::InvalidRegularExpression,
-        GroupError::UpgradeRefused(_) => ResponseError::GroupIdNotFound,
+        GroupError::UpgradeRefused(_) | GroupError::NotShareGroup => ResponseError::GroupIdNotFound,
     }
 }
 

@@ -24,6 +24,7 @@ mod records;
 pub mod reply;
 pub mod reply_budget;
 mod security;
+mod share;
 #[cfg(test)]
 mod test_context;
 mod text;

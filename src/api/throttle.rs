@@ -98,13 +98,13 @@ impl Throttle {
         request: &Request,
         is_crowded: bool,
     ) -> Result<(), QuotaExhausted> {
-        let may_wait = !is_crowded || request.key == ApiKey::Fetch;
+        let may_wait = !is_crowded || matches!(request.key, ApiKey::Fetch | ApiKey::ShareFetch);
         if may_wait {
             self.unmuted(shard, user).await;
         }
         let (direction, size_bytes) = match request.key {
             ApiKey::Produce => (Direction::Produce, request.body.len()),
-            ApiKey::Fetch => (Direction::Fetch, 0),
+            ApiKey::Fetch | ApiKey::ShareFetch => (Direction::Fetch, 0),
             _ => return Ok(()),
         };
         self.look_up(shard, user, &request.client_id);

@@ -18,7 +18,7 @@ pub enum ClusterLevel {
     DiskFaults = 4,
     /// Adds tiered storage, the consumer group protocol of KIP-848 with group configs, and tagged fields in replication messages.
     Tiering = 5,
-    /// Adds the identity of the remote store, and the brokers' offline and cordoned log directories.
+    /// Adds the identity of the remote store, the brokers' offline and cordoned log directories, and share groups.
     StoreIdentity = 6,
 }
 
@@ -36,6 +36,10 @@ impl ClusterLevel {
     ];
     pub const OLDEST: Self = Self::ALL[0];
     pub const NEWEST: Self = Self::StoreIdentity;
+
+    /// Nodes below this level know neither the records nor the peer messages of share groups.
+    #[doc(hidden)]
+    pub const SHARE_GROUPS: Self = Self::StoreIdentity;
 
     /// Oldest first.
     pub fn all() -> impl DoubleEndedIterator<Item = Self> {

@@ -15,4 +15,5 @@ pub mod leader;
 pub mod pending_acks;
 pub mod replica;
 pub mod replication;
+pub mod share_window;
 pub mod transaction_guard;

@@ -20,6 +20,7 @@ mod message;
 mod network;
 mod refusal;
 pub mod replication_message;
+pub mod shard_call;
 mod shard_stream;
 mod stream;
 mod tagged_fields;

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! The owner starts the requests in order and answers each when it is done. A message without items is a heartbeat. The rkyv layout of these
-//! types is the wire format.
+//! types is the wire format. Shards use the enums of `shard_call`, which add variants to the ones here.
 
 use super::frame::PIECE_BYTES;
 use super::refusal::Refusal;
@@ -24,7 +24,7 @@ pub const TRANSACTIONAL_ID_BYTES_MAX: usize = i16::MAX as usize;
 pub const ITEM_BYTES_PER_MESSAGE_MAX: usize = PIECE_BYTES - 64;
 
 /// The most padding that rkyv puts before a string or a list.
-const PADDING_BYTES_MAX: usize = 16;
+pub(crate) const PADDING_BYTES_MAX: usize = 16;
 
 /// Pairs a response with its request. It increases with each request on a connection.
 #[derive(
@@ -112,6 +112,28 @@ pub enum MarkerResult {
     CoordinatorFenced,
 }
 
+impl Verify {
+    pub(crate) fn is_valid(&self) -> bool {
+        self.transactional_id.len() <= TRANSACTIONAL_ID_BYTES_MAX
+    }
+}
+
+impl WriteMarkers {
+    pub(crate) fn is_valid(&self) -> bool {
+        self.producer_id >= 0
+            && self.producer_epoch >= 0
+            && self.partitions.len() <= PARTITIONS_PER_REQUEST_MAX
+    }
+
+    pub(crate) fn list_bytes(&self) -> usize {
+        self.partitions.len() * size_of::<rkyv::Archived<(TopicPartition, LeaderEpoch)>>()
+    }
+}
+
+pub(crate) fn result_bytes(results: &[MarkerResult]) -> usize {
+    results.len() * size_of::<ArchivedMarkerResult>()
+}
+
 impl Requests {
     pub fn decode(body: &[u8]) -> Result<Self, Refusal> {
         let requests: Self = archive::decode(body).map_err(Refusal::body)?;
@@ -127,12 +149,8 @@ impl Request {
     /// Whether the request may be sent and executed. A valid request and its response each fit into a message.
     pub fn is_valid(&self) -> bool {
         match self {
-            Self::Verify(verify) => verify.transactional_id.len() <= TRANSACTIONAL_ID_BYTES_MAX,
-            Self::WriteMarkers(markers) => {
-                markers.producer_id >= 0
-                    && markers.producer_epoch >= 0
-                    && markers.partitions.len() <= PARTITIONS_PER_REQUEST_MAX
-            }
+            Self::Verify(verify) => verify.is_valid(),
+            Self::WriteMarkers(markers) => markers.is_valid(),
         }
     }
 
@@ -140,10 +158,7 @@ impl Request {
     pub fn size_bytes_max(&self) -> usize {
         let list_bytes = match self {
             Self::Verify(verify) => verify.transactional_id.len(),
-            Self::WriteMarkers(markers) => {
-                markers.partitions.len()
-                    * size_of::<rkyv::Archived<(TopicPartition, LeaderEpoch)>>()
-            }
+            Self::WriteMarkers(markers) => markers.list_bytes(),
         };
         size_of::<rkyv::Archived<(RequestNumber, Self)>>() + PADDING_BYTES_MAX + list_bytes
     }
@@ -154,7 +169,7 @@ impl Response {
     pub fn size_bytes_max(&self) -> usize {
         let list_bytes = match self {
             Self::Verify(_) => 0,
-            Self::WriteMarkers(results) => results.len() * size_of::<ArchivedMarkerResult>(),
+            Self::WriteMarkers(results) => result_bytes(results),
         };
         size_of::<rkyv::Archived<(RequestNumber, Self)>>() + PADDING_BYTES_MAX + list_bytes
     }

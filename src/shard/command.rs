@@ -10,6 +10,7 @@ use smallvec::SmallVec;
 use crate::call::{CallSlot, ReplyTo};
 use crate::long_poll::LongPoll;
 use crate::session_watch::Watch;
+use crate::share_command::ShareCommand;
 use crate::verification::VerifyRefusal;
 use corelog_base::model::{
     IsolationLevel, LeaderEpoch, Marker, NodeId, Offset, TimestampMs, TopicPartition,
@@ -79,6 +80,8 @@ pub enum Command {
     /// Each watch reports the next change of its partition. Unlike `Watch`, this needs no answer, because a read follows.
     #[doc(hidden)]
     WatchChanges(Vec<(ReadItem, Weak<Watch>)>),
+    #[doc(hidden)]
+    Share(Box<ShareCommand>),
 }
 
 /// Why a partition's owner refuses.

@@ -96,6 +96,12 @@ impl Housekeeping {
         {
             parts.groups.publish_gauges();
             parts.transactions.publish_gauges();
+            if context.is_first() {
+                let count = context.budgets().share_sessions().count();
+                context
+                    .metrics()
+                    .set_gauge(Gauge::ShareSessions, count as u64);
+            }
         }
         let is_active = parts.writers.iter().any(|writer| writer.is_active());
         if is_active && self.index_memory.take_due(now, INDEX_MEMORY_INTERVAL) {

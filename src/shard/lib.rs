@@ -8,7 +8,7 @@
 //! with `write.caching`.
 //!
 //! `runtime` executes commands with the `parts`. The parts are grouped in folders, and each folder uses only those before it: `log_dirs`,
-//! `hosted`, `write`, `remote`, `read`, `upkeep`, `coordinators`, `groups`, `transactions`, `lifecycle`, `replication`, `tiering`.
+//! `hosted`, `write`, `remote`, `read`, `shares`, `upkeep`, `coordinators`, `groups`, `transactions`, `lifecycle`, `replication`, `tiering`.
 //!
 //! A borrow of a partition's replica is never held across an await.
 
@@ -41,7 +41,10 @@ pub mod runtime;
 mod sampler;
 pub mod send_turns;
 pub mod session_watch;
+pub mod share_command;
+pub mod share_sessions;
 pub mod shared_budgets;
+mod shares;
 #[cfg(test)]
 mod test_shard;
 #[cfg(test)]

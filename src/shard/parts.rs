@@ -26,6 +26,7 @@ use crate::replication::follower::truncations::Truncations;
 use crate::replication::isr::review::IsrReview;
 use crate::replication::leader::connections::FollowerConnections;
 use crate::shared_budgets::SharedBudgets;
+use crate::shares::host::ShareHost;
 use crate::tiering::schedule::Tiering;
 use crate::transaction_calls::calls::TransactionCalls;
 use crate::transactions::host::TransactionHost;
@@ -50,6 +51,7 @@ pub struct Parts {
     pub reader: Rc<Reader>,
     pub polls: Rc<Polls>,
     pub lookups: Rc<Lookups>,
+    pub shares: Rc<ShareHost>,
     pub remover: Rc<Remover>,
     pub strays: Rc<Strays>,
     pub retention: Rc<Retention>,
@@ -89,6 +91,12 @@ impl Parts {
         let reader = Reader::new(&context, &table, &cursors);
         let polls = Polls::new(&context, &table, &replies, &cursors);
         let lookups = Lookups::new(&context, &table, &remote);
+        let shares = ShareHost::new(
+            &context,
+            &table,
+            (&reader, &polls, &lookups),
+            &transaction_calls,
+        );
 
         let remover = Remover::new(&context);
         let strays = Strays::new(&context);
@@ -142,6 +150,7 @@ impl Parts {
             reader,
             polls,
             lookups,
+            shares,
             remover,
             strays,
             retention,

@@ -214,7 +214,9 @@ impl Shard {
 
     fn execute(&self, command: Command) {
         let parts = &self.parts;
-        if let Command::Append(..) | Command::Read(..) | Command::Groups(..) = command {
+        if let Command::Append(..) | Command::Read(..) | Command::Groups(..) | Command::Share(_) =
+            command
+        {
             parts.context.disk().on_served();
         }
         match command {
@@ -230,6 +232,7 @@ impl Shard {
                     parts.polls.watch_changes(&item, watch);
                 }
             }
+            Command::Share(command) => parts.shares.execute(*command),
             Command::Groups(items, reply) => parts.groups.ask(items, reply),
             Command::Transactions(items, reply) => parts.transactions.ask(items, reply),
             Command::ApplyMetadata(update, report) => parts.applier.push(update, report),

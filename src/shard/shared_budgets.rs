@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use crate::share_sessions::ShareSessions;
 use corelog_io::answer::{AnswerSender, answer};
 use corelog_tiering::Store;
 
@@ -18,6 +19,7 @@ pub struct SharedBudgets {
     pub(crate) groups: Total,
     pub(crate) transactions: Total,
     pub(crate) aborted_indexes: Total,
+    share_sessions: ShareSessions,
     /// The object store of tiered storage, with its queues and its upload memory.
     pub(crate) store: Option<Store>,
 }
@@ -29,6 +31,11 @@ impl SharedBudgets {
             store,
             ..Self::default()
         }
+    }
+
+    #[doc(hidden)]
+    pub fn share_sessions(&self) -> &ShareSessions {
+        &self.share_sessions
     }
 
     /// The memory of all groups on this broker.

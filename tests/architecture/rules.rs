@@ -146,12 +146,13 @@ fn upper_modules(source: Source<'_>) -> Vec<Violation> {
 }
 
 /// The folders of the shard; each uses only those before it.
-const SHARD_FOLDERS: [&str; 12] = [
+const SHARD_FOLDERS: [&str; 13] = [
     "hosted",
     "transaction_calls",
     "write",
     "remote",
     "read",
+    "shares",
     "upkeep",
     "coordinators",
     "groups",

@@ -154,7 +154,9 @@ impl Counts {
             Kind::Disks => &[&work[..], &of_transactions, &of_disks].concat(),
             Kind::Single | Kind::Copies => &work,
             Kind::Cluster => &of_cluster,
-            Kind::Groups => &[("assignment", self.assignments), ("commit", self.commits)],
+            Kind::Groups | Kind::Shares => {
+                &[("assignment", self.assignments), ("commit", self.commits)]
+            }
             Kind::Tiered => &[&of_transactions[..], &self.tiering.named()].concat(),
             Kind::Transactions => &[&of_transactions[..], &of_replicas].concat(),
             Kind::SingleBrokerTransactions => &of_transactions,

@@ -55,6 +55,9 @@ pub struct Options {
     /// Brokers with several disks; the seed chooses a single broker or a cluster, and the clients
     #[arg(long, conflicts_with_all = ["cluster", "copies", "transactions", "tiered", "groups"])]
     pub disks: bool,
+    /// Such clusters with share groups; odd seeds use transactions, and every third seed tiered storage
+    #[arg(long, conflicts_with_all = ["cluster", "copies", "transactions", "tiered", "groups", "disks"])]
+    pub shares: bool,
     /// Checks replication throttles and the delay of reads from followers, on a cluster without faults
     #[arg(long)]
     pub replication_timing: bool,
@@ -94,10 +97,11 @@ pub enum Kind {
     Tiered,
     Groups,
     Disks,
+    Shares,
 }
 
 impl Kind {
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::Single,
         Self::Cluster,
         Self::Copies,
@@ -106,6 +110,7 @@ impl Kind {
         Self::Tiered,
         Self::Groups,
         Self::Disks,
+        Self::Shares,
     ];
 
     pub fn flag(self) -> &'static str {
@@ -118,6 +123,7 @@ impl Kind {
             Self::Tiered => "--tiered ",
             Self::Groups => "--groups ",
             Self::Disks => "--disks ",
+            Self::Shares => "--shares ",
         }
     }
 }
@@ -133,6 +139,7 @@ impl Options {
         match (self.cluster, self.copies, self.transactions) {
             _ if self.tiered => Kind::Tiered,
             _ if self.disks => Kind::Disks,
+            _ if self.shares => Kind::Shares,
             _ if self.groups => Kind::Groups,
             (true, _, _) => Kind::Cluster,
             (_, true, _) => Kind::Copies,

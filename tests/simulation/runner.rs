@@ -86,6 +86,7 @@ fn play(
         Kind::Transactions => replicate(Workload::Transactions),
         Kind::SingleBrokerTransactions => replicate(Workload::SingleBrokerTransactions),
         Kind::Tiered => replicate(Workload::Tiered),
+        Kind::Shares => replicate(Workload::Shares),
         Kind::Groups => groups::run(seed, keeps_trace, planted),
         Kind::Cluster => cluster::run(seed, keeps_trace, planted),
         Kind::Single | Kind::Disks => scenario::run(has_disks, seed, keeps_trace, planted, clients),
@@ -322,6 +323,7 @@ fn run_pinned(options: &Options) -> bool {
         tiered: kind == Kind::Tiered,
         groups: kind == Kind::Groups,
         disks: kind == Kind::Disks,
+        shares: kind == Kind::Shares,
         ..options.clone()
     };
     let once_failed = pass_again(pinned::ONCE_FAILED, &of(Kind::Single))

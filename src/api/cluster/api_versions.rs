@@ -25,6 +25,9 @@ pub const METADATA_VERSION: &str = "metadata.version";
 pub(super) const GROUP_VERSION: &str = "group.version";
 const GROUP_VERSION_MAX: i16 = 1;
 
+pub(super) const SHARE_VERSION: &str = "share.version";
+const SHARE_VERSION_MAX: i16 = 1;
+
 pub const TRANSACTION_VERSION: &str = "transaction.version";
 const TRANSACTION_VERSION_MAX: i16 = 2;
 
@@ -44,6 +47,7 @@ pub async fn handle(
     let mut response = with_features(api_versions::response(), &context.image());
     for (name, level_max, level) in [
         (GROUP_VERSION, GROUP_VERSION_MAX, group_version(&context)),
+        (SHARE_VERSION, SHARE_VERSION_MAX, share_version(&context)),
         (
             TRANSACTION_VERSION,
             TRANSACTION_VERSION_MAX,
@@ -71,6 +75,15 @@ pub async fn handle(
 /// At level 1, clients may use the consumer group protocol of KIP-848.
 pub(super) fn group_version(context: &impl AdminContext) -> i16 {
     consumer_protocol::check_available(context).map_or(0, |()| GROUP_VERSION_MAX)
+}
+
+/// At level 1, clients may use share groups.
+pub(super) fn share_version(context: &impl AdminContext) -> i16 {
+    if crate::share::are_available(context) {
+        SHARE_VERSION_MAX
+    } else {
+        0
+    }
 }
 
 /// At level 2, Java and franz-go use the transaction protocol of KIP-890.

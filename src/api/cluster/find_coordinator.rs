@@ -1,7 +1,7 @@
 //! FindCoordinator (key 10), versions 0 to 6. KIP-699 (batched keys, from version 4 on).
 //!
 //! The coordinator of a group or a transactional id is the leader of its partition of `__consumer_offsets` or `__transaction_state`. The
-//! first request waits until that topic is created. Share groups are not supported.
+//! first request waits until that topic is created. Only Kafka's brokers ask for a share coordinator, and Corelog has none.
 
 use std::sync::Arc;
 
@@ -118,7 +118,7 @@ async fn find(context: &impl AdminContext, key_type: i8) -> Result<Arc<Topic>, R
             .map_err(|error| (error, "cannot create the __transaction_state topic")),
         SHARE => Err((
             ResponseError::CoordinatorNotAvailable,
-            "share groups are not supported",
+            "Corelog has no share coordinator: the group coordinator stores the state of a share group",
         )),
         _ => Err((
             ResponseError::InvalidRequest,

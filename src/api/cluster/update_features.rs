@@ -7,7 +7,8 @@ use kafka_protocol::messages::update_features_response::UpdatableFeatureResult;
 use kafka_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 
 use super::api_versions::{
-    GROUP_VERSION, METADATA_VERSION, TRANSACTION_VERSION, group_version, transaction_version,
+    GROUP_VERSION, METADATA_VERSION, SHARE_VERSION, TRANSACTION_VERSION, group_version,
+    share_version, transaction_version,
 };
 use crate::admin_context::AdminContext;
 use crate::error_code;
@@ -96,6 +97,11 @@ fn requested_level(
             .then_some(None)
             .ok_or("the broker config group.coordinator.rebalance.protocols sets this level, from cluster level 5 on");
     }
+    if update.feature.as_str() == SHARE_VERSION {
+        return (update.max_version_level == share_version(context))
+            .then_some(None)
+            .ok_or("this level is 1 from cluster level 6 on");
+    }
     if update.feature.as_str() == TRANSACTION_VERSION {
         return (update.max_version_level == transaction_version(context))
             .then_some(None)
@@ -180,7 +186,10 @@ mod tests {
             ((METADATA_VERSION, 30, UPGRADE), "fixed level"),
             ((METADATA_VERSION, 0, UNSAFE_DOWNGRADE), "fixed level"),
             ((GROUP_VERSION, 1, UPGRADE), "cluster level 5"),
-            (("share.version", 1, UPGRADE), "does not have this feature"),
+            (
+                ("streams.version", 1, UPGRADE),
+                "does not have this feature",
+            ),
         ] {
             let response = ask(&context, 2, &[(LEVEL, 2, UPGRADE), update], false);
             assert_eq!(
@@ -206,7 +215,7 @@ mod tests {
 
     #[test]
     fn disabling_a_feature_that_corelog_lacks_succeeds() {
-        let disable = ("share.version", 0, SAFE_DOWNGRADE);
+        let disable = ("streams.version", 0, SAFE_DOWNGRADE);
         assert_eq!(ask(&TestContext::new(), 2, &[disable], false).error_code, 0);
     }
 }

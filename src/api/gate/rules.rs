@@ -52,6 +52,13 @@ pub fn judge(gate: &impl Gate, body: &Body) -> Result<Verdict, DecodeError> {
         | ApiKey::ListGroups
         | ApiKey::DescribeTransactions
         | ApiKey::ListTransactions
+        | ApiKey::ShareGroupHeartbeat
+        | ApiKey::ShareGroupDescribe
+        | ApiKey::ShareFetch
+        | ApiKey::ShareAcknowledge
+        | ApiKey::DescribeShareGroupOffsets
+        | ApiKey::AlterShareGroupOffsets
+        | ApiKey::DeleteShareGroupOffsets
         | ApiKey::DeleteGroups => Ok(Verdict::Admitted),
 
         // The handlers of these also authorize each topic.

@@ -181,7 +181,7 @@ fn describe(
 }
 
 /// As in Kafka, the client needs Describe on the topics of all assignments, but not on those that are only subscribed.
-fn authorize_topics(
+pub fn authorize_topics(
     gate: &impl Gate,
     image: &MetadataImage,
     group: &DescribedConsumerGroup,

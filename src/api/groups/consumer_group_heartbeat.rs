@@ -19,7 +19,7 @@ use corelog_base::config::Assignor;
 use corelog_base::model::{PartitionIndex, TopicId, TopicName, TopicPartition};
 use corelog_coordinator::group::{
     Caller, ConsumerHeartbeat, ConsumerHeartbeatRequest, GroupAnswer, GroupId, GroupRequest,
-    MemberEpoch, MemberId,
+    MemberEpoch, MemberId, TopicNames,
 };
 use corelog_io::{executor, random};
 use corelog_shard::command::GroupReply;
@@ -169,11 +169,10 @@ fn heartbeat_of(
     } else {
         MemberId::new(&request.member_id)
     };
-    // An illegal name can never match a topic, and a missing topic is no error.
-    let topics = request.subscribed_topic_names.as_ref().map(|names| {
-        let legal = names.iter().filter_map(|name| TopicName::new(name).ok());
-        sorted_set(legal).into()
-    });
+    let topics = request
+        .subscribed_topic_names
+        .as_deref()
+        .map(subscription_of);
     let owned = request.topic_partitions.as_ref().map(|topics| {
         let partitions = topics.iter().flat_map(|topic| {
             topic.partitions.iter().map(|index| TopicPartition {
@@ -199,6 +198,11 @@ fn heartbeat_of(
         client_host: format!("/{}", caller.address),
         caller,
     }
+}
+
+/// An illegal name can never match a topic, and a missing topic is no error.
+pub fn subscription_of(names: &[kafka_protocol::messages::TopicName]) -> TopicNames {
+    sorted_set(names.iter().filter_map(|name| TopicName::new(name).ok())).into()
 }
 
 fn sorted_set<T: Ord>(items: impl Iterator<Item = T>) -> Vec<T> {

@@ -11,7 +11,9 @@ use crate::context::ApiContext;
 use crate::gate::{Gate, Operation, Resource};
 use crate::reply::{PendingReply, Reply, RequestId};
 use crate::text::text;
-use corelog_coordinator::group::{GroupAnswer, GroupRequest, GroupState, ListRequest, ListedGroup};
+use corelog_coordinator::group::{
+    GroupAnswer, GroupRequest, GroupState, ListRequest, ListedGroup, SHARE,
+};
 use corelog_shard::command::GroupReply;
 
 /// From this version on a group has its state.
@@ -47,11 +49,18 @@ fn wanted_types(request: &ListGroupsRequest) -> Vec<&'static str> {
                 .iter()
                 .any(|wanted| wanted.eq_ignore_ascii_case(name))
     };
-    [CLASSIC, CONSUMER].into_iter().filter(is_wanted).collect()
+    [CLASSIC, CONSUMER, SHARE]
+        .into_iter()
+        .filter(is_wanted)
+        .collect()
 }
 
 fn type_of(group: &ListedGroup) -> &'static str {
-    if group.is_classic { CLASSIC } else { CONSUMER }
+    match &*group.protocol_type {
+        _ if group.is_classic => CLASSIC,
+        SHARE => SHARE,
+        _ => CONSUMER,
+    }
 }
 
 fn list_request(request: &ListGroupsRequest) -> ListRequest {

@@ -33,7 +33,7 @@ use corelog_shard::command::{
 use corelog_shard::long_poll::LongPoll;
 
 /// The heap memory that describes one piece of a response. The owners count the buffers that the pieces pin.
-const PIECE_OVERHEAD_BYTES: usize = 128;
+pub(crate) const PIECE_OVERHEAD_BYTES: usize = 128;
 
 /// Pieces of memory in the answer to one fetch. At the limit it ends there, after a whole batch, and the client asks again.
 const READ_PIECES_MAX: usize = 16 * 1024;

@@ -27,6 +27,7 @@ use super::fetch_selection::TOPIC_IDS_FROM;
 use super::fetch_session::{SessionPartitions, memory_bytes_max};
 use corelog_base::metrics::{Counter, Gauge, ShardMetrics};
 use corelog_io::clock::Monotonic;
+use corelog_shard::share_sessions::{SessionOwner, ShareSessions};
 
 /// The session id of a fetch without a session.
 pub const NO_SESSION_ID: i32 = 0;
@@ -71,6 +72,8 @@ struct Budget {
 pub struct ConnectionSession {
     cache: Rc<SessionCache>,
     parked: Cell<Option<ParkedKey>>,
+    /// Set when the connection opens its first share session.
+    share_owner: std::cell::OnceCell<SessionOwner>,
 }
 
 pub struct Session {
@@ -184,6 +187,7 @@ impl SessionCache {
         Rc::new(ConnectionSession {
             cache: self.clone(),
             parked: Cell::new(None),
+            share_owner: std::cell::OnceCell::new(),
         })
     }
 
@@ -212,6 +216,10 @@ impl ConnectionSession {
     /// For another connection of the same shard.
     pub fn for_new_connection(&self) -> Rc<Self> {
         self.cache.connection()
+    }
+
+    pub(crate) fn share_owner(&self, sessions: &ShareSessions) -> &SessionOwner {
+        self.share_owner.get_or_init(|| sessions.new_owner())
     }
 
     /// Whether `request` can neither create, continue nor close a session.

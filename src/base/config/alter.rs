@@ -148,7 +148,10 @@ pub fn alter_resource(
                 .consumer_groups
                 .check_broker_change(current, &result)?;
         }
-        ResourceKind::Group => broker.consumer_groups.check_group(&result)?,
+        ResourceKind::Group => {
+            broker.consumer_groups.check_group(&result)?;
+            broker.share_groups.check_group(&result)?;
+        }
     }
     Ok(result)
 }

@@ -22,6 +22,7 @@ use super::peer_security::{PeerTlsConfig, peer_tls};
 use super::quota_settings::QuotaConfig;
 use super::remote_log_settings::RemoteLogConfig;
 use super::replication::{ReplicationConfig, parse_selector};
+use super::share_settings::ShareGroupConfig;
 use super::tls_settings;
 use super::topic::TopicConfig;
 use super::topic_settings::TOPIC_SETTINGS;
@@ -115,6 +116,8 @@ pub struct BrokerConfig {
     pub disk_high_watermark: f64,
     pub disk_reserve_watermark: f64,
     pub retention_check_interval_ms: u64,
+    #[doc(hidden)]
+    pub share_groups: ShareGroupConfig,
     pub tls_handshake_timeout_ms: u64,
     /// What a topic has that overrides nothing.
     pub topic_defaults: TopicConfig,
@@ -279,6 +282,7 @@ impl BrokerConfig {
             connections_per_ip_overrides: values
                 .parsed("max.connections.per.ip.overrides", parse_overrides)?,
             consumer_groups: ConsumerGroupConfig::read(&values)?,
+            share_groups: ShareGroupConfig::read(&values)?,
             cores: values.parsed("cores", Cores::parse)?,
             cores_pinned: values.parsed("cores.pinned", parse_boolean)?,
             replication: ReplicationConfig {

@@ -11,6 +11,7 @@ use super::remote_log_settings::REMOTE_LOG_SETTINGS;
 use super::remote_store::REMOTE_STORE_SETTINGS;
 use super::sasl_settings::SASL_SETTINGS;
 use super::setting::Setting;
+use super::share_settings::SHARE_GROUP_SETTINGS;
 use super::tls_settings::TLS_SETTINGS;
 use super::transaction_settings::TRANSACTION_SETTINGS;
 
@@ -23,6 +24,7 @@ const PARTS: &[&[Setting]] = &[
     REMOTE_LOG_SETTINGS,
     REGISTRY_SETTINGS,
     SASL_SETTINGS,
+    SHARE_GROUP_SETTINGS,
     REMOTE_STORE_SETTINGS,
     TLS_SETTINGS,
     TRANSACTION_SETTINGS,

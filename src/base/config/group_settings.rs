@@ -2,38 +2,31 @@
 
 use std::time::Duration;
 
-use super::check::{Check, parse_int, parse_list};
+use super::bounded::{Bounded, BoundedNames, check_heartbeat_fits_session, number_in};
+use super::check::{Check, parse_list};
 use super::error::ConfigError;
-use super::layers::Source;
 use super::overrides::Overrides;
 use super::setting::{Setting, Synonym};
+use super::share_settings as share;
 use super::values::Values;
 
 const PROTOCOLS: &str = "group.coordinator.rebalance.protocols";
 
-/// The names of a duration's configs: of a group, of the broker, and of the broker's bounds for both.
-struct TimingNames {
-    of_group: &'static str,
-    default: &'static str,
-    min: &'static str,
-    max: &'static str,
-}
-
-const ASSIGNMENT_INTERVAL: TimingNames = TimingNames {
+const ASSIGNMENT_INTERVAL: BoundedNames = BoundedNames {
     of_group: "consumer.assignment.interval.ms",
     default: "group.consumer.assignment.interval.ms",
     min: "group.consumer.min.assignment.interval.ms",
     max: "group.consumer.max.assignment.interval.ms",
 };
 
-const HEARTBEAT_INTERVAL: TimingNames = TimingNames {
+const HEARTBEAT_INTERVAL: BoundedNames = BoundedNames {
     of_group: "consumer.heartbeat.interval.ms",
     default: "group.consumer.heartbeat.interval.ms",
     min: "group.consumer.min.heartbeat.interval.ms",
     max: "group.consumer.max.heartbeat.interval.ms",
 };
 
-const SESSION_TIMEOUT: TimingNames = TimingNames {
+const SESSION_TIMEOUT: BoundedNames = BoundedNames {
     of_group: "consumer.session.timeout.ms",
     default: "group.consumer.session.timeout.ms",
     min: "group.consumer.min.session.timeout.ms",
@@ -94,7 +87,7 @@ pub(super) const CONSUMER_GROUP_SETTINGS: &[Setting] = &[
         .doc("Time without a heartbeat after which a member is removed from its consumer group."),
     Setting::list(PROTOCOLS, "classic,consumer")
         .check(Check::Form(check_protocols))
-        .doc("The enabled group protocols: classic, and optionally consumer. Kafka's default also includes streams."),
+        .doc("The enabled group protocols: classic, and optionally consumer. share has no effect, because share groups are always enabled. Kafka's default also includes streams."),
 ];
 
 /// The configs of resource type GROUP, in the order of their names.
@@ -121,6 +114,16 @@ pub const GROUP_SETTINGS: &[Setting] = &[
         .online()
         .synonyms(&[Synonym::of(SESSION_TIMEOUT.default)])
         .doc("Time without a heartbeat after which a member is removed from the group."),
+    share::GROUP_ASSIGNMENT_INTERVAL,
+    share::GROUP_ASSIGNOR_OFFLOAD,
+    share::GROUP_OFFSET_RESET,
+    share::GROUP_DELIVERY_LIMIT,
+    share::GROUP_HEARTBEAT_INTERVAL,
+    share::GROUP_ISOLATION_LEVEL,
+    share::GROUP_RECORD_LOCKS,
+    share::GROUP_LOCK_DURATION,
+    share::GROUP_RENEWAL,
+    share::GROUP_SESSION_TIMEOUT,
 ];
 
 pub(super) fn group_setting(name: &str) -> Option<&'static Setting> {
@@ -163,7 +166,9 @@ fn parse_assignors(raw: &str) -> Result<Vec<Assignor>, String> {
 }
 
 fn check_protocols(raw: &str) -> Result<(), String> {
-    if let Some(other) = parse_list(raw).find(|name| !matches!(*name, "classic" | "consumer")) {
+    if let Some(other) =
+        parse_list(raw).find(|name| !matches!(*name, "classic" | "consumer" | "share"))
+    {
         return Err(format!("the protocol {other} is not supported"));
     }
     if !parse_list(raw).any(|name| name == "classic") {
@@ -202,61 +207,6 @@ impl MigrationPolicy {
     }
 }
 
-/// The broker's default for a duration, and its bounds.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Bounded {
-    default_ms: i32,
-    min_ms: i32,
-    max_ms: i32,
-}
-
-impl Bounded {
-    fn read(values: &Values<'_>, names: &TimingNames) -> Result<Self, ConfigError> {
-        let (min_ms, max_ms): (i32, i32) = (values.number(names.min)?, values.number(names.max)?);
-        if max_ms < min_ms {
-            let reason = format!("must be at least {}, which is {min_ms}", names.min);
-            return Err(ConfigError::invalid(names.max, &max_ms.to_string(), reason));
-        }
-        let bounded = Self {
-            default_ms: values.number(names.default)?,
-            min_ms,
-            max_ms,
-        };
-        // A dynamic value is clamped instead, because the broker that accepted it may have had other bounds.
-        let source = values.layers.explicit(names.default).next();
-        if matches!(source, None | Some((Source::Static, _))) {
-            bounded.check(names, names.default, bounded.default_ms)?;
-        }
-        Ok(bounded)
-    }
-
-    fn check(self, names: &TimingNames, name: &str, value_ms: i32) -> Result<(), ConfigError> {
-        let Self { min_ms, max_ms, .. } = self;
-        if (min_ms..=max_ms).contains(&value_ms) {
-            return Ok(());
-        }
-        let reason = format!(
-            "must be from {min_ms} ({}) to {max_ms} ({})",
-            names.min, names.max
-        );
-        Err(ConfigError::invalid(name, &value_ms.to_string(), reason))
-    }
-
-    fn effective(self, own_ms: Option<i32>) -> Duration {
-        let value_ms = own_ms.unwrap_or(self.default_ms);
-        Duration::from_millis(
-            value_ms
-                .clamp(self.min_ms, self.max_ms)
-                .unsigned_abs()
-                .into(),
-        )
-    }
-}
-
-fn number_in(overrides: &Overrides, name: &str) -> Option<i32> {
-    parse_int(overrides.get(name)?.trim()).ok()
-}
-
 /// The durations in force for one consumer group.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -267,17 +217,8 @@ pub struct GroupTiming {
 }
 
 impl GroupTiming {
-    /// `name` is the name of the config to blame.
     fn check_heartbeat_fits_session(self, name: &str) -> Result<(), ConfigError> {
-        if self.heartbeat_interval < self.session_timeout {
-            return Ok(());
-        }
-        let reason = format!(
-            "must be less than the session timeout, which is {}",
-            self.session_timeout.as_millis()
-        );
-        let value = self.heartbeat_interval.as_millis().to_string();
-        Err(ConfigError::invalid(name, &value, reason))
+        check_heartbeat_fits_session(name, self.heartbeat_interval, self.session_timeout)
     }
 }
 
@@ -322,11 +263,11 @@ impl ConsumerGroupConfig {
 
     /// The durations of a group with these configs of its own. As in Kafka, a value outside this broker's bounds is clamped.
     pub fn timing(&self, group: Option<&Overrides>) -> GroupTiming {
-        let own = |names: TimingNames| number_in(group?, names.of_group);
+        let own = |names: BoundedNames| number_in(group?, names.of_group);
         GroupTiming {
-            assignment_interval: self.assignment_interval.effective(own(ASSIGNMENT_INTERVAL)),
-            heartbeat_interval: self.heartbeat_interval.effective(own(HEARTBEAT_INTERVAL)),
-            session_timeout: self.session_timeout.effective(own(SESSION_TIMEOUT)),
+            assignment_interval: self.assignment_interval.duration(own(ASSIGNMENT_INTERVAL)),
+            heartbeat_interval: self.heartbeat_interval.duration(own(HEARTBEAT_INTERVAL)),
+            session_timeout: self.session_timeout.duration(own(SESSION_TIMEOUT)),
         }
     }
 

@@ -55,7 +55,6 @@ const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
     (Only(&["false"], "ZooKeeper is not supported"), "zookeeper.metadata.migration.enable"),
     (Only(&["true"], "topics with cleanup.policy=compact are always compacted"), "log.cleaner.enable"),
     (Only(&["true"], "a broker always transfers its leaderships before it shuts down"), "controlled.shutdown.enable"),
-    (Only(&["false"], "share groups are not supported"), "group.share.enable"),
     (Only(&["false"], "two-phase commit is not supported"), "transaction.two.phase.commit.enable"),
     (Only(&["-1"], "the memory for requests is derived from the memory limit of the process"), "queued.max.request.bytes"),
     (Only(&[LONG_MAX], "set default quotas with corelog quota or kafka-configs"), "quota.consumer.default quota.producer.default"),
@@ -159,17 +158,12 @@ const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
         NoEffect,
         "add.partitions.to.txn.retry.backoff.max.ms add.partitions.to.txn.retry.backoff.ms transaction.state.log.load.buffer.size",
     ),
-    // Share groups and streams groups:
+    // Kafka's share coordinator and assignors, dead-letter topics and streams groups:
     (
         NoEffect,
-        "group.share.assignor.offload.enable group.share.assignors group.share.delivery.count.limit
-         group.share.heartbeat.interval.ms group.share.max.assignment.interval.ms group.share.max.delivery.count.limit
-         group.share.max.groups group.share.max.heartbeat.interval.ms group.share.max.partition.max.record.locks
-         group.share.max.record.lock.duration.ms group.share.max.session.timeout.ms group.share.max.share.sessions group.share.max.size
-         group.share.min.assignment.interval.ms group.share.min.delivery.count.limit group.share.min.heartbeat.interval.ms
-         group.share.min.partition.max.record.locks group.share.min.record.lock.duration.ms group.share.min.session.timeout.ms
-         group.share.partition.max.record.locks group.share.persister.class.name group.share.record.lock.duration.ms
-         group.share.session.timeout.ms group.streams.assignor.offload.enable group.streams.assignors group.streams.heartbeat.interval.ms
+        "group.share.assignor.offload.enable group.share.assignors group.share.enable group.share.max.assignment.interval.ms
+         group.share.max.groups group.share.min.assignment.interval.ms group.share.persister.class.name
+         group.streams.assignor.offload.enable group.streams.assignors group.streams.heartbeat.interval.ms
          group.streams.initial.rebalance.delay.ms group.streams.max.assignment.interval.ms group.streams.max.heartbeat.interval.ms
          group.streams.max.session.timeout.ms group.streams.max.size group.streams.max.standby.replicas
          group.streams.min.assignment.interval.ms group.streams.min.heartbeat.interval.ms group.streams.min.session.timeout.ms

@@ -9,6 +9,7 @@
 mod acl_settings;
 mod admin_settings;
 mod alter;
+mod bounded;
 mod broker;
 mod broker_settings;
 mod broker_table;
@@ -43,6 +44,7 @@ mod remote_store;
 mod replication;
 mod sasl_settings;
 mod setting;
+pub mod share_settings;
 mod suggestion;
 mod throttled_replicas;
 mod tls_settings;

@@ -50,7 +50,7 @@ const fn internal(setting: Setting) -> Setting {
 const fn groups(setting: Setting) -> Setting {
     setting
         .online()
-        .doc("Has no effect, because share groups and streams groups are not supported.")
+        .doc("Has no effect, because Corelog has no share coordinator, dead-letter topics or streams groups.")
 }
 
 const fn remote(setting: Setting) -> Setting {

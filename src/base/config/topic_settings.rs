@@ -77,7 +77,7 @@ pub const TOPIC_SETTINGS: &[Setting] = &[
         "errors.deadletterqueue.group.enable",
         "false",
     ))
-    .doc("Has no effect, because share groups are not supported."),
+    .doc("Has no effect, because share groups have no dead-letter topics."),
     topic(Setting::long("file.delete.delay.ms", "60000"))
         .at_least(0)
         .ms()

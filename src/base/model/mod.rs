@@ -18,6 +18,7 @@ mod producer;
 mod scram;
 mod secret;
 mod security_protocol;
+pub mod share_state;
 mod timestamp;
 mod tls_settings;
 mod transaction;

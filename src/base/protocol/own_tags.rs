@@ -45,3 +45,7 @@ pub const EXPECTED_LOG_END: i32 = 10_030;
 /// already in the store under that id.
 #[doc(hidden)]
 pub const RESTORED_MANIFESTS: i32 = 10_040;
+
+/// On a partition of a DescribeShareGroupOffsets response. Two big-endian 64-bit integers: the redeliveries, and the records that were
+/// rejected or have reached the delivery limit.
+pub const SHARE_TOTALS: i32 = 10_050;

@@ -11,6 +11,7 @@ mod groups;
 mod quotas;
 mod reassignments;
 mod sasl;
+mod share_groups;
 mod transactions;
 mod write_txn_markers;
 
@@ -531,8 +532,27 @@ pub const REQUEST_SHAPES: &[RequestShape] = &[
         0,
         DESCRIBE_TOPIC_PARTITIONS,
     ),
+    request(ApiKey::ShareGroupHeartbeat, 0, share_groups::HEARTBEAT),
+    request(ApiKey::ShareGroupDescribe, 0, consumer_groups::DESCRIBE),
+    request(ApiKey::ShareFetch, 0, share_groups::FETCH),
+    request(ApiKey::ShareAcknowledge, 0, share_groups::ACKNOWLEDGE),
     request(ApiKey::AddRaftVoter, 0, ADD_RAFT_VOTER),
     request(ApiKey::RemoveRaftVoter, 0, REMOVE_RAFT_VOTER),
+    request(
+        ApiKey::DescribeShareGroupOffsets,
+        0,
+        share_groups::DESCRIBE_OFFSETS,
+    ),
+    request(
+        ApiKey::AlterShareGroupOffsets,
+        0,
+        share_groups::ALTER_OFFSETS,
+    ),
+    request(
+        ApiKey::DeleteShareGroupOffsets,
+        0,
+        share_groups::DELETE_OFFSETS,
+    ),
 ];
 
 pub fn shape_of(key: ApiKey) -> Option<&'static RequestShape> {

@@ -85,8 +85,15 @@ pub const SERVED: &[ServedApi] = &[
     api(ApiKey::ConsumerGroupDescribe, 0, 1),
     api(ApiKey::ListConfigResources, 0, 1),
     api(ApiKey::DescribeTopicPartitions, 0, 0),
+    api(ApiKey::ShareGroupHeartbeat, 1, 1),
+    api(ApiKey::ShareGroupDescribe, 1, 1),
+    api(ApiKey::ShareFetch, 1, 2),
+    api(ApiKey::ShareAcknowledge, 1, 2),
     api(ApiKey::AddRaftVoter, 0, 0),
     api(ApiKey::RemoveRaftVoter, 0, 0),
+    api(ApiKey::DescribeShareGroupOffsets, 0, 1),
+    api(ApiKey::AlterShareGroupOffsets, 0, 0),
+    api(ApiKey::DeleteShareGroupOffsets, 0, 0),
 ];
 
 impl ServedApi {
@@ -109,6 +116,9 @@ pub fn codec_version(key: ApiKey, version: i16) -> i16 {
         (ApiKey::ListOffsets, 11) => 10,
         // Only the response differs, and its handler adds the new field.
         (ApiKey::DescribeLogDirs, 5) => 4,
+        (ApiKey::DescribeShareGroupOffsets, 1) => 0,
+        // Their handlers take the new fields out of the request, and encode the response themselves.
+        (ApiKey::ShareFetch | ApiKey::ShareAcknowledge, 2) => 1,
         _ => version,
     }
 }

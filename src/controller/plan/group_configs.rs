@@ -38,6 +38,16 @@ impl<'a> GroupConfigPlanner<'a> {
         if after == before {
             return Ok(None);
         }
+        let level = self.image.level();
+        if let Some((name, value)) = after.iter().find(|(name, _)| name.starts_with("share."))
+            && level < ClusterLevel::SHARE_GROUPS
+        {
+            return Err(ConfigError::Invalid {
+                name: name.into(),
+                value: value.into(),
+                reason: super::upgrade_gate::needs_level(ClusterLevel::SHARE_GROUPS, level),
+            });
+        }
         match after.iter().next() {
             None => self.group_count -= 1,
             Some((name, value)) if stored.is_none() => {

@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use super::consumer_messages::{ConsumerHeartbeat, DescribedConsumerGroup};
 use super::id::{Generation, GroupId, InstanceId, MemberId};
+use super::share_messages::ShareAnswer;
 use super::state::GroupState;
 use corelog_base::model::{LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName};
 
@@ -30,6 +31,8 @@ pub enum GroupAnswer {
     ConsumerHeartbeat(Result<ConsumerHeartbeat, GroupError>),
     #[doc(hidden)]
     ConsumerDescribe(Result<DescribedConsumerGroup, GroupError>),
+    #[doc(hidden)]
+    Share(Result<ShareAnswer, GroupError>),
 }
 
 impl GroupAnswer {
@@ -51,6 +54,7 @@ impl GroupAnswer {
             Self::Describe(_) => Self::Describe(Err(error)),
             Self::ConsumerHeartbeat(_) => Self::ConsumerHeartbeat(Err(error)),
             Self::ConsumerDescribe(_) => Self::ConsumerDescribe(Err(error)),
+            Self::Share(_) => Self::Share(Err(error)),
         }
     }
 }
@@ -114,7 +118,7 @@ pub struct ListedGroup {
     /// Empty for a group that only holds offsets.
     pub protocol_type: Arc<str>,
     pub state: GroupState,
-    /// Kafka's group type is `classic` or `consumer`.
+    /// Otherwise Kafka's group type is the protocol type: `consumer` or `share`.
     pub is_classic: bool,
 }
 
@@ -229,4 +233,7 @@ pub enum GroupError {
     /// GROUP_ID_NOT_FOUND. The text is the reason.
     #[error("cannot upgrade the classic group to a consumer group: {0}")]
     UpgradeRefused(&'static str),
+    /// GROUP_ID_NOT_FOUND.
+    #[error("the group is not a share group")]
+    NotShareGroup,
 }

@@ -6,7 +6,9 @@ use super::consumer_messages::ConsumerHeartbeatRequest;
 use super::id::{GroupId, InstanceId};
 use super::request::{GroupRequest, HeartbeatRequest, JoinRequest, LeaveRequest, SyncRequest};
 use super::rules::GroupRules;
+use super::share_messages::ShareRequest;
 use super::topic_regex::check_regex_length;
+use corelog_base::model::TopicName;
 
 /// Assignors that one member of a group may name. More: INVALID_REQUEST.
 pub const GROUP_MEMBER_PROTOCOLS_MAX: usize = 64;
@@ -27,6 +29,21 @@ pub fn check(request: &GroupRequest, rules: &GroupRules) -> Result<(), GroupErro
         GroupRequest::ConsumerHeartbeat(request) => {
             check_member_group(&request.group)?;
             check_consumer_heartbeat(request)
+        }
+        GroupRequest::Share(group, request) => {
+            check_member_group(group)?;
+            match &**request {
+                ShareRequest::Heartbeat(request) => check_lengths(
+                    [
+                        Some(request.member.as_str()),
+                        request.rack.as_deref(),
+                        Some(&request.client_id),
+                        Some(&request.client_host),
+                    ],
+                    request.topics.as_deref(),
+                ),
+                _ => Ok(()),
+            }
         }
         GroupRequest::Sync(SyncRequest { group, .. })
         | GroupRequest::Heartbeat(HeartbeatRequest { group, .. })
@@ -93,14 +110,19 @@ fn check_consumer_heartbeat(request: &ConsumerHeartbeatRequest) -> Result<(), Gr
         Some(&*request.client_id),
         Some(&*request.client_host),
     ];
-    let topics = request.topics.as_deref().unwrap_or_default();
-    if names
-        .into_iter()
-        .flatten()
-        .any(|name| name.len() > GROUP_NAME_BYTES_MAX)
-        || subscription_bytes(topics) > SUBSCRIPTION_BYTES_MAX
+    check_lengths(names, request.topics.as_deref())?;
+    request.regex.as_deref().map_or(Ok(()), check_regex_length)
+}
+
+fn check_lengths<const COUNT: usize>(
+    names: [Option<&str>; COUNT],
+    topics: Option<&[TopicName]>,
+) -> Result<(), GroupError> {
+    let mut names = names.into_iter().flatten();
+    if names.any(|name| name.len() > GROUP_NAME_BYTES_MAX)
+        || subscription_bytes(topics.unwrap_or_default()) > SUBSCRIPTION_BYTES_MAX
     {
         return Err(GroupError::TooLong);
     }
-    request.regex.as_deref().map_or(Ok(()), check_regex_length)
+    Ok(())
 }

@@ -5,12 +5,18 @@ use std::sync::Arc;
 
 use super::id::GroupId;
 use super::rules::ConsumerRules;
+use corelog_base::config::share_settings::ShareRules;
 use corelog_base::model::{TopicId, TopicName};
 
 /// The cluster as it is now. Classic groups never call it.
 #[doc(hidden)]
 pub trait Cluster: Debug {
     fn rules(&self, group: &GroupId) -> ConsumerRules;
+
+    #[doc(hidden)]
+    fn share_rules(&self, _group: &GroupId) -> ShareRules {
+        ShareRules::default()
+    }
 
     fn topics(&self) -> Arc<dyn Topics>;
 

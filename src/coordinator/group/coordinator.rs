@@ -17,11 +17,14 @@ use super::job::JobId;
 use super::one_group::Group;
 use super::open_transactions::OpenTransactions;
 use super::pending_writes::{Awaited, PendingWrites};
-use super::record::{BadRecord, GroupValue, OffsetValue, RecordKey, decode_entry};
+use super::record::{
+    BadRecord, GroupValue, OffsetValue, RecordKey, decode_entry, decode_share_entry,
+};
 use super::request::{
     DeleteOffsetsRequest, GroupRequest, HeartbeatRequest, LeaveRequest, ListRequest, SyncRequest,
 };
 use super::rules::GroupRules;
+use super::share_messages::ShareRequest;
 use super::sweep::Sweep;
 use super::timers::{TimerKey, Timers};
 use super::turn::Turn;
@@ -74,7 +77,7 @@ pub struct Coordinator<T> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Replayed {
     Applied,
-    /// A record of a kind that this coordinator does not keep (that of a share group, for example), by the version of its key.
+    /// A record of a kind that this coordinator does not keep (that of a streams group, for example), by the version of its key.
     OtherKind(i16),
 }
 
@@ -163,6 +166,14 @@ impl<T> Coordinator<T> {
                 self.apply_to(id, |group| group.restore_classic(membership));
             }
             RecordKey::Other(kind) => {
+                let decoded = self
+                    .cluster
+                    .as_ref()
+                    .map(|_| decode_share_entry(key, value));
+                if let Some((id, entry)) = decoded.transpose()?.flatten() {
+                    self.apply_to(id, |group| group.restore_share(entry));
+                    return Ok(Replayed::Applied);
+                }
                 let decoded = self.cluster.as_ref().map(|_| decode_entry(key, value));
                 let Some((id, entry)) = decoded.transpose()?.flatten() else {
                     return Ok(Replayed::OtherKind(kind));
@@ -256,7 +267,9 @@ impl<T> Coordinator<T> {
                 let group = self.groups.get(id).ok_or(GroupError::GroupNotFound)?;
                 return Ok(Admitted::Answered(GroupAnswer::Describe(group.describe())));
             }
-            GroupRequest::ConsumerHeartbeat(_) if self.cluster.is_none() => {
+            GroupRequest::ConsumerHeartbeat(_) | GroupRequest::Share(..)
+                if self.cluster.is_none() =>
+            {
                 return Err(GroupError::CoordinatorNotAvailable);
             }
             GroupRequest::ConsumerHeartbeat(request) if request.epoch == MemberEpoch::JOIN => {
@@ -265,6 +278,13 @@ impl<T> Coordinator<T> {
             GroupRequest::ConsumerHeartbeat(request) => {
                 (&request.group, Err(GroupError::GroupNotFound))
             }
+            GroupRequest::Share(group, request) => match &**request {
+                ShareRequest::Heartbeat(request) if request.epoch == MemberEpoch::JOIN => {
+                    (group, Ok(()))
+                }
+                ShareRequest::AlterOffsets(_) => (group, Ok(())),
+                _ => (group, Err(GroupError::GroupNotFound)),
+            },
             GroupRequest::Join(request) => (
                 &request.group,
                 match request.member.is_unknown() {
@@ -410,6 +430,11 @@ impl<T> Coordinator<T> {
                 TimerKey::ConsumerSession(id, member) => on_timeout(&id, member, Timeout::Session),
                 TimerKey::ConsumerRebalance(id, member) => {
                     on_timeout(&id, member, Timeout::Rebalance)
+                }
+                TimerKey::ShareSession(id, member) => {
+                    self.on_group(&id, now, wall, &mut effects, |group, turn| {
+                        group.on_share(turn, |share, turn| share.on_session_alarm(turn, member));
+                    });
                 }
                 TimerKey::Rewrite(id) => {
                     self.on_group(&id, now, wall, &mut effects, Group::on_rewrite_alarm);

@@ -1,5 +1,5 @@
 //! The group coordinator: committed offsets, and group membership under Kafka's classic protocol (`classic`) and its consumer protocol
-//! (`consumer`).
+//! (`consumer`), and share groups (`share`).
 //!
 //! Owns: the groups' state machine, the committed offsets, the offsets that wait for a transaction's marker, and the record format of
 //! `__consumer_offsets`.
@@ -32,6 +32,8 @@ mod protocol;
 mod record;
 mod request;
 mod rules;
+mod share;
+mod share_messages;
 mod state;
 mod sweep;
 #[cfg(test)]
@@ -64,6 +66,8 @@ pub use request::{
     OffsetToCommit, OffsetTransaction, SyncRequest, TopicPartitions,
 };
 pub use rules::GroupRules;
+pub use share::SHARE;
+pub use share_messages::{ShareAnswer, ShareHeartbeatRequest, ShareOffset, ShareRequest};
 pub use state::GroupState;
 pub use write::{Effects, GroupRecord, GroupWrite, GroupWriteId, WriteRefused};
 #[doc(hidden)]

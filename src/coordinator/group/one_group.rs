@@ -13,6 +13,7 @@ use super::id::GroupId;
 use super::open_transactions::OpenTransactions;
 use super::protocol::Protocol;
 use super::request::GroupRequest;
+use super::share::{ShareEntry, ShareGroup};
 use super::timers::Alarm;
 use super::turn::Turn;
 use conversion::Conversion;
@@ -67,10 +68,18 @@ impl<T> Group<T> {
             let (topic, offset) = (stored?.topic_id, stored?.offset);
             Some((TopicPartition { topic, partition }, offset))
         });
+        let mut offsets: Vec<_> = offsets.collect();
+        if let Protocol::Share(share) = &self.protocol {
+            offsets.extend(
+                share
+                    .offsets()
+                    .map(|offset| (offset.partition, offset.progress)),
+            );
+        }
         GroupSample {
             id: self.id.shared(),
             member_count: self.member_count(),
-            offsets: offsets.collect(),
+            offsets,
             blocking_members: self.protocol.blocking_members(),
         }
     }
@@ -89,7 +98,7 @@ impl<T> Group<T> {
     pub fn describe(&self) -> Result<DescribedGroup, GroupError> {
         match &self.protocol {
             Protocol::Classic(classic) => Ok(classic.describe()),
-            Protocol::Consumer(_) => Err(GroupError::GroupNotFound),
+            Protocol::Consumer(_) | Protocol::Share(_) => Err(GroupError::GroupNotFound),
         }
     }
 
@@ -142,6 +151,7 @@ impl<T> Group<T> {
         match &self.protocol {
             Protocol::Classic(classic) => classic.assert_invariants(is_converting),
             Protocol::Consumer(consumer) => consumer.assert_invariants(),
+            Protocol::Share(share) => share.assert_invariants(),
         }
     }
 
@@ -169,6 +179,14 @@ impl<T> Group<T> {
     }
 
     fn execute_on_members(&mut self, turn: &mut Turn<'_, T>, request: GroupRequest, token: T) {
+        if matches!(request, GroupRequest::Share(..))
+            && !matches!(self.protocol, Protocol::Share(_))
+        {
+            if !self.is_nothing() {
+                return turn.answer(token, request.refused(GroupError::NotShareGroup));
+            }
+            self.protocol = Protocol::Share(Box::new(ShareGroup::new(self.id.clone())));
+        }
         if self.conversion.is_none()
             && let Err(error) = self.convert_for(turn, &request)
         {
@@ -181,6 +199,7 @@ impl<T> Group<T> {
             (_, GroupRequest::DeleteGroup(_)) => self.delete(turn, token),
             (Protocol::Classic(classic), request) => classic.execute(turn, request, token),
             (Protocol::Consumer(consumer), request) => consumer.execute(turn, request, token),
+            (Protocol::Share(share), request) => share.execute(turn, request, token),
         }
     }
 
@@ -196,6 +215,25 @@ impl<T> Group<T> {
             }
             self.downgrade_if_wanted(turn);
         }
+        self.clear_blank_share_group();
+    }
+
+    fn clear_blank_share_group(&mut self) {
+        if matches!(&self.protocol, Protocol::Share(share) if share.is_blank()) {
+            self.clear_protocol();
+        }
+    }
+
+    /// Calls the share group, if this is one.
+    pub fn on_share(
+        &mut self,
+        turn: &mut Turn<'_, T>,
+        call: impl FnOnce(&mut ShareGroup, &mut Turn<'_, T>),
+    ) {
+        if let Protocol::Share(share) = &mut self.protocol {
+            call(share, turn);
+            self.settle(turn);
+        }
     }
 
     fn clear_protocol(&mut self) {
@@ -206,7 +244,7 @@ impl<T> Group<T> {
     pub fn classic(&mut self) -> Option<&mut Membership<T>> {
         match &mut self.protocol {
             Protocol::Classic(classic) if self.conversion.is_none() => Some(classic),
-            Protocol::Classic(_) | Protocol::Consumer(_) => None,
+            Protocol::Classic(_) | Protocol::Consumer(_) | Protocol::Share(_) => None,
         }
     }
 
@@ -247,6 +285,17 @@ impl<T> Group<T> {
             None if self.protocol.is_classic() => self.clear_protocol(),
             None => {}
         }
+    }
+
+    pub fn restore_share(&mut self, entry: ShareEntry) {
+        if !matches!(self.protocol, Protocol::Share(_)) && !entry.is_tombstone() {
+            self.protocol = Protocol::Share(Box::new(ShareGroup::new(self.id.clone())));
+            self.is_logged = false;
+        }
+        if let Protocol::Share(share) = &mut self.protocol {
+            share.apply(entry);
+        }
+        self.clear_blank_share_group();
     }
 
     pub fn restore_consumer(&mut self, entry: Entry) {

@@ -8,6 +8,7 @@ use super::answer::{GroupAnswer, GroupError};
 use super::group_offsets::StoredOffset;
 use super::id::{Generation, GroupId, MemberId};
 use super::member::Protocols;
+use super::share::ShareChange;
 use super::write::GroupWriteId;
 use corelog_base::model::{PartitionIndex, ProducerId, TopicName};
 
@@ -41,6 +42,10 @@ pub enum Awaited<T> {
     ConsumerChanges,
     /// The group changes its protocol. The requests wait in the group.
     Conversion,
+    Share {
+        change: Box<ShareChange>,
+        token: Option<T>,
+    },
 }
 
 impl<T> Awaited<T> {
@@ -52,6 +57,7 @@ impl<T> Awaited<T> {
             | Self::OffsetsGone { .. }
             | Self::GroupGone { .. }
             | Self::ConsumerChanges
+            | Self::Share { .. }
             | Self::Conversion => false,
         }
     }
@@ -69,6 +75,7 @@ impl<T> Awaited<T> {
             Self::GroupGone { token } => {
                 token.map(|token| (token, GroupAnswer::DeleteGroup(Err(error))))
             }
+            Self::Share { token, .. } => token.map(|token| (token, GroupAnswer::Share(Err(error)))),
             Self::Assignment { .. }
             | Self::Takeover(_)
             | Self::Metadata

@@ -7,6 +7,7 @@ use super::classic::Membership;
 use super::consumer::ConsumerGroup;
 use super::embedded_protocol::CONSUMER;
 use super::request::{CommitRequest, FetchOffsetsRequest, GroupRequest};
+use super::share::{SHARE, ShareGroup};
 use super::state::GroupState;
 use super::turn::Turn;
 use corelog_base::model::{TimestampMs, TopicName};
@@ -19,6 +20,8 @@ const BLOCKING_MEMBERS_MAX: usize = 5;
 pub enum Protocol<T> {
     Classic(Box<Membership<T>>),
     Consumer(Box<ConsumerGroup<T>>),
+    /// It has no committed offsets.
+    Share(Box<ShareGroup>),
 }
 
 impl<T> Protocol<T> {
@@ -30,6 +33,7 @@ impl<T> Protocol<T> {
         match self {
             Self::Classic(classic) => classic.state(),
             Self::Consumer(consumer) => consumer.state(),
+            Self::Share(share) => share.state(),
         }
     }
 
@@ -37,6 +41,7 @@ impl<T> Protocol<T> {
         match self {
             Self::Classic(classic) => classic.protocol_type(),
             Self::Consumer(_) => CONSUMER.into(),
+            Self::Share(_) => SHARE.into(),
         }
     }
 
@@ -44,6 +49,7 @@ impl<T> Protocol<T> {
         match self {
             Self::Classic(classic) => classic.member_count(),
             Self::Consumer(consumer) => consumer.member_count(),
+            Self::Share(share) => share.member_count(),
         }
     }
 
@@ -57,6 +63,7 @@ impl<T> Protocol<T> {
         match self {
             Self::Classic(classic) => first(classic.blocking_members()),
             Self::Consumer(consumer) => first(consumer.blocking_members()),
+            Self::Share(_) => Vec::new(),
         }
     }
 
@@ -65,6 +72,7 @@ impl<T> Protocol<T> {
         match self {
             Self::Classic(classic) => classic.is_deserted(),
             Self::Consumer(consumer) => consumer.member_count() == 0,
+            Self::Share(share) => share.is_unused(),
         }
     }
 
@@ -72,6 +80,7 @@ impl<T> Protocol<T> {
         match self {
             Self::Classic(classic) => classic.bytes(),
             Self::Consumer(consumer) => consumer.bytes(),
+            Self::Share(share) => share.bytes(),
         }
     }
 
@@ -84,7 +93,11 @@ impl<T> Protocol<T> {
             (Self::Classic(classic), GroupRequest::ConsumerHeartbeat(_)) => {
                 ConsumerGroup::<T>::new(classic.group().clone()).growth(request)
             }
-            (Self::Classic(_), _) => 0,
+            (Self::Share(share), GroupRequest::Share(_, request)) => share.growth(request),
+            (Self::Classic(classic), GroupRequest::Share(_, request)) => {
+                ShareGroup::new(classic.group().clone()).growth(request)
+            }
+            (Self::Classic(_) | Self::Share(_), _) => 0,
         }
     }
 
@@ -101,13 +114,14 @@ impl<T> Protocol<T> {
             }
             Self::Classic(classic) => classic.check_commit(turn, generation, member, instance),
             Self::Consumer(consumer) => consumer.check_commit(request),
+            Self::Share(_) => Err(GroupError::GroupNotFound),
         }
     }
 
     pub fn check_fetch(&self, request: &FetchOffsetsRequest) -> Result<(), GroupError> {
         match (self, &request.member) {
             (Self::Consumer(consumer), Some((id, epoch))) => consumer.check_fetch(id, *epoch),
-            (Self::Consumer(_), None) | (Self::Classic(_), _) => Ok(()),
+            (Self::Consumer(_), None) | (Self::Classic(_) | Self::Share(_), _) => Ok(()),
         }
     }
 
@@ -117,7 +131,7 @@ impl<T> Protocol<T> {
             Self::Classic(classic) => {
                 classic.state() != GroupState::Empty && !classic.is_consumers()
             }
-            Self::Consumer(_) => false,
+            Self::Consumer(_) | Self::Share(_) => false,
         }
     }
 
@@ -125,6 +139,7 @@ impl<T> Protocol<T> {
         match self {
             Self::Classic(classic) => classic.is_subscribed(topic),
             Self::Consumer(consumer) => consumer.is_subscribed(topic),
+            Self::Share(_) => false,
         }
     }
 
@@ -144,6 +159,7 @@ impl<T> Protocol<T> {
             Self::Consumer(consumer) => {
                 (!consumer.is_subscribed(topic)).then(|| consumer.empty_since())
             }
+            Self::Share(_) => None,
         }
     }
 
@@ -152,6 +168,7 @@ impl<T> Protocol<T> {
         match self {
             Self::Classic(classic) => classic.suspend(turn),
             Self::Consumer(consumer) => consumer.suspend(turn),
+            Self::Share(_) => unreachable!("a share group keeps its type"),
         }
     }
 
@@ -160,6 +177,7 @@ impl<T> Protocol<T> {
         match self {
             Self::Classic(classic) => classic.resume(turn),
             Self::Consumer(consumer) => consumer.resume(turn),
+            Self::Share(share) => share.resume(turn),
         }
     }
 
@@ -168,6 +186,7 @@ impl<T> Protocol<T> {
         match self {
             Self::Classic(classic) => classic.stop(),
             Self::Consumer(consumer) => consumer.stop(),
+            Self::Share(_) => Vec::new(),
         }
     }
 }

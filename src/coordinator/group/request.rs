@@ -5,6 +5,7 @@ use bytes::Bytes;
 use super::answer::{GroupAnswer, GroupError, JoinRefused};
 use super::consumer_messages::ConsumerHeartbeatRequest;
 use super::id::{Generation, GroupId, InstanceId, MemberEpoch, MemberId};
+use super::share_messages::ShareRequest;
 use super::state::GroupState;
 use corelog_base::model::{
     LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId, TopicId, TopicName,
@@ -28,6 +29,8 @@ pub enum GroupRequest {
     ConsumerHeartbeat(Box<ConsumerHeartbeatRequest>),
     #[doc(hidden)]
     ConsumerDescribe(GroupId),
+    #[doc(hidden)]
+    Share(GroupId, Box<ShareRequest>),
 }
 
 impl GroupRequest {
@@ -52,6 +55,7 @@ impl GroupRequest {
             Self::Describe(_) => GroupAnswer::Describe(Err(error)),
             Self::ConsumerHeartbeat(_) => GroupAnswer::ConsumerHeartbeat(Err(error)),
             Self::ConsumerDescribe(_) => GroupAnswer::ConsumerDescribe(Err(error)),
+            Self::Share(..) => GroupAnswer::Share(Err(error)),
         }
     }
 }

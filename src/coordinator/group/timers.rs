@@ -18,6 +18,8 @@ pub enum TimerKey {
     ConsumerSession(GroupId, MemberId),
     /// A member of a consumer group has not done its part of a rebalance.
     ConsumerRebalance(GroupId, MemberId),
+    /// A member of a share group has sent no heartbeat.
+    ShareSession(GroupId, MemberId),
 }
 
 /// One deadline of somebody. It stands in `Timers` at most once.

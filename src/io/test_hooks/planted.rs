@@ -170,12 +170,18 @@ pub enum Planted {
     StaleDiskTrusted,
     /// The empty mount point of a missing disk is formatted as a new log directory.
     MissingDiskFormatted,
+    /// A share group confirms an acknowledgement before its coordinator has stored it.
+    AcceptanceNotStored,
+    /// A share group's snapshot counts a locked record as finished.
+    LockedRecordFinished,
+    /// A share group releases every lock at its next tick.
+    LockExpiresEarly,
 }
 
 impl Planted {
     /// The faults that the released array `ALL` has no room for.
     #[doc(hidden)]
-    pub const LATER: [Self; 8] = [
+    pub const LATER: [Self; 11] = [
         Self::AckBufferIgnored,
         Self::AckBufferFreedEarly,
         Self::AckBufferNotVoided,
@@ -184,6 +190,9 @@ impl Planted {
         Self::MovedCopyUnsynced,
         Self::StaleDiskTrusted,
         Self::MissingDiskFormatted,
+        Self::AcceptanceNotStored,
+        Self::LockedRecordFinished,
+        Self::LockExpiresEarly,
     ];
 
     pub const ALL: [Self; 75] = [

@@ -176,6 +176,12 @@ impl HostedGroups {
         {
             return self.context.router().fill(slot, Err(error));
         }
+        // As for a commit, the image that decides whether a topic exists must have this leader epoch.
+        if matches!(request, GroupRequest::Share(..))
+            && let Err(why) = self.tenure.current_image()
+        {
+            return self.context.router().fill(slot, Err(why.into()));
+        }
         apply_late_appends(self);
         self.run_for(producer, |coordinator, now, wall| {
             coordinator.execute(request, slot, now, wall)

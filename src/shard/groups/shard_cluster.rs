@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::sync::{Arc, OnceLock, Weak};
 
 use crate::context::ShardContext;
+use corelog_base::config::share_settings::ShareRules;
 use corelog_base::model::{NodeId, TopicId, TopicName};
 use corelog_coordinator::group::{Cluster, ConsumerRules, GroupId, RackSet, Topics};
 use corelog_metadata::{Acls, MetadataDelta, MetadataImage};
@@ -54,6 +55,14 @@ impl Cluster for ShardCluster {
             migration_policy: config.migration_policy,
             regex_refresh_interval: config.regex_refresh_interval,
         }
+    }
+
+    fn share_rules(&self, group: &GroupId) -> ShareRules {
+        let image = self.context.committed_image();
+        self.context
+            .config()
+            .share_groups
+            .rules(image.group_configs().get(group.as_str()))
     }
 
     fn topics(&self) -> Arc<dyn Topics> {

@@ -10,7 +10,7 @@ mod empty_batches;
 mod follower_position;
 pub(super) mod lookups;
 pub(super) mod polls;
-mod position;
+pub mod position;
 pub(super) mod reader;
 pub(super) mod remote_cursors;
 mod remote_lookups;

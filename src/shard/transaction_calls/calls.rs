@@ -1,4 +1,4 @@
-//! Sends a transaction request to the shard that leads a partition, on this broker or on another.
+//! Sends a request to the shard that leads a partition, on this broker or on another.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -11,12 +11,18 @@ use crate::transaction_calls::link::{Destination, Link};
 use crate::transaction_calls::local::{LocalCall, LocalShards};
 use crate::transaction_calls::server::TransactionServer;
 use crate::verification::{TransactionVerifier, VerifyRefusal, VerifyRequest};
-use corelog_base::model::internal_topic::TRANSACTION_STATE_TOPIC;
-use corelog_base::model::{TopicPartition, TransactionFlow};
+use corelog_base::model::internal_topic::{OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC};
+use corelog_base::model::share_state::{StateRequest, StateResponse};
+use corelog_base::model::{Offset, TopicPartition, TransactionFlow};
+use corelog_coordinator::group::GroupId;
 use corelog_io::executor;
 use corelog_io::oneshot::OneshotReceiver;
 use corelog_metadata::ClusterLevel;
-use corelog_peer::transaction_message::{Request, Response, Verification, Verify};
+use corelog_peer::shard_call::{Request, Response, ShareState};
+use corelog_peer::transaction_message::{Verification, Verify};
+
+/// The requests for high watermarks that one caller has in flight.
+const HIGH_WATERMARKS_IN_FLIGHT_MAX: usize = 256;
 
 /// A clone sends over the same connections.
 #[derive(Clone)]
@@ -117,6 +123,62 @@ impl TransactionCalls {
         })
         .detach();
         response
+    }
+
+    /// Sends `request` to the leader of `partition`.
+    async fn send_to_leader(&self, partition: TopicPartition, request: Request) -> Sent {
+        let to = Destination::of(partition, &self.context().newest_image());
+        match to.filter(|_| request.is_valid()) {
+            Some(to) => self.send(to, partition, request).await,
+            None => Sent::Failed,
+        }
+    }
+
+    pub async fn ask_share_coordinator(
+        &self,
+        group: &GroupId,
+        request: StateRequest,
+    ) -> StateResponse {
+        let coordinator = self
+            .context()
+            .newest_image()
+            .coordinator_partition(OFFSETS_TOPIC, group.as_str());
+        let Some(coordinator) = coordinator else {
+            return StateResponse::UnknownGroup;
+        };
+        let request = Request::ShareState(Box::new(ShareState {
+            coordinator,
+            group: group.to_string(),
+            request,
+        }));
+        match self
+            .send_to_leader(coordinator, request)
+            .await
+            .response()
+            .await
+        {
+            Some(Response::ShareState(response)) => *response,
+            _ => StateResponse::Unavailable,
+        }
+    }
+
+    /// `None` for a partition whose leader does not answer.
+    pub async fn high_watermarks(&self, partitions: &[TopicPartition]) -> Vec<Option<Offset>> {
+        let mut offsets = Vec::new();
+        for chunk in partitions.chunks(HIGH_WATERMARKS_IN_FLIGHT_MAX) {
+            let mut all_sent = Vec::new();
+            for &id in chunk {
+                all_sent.push(self.send_to_leader(id, Request::HighWatermark(id)).await);
+                executor::yield_if_needed().await;
+            }
+            for sent in all_sent {
+                offsets.push(match sent.response().await {
+                    Some(Response::HighWatermark(offset)) => offset.map(|offset| *offset),
+                    _ => None,
+                });
+            }
+        }
+        offsets
     }
 
     /// `None` if the coordinator is unknown or has not answered.

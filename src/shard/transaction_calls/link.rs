@@ -14,9 +14,8 @@ use corelog_io::clock::Monotonic;
 use corelog_io::event::Signal;
 use corelog_io::oneshot::{OneshotReceiver, OneshotSender, oneshot};
 use corelog_metadata::MetadataImage;
-use corelog_peer::transaction_message::{
-    Request, RequestNumber, Requests, Response, Responses, take_message,
-};
+use corelog_peer::shard_call::{Request, Requests, Response, Responses};
+use corelog_peer::transaction_message::{RequestNumber, take_message};
 use corelog_peer::{Identity, Inflow, Outflow, Refusal, ShardStream, StreamEnd, Target, UntilEnd};
 
 /// The most unanswered requests on one connection. A further request fails at once.

@@ -1,25 +1,29 @@
-//! Executes a transaction request on a shard of this broker.
+//! Executes a request on a shard of this broker.
 
 use std::cell::OnceCell;
 use std::rc::Rc;
 
 use crate::call::{Call, ReplyTo};
 use crate::command::{
-    AppendReply, Command, MarkerItem, MarkerSender, Message, PartitionError, TransactionItem,
+    AppendReply, Command, GroupItem, GroupReply, ListOffsetsItem, ListOffsetsReply, MarkerItem,
+    MarkerSender, Message, OffsetAt, PartitionError, ReadClient, TransactionItem,
 };
 use crate::context::ShardContext;
+use corelog_base::model::share_state::StateResponse;
 use corelog_base::model::{
-    CoordinatorEpoch, Marker, ProducerEpoch, ProducerId, ShardId, TransactionFlow,
-    TransactionOutcome, TransactionalId,
+    CoordinatorEpoch, IsolationLevel, LeaderEpoch, Marker, ProducerEpoch, ProducerId, ShardId,
+    TransactionFlow, TransactionOutcome, TransactionalId,
+};
+use corelog_coordinator::group::{
+    GroupAnswer, GroupError, GroupId, GroupRequest, ShareAnswer, ShareRequest,
 };
 use corelog_coordinator::transaction::{
     Producer, TransactionError, TransactionReply, TransactionRequest,
 };
 use corelog_io::planted::Planted;
 use corelog_partition::replica::ProducerRefusal;
-use corelog_peer::transaction_message::{
-    MarkerResult, Request, Response, Verification, Verify, WriteMarkers,
-};
+use corelog_peer::shard_call::{Request, Response};
+use corelog_peer::transaction_message::{MarkerResult, Verification, Verify, WriteMarkers};
 
 pub struct LocalShards {
     context: Rc<ShardContext>,
@@ -35,6 +39,8 @@ pub enum LocalCall {
         /// For each partition of the request, whether the command includes it.
         is_included: Vec<bool>,
     },
+    ShareState(Call<Vec<GroupReply>>),
+    HighWatermark(Call<Vec<ListOffsetsReply>>),
 }
 
 impl LocalShards {
@@ -61,6 +67,29 @@ impl LocalShards {
                 LocalCall::Verify(self.call(shard, |reply| Command::Transactions(items, reply)))
             }
             Request::WriteMarkers(markers) => self.write_markers(shard, markers),
+            Request::ShareState(state) => {
+                let request = GroupRequest::Share(
+                    GroupId::new(&state.group),
+                    Box::new(ShareRequest::State(state.request)),
+                );
+                let items = vec![GroupItem {
+                    partition: state.coordinator,
+                    request,
+                }];
+                LocalCall::ShareState(self.call(shard, |reply| Command::Groups(items, reply)))
+            }
+            Request::HighWatermark(partition) => {
+                let items = vec![ListOffsetsItem {
+                    partition,
+                    current_epoch: LeaderEpoch::UNKNOWN,
+                    at: OffsetAt::Latest,
+                    client: ReadClient::LeaderOnly,
+                    isolation: IsolationLevel::ReadUncommitted,
+                }];
+                LocalCall::HighWatermark(
+                    self.call(shard, |reply| Command::ListOffsets(items, reply)),
+                )
+            }
         }
     }
 
@@ -123,7 +152,24 @@ impl LocalCall {
                 });
                 Response::WriteMarkers(results.collect())
             }
+            Self::ShareState(call) => {
+                Response::ShareState(Box::new(state_response_of(call.await.remove(0))))
+            }
+            Self::HighWatermark(call) => {
+                let listed = call.await.remove(0).ok().flatten();
+                Response::HighWatermark(listed.map(|listed| Box::new(listed.offset)))
+            }
         }
+    }
+}
+
+fn state_response_of(reply: GroupReply) -> StateResponse {
+    match reply {
+        Ok(GroupAnswer::Share(Ok(ShareAnswer::State(response)))) => response,
+        Ok(GroupAnswer::Share(Err(
+            GroupError::GroupNotFound | GroupError::NotShareGroup | GroupError::InvalidGroupId,
+        ))) => StateResponse::UnknownGroup,
+        Ok(_) | Err(_) => StateResponse::Unavailable,
     }
 }
 

@@ -12,9 +12,8 @@ use corelog_base::model::{
 use corelog_io::clock::Monotonic;
 use corelog_io::executor;
 use corelog_io::planted::Planted;
-use corelog_peer::transaction_message::{
-    MarkerResult, PARTITIONS_PER_REQUEST_MAX, Request, Response, WriteMarkers,
-};
+use corelog_peer::shard_call::{Request, Response};
+use corelog_peer::transaction_message::{MarkerResult, PARTITIONS_PER_REQUEST_MAX, WriteMarkers};
 
 /// The pause before the failed markers are sent again. It doubles after each round.
 const RETRY_PAUSE_MIN: Duration = Duration::from_millis(2);

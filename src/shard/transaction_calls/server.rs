@@ -1,4 +1,4 @@
-//! Executes the transaction requests that shards of other brokers send to this shard.
+//! Executes the requests that shards of other brokers send to this shard.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
@@ -11,9 +11,8 @@ use corelog_base::model::{BrokerEpoch, NodeId};
 use corelog_io::event::Signal;
 use corelog_io::{archive, executor};
 use corelog_metadata::ClusterLevel;
-use corelog_peer::transaction_message::{
-    Request, RequestNumber, Requests, Response, Responses, take_message,
-};
+use corelog_peer::shard_call::{Request, Requests, Response, Responses};
+use corelog_peer::transaction_message::{RequestNumber, take_message};
 use corelog_peer::{Flow, Identity, Inflow, Outflow, ShardStream, StreamEnd, UntilEnd};
 
 pub struct TransactionServer {

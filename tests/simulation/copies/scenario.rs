@@ -45,6 +45,7 @@ mod operators;
 mod resets;
 mod self_healing;
 mod several_disks;
+mod shares;
 mod side_topic;
 mod silent_damage;
 mod single_broker;
@@ -84,6 +85,8 @@ pub enum Workload {
     SingleBrokerTransactions,
     /// Odd seeds use transactions.
     Tiered,
+    /// Odd seeds use transactions, and every third seed tiered storage.
+    Shares,
 }
 
 struct Scenario {
@@ -113,8 +116,11 @@ pub fn run(
     keeps_trace: bool,
     planted: Option<Planted>,
 ) -> Report {
-    let uses_transactions =
-        workload != Workload::Plain && (workload != Workload::Tiered || seed % 2 == 1);
+    let uses_transactions = match workload {
+        Workload::Plain => false,
+        Workload::Transactions | Workload::SingleBrokerTransactions => true,
+        Workload::Tiered | Workload::Shares => seed % 2 == 1,
+    };
     let is_drill = workload == Workload::Tiered && !has_disks && backup_drill::is_used(seed);
     let is_single = is_drill || workload == Workload::SingleBrokerTransactions;
     let mut stage = if is_single {
@@ -127,13 +133,18 @@ pub fn run(
         SETTINGS
             .iter()
             .chain(transactions::SETTINGS.iter().filter(|_| uses_transactions))
+            .chain(
+                shares::SETTINGS
+                    .iter()
+                    .filter(|_| workload == Workload::Shares),
+            )
             .for_each(|(name, value)| machine.set(name, value));
         machine.set(
             "log.flush.interval.messages",
             if is_synced { "1" } else { "1000000" },
         );
     }
-    if workload == Workload::Tiered {
+    if workload == Workload::Tiered || workload == Workload::Shares && seed % 3 == 2 {
         tiered::add_store(&mut stage, seed);
     }
     if has_disks {
@@ -179,6 +190,7 @@ pub fn run(
         Workload::SingleBrokerTransactions => scenario.play_single_broker(mixes_flows),
         Workload::Tiered if is_drill => scenario.play_backup_drill(),
         Workload::Tiered => scenario.play_tiered(seed, planted),
+        Workload::Shares => scenario.play_shares(),
     };
     let played = played.and_then(|()| {
         if has_disks {

@@ -20,7 +20,9 @@ impl<T> Group<T> {
             protocol if protocol.state() != GroupState::Empty => GroupError::NonEmptyGroup,
             // A rollback could bring the last member back.
             Protocol::Consumer(consumer) if !consumer.is_idle() => GroupError::CoordinatorLoading,
-            Protocol::Consumer(_) | Protocol::Classic(_) => return self.end(turn, Some(token)),
+            Protocol::Consumer(_) | Protocol::Classic(_) | Protocol::Share(_) => {
+                return self.end(turn, Some(token));
+            }
         };
         turn.answer(token, GroupAnswer::DeleteGroup(Err(error)));
     }
@@ -51,6 +53,7 @@ impl<T> Group<T> {
                 topic_id: None,
             })),
             Protocol::Consumer(consumer) => consumer.tombstones(),
+            Protocol::Share(share) => share.tombstones(),
         }
     }
 
@@ -59,7 +62,7 @@ impl<T> Group<T> {
         self.is_logged = false;
         match &mut self.protocol {
             Protocol::Classic(classic) => classic.take_back_ids(turn),
-            Protocol::Consumer(_) => self.clear_protocol(),
+            Protocol::Consumer(_) | Protocol::Share(_) => self.clear_protocol(),
         }
     }
 

@@ -9,6 +9,7 @@ use crate::group::record::encode_offset_key;
 use crate::group::request::{
     CommitRequest, DeleteOffsetsRequest, FetchOffsetsRequest, FetchPartitions, OffsetToCommit,
 };
+use crate::group::share::ShareGroup;
 use crate::group::turn::Turn;
 use crate::group::write::GroupRecord;
 use corelog_base::model::{
@@ -210,6 +211,9 @@ impl<T> Group<T> {
         let gone = self.offsets.of_deleted_topics(topic_ids);
         if !gone.is_empty() && !self.is_ending {
             self.write_offset_tombstones(turn, gone, None);
+        }
+        if !self.is_ending {
+            self.on_share(turn, ShareGroup::forget_deleted_topics);
         }
     }
 

@@ -47,6 +47,9 @@ impl<T> Group<T> {
                 }
             }
             Awaited::Metadata => {}
+            Awaited::Share { change, token } => {
+                self.on_share(turn, |share, turn| share.on_confirmed(turn, *change, token))
+            }
             Awaited::ConsumerChanges => self.on_consumer(turn, ConsumerGroup::on_confirmed),
             Awaited::Conversion => {
                 self.on_conversion_confirmed(turn);
@@ -107,6 +110,7 @@ impl<T> Group<T> {
             Awaited::Commit { .. }
             | Awaited::Metadata
             | Awaited::OffsetsGone { .. }
+            | Awaited::Share { .. }
             | Awaited::GroupGone { .. } => awaited,
         }
     }
@@ -146,6 +150,9 @@ impl<T> Group<T> {
             Awaited::GroupGone { .. } => self.is_ending = false,
             Awaited::ConsumerChanges => {
                 self.on_consumer(turn, |consumer, turn| consumer.on_refused(turn, why));
+            }
+            Awaited::Share { change, .. } => {
+                self.on_share(turn, |share, turn| share.on_refused(turn, &change))
             }
             Awaited::Conversion => self.on_conversion_refused(turn, why),
         }
@@ -196,6 +203,11 @@ fn fail_client<T>(turn: &mut Turn<'_, T>, awaited: &mut Awaited<T>, why: WriteRe
         Awaited::GroupGone { token } => {
             if let Some(token) = token.take() {
                 turn.answer(token, GroupAnswer::DeleteGroup(Err(why.error())));
+            }
+        }
+        Awaited::Share { token, .. } => {
+            if let Some(token) = token.take() {
+                turn.answer(token, GroupAnswer::Share(Err(why.error())));
             }
         }
         Awaited::Assignment { .. }

@@ -2,7 +2,7 @@
 //! records and Corelog can read Kafka's.
 //!
 //! ```text
-//! key     version i16   0, 1: offset commit   2: group metadata   3, 5 to 8, 16: see consumer_record
+//! key     version i16   0, 1: offset commit   2: group metadata   3, 5 to 8, 16: see consumer_record   from 10001: see share_record
 //! value   version i16, then the fields of that version; a null value is a tombstone
 //!
 //! string  length i16, UTF-8; -1 is null          compact string  length + 1 as varint, UTF-8; 0 is null
@@ -19,6 +19,7 @@ mod consumer_record;
 mod group_value;
 mod key;
 mod offset_value;
+mod share_record;
 
 use crate::{bad_record, field_reader, field_writer};
 
@@ -27,3 +28,4 @@ pub use consumer_record::{decode_entry, encode_entry};
 pub use group_value::{GroupValue, MemberValue};
 pub use key::{RecordKey, encode_group_key, encode_offset_key};
 pub use offset_value::OffsetValue;
+pub use share_record::{decode_share_entry, encode_share_entry};

@@ -26,7 +26,7 @@ const SETTINGS: [(&str, &str); 6] = [
 ];
 
 /// A read from the store that hangs ends within this time.
-const READ_HANGS_FOR: Duration = Duration::from_secs(17);
+pub const READ_HANGS_FOR: Duration = Duration::from_secs(17);
 
 /// The longest request to the store, and then several sweeps.
 pub const GARBAGE_GOES_WITHIN: Duration = Duration::from_secs(180);
@@ -113,7 +113,7 @@ impl Scenario {
         self.expect_no_garbage()
     }
 
-    fn spawn_tiered_clients(&self) -> Vec<Running<()>> {
+    pub(super) fn spawn_tiered_clients(&self) -> Vec<Running<()>> {
         let mut clients = vec![self.spawn(admin::run)];
         for topic in Topic::ALL {
             clients.extend([
@@ -135,7 +135,7 @@ impl Scenario {
         clients
     }
 
-    fn enable_tiering(&mut self) -> Option<()> {
+    pub(super) fn enable_tiering(&mut self) -> Option<()> {
         let limits = WHOLE_TOPICS.map(|_| {
             [
                 ("local.retention.bytes", "1"),

@@ -1,0 +1,213 @@
+//! The heartbeats and sessions of a share group's members. A member has nothing to revoke, so it takes the group epoch at its next heartbeat.
+
+use std::time::Duration;
+
+use super::assignment::Assignment;
+use super::{Plan, ShareEntry, ShareGroup, ShareProfile, Then};
+use crate::group::answer::GroupError;
+use crate::group::consumer_messages::{
+    ConsumerHeartbeat, DescribedConsumer, DescribedConsumerGroup, Partitions,
+};
+use crate::group::id::{MemberEpoch, MemberId};
+use crate::group::share_messages::{ShareAnswer, ShareHeartbeatRequest};
+use crate::group::timers::TimerKey;
+use crate::group::turn::Turn;
+use corelog_base::config::Assignor;
+
+/// After the log has refused the removal of a member.
+const REMOVAL_BACKOFF: Duration = Duration::from_secs(1);
+
+impl ShareGroup {
+    pub(super) fn heartbeat<T>(
+        &mut self,
+        turn: &mut Turn<'_, T>,
+        request: ShareHeartbeatRequest,
+    ) -> Result<Plan, GroupError> {
+        let (id, epoch) = (request.member, request.epoch);
+        let known = self.members.get_mut(&id);
+        let before = match known {
+            None if epoch != MemberEpoch::JOIN => return Err(GroupError::UnknownMember),
+            None => None,
+            Some(_) if epoch == MemberEpoch::LEAVE => {
+                let left = ConsumerHeartbeat {
+                    member: id.clone(),
+                    epoch,
+                    interval: Duration::ZERO,
+                    assignment: None,
+                };
+                return Ok(Plan::Write(
+                    self.member_entries(id, None),
+                    Then::Answer(ShareAnswer::Heartbeat(left)),
+                ));
+            }
+            Some(member)
+                if epoch == MemberEpoch::JOIN
+                    || (member.sent_epoch..=self.written_epoch).contains(&epoch) =>
+            {
+                member.sent_epoch = epoch;
+                Some(member.profile.clone())
+            }
+            Some(_) => return Err(GroupError::FencedMemberEpoch),
+        };
+        let rules = turn.cluster().share_rules(&self.id);
+        if before.is_none() && self.members.len() + self.joining_count >= rules.member_count_max {
+            return Err(GroupError::GroupFull);
+        }
+        self.set_session(turn, &id, rules.session_timeout);
+        let is_full = request.topics.is_some();
+        let profile = ShareProfile {
+            rack: request
+                .rack
+                .map(Into::into)
+                .or_else(|| before.as_ref()?.rack.clone()),
+            topics: request
+                .topics
+                .or_else(|| Some(before.as_ref()?.topics.clone()))
+                .unwrap_or_default(),
+            client_id: request.client_id.into(),
+            client_host: request.client_host.into(),
+        };
+        if before.as_ref() != Some(&profile) {
+            return Ok(Plan::Write(
+                self.member_entries(id.clone(), Some(profile)),
+                Then::Assign(id),
+            ));
+        }
+        if self.epoch_write_count == 0 && self.is_outdated(turn) {
+            return Ok(Plan::Write(vec![self.next_epoch()], Then::Assign(id)));
+        }
+        let lacks_assignment = is_full || Some(epoch) != self.epoch;
+        Ok(Plan::Answer(ShareAnswer::Heartbeat(self.assign(
+            turn,
+            &id,
+            lacks_assignment,
+        )?)))
+    }
+
+    fn member_entries(&mut self, id: MemberId, profile: Option<ShareProfile>) -> Vec<ShareEntry> {
+        vec![ShareEntry::Member(id, profile), self.next_epoch()]
+    }
+
+    /// Whether the members may have an assignment that does not fit the topics.
+    fn is_outdated<T>(&mut self, turn: &Turn<'_, T>) -> bool {
+        self.is_inherited
+            || (self.assignment.as_mut())
+                .is_some_and(|assignment| !assignment.fits(&*turn.cluster().topics()))
+    }
+
+    /// Gives the member the group epoch, and begins its next session.
+    pub(super) fn assign<T>(
+        &mut self,
+        turn: &mut Turn<'_, T>,
+        id: &MemberId,
+        with_assignment: bool,
+    ) -> Result<ConsumerHeartbeat, GroupError> {
+        let (rules, epoch) = (
+            turn.cluster().share_rules(&self.id),
+            self.epoch.unwrap_or(MemberEpoch::FIRST),
+        );
+        self.members
+            .get_mut(id)
+            .ok_or(GroupError::UnknownMember)?
+            .epoch = epoch;
+        self.set_session(turn, id, rules.session_timeout);
+        Ok(ConsumerHeartbeat {
+            member: id.clone(),
+            epoch,
+            interval: rules.heartbeat_interval,
+            assignment: with_assignment.then(|| self.partitions_of(turn, id)),
+        })
+    }
+
+    fn partitions_of<T>(&mut self, turn: &mut Turn<'_, T>, id: &MemberId) -> Partitions {
+        let assignment = self.assignment.get_or_insert_with(|| {
+            turn.effects.generation_count += 1;
+            let members = self
+                .members
+                .iter()
+                .map(|(id, member)| (id, &member.profile.topics));
+            Assignment::new(members, &*turn.cluster().topics())
+        });
+        assignment.of(id)
+    }
+
+    pub(super) fn describe<T>(&mut self, turn: &mut Turn<'_, T>) -> DescribedConsumerGroup {
+        let ids: Vec<_> = self.members.keys().cloned().collect();
+        let epoch = self.epoch.unwrap_or(MemberEpoch::FIRST);
+        let members = ids.into_iter().map(|id| {
+            let (assigned, member) = (self.partitions_of(turn, &id), &self.members[&id]);
+            let ShareProfile {
+                rack,
+                client_id,
+                client_host,
+                topics,
+            } = member.profile.clone();
+            DescribedConsumer {
+                epoch: if member.epoch == MemberEpoch::JOIN {
+                    epoch
+                } else {
+                    member.epoch
+                },
+                member: id,
+                instance: None,
+                rack,
+                client_id,
+                client_host,
+                topics,
+                regex: None,
+                target: assigned.clone(),
+                assigned,
+                is_classic: false,
+                is_blocking: false,
+            }
+        });
+        DescribedConsumerGroup {
+            members: members.collect(),
+            group: self.id.clone(),
+            state: self.state(),
+            epoch,
+            assignment_epoch: epoch,
+            assignor: Assignor::Uniform,
+        }
+    }
+
+    /// After a load, each member has a whole session to send a heartbeat.
+    pub fn resume<T>(&mut self, turn: &mut Turn<'_, T>) {
+        self.is_inherited = !self.members.is_empty();
+        let timeout = turn.cluster().share_rules(&self.id).session_timeout;
+        for id in Vec::from_iter(self.members.keys().cloned()) {
+            self.set_session(turn, &id, timeout);
+        }
+    }
+
+    pub fn on_session_alarm<T>(&mut self, turn: &mut Turn<'_, T>, id: MemberId) {
+        let key = TimerKey::ShareSession(self.id.clone(), id.clone());
+        if self
+            .members
+            .get_mut(&id)
+            .is_some_and(|member| turn.timers.came(&mut member.session, turn.now, key))
+        {
+            let entries = self.member_entries(id, None);
+            self.write(turn, entries, Then::Nothing, None);
+        }
+    }
+
+    pub(super) fn retry_removal<T>(&mut self, turn: &mut Turn<'_, T>, id: &MemberId) {
+        self.set_session(turn, id, REMOVAL_BACKOFF);
+    }
+
+    fn set_session<T>(&mut self, turn: &mut Turn<'_, T>, id: &MemberId, timeout: Duration) {
+        if let Some(member) = self.members.get_mut(id) {
+            let key = || TimerKey::ShareSession(self.id.clone(), id.clone());
+            turn.timers
+                .set(&mut member.session, turn.now + timeout, key);
+        }
+    }
+
+    pub(super) fn end_session<T>(&mut self, turn: &mut Turn<'_, T>, id: &MemberId) {
+        if let Some(member) = self.members.get_mut(id) {
+            let key = || TimerKey::ShareSession(self.id.clone(), id.clone());
+            turn.timers.cancel(&mut member.session, key);
+        }
+    }
+}

@@ -1,0 +1,495 @@
+//! The states of one share group's records in one partition (KIP-932), with one slot for each offset from the start offset on.
+//!
+//! ```text
+//!                  acquire                accept, reject, gap
+//!   available ---------------> locked ---------------------------> finished
+//!       ^                        |                                    ^
+//!       '------------------------+------------------------------------'
+//!        release, expiry or a closed session    the same at the delivery limit
+//! ```
+
+use std::collections::VecDeque;
+use std::ops::Range;
+
+use corelog_base::model::share_state::{
+    SHARE_WINDOW_OFFSETS_MAX, ShareSnapshot, ShareTotals, StateRun,
+};
+use corelog_base::model::{LeaderEpoch, Offset};
+use corelog_io::clock::Monotonic;
+use corelog_io::planted::Planted;
+
+/// After this many failed deliveries a record is delivered with fewer others, so that a record that crashes its consumer does not use up
+/// their deliveries. Its last delivery is alone.
+const SUSPECT_DELIVERY_COUNT: u8 = 2;
+
+/// By this factor a suspect record's company shrinks with each delivery.
+const SUSPECT_SHRINK_FACTOR: usize = 16;
+
+/// A share session. The ids are unique while the broker runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct HolderId(pub u64);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Lock {
+    pub holder: HolderId,
+    pub until: Monotonic,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Acknowledgement {
+    /// The offset has no record.
+    Gap,
+    Accept,
+    Release,
+    Reject,
+    Renew,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum AcknowledgeError {
+    #[error("the member does not hold the record at offset {0}")]
+    NotHeld(Offset),
+    #[error("the record at offset {0} was never delivered")]
+    NotDelivered(Offset),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Acquired {
+    pub offsets: Range<Offset>,
+    pub delivery_count: u8,
+}
+
+/// How many records one fetch has, in all its partitions, and how many it may have. A suspect record lowers the limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Demand {
+    pub count: usize,
+    pub count_max: usize,
+}
+
+/// Records by what has happened to them, for the metrics.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Tally {
+    pub delivered: u64,
+    pub redelivered: u64,
+    pub accepted: u64,
+    pub rejected: u64,
+    pub exhausted: u64,
+    pub expired: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum State {
+    Available,
+    Locked(Lock),
+    Finished,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Slot {
+    state: State,
+    delivery_count: u8,
+}
+
+/// The invariants:
+/// - The first slot is not finished.
+/// - There are at most `SHARE_WINDOW_OFFSETS_MAX` slots, and the counts are theirs.
+/// - No lock ends before `first_expiry`.
+#[derive(Debug)]
+pub struct ShareWindow {
+    start: Offset,
+    slots: VecDeque<Slot>,
+    available_count: usize,
+    locked_count: usize,
+    first_expiry: Option<Monotonic>,
+    totals: ShareTotals,
+    tally: Tally,
+    /// Increases with each change that must be stored.
+    version: u64,
+}
+
+impl ShareWindow {
+    /// Forgets the offsets from `log_end` on, whose records the log has lost.
+    pub fn restore(snapshot: &ShareSnapshot, log_end: Offset) -> Self {
+        let start = snapshot.start.min(log_end);
+        let slots = snapshot.runs.iter().flat_map(|run| {
+            let state = if run.is_finished {
+                State::Finished
+            } else {
+                State::Available
+            };
+            let slot = Slot {
+                state,
+                delivery_count: run.delivery_count,
+            };
+            std::iter::repeat_n(slot, run.offset_count.into())
+        });
+        let slots: VecDeque<_> = slots.take(log_end.since(start) as usize).collect();
+        let mut window = Self {
+            start,
+            available_count: slots
+                .iter()
+                .filter(|slot| slot.state == State::Available)
+                .count(),
+            slots,
+            locked_count: 0,
+            first_expiry: None,
+            totals: snapshot.totals,
+            tally: Tally::default(),
+            version: 0,
+        };
+        window.on_changed();
+        window
+    }
+
+    pub fn snapshot(&self, log_epoch: LeaderEpoch) -> ShareSnapshot {
+        let mut runs = Vec::<StateRun>::new();
+        for slot in &self.slots {
+            let (is_finished, delivery_count) = match slot.state {
+                State::Available => (false, slot.delivery_count),
+                State::Locked(_) => (
+                    Planted::LockedRecordFinished.is_here(),
+                    slot.delivery_count - 1,
+                ),
+                State::Finished => (true, 0),
+            };
+            match runs.last_mut() {
+                Some(run)
+                    if (run.is_finished, run.delivery_count) == (is_finished, delivery_count) =>
+                {
+                    run.offset_count += 1
+                }
+                _ => runs.push(StateRun {
+                    offset_count: 1,
+                    delivery_count,
+                    is_finished,
+                }),
+            }
+        }
+        runs.pop_if(|run| !run.is_finished && run.delivery_count == 0);
+        ShareSnapshot {
+            start: self.start,
+            runs,
+            log_epoch,
+            totals: self.totals,
+        }
+    }
+
+    pub fn version(&self) -> u64 {
+        self.version
+    }
+
+    pub fn slot_count(&self) -> usize {
+        self.slots.len()
+    }
+
+    pub fn locked_count(&self) -> usize {
+        self.locked_count
+    }
+
+    /// What has happened since the last call.
+    pub fn take_tally(&mut self) -> Tally {
+        std::mem::take(&mut self.tally)
+    }
+
+    /// The offset to deliver next. `None` if no record is available and the window has `slot_count_max` slots.
+    pub fn next_offset(&self, slot_count_max: usize) -> Option<Offset> {
+        if self.available_count == 0 {
+            return (self.slots.len() < slot_count_max).then(|| self.end());
+        }
+        let index = self
+            .slots
+            .iter()
+            .position(|slot| slot.state == State::Available);
+        Some(
+            self.start
+                .plus(index.expect("the count is that of the slots") as i64),
+        )
+    }
+
+    /// Locks the records in `offsets` that are available or new, as far as `demand` and `slot_count_max` allow, and adds them to `acquired`.
+    /// `offsets` must begin within the window or at its end.
+    pub fn acquire(
+        &mut self,
+        offsets: Range<Offset>,
+        lock: Lock,
+        (slot_count_max, delivery_count_max): (usize, u8),
+        demand: &mut Demand,
+        acquired: &mut Vec<Acquired>,
+    ) {
+        let indexes = self.indexes(&offsets);
+        assert!(
+            indexes.start <= self.slots.len(),
+            "offsets are delivered in order"
+        );
+        for index in indexes {
+            if demand.count >= demand.count_max {
+                break;
+            }
+            if index == self.slots.len() {
+                if index >= slot_count_max.min(SHARE_WINDOW_OFFSETS_MAX) {
+                    break;
+                }
+                self.slots.push_back(Slot {
+                    state: State::Available,
+                    delivery_count: 0,
+                });
+                self.available_count += 1;
+            }
+            let slot = self.slots[index];
+            if slot.state != State::Available {
+                continue;
+            }
+            let company_max = company_max(slot.delivery_count, delivery_count_max);
+            if demand.count >= company_max {
+                demand.count_max = demand.count;
+                break;
+            }
+            *demand = Demand {
+                count: demand.count + 1,
+                count_max: demand.count_max.min(company_max),
+            };
+            let (offset, delivery_count) = (
+                self.start.plus(index as i64),
+                slot.delivery_count.saturating_add(1),
+            );
+            self.slots[index].delivery_count = delivery_count;
+            self.set(index, State::Locked(lock));
+            self.tally.delivered += 1;
+            self.tally.redelivered += u64::from(delivery_count > 1);
+            self.totals.redelivery_count += u64::from(delivery_count > 1);
+            match acquired.last_mut() {
+                Some(last)
+                    if (last.offsets.end, last.delivery_count) == (offset, delivery_count) =>
+                {
+                    last.offsets.end = offset.plus(1)
+                }
+                _ => acquired.push(Acquired {
+                    offsets: offset..offset.plus(1),
+                    delivery_count,
+                }),
+            }
+        }
+    }
+
+    /// Finishes the available and new `offsets`, which have nothing to deliver. The window grows to `slot_count_max` at most.
+    pub fn skip(&mut self, offsets: Range<Offset>, slot_count_max: usize) {
+        let indexes = self.indexes(&offsets);
+        assert!(
+            indexes.start <= self.slots.len(),
+            "offsets are skipped in order"
+        );
+        for index in indexes.start..indexes.end.min(self.slots.len()) {
+            if self.slots[index].state == State::Available {
+                self.set(index, State::Finished);
+            }
+        }
+        self.advance_start();
+        if self.slots.is_empty() {
+            self.start = self.start.max(offsets.end);
+        } else {
+            let count = self
+                .indexes(&offsets)
+                .end
+                .min(slot_count_max.min(SHARE_WINDOW_OFFSETS_MAX));
+            self.slots.resize(
+                count.max(self.slots.len()),
+                Slot {
+                    state: State::Finished,
+                    delivery_count: 0,
+                },
+            );
+        }
+        self.on_changed();
+    }
+
+    /// Applies all of `ranges` or none. They ascend. As in Kafka, offsets below the start offset are ignored. A renewal gets `lock`.
+    pub fn acknowledge(
+        &mut self,
+        ranges: &[(Range<Offset>, Acknowledgement)],
+        lock: Lock,
+        delivery_count_max: u8,
+    ) -> Result<(), AcknowledgeError> {
+        for (offsets, _) in ranges {
+            for index in self.indexes(offsets) {
+                let offset = self.start.plus(index as i64);
+                match self.slots.get(index).map(|slot| slot.state) {
+                    Some(State::Locked(held)) if held.holder == lock.holder => {}
+                    None if !self.slots.is_empty() => {
+                        return Err(AcknowledgeError::NotDelivered(offset));
+                    }
+                    _ => return Err(AcknowledgeError::NotHeld(offset)),
+                }
+            }
+        }
+        for (offsets, acknowledgement) in ranges {
+            for index in self.indexes(offsets) {
+                match acknowledgement {
+                    Acknowledgement::Renew => self.set(index, State::Locked(lock)),
+                    Acknowledgement::Release => self.release_slot(index, delivery_count_max),
+                    Acknowledgement::Gap => self.set(index, State::Finished),
+                    Acknowledgement::Accept => {
+                        self.tally.accepted += 1;
+                        self.set(index, State::Finished);
+                    }
+                    Acknowledgement::Reject => {
+                        self.tally.rejected += 1;
+                        self.totals.given_up_count += 1;
+                        self.set(index, State::Finished);
+                    }
+                }
+            }
+        }
+        if ranges
+            .iter()
+            .any(|(_, acknowledgement)| *acknowledgement != Acknowledgement::Renew)
+        {
+            self.on_changed();
+        }
+        Ok(())
+    }
+
+    /// Releases the records of a session that has ended.
+    pub fn release(&mut self, holder: HolderId, delivery_count_max: u8) {
+        self.release_if(|lock| lock.holder == holder, delivery_count_max);
+    }
+
+    /// Releases the records whose locks have expired.
+    pub fn expire(&mut self, now: Monotonic, delivery_count_max: u8) {
+        if Planted::LockExpiresEarly.is_here() {
+            self.release_if(|_| true, delivery_count_max);
+        }
+        if self.first_expiry.is_some_and(|expiry| expiry <= now) {
+            self.tally.expired += self.release_if(|lock| lock.until <= now, delivery_count_max);
+        }
+    }
+
+    /// Finishes all offsets below `log_start`, whose records are deleted.
+    pub fn follow_log_start(&mut self, log_start: Offset) {
+        if log_start > self.start {
+            let count = self
+                .indexes(&(self.start..log_start))
+                .end
+                .min(self.slots.len());
+            (0..count).for_each(|index| self.set(index, State::Finished));
+            self.advance_start();
+            self.start = self.start.max(log_start);
+            self.on_changed();
+        }
+    }
+
+    fn end(&self) -> Offset {
+        self.start.plus(self.slots.len() as i64)
+    }
+
+    /// The part of `offsets` from the start offset on. It may reach beyond the slots.
+    fn indexes(&self, offsets: &Range<Offset>) -> Range<usize> {
+        let index = |offset: Offset| offset.max(self.start).since(self.start) as usize;
+        index(offsets.start)..index(offsets.end)
+    }
+
+    /// Returns the number of released records.
+    fn release_if(&mut self, is_over: impl Fn(Lock) -> bool, delivery_count_max: u8) -> u64 {
+        let mut count = 0;
+        self.first_expiry = None;
+        for index in 0..self.slots.len() {
+            match self.slots[index].state {
+                State::Locked(lock) if is_over(lock) => {
+                    count += 1;
+                    self.release_slot(index, delivery_count_max);
+                }
+                State::Locked(lock) => self.note_expiry(lock),
+                State::Available | State::Finished => {}
+            }
+        }
+        if count > 0 {
+            self.on_changed();
+        }
+        count
+    }
+
+    fn release_slot(&mut self, index: usize, delivery_count_max: u8) {
+        if self.slots[index].delivery_count < delivery_count_max {
+            return self.set(index, State::Available);
+        }
+        self.tally.exhausted += 1;
+        self.totals.given_up_count += 1;
+        self.set(index, State::Finished);
+    }
+
+    fn set(&mut self, index: usize, state: State) {
+        match std::mem::replace(&mut self.slots[index].state, state) {
+            State::Available => self.available_count -= 1,
+            State::Locked(_) => self.locked_count -= 1,
+            State::Finished => {
+                assert!(state == State::Finished, "a finished record stays finished")
+            }
+        }
+        match state {
+            State::Available => self.available_count += 1,
+            State::Locked(lock) => {
+                self.locked_count += 1;
+                self.note_expiry(lock);
+            }
+            State::Finished => {}
+        }
+    }
+
+    fn note_expiry(&mut self, lock: Lock) {
+        self.first_expiry = Some(
+            self.first_expiry
+                .map_or(lock.until, |expiry| expiry.min(lock.until)),
+        );
+    }
+
+    fn advance_start(&mut self) {
+        let finished = self
+            .slots
+            .iter()
+            .take_while(|slot| slot.state == State::Finished);
+        let count = finished.count();
+        self.slots.drain(..count);
+        self.start = self.start.plus(count as i64);
+        if self.slots.is_empty() {
+            self.slots = VecDeque::new();
+        }
+    }
+
+    fn on_changed(&mut self) {
+        self.advance_start();
+        self.version += 1;
+        assert!(
+            self.slots.len() <= SHARE_WINDOW_OFFSETS_MAX,
+            "the window has a limit"
+        );
+        if cfg!(debug_assertions) {
+            let count = |is_counted: fn(State) -> bool| {
+                self.slots
+                    .iter()
+                    .filter(|slot| is_counted(slot.state))
+                    .count()
+            };
+            assert_eq!(
+                self.available_count,
+                count(|state| state == State::Available)
+            );
+            assert_eq!(
+                self.locked_count,
+                count(|state| matches!(state, State::Locked(_)))
+            );
+        }
+    }
+}
+
+/// The most records in a fetch that has a record with `delivery_count` failed deliveries.
+fn company_max(delivery_count: u8, delivery_count_max: u8) -> usize {
+    if delivery_count < SUSPECT_DELIVERY_COUNT {
+        return usize::MAX;
+    }
+    let later_count = delivery_count_max
+        .saturating_sub(delivery_count)
+        .saturating_sub(1);
+    SUSPECT_SHRINK_FACTOR.saturating_pow(later_count.into())
+}
+
+#[cfg(test)]
+mod tests;

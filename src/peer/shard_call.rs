@@ -1,0 +1,232 @@
+//! Defines the requests between shards of different brokers: those about [transactions](super::transaction_message), and from cluster
+//! level 6 those of share groups. The enums extend the released ones of `transaction_message`, and have their layout.
+
+use super::refusal::Refusal;
+use super::transaction_message::{
+    MarkerResult, PADDING_BYTES_MAX, RequestNumber, Verification, Verify, WriteMarkers,
+    result_bytes,
+};
+use corelog_base::model::share_state::{
+    ShareSnapshot, StateAction, StateRequest, StateResponse, StateRun,
+};
+use corelog_base::model::{Offset, TopicPartition};
+use corelog_io::archive;
+
+/// The longest id of a share group.
+pub const GROUP_ID_BYTES_MAX: usize = 1024;
+
+#[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
+pub struct Requests {
+    pub from_shard: u16,
+    /// Increases with each connection of the calling shard, until the process exits.
+    pub connection: u64,
+    pub items: Vec<(RequestNumber, Request)>,
+}
+
+pub type Responses = Vec<(RequestNumber, Response)>;
+
+#[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
+pub enum Request {
+    /// From a partition's leader to the transaction's coordinator.
+    Verify(Verify),
+    /// From a transaction coordinator to the leader of the partitions.
+    WriteMarkers(WriteMarkers),
+    /// From a partition's leader to a share group's coordinator.
+    ShareState(Box<ShareState>),
+    /// To the partition's leader, for a share group's lag.
+    HighWatermark(TopicPartition),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
+pub struct ShareState {
+    /// The partition of `__consumer_offsets` that holds the group.
+    pub coordinator: TopicPartition,
+    pub group: String,
+    pub request: StateRequest,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
+pub enum Response {
+    Verify(Verification),
+    /// One result for each partition, in the request's order.
+    WriteMarkers(Vec<MarkerResult>),
+    ShareState(Box<StateResponse>),
+    /// `None` if the shard does not lead the partition.
+    HighWatermark(Option<Box<Offset>>),
+}
+
+impl Requests {
+    pub fn decode(body: &[u8]) -> Result<Self, Refusal> {
+        let requests: Self = archive::decode(body).map_err(Refusal::body)?;
+        let is_valid = requests.items.iter().all(|(_, request)| request.is_valid());
+        is_valid
+            .then_some(requests)
+            .ok_or_else(|| Refusal::body("a request of a shard is out of range"))
+    }
+}
+
+impl ShareState {
+    fn snapshot(&self) -> Option<&ShareSnapshot> {
+        match &self.request.action {
+            StateAction::Store { snapshot, .. } => Some(snapshot),
+            StateAction::Load(_) | StateAction::Verify => None,
+        }
+    }
+}
+
+impl Request {
+    /// Whether the request may be sent and executed. A valid request and its response each fit into a message.
+    pub fn is_valid(&self) -> bool {
+        match self {
+            Self::Verify(verify) => verify.is_valid(),
+            Self::WriteMarkers(markers) => markers.is_valid(),
+            Self::ShareState(state) => {
+                state.group.len() <= GROUP_ID_BYTES_MAX
+                    && state.snapshot().is_none_or(ShareSnapshot::is_valid)
+            }
+            Self::HighWatermark(_) => true,
+        }
+    }
+
+    /// The most bytes that the request adds to a message.
+    pub fn size_bytes_max(&self) -> usize {
+        item_bytes::<Self>()
+            + match self {
+                Self::Verify(verify) => verify.transactional_id.len(),
+                Self::WriteMarkers(markers) => markers.list_bytes(),
+                Self::ShareState(state) => {
+                    item_bytes::<ShareState>()
+                        + state.group.len()
+                        + state.snapshot().map_or(0, snapshot_bytes)
+                }
+                Self::HighWatermark(_) => 0,
+            }
+    }
+}
+
+impl Response {
+    /// The most bytes that the response adds to a message.
+    pub fn size_bytes_max(&self) -> usize {
+        item_bytes::<Self>()
+            + match self {
+                Self::Verify(_) => 0,
+                Self::WriteMarkers(results) => result_bytes(results),
+                Self::ShareState(response) => {
+                    item_bytes::<StateResponse>()
+                        + match &**response {
+                            StateResponse::Loaded(Some(snapshot)) => snapshot_bytes(snapshot),
+                            _ => 0,
+                        }
+                }
+                Self::HighWatermark(_) => item_bytes::<Offset>(),
+            }
+    }
+}
+
+/// An upper bound for a `T` with its number and padding, but without its lists.
+const fn item_bytes<T: rkyv::Archive>() -> usize {
+    size_of::<rkyv::Archived<(RequestNumber, T)>>() + PADDING_BYTES_MAX
+}
+
+fn snapshot_bytes(snapshot: &ShareSnapshot) -> usize {
+    item_bytes::<ShareSnapshot>() + snapshot.runs.len() * size_of::<rkyv::Archived<StateRun>>()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::transaction_message::{self as released, ITEM_BYTES_PER_MESSAGE_MAX};
+    use corelog_base::model::share_state::{LoadId, SHARE_WINDOW_OFFSETS_MAX};
+    use corelog_base::model::{LeaderEpoch, PartitionIndex, TopicId};
+
+    const PARTITION: TopicPartition = TopicPartition {
+        topic: TopicId::ZERO,
+        partition: PartitionIndex(3),
+    };
+
+    #[test]
+    fn messages_about_transactions_have_the_released_bytes() {
+        let verify = Verify {
+            coordinator: PARTITION,
+            transactional_id: "a long transactional id".into(),
+            producer_id: 7,
+            producer_epoch: 1,
+            partition: PARTITION,
+            is_v2: true,
+        };
+        let markers = WriteMarkers {
+            producer_id: 7,
+            producer_epoch: 1,
+            coordinator_epoch: 2,
+            is_commit: true,
+            is_v2: false,
+            partitions: vec![(PARTITION, LeaderEpoch(4))],
+        };
+        let (from_shard, connection, number) = (1, 2, RequestNumber(9));
+        let items = vec![
+            (number, Request::Verify(verify.clone())),
+            (number, Request::WriteMarkers(markers.clone())),
+        ];
+        let new = archive::encode(&Requests {
+            from_shard,
+            connection,
+            items,
+        });
+        let items = vec![
+            (number, released::Request::Verify(verify)),
+            (number, released::Request::WriteMarkers(markers)),
+        ];
+        let old = archive::encode(&released::Requests {
+            from_shard,
+            connection,
+            items,
+        });
+        assert_eq!(new[..], old[..]);
+
+        let (fenced, results) = (Verification::Fenced, vec![MarkerResult::Retry; 3]);
+        let new: Responses = vec![
+            (number, Response::Verify(fenced)),
+            (number, Response::WriteMarkers(results.clone())),
+        ];
+        let old: released::Responses = vec![
+            (number, released::Response::Verify(fenced)),
+            (number, released::Response::WriteMarkers(results)),
+        ];
+        assert_eq!(archive::encode(&new)[..], archive::encode(&old)[..]);
+    }
+
+    #[test]
+    fn the_largest_snapshot_fits_into_a_message() {
+        let run = StateRun {
+            offset_count: 1,
+            delivery_count: 1,
+            is_finished: false,
+        };
+        let snapshot = ShareSnapshot {
+            runs: vec![run; SHARE_WINDOW_OFFSETS_MAX],
+            ..ShareSnapshot::starting_at(Offset(1))
+        };
+        let response = Response::ShareState(Box::new(StateResponse::Loaded(Some(Box::new(
+            snapshot.clone(),
+        )))));
+        let request = Request::ShareState(Box::new(ShareState {
+            coordinator: PARTITION,
+            group: "g".repeat(GROUP_ID_BYTES_MAX),
+            request: StateRequest {
+                partition: PARTITION,
+                load: LoadId(1),
+                action: StateAction::Store {
+                    sequence: 1,
+                    snapshot,
+                },
+            },
+        }));
+        assert!(request.is_valid());
+        for (bytes, bytes_max) in [
+            (archive::encode(&request).len(), request.size_bytes_max()),
+            (archive::encode(&response).len(), response.size_bytes_max()),
+        ] {
+            assert!(bytes <= bytes_max && bytes_max <= ITEM_BYTES_PER_MESSAGE_MAX);
+        }
+    }
+}

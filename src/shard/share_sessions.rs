@@ -1,0 +1,259 @@
+//! The share sessions of a broker: one for each member of a share group that reads from it. A session ends with the connection that has
+//! opened it, but any connection may use it.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use crate::share_command::{FetchItem, Holder, HolderId};
+use corelog_base::model::TopicPartition;
+use corelog_coordinator::group::{GroupId, MemberId};
+
+/// The partitions of all sessions, at about 32 bytes each. A session that would exceed the limit is closed.
+const PARTITIONS_MAX: usize = 250_000;
+
+pub type SessionKey = (GroupId, MemberId);
+
+/// A clone has the same sessions.
+#[derive(Clone, Default)]
+pub struct ShareSessions(Arc<Mutex<Table>>);
+
+#[derive(Default)]
+struct Table {
+    sessions: BTreeMap<SessionKey, Session>,
+    partition_count: usize,
+    /// The source of holder ids, addition numbers and connection numbers.
+    last_number: u64,
+}
+
+struct Session {
+    holder: Arc<Holder>,
+    connection: u64,
+    next_epoch: i32,
+    /// Sorted by partition.
+    items: Arc<[FetchItem]>,
+}
+
+/// What a request gets of its session.
+pub struct SessionView {
+    pub holder: Arc<Holder>,
+    pub items: Arc<[FetchItem]>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum SessionError {
+    #[error("the member has no share session on this broker")]
+    NotFound,
+    #[error("the share session expects epoch {0}")]
+    WrongEpoch(i32),
+    #[error(
+        "the broker has reached group.share.max.share.sessions, or its sessions have too many partitions"
+    )]
+    LimitReached,
+}
+
+/// Closes the sessions that its connection has opened, when it is dropped.
+pub struct SessionOwner {
+    sessions: ShareSessions,
+    connection: u64,
+}
+
+impl ShareSessions {
+    pub fn count(&self) -> usize {
+        self.lock().sessions.len()
+    }
+
+    pub fn new_owner(&self) -> SessionOwner {
+        SessionOwner {
+            sessions: self.clone(),
+            connection: self.lock().next_number(),
+        }
+    }
+
+    /// Takes the session's next request. It adds `added`, and then removes `forgotten`.
+    pub fn resume(
+        &self,
+        key: &SessionKey,
+        epoch: i32,
+        added: &[TopicPartition],
+        forgotten: &[TopicPartition],
+    ) -> Result<SessionView, SessionError> {
+        let mut table = self.lock();
+        let session = table.sessions.get_mut(key).ok_or(SessionError::NotFound)?;
+        if epoch != session.next_epoch {
+            return Err(SessionError::WrongEpoch(session.next_epoch));
+        }
+        session.next_epoch = epoch.checked_add(1).unwrap_or(1);
+        table.update(key, added, forgotten)
+    }
+
+    pub fn close(&self, key: &SessionKey) -> Result<SessionView, SessionError> {
+        let Session { holder, items, .. } =
+            self.lock().remove(key).ok_or(SessionError::NotFound)?;
+        Ok(SessionView { holder, items })
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Table> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl SessionOwner {
+    /// Replaces the member's earlier session, whose locks it keeps.
+    pub fn open(
+        &self,
+        key: &SessionKey,
+        partitions: &[TopicPartition],
+        count_max: usize,
+    ) -> Result<SessionView, SessionError> {
+        let mut table = self.sessions.lock();
+        let holder = match table.remove(key) {
+            Some(earlier) => earlier.holder,
+            None if table.sessions.len() >= count_max => return Err(SessionError::LimitReached),
+            None => Arc::new(Holder {
+                group: key.0.clone(),
+                id: HolderId(table.next_number()),
+            }),
+        };
+        let session = Session {
+            holder,
+            connection: self.connection,
+            next_epoch: 1,
+            items: Arc::default(),
+        };
+        table.sessions.insert(key.clone(), session);
+        table.update(key, partitions, &[])
+    }
+}
+
+impl Drop for SessionOwner {
+    fn drop(&mut self) {
+        let table = &mut *self.sessions.lock();
+        let closed = table
+            .sessions
+            .extract_if(.., |_, session| session.connection == self.connection);
+        table.partition_count -= closed
+            .map(|(_, session)| session.items.len())
+            .sum::<usize>();
+    }
+}
+
+impl Table {
+    fn next_number(&mut self) -> u64 {
+        self.last_number += 1;
+        self.last_number
+    }
+
+    fn remove(&mut self, key: &SessionKey) -> Option<Session> {
+        let session = self.sessions.remove(key)?;
+        self.partition_count -= session.items.len();
+        Some(session)
+    }
+
+    fn update(
+        &mut self,
+        key: &SessionKey,
+        added: &[TopicPartition],
+        forgotten: &[TopicPartition],
+    ) -> Result<SessionView, SessionError> {
+        let addition = self.next_number();
+        let session = self
+            .sessions
+            .get_mut(key)
+            .expect("the caller has found the session");
+        let is_new = |id: &TopicPartition| {
+            session
+                .items
+                .binary_search_by_key(id, |item| item.partition)
+                .is_err()
+        };
+        if !forgotten.is_empty() || added.iter().any(is_new) {
+            let mut items: BTreeMap<_, _> = added.iter().map(|id| (*id, addition)).collect();
+            items.extend(
+                session
+                    .items
+                    .iter()
+                    .map(|item| (item.partition, item.addition)),
+            );
+            for id in forgotten {
+                items.remove(id);
+            }
+            self.partition_count = self.partition_count + items.len() - session.items.len();
+            session.items = items
+                .into_iter()
+                .map(|(partition, addition)| FetchItem {
+                    partition,
+                    addition,
+                })
+                .collect();
+        }
+        let view = SessionView {
+            holder: session.holder.clone(),
+            items: session.items.clone(),
+        };
+        if self.partition_count > PARTITIONS_MAX {
+            self.remove(key);
+            return Err(SessionError::LimitReached);
+        }
+        Ok(view)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use corelog_base::model::{PartitionIndex, TopicId};
+
+    fn key(member: &str) -> SessionKey {
+        (GroupId::new("g"), MemberId::new(member))
+    }
+
+    fn partitions(indexes: std::ops::Range<usize>) -> Vec<TopicPartition> {
+        let id = |index| TopicPartition {
+            topic: TopicId::ZERO,
+            partition: PartitionIndex(index as i32),
+        };
+        indexes.map(id).collect()
+    }
+
+    #[test]
+    fn a_session_takes_each_epoch_once_and_ends_with_the_connection_that_opened_it() {
+        let sessions = ShareSessions::default();
+        let (first, second) = (sessions.new_owner(), sessions.new_owner());
+        let holder = Arc::downgrade(&first.open(&key("a"), &partitions(0..2), 1).unwrap().holder);
+        assert_eq!(
+            second.open(&key("b"), &[], 1).err(),
+            Some(SessionError::LimitReached)
+        );
+        let items = sessions
+            .resume(&key("a"), 1, &partitions(1..3), &partitions(0..1))
+            .unwrap()
+            .items;
+        assert!(items.iter().map(|item| item.partition).eq(partitions(1..3)));
+        assert!(items[0].addition < items[1].addition);
+        assert_eq!(
+            sessions.resume(&key("a"), 1, &[], &[]).err(),
+            Some(SessionError::WrongEpoch(2))
+        );
+        second.open(&key("a"), &[], 1).unwrap();
+        drop(first);
+        assert_eq!(holder.strong_count(), 1);
+        drop(second);
+        assert_eq!(
+            (holder.strong_count(), sessions.close(&key("a")).err()),
+            (0, Some(SessionError::NotFound))
+        );
+    }
+
+    #[test]
+    fn a_session_with_too_many_partitions_is_closed_and_leaves_their_room() {
+        let sessions = ShareSessions::default();
+        let owner = sessions.new_owner();
+        owner.open(&key("a"), &partitions(0..1), 2).unwrap();
+        let refused = owner.open(&key("b"), &partitions(0..PARTITIONS_MAX), 2);
+        assert_eq!(
+            (refused.err(), sessions.count()),
+            (Some(SessionError::LimitReached), 1)
+        );
+        assert!(owner.open(&key("b"), &partitions(0..1), 2).is_ok());
+    }
+}

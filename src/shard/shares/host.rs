@@ -1,0 +1,332 @@
+//! The share partitions of a shard: loads each at its first fetch, executes the commands, and runs their timer.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use super::acquirer::Acquirer;
+use super::persister::Persister;
+use super::share_partition::{SharePartition, not_held};
+use crate::call::ReplyTo;
+use crate::command::{PartitionError, ReadItem};
+use crate::context::ShardContext;
+use crate::hosted::table::PartitionTable;
+use crate::long_poll::LongPoll;
+use crate::read::lookups::Lookups;
+use crate::read::polls::Polls;
+use crate::read::position::check_position;
+use crate::read::reader::Reader;
+use crate::reply_group::{Complete, ReplyGroup};
+use crate::share_command::{
+    AcknowledgeItem, FetchBudget, FetchItem, FetchMode, FetchReply, Fetched, Holder, ShareCommand,
+    ShareError, ShareFetch,
+};
+use crate::transaction_calls::calls::TransactionCalls;
+use corelog_base::config::share_settings::ShareRules;
+use corelog_base::metrics::Gauge;
+use corelog_base::model::TopicPartition;
+use corelog_coordinator::group::GroupId;
+use corelog_io::executor;
+
+/// The precision of lock expiry, and of the release after a disconnect.
+const TICK: Duration = Duration::from_millis(100);
+
+/// At the limit, the fetch of a further share partition fails until one is unloaded.
+const PARTITIONS_PER_SHARD_MAX: usize = 20_000;
+
+/// The offsets that all windows of a shard track, at 32 bytes each. Above the limit, each window takes new offsets only up to
+/// `CROWDED_LOCK_COUNT_MAX`.
+const SLOTS_PER_SHARD_MAX: usize = 512 * 1024;
+const CROWDED_LOCK_COUNT_MAX: usize = 16;
+
+/// Above the limit, batches that a fetch has left over are dropped and read again.
+const BUFFERED_BYTES_PER_SHARD_MAX: usize = 16 * 1024 * 1024;
+
+/// After a refused load, fetches get its error for this long.
+const RELOAD_PAUSE: Duration = Duration::from_millis(200);
+
+pub struct ShareHost {
+    context: Rc<ShardContext>,
+    table: Rc<PartitionTable>,
+    reader: Rc<Reader>,
+    polls: Rc<Polls>,
+    lookups: Rc<Lookups>,
+    calls: TransactionCalls,
+    shares: RefCell<BTreeMap<(TopicPartition, GroupId), Rc<SharePartition>>>,
+    is_ticking: Cell<bool>,
+    /// As of the last tick, plus what fetches have added since.
+    slot_count: Cell<usize>,
+    buffered_bytes: Cell<usize>,
+}
+
+impl ShareHost {
+    pub fn new(
+        context: &Rc<ShardContext>,
+        table: &Rc<PartitionTable>,
+        (reader, polls, lookups): (&Rc<Reader>, &Rc<Polls>, &Rc<Lookups>),
+        calls: &TransactionCalls,
+    ) -> Rc<Self> {
+        Rc::new(Self {
+            context: context.clone(),
+            table: table.clone(),
+            reader: reader.clone(),
+            polls: polls.clone(),
+            lookups: lookups.clone(),
+            calls: calls.clone(),
+            shares: RefCell::default(),
+            is_ticking: Cell::new(false),
+            slot_count: Cell::new(0),
+            buffered_bytes: Cell::new(0),
+        })
+    }
+
+    pub fn execute(self: &Rc<Self>, command: ShareCommand) {
+        let host = self.clone();
+        match command {
+            ShareCommand::Acknowledge(holder, items, reply) => {
+                self.acknowledge(&holder, items, reply)
+            }
+            ShareCommand::Release(holder, partitions) => {
+                let shares = partitions
+                    .into_iter()
+                    .filter_map(|id| self.get(id, &holder.group));
+                shares.for_each(|share| share.release(holder.id));
+            }
+            ShareCommand::Fetch(fetch, reply) => {
+                executor::spawn_local(async move {
+                    let replies = host.fetch(fetch).await;
+                    host.context.router().answer(reply, replies);
+                })
+                .detach();
+            }
+            ShareCommand::HighWatermarks(partitions, reply) => {
+                executor::spawn_local(async move {
+                    let offsets = host.calls.high_watermarks(&partitions).await;
+                    host.context.router().answer(reply, offsets);
+                })
+                .detach();
+            }
+        }
+    }
+
+    fn get(&self, id: TopicPartition, group: &GroupId) -> Option<Rc<SharePartition>> {
+        self.shares
+            .borrow()
+            .get(&(id, group.clone()))
+            .filter(|share| share.is_led())
+            .cloned()
+    }
+
+    fn acknowledge(
+        &self,
+        holder: &Holder,
+        items: Vec<AcknowledgeItem>,
+        reply: ReplyTo<Vec<Result<(), ShareError>>>,
+    ) {
+        let router = self.context.router();
+        let slots = match ReplyGroup::open(items.len(), reply) {
+            Ok(slots) => slots,
+            Err(Complete { reply, replies }) => return router.answer(reply, replies),
+        };
+        for (item, slot) in items.into_iter().zip(slots) {
+            match (
+                self.get(item.partition, &holder.group),
+                self.table.led(item.partition),
+            ) {
+                (Some(share), _) => share.acknowledge(holder.id, &item, slot),
+                (None, Ok(_)) => router.fill(slot, Err(not_held(&item).into())),
+                (None, Err(why)) => router.fill(slot, Err(why.into())),
+            }
+        }
+    }
+
+    /// The share partition, and whether the session may get its records. Begins the load if necessary.
+    fn admit(
+        self: &Rc<Self>,
+        holder: &Arc<Holder>,
+        item: FetchItem,
+    ) -> Result<(Rc<SharePartition>, bool), ShareError> {
+        if let Some(share) = self.get(item.partition, &holder.group) {
+            match share.ended() {
+                None => {
+                    share.check_usable()?;
+                    let is_admitted = share.admit(holder, item.addition);
+                    return Ok((share, is_admitted));
+                }
+                Some((ShareError::Fenced, _)) => {}
+                Some((why, at)) if self.context.clock().monotonic().since(at) < RELOAD_PAUSE => {
+                    return Err(why);
+                }
+                Some(_) => {}
+            }
+        }
+        let partition = self.table.led(item.partition)?;
+        let epoch = partition.leader_epoch().map_err(PartitionError::from)?;
+        let share = Rc::new(SharePartition::new(
+            &self.context,
+            holder.group.clone(),
+            partition,
+            epoch,
+        ));
+        share.check_usable()?;
+        let key = (item.partition, holder.group.clone());
+        let replaced = self.shares.borrow_mut().remove(&key);
+        replaced.inspect(|replaced| replaced.tick(self.context.clock().monotonic()));
+        if self.shares.borrow().len() >= PARTITIONS_PER_SHARD_MAX {
+            return Err(ShareError::TooManyPartitions);
+        }
+        self.shares.borrow_mut().insert(key, share.clone());
+        share.admit(holder, item.addition);
+        executor::spawn_local(
+            Persister::new(&self.context, &self.calls, &self.lookups, &share).run(),
+        )
+        .detach();
+        if !self.is_ticking.replace(true) {
+            executor::spawn_local(self.clone().keep_ticking()).detach();
+        }
+        Ok((share, false))
+    }
+
+    async fn fetch(self: &Rc<Self>, fetch: ShareFetch) -> Vec<FetchReply> {
+        let (mut mode, mut replies, mut idle) = (fetch.mode, Vec::new(), Vec::new());
+        for item in fetch.items {
+            let reply = match (fetch.holder.upgrade(), &mut mode) {
+                (None, _) => Ok(Fetched::Nothing),
+                (_, FetchMode::Acquire(budget)) if budget.is_used_up() => Ok(Fetched::Nothing),
+                (Some(holder), mode) => {
+                    self.fetch_one(&holder, item, mode, (&fetch.poll, &mut idle))
+                        .await
+                }
+            };
+            replies.push(reply);
+            executor::yield_if_needed().await;
+        }
+        if replies
+            .iter()
+            .all(|reply| matches!(reply, Ok(Fetched::Nothing)))
+        {
+            self.polls.await_data(idle, fetch.poll);
+        }
+        replies
+    }
+
+    /// If the partition has nothing, `idle` gets the position at which new records would be delivered.
+    async fn fetch_one(
+        self: &Rc<Self>,
+        holder: &Arc<Holder>,
+        item: FetchItem,
+        mode: &mut FetchMode,
+        (poll, idle): (&Weak<LongPoll>, &mut Vec<ReadItem>),
+    ) -> FetchReply {
+        let (share, is_admitted) = self.admit(holder, item)?;
+        let mut rules = share.rules();
+        if self.slot_count.get() > SLOTS_PER_SHARD_MAX {
+            rules.lock_count_max = CROWDED_LOCK_COUNT_MAX;
+        }
+        let next_offset = || {
+            share
+                .with_window(|window| window.next_offset(rules.lock_count_max))
+                .flatten()
+                .filter(|_| is_admitted)
+        };
+        let visible_end = share
+            .partition()
+            .replica()
+            .visible_end(rules.isolation)
+            .offset;
+        if next_offset().is_some_and(|offset| offset < visible_end) {
+            match mode {
+                FetchMode::Count => {}
+                FetchMode::Look => return Ok(Fetched::Available),
+                FetchMode::Acquire(budget) => {
+                    match self.acquire(&share, holder, rules, budget).await? {
+                        Fetched::Nothing => {}
+                        records => return Ok(records),
+                    }
+                }
+            }
+        }
+        let position = next_offset().map(|offset| share.read_item(offset, &rules, usize::MAX / 2));
+        if share.is_led()
+            && let Some(Err(why)) =
+                position.map(|item| check_position(share.partition(), &item, &self.context))
+            && !matches!(why, PartitionError::OffsetNotAvailable)
+        {
+            return Err(why.into());
+        }
+        share.add_poll(poll);
+        idle.extend(position);
+        Ok(Fetched::Nothing)
+    }
+
+    async fn acquire(
+        &self,
+        share: &SharePartition,
+        holder: &Holder,
+        rules: ShareRules,
+        budget: &mut FetchBudget,
+    ) -> FetchReply {
+        let bytes_before = share.buffer().borrow().size_bytes();
+        let delivery = Acquirer::new(&self.context, &self.reader, share, rules, *budget)
+            .run(holder)
+            .await;
+        let mut buffer = share.buffer().borrow_mut();
+        self.buffered_bytes
+            .update(|bytes| bytes.saturating_sub(bytes_before));
+        if self.buffered_bytes.get() + buffer.size_bytes() > BUFFERED_BYTES_PER_SHARD_MAX {
+            buffer.clear();
+        }
+        self.buffered_bytes
+            .update(|bytes| bytes + buffer.size_bytes());
+        let delivery = match delivery {
+            Err(ShareError::Fenced) => return Ok(Fetched::Nothing),
+            other => other?,
+        };
+        if delivery.acquired.is_empty() {
+            return Ok(Fetched::Nothing);
+        }
+        self.slot_count
+            .update(|count| count + delivery.budget.demand.count - budget.demand.count);
+        *budget = delivery.budget;
+        Ok(Fetched::Records(Box::new(delivery)))
+    }
+
+    async fn keep_ticking(self: Rc<Self>) {
+        while !self.shares.borrow().is_empty() {
+            executor::sleep(TICK).await;
+            let (mut slot_count, mut locked_count, mut buffered_bytes) = (0, 0, 0);
+            let shares: Vec<_> = self.shares.borrow().values().cloned().collect();
+            for share in shares {
+                share.tick(self.context.clock().monotonic());
+                share.with_window(|window| {
+                    slot_count += window.slot_count();
+                    locked_count += window.locked_count();
+                });
+                buffered_bytes += share.buffer().borrow().size_bytes();
+                executor::yield_if_needed().await;
+            }
+            let now = self.context.clock().monotonic();
+            let mut shares = self.shares.borrow_mut();
+            shares.retain(|_, share| {
+                share
+                    .ended()
+                    .is_none_or(|(_, at)| now.since(at) < RELOAD_PAUSE)
+            });
+            self.slot_count.set(slot_count);
+            self.buffered_bytes.set(buffered_bytes);
+            let metrics = self.context.metrics();
+            metrics.set_gauge(Gauge::SharePartitions, shares.len() as u64);
+            metrics.set_gauge(
+                Gauge::ShareLocks,
+                if shares.is_empty() {
+                    0
+                } else {
+                    locked_count as u64
+                },
+            );
+        }
+        self.is_ticking.set(false);
+    }
+}

@@ -1,0 +1,434 @@
+//! One share group's state in one partition, for one leader epoch and one load.
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, VecDeque};
+use std::rc::Rc;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use super::read_buffer::ReadBuffer;
+use crate::command::{PartitionError, ReadClient, ReadItem};
+use crate::context::ShardContext;
+use crate::hosted::partition::HostedPartition;
+use crate::long_poll::{DataWaiter, LongPoll};
+use crate::reply_group::ReplySlot;
+use crate::share_command::{
+    AcknowledgeError, AcknowledgeItem, Acknowledgement, Holder, HolderId, ShareError,
+};
+use corelog_base::config::share_settings::ShareRules;
+use corelog_base::metrics::Counter;
+use corelog_base::model::share_state::ShareSnapshot;
+use corelog_base::model::{LeaderEpoch, Offset};
+use corelog_coordinator::group::GroupId;
+use corelog_io::clock::Monotonic;
+use corelog_io::event::Signal;
+use corelog_io::planted::Planted;
+use corelog_io::turns::Turns;
+use corelog_partition::fetch_waiters::WaitsForBytes;
+use corelog_partition::share_window::{Lock, ShareWindow};
+
+/// An acknowledgement that is not stored after this time gets an error. It stays applied, and is stored later.
+const STORE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// While members fetch, the leader asks the coordinator at least this often whether its load is still the latest.
+const VERIFY_INTERVAL: Duration = Duration::from_secs(5);
+
+/// A session that has not used the partition for this long and for a lock duration no longer counts. Without sessions the state is unloaded.
+const IDLE_MAX: Duration = Duration::from_secs(60);
+
+/// Batches that no fetch has taken for this long are dropped, because they pin the cache.
+const BUFFERED_MAX: Duration = Duration::from_secs(2);
+
+type AckSlot = ReplySlot<Result<(), ShareError>>;
+
+/// Numbers the calls to the coordinator.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Round(u64);
+
+struct Session {
+    holder: Weak<Holder>,
+    addition: u64,
+    /// The session gets records once this round has succeeded. It began after the session added the partition.
+    awaited: Round,
+    used_at: Monotonic,
+}
+
+struct PendingAck {
+    version: u64,
+    deadline: Monotonic,
+    slot: AckSlot,
+}
+
+pub struct SharePartition {
+    context: Rc<ShardContext>,
+    group: GroupId,
+    partition: Rc<HostedPartition>,
+    leader_epoch: LeaderEpoch,
+    /// `None` until it is loaded.
+    window: RefCell<Option<ShareWindow>>,
+    stored_version: Cell<u64>,
+    sessions: RefCell<BTreeMap<HolderId, Session>>,
+    begun: Cell<Round>,
+    succeeded: Cell<Round>,
+    wanted: Cell<Round>,
+    succeeded_at: Cell<Monotonic>,
+    used_at: Cell<Monotonic>,
+    /// In the order of their versions. The requests in flight bound these and the polls.
+    acks: RefCell<VecDeque<PendingAck>>,
+    polls: RefCell<Vec<DataWaiter>>,
+    /// Why the state is no longer used, and since when.
+    end: RefCell<Option<(ShareError, Monotonic)>>,
+    /// Wakes the persister.
+    due: Signal,
+    /// One fetch at a time reads and acquires.
+    fetches: Turns,
+    buffer: RefCell<ReadBuffer>,
+}
+
+impl SharePartition {
+    pub fn new(
+        context: &Rc<ShardContext>,
+        group: GroupId,
+        partition: Rc<HostedPartition>,
+        leader_epoch: LeaderEpoch,
+    ) -> Self {
+        let now = context.clock().monotonic();
+        Self {
+            context: context.clone(),
+            group,
+            partition,
+            leader_epoch,
+            window: RefCell::default(),
+            stored_version: Cell::new(0),
+            sessions: RefCell::default(),
+            begun: Cell::default(),
+            succeeded: Cell::default(),
+            wanted: Cell::default(),
+            succeeded_at: Cell::new(now),
+            used_at: Cell::new(now),
+            acks: RefCell::default(),
+            polls: RefCell::default(),
+            end: RefCell::default(),
+            due: Signal::new(),
+            fetches: Turns::default(),
+            buffer: RefCell::default(),
+        }
+    }
+
+    pub fn group(&self) -> &GroupId {
+        &self.group
+    }
+
+    pub fn partition(&self) -> &Rc<HostedPartition> {
+        &self.partition
+    }
+
+    pub fn leader_epoch(&self) -> LeaderEpoch {
+        self.leader_epoch
+    }
+
+    pub fn fetches(&self) -> &Turns {
+        &self.fetches
+    }
+
+    pub fn buffer(&self) -> &RefCell<ReadBuffer> {
+        &self.buffer
+    }
+
+    pub fn session_count(&self) -> usize {
+        self.sessions.borrow().len()
+    }
+
+    pub fn rules(&self) -> ShareRules {
+        let image = self.context.newest_image();
+        self.context
+            .config()
+            .share_groups
+            .rules(image.group_configs().get(self.group.as_str()))
+    }
+
+    /// Whether this shard still leads the partition in the same epoch.
+    pub fn is_led(&self) -> bool {
+        !self.partition.is_gone() && self.partition.leader_epoch() == Ok(self.leader_epoch)
+    }
+
+    pub fn check_usable(&self) -> Result<(), ShareError> {
+        if let Some((why, _)) = &*self.end.borrow() {
+            return Err(why.clone());
+        }
+        if !self.is_led() || self.context.is_stopping() {
+            return Err(PartitionError::NotLeader.into());
+        }
+        Ok(self.partition.check_usable()?)
+    }
+
+    pub fn ended(&self) -> Option<(ShareError, Monotonic)> {
+        self.end.borrow().clone()
+    }
+
+    /// Ends the use of the state. The persister still stores what has been acknowledged.
+    pub fn end(&self, why: ShareError) {
+        self.end
+            .borrow_mut()
+            .get_or_insert((why, self.context.clock().monotonic()));
+        self.buffer.borrow_mut().clear();
+        self.wake_polls();
+        self.due.raise();
+    }
+
+    pub fn read_item(&self, offset: Offset, rules: &ShareRules, max_bytes: usize) -> ReadItem {
+        ReadItem {
+            partition: self.partition.id(),
+            offset,
+            max_bytes,
+            current_epoch: self.leader_epoch,
+            last_fetched_epoch: LeaderEpoch::UNKNOWN,
+            client: ReadClient::LeaderOnly,
+            isolation: rules.isolation,
+        }
+    }
+
+    /// Notes a fetch. Returns whether the session may get records.
+    pub fn admit(&self, holder: &Arc<Holder>, addition: u64) -> bool {
+        let (now, awaited) = (
+            self.context.clock().monotonic(),
+            Round(self.begun.get().0 + 1),
+        );
+        let mut sessions = self.sessions.borrow_mut();
+        let new = || Session {
+            holder: Arc::downgrade(holder),
+            addition,
+            awaited,
+            used_at: now,
+        };
+        let session = sessions.entry(holder.id).or_insert_with(new);
+        if session.addition != addition {
+            *session = new();
+        }
+        session.used_at = now;
+        self.used_at.set(now);
+        let is_overdue = now.since(self.succeeded_at.get()) > VERIFY_INTERVAL;
+        let wanted = if is_overdue && self.wanted.get() <= self.succeeded.get() {
+            awaited
+        } else {
+            session.awaited
+        };
+        if wanted > self.wanted.get() {
+            self.wanted.set(wanted);
+            self.due.raise();
+        }
+        session.awaited <= self.succeeded.get()
+    }
+
+    /// Wakes `poll` when a session is admitted, when records become available again, when the window gets room, or at the end.
+    pub fn add_poll(&self, poll: &Weak<LongPoll>) {
+        let mut polls = self.polls.borrow_mut();
+        if polls.len() == polls.capacity() {
+            polls.retain(|poll| !poll.is_over());
+        }
+        polls.push(DataWaiter::Poll(poll.clone()));
+        drop(polls);
+        if self.check_usable().is_err() {
+            self.wake_polls();
+        }
+    }
+
+    fn wake_polls(&self) {
+        for reply in self.polls.take().iter().filter_map(DataWaiter::take_reply) {
+            self.context.router().answer(reply, ());
+        }
+    }
+
+    /// Calls `change` after the window has followed the log start offset. `None` until the state is loaded.
+    pub fn with_window<R>(&self, change: impl FnOnce(&mut ShareWindow) -> R) -> Option<R> {
+        let mut window = self.window.borrow_mut();
+        let window = window.as_mut()?;
+        if self.is_led() {
+            window.follow_log_start(self.partition.replica().log().start());
+        }
+        let result = change(window);
+        if window.version() > self.stored_version.get() {
+            self.due.raise();
+        }
+        Some(result)
+    }
+
+    /// Like `with_window`, for a change that may give the waiting fetches something.
+    fn unlock<R>(
+        &self,
+        rules: &ShareRules,
+        change: impl FnOnce(&mut ShareWindow) -> R,
+    ) -> Option<R> {
+        let (result, has_news) = self.with_window(|window| {
+            let before = window.next_offset(rules.lock_count_max);
+            let result = change(window);
+            (result, window.next_offset(rules.lock_count_max) != before)
+        })?;
+        if has_news {
+            self.wake_polls();
+        }
+        Some(result)
+    }
+
+    pub fn acknowledge(&self, holder: HolderId, item: &AcknowledgeItem, slot: AckSlot) {
+        let (rules, now) = (self.rules(), self.context.clock().monotonic());
+        let apply = || {
+            self.check_usable()?;
+            if !rules.allows_renewal
+                && item
+                    .ranges
+                    .iter()
+                    .any(|(_, kind)| *kind == Acknowledgement::Renew)
+            {
+                return Err(ShareError::RenewalDisabled);
+            }
+            let lock = Lock {
+                holder,
+                until: now + rules.lock_duration,
+            };
+            let applied = self.unlock(&rules, |window| {
+                window
+                    .acknowledge(&item.ranges, lock, rules.delivery_count_max)
+                    .map(|()| window.version())
+            });
+            Ok(applied.unwrap_or_else(|| Err(not_held(item)))?)
+        };
+        if let Some(session) = self.sessions.borrow_mut().get_mut(&holder) {
+            session.used_at = now;
+        }
+        match apply() {
+            Ok(version)
+                if version > self.stored_version.get()
+                    && !Planted::AcceptanceNotStored.is_here() =>
+            {
+                self.acks.borrow_mut().push_back(PendingAck {
+                    version,
+                    deadline: now + STORE_TIMEOUT,
+                    slot,
+                });
+            }
+            result => self.context.router().fill(slot, result.map(drop)),
+        }
+    }
+
+    pub fn release(&self, holder: HolderId) {
+        self.sessions.borrow_mut().remove(&holder);
+        let rules = self.rules();
+        self.unlock(&rules, |window| {
+            window.release(holder, rules.delivery_count_max)
+        });
+    }
+
+    /// Ends the locks, sessions and waits that are over, and counts the metrics.
+    pub fn tick(&self, now: Monotonic) {
+        self.answer_acks(|ack| ack.deadline <= now, &Err(ShareError::NotStored));
+        if let Err(why) = self.check_usable() {
+            self.end(why);
+        } else {
+            let rules = self.rules();
+            let is_over = |session: &Session| {
+                session.holder.strong_count() == 0
+                    || now.since(session.used_at) > IDLE_MAX.max(rules.lock_duration)
+            };
+            let over: Vec<_> = self
+                .sessions
+                .borrow_mut()
+                .extract_if(.., |_, session| is_over(session))
+                .collect();
+            over.into_iter()
+                .for_each(|(holder, _)| self.release(holder));
+            self.unlock(&rules, |window| {
+                window.expire(now, rules.delivery_count_max)
+            });
+            let idle = now.since(self.used_at.get());
+            if idle > BUFFERED_MAX {
+                self.buffer.borrow_mut().clear();
+            }
+            if idle > IDLE_MAX && self.session_count() == 0 {
+                self.end(ShareError::Fenced);
+            }
+        }
+        let tally = self
+            .with_window(ShareWindow::take_tally)
+            .unwrap_or_default();
+        for (counter, count) in [
+            (Counter::ShareDeliveries, tally.delivered),
+            (Counter::ShareRedeliveries, tally.redelivered),
+            (Counter::ShareRecordsAccepted, tally.accepted),
+            (Counter::ShareRecordsRejected, tally.rejected),
+            (Counter::ShareRecordsExhausted, tally.exhausted),
+            (Counter::ShareLocksExpired, tally.expired),
+        ] {
+            self.context.metrics().count(counter, count);
+        }
+    }
+
+    fn answer_acks(&self, is_due: impl Fn(&PendingAck) -> bool, result: &Result<(), ShareError>) {
+        let next = || self.acks.borrow_mut().pop_front_if(|ack| is_due(ack));
+        while let Some(ack) = next() {
+            self.context.router().fill(ack.slot, result.clone());
+        }
+    }
+
+    // The persister calls the rest.
+
+    pub fn due(&self) -> &Signal {
+        &self.due
+    }
+
+    pub fn begin_round(&self) -> Round {
+        self.begun.update(|round| Round(round.0 + 1));
+        self.begun.get()
+    }
+
+    pub fn wants_round(&self) -> bool {
+        self.wanted.get() > self.succeeded.get()
+    }
+
+    /// `is_stored`: the coordinator has this very window.
+    pub fn on_loaded(&self, window: ShareWindow, is_stored: bool) {
+        self.stored_version
+            .set(if is_stored { window.version() } else { 0 });
+        assert!(
+            self.window.replace(Some(window)).is_none(),
+            "a state is loaded once"
+        );
+    }
+
+    /// The window with its version, unless that version is stored.
+    pub fn unstored(&self) -> Option<(u64, ShareSnapshot)> {
+        let window = self.window.borrow();
+        let window = window
+            .as_ref()
+            .filter(|window| window.version() > self.stored_version.get())?;
+        Some((window.version(), window.snapshot(self.leader_epoch)))
+    }
+
+    /// The coordinator has confirmed the load in `round`, and has `version` if the round stored one.
+    pub fn on_succeeded(&self, round: Round, version: Option<u64>) {
+        let was_awaited = self.wants_round();
+        self.succeeded.set(round);
+        self.succeeded_at.set(self.context.clock().monotonic());
+        if let Some(version) = version {
+            self.stored_version.set(version);
+            self.answer_acks(|ack| ack.version <= version, &Ok(()));
+        }
+        if was_awaited {
+            self.wake_polls();
+        }
+    }
+
+    /// Nothing more will be stored.
+    pub fn on_persister_ended(&self, why: ShareError) {
+        self.answer_acks(|_| true, &Err(why.clone()));
+        self.end(why);
+    }
+}
+
+pub fn not_held(item: &AcknowledgeItem) -> AcknowledgeError {
+    AcknowledgeError::NotHeld(
+        item.ranges
+            .first()
+            .map_or(Offset::UNKNOWN, |(offsets, _)| offsets.start),
+    )
+}

@@ -14,6 +14,7 @@ mod joining;
 mod limits;
 mod restarting;
 mod schedule;
+mod share_groups;
 mod stage;
 mod static_members;
 mod timeouts;

@@ -1,0 +1,23 @@
+"""The report of a benchmark that compares Corelog with Kafka and has targets."""
+
+import pathlib
+from typing import Any
+
+from . import results
+
+# A result's name, its values by broker, its target, and whether Corelog meets that.
+Row = tuple[str, dict[str, list[float]], str, bool | None]
+
+
+def summary(rows: list[Row]) -> str:
+    verdicts = {True: "met", False: "MISSED", None: ""}
+    table = [["median (lowest-highest)", "Corelog", "Kafka", "target", ""]]
+    for name, values, target, is_met in rows:
+        table.append([name, results.spread(values["corelog"]), results.spread(values["kafka"]), target, verdicts[is_met]])
+    return str(results.table(table))
+
+
+def write_report(folder: pathlib.Path, rows: list[Row], provenance: dict[str, Any]) -> None:
+    folder.mkdir(parents=True, exist_ok=True)
+    (folder / "report.txt").write_text(summary(rows) + "\n")
+    results.write_json(folder / "report.json", {"provenance": provenance, "figures": {row[0]: row[1] for row in rows}})

@@ -39,9 +39,12 @@ impl InSync {
     }
 }
 
+/// Any value but `false` and `0` counts, because a probe that silently checked less would let a rolling restart stop `acks=all`.
 pub(super) fn is_requested(query: &str) -> bool {
-    let mut parameters = query.split('&');
-    parameters.any(|parameter| matches!(parameter, "in-sync" | "in-sync=" | "in-sync=true"))
+    query.split('&').any(|parameter| {
+        let (name, value) = parameter.split_once('=').unwrap_or((parameter, ""));
+        name == "in-sync" && !matches!(value, "false" | "0")
+    })
 }
 
 fn check_now(view: &ClusterView) -> Result<(), Lag> {

@@ -468,6 +468,7 @@ mod tests {
         readiness.advance(Phase::Ready);
         assert!(request(&server, "GET /readyz").starts_with("HTTP/1.1 200 "));
         assert!(request(&server, "GET /readyz?in-sync").starts_with("HTTP/1.1 503 "));
+        assert!(request(&server, "GET /readyz?in-sync=1").starts_with("HTTP/1.1 503 "));
         readiness.advance(Phase::Draining);
         let reply = request(&server, "GET /readyz");
         assert!(

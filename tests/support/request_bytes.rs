@@ -125,6 +125,11 @@ impl Body {
 
 /// Lets the codec decode a body. Gives what it encodes from that, and how many bytes it did not read.
 pub fn recode(key: ApiKey, version: i16, body: &[u8]) -> Result<(Bytes, usize), String> {
+    match (key, version) {
+        (ApiKey::ShareFetch, 2) => return recode_share_request(key, body, (24, 2)),
+        (ApiKey::ShareAcknowledge, 2) => return recode_share_request(key, body, (4, 1)),
+        _ => {}
+    }
     let version = codec_version(key, version);
     match key {
         ApiKey::Produce => through::<ProduceRequest>(version, body),
@@ -192,8 +197,35 @@ pub fn recode(key: ApiKey, version: i16, body: &[u8]) -> Result<(Bytes, usize), 
         ApiKey::UnregisterBroker => through::<UnregisterBrokerRequest>(version, body),
         ApiKey::AddRaftVoter => through::<AddRaftVoterRequest>(version, body),
         ApiKey::RemoveRaftVoter => through::<RemoveRaftVoterRequest>(version, body),
+        ApiKey::ShareGroupHeartbeat => through::<ShareGroupHeartbeatRequest>(version, body),
+        ApiKey::ShareGroupDescribe => through::<ShareGroupDescribeRequest>(version, body),
+        ApiKey::ShareFetch => through::<ShareFetchRequest>(version, body),
+        ApiKey::ShareAcknowledge => through::<ShareAcknowledgeRequest>(version, body),
+        ApiKey::DescribeShareGroupOffsets => {
+            through::<DescribeShareGroupOffsetsRequest>(version, body)
+        }
+        ApiKey::AlterShareGroupOffsets => through::<AlterShareGroupOffsetsRequest>(version, body),
+        ApiKey::DeleteShareGroupOffsets => through::<DeleteShareGroupOffsetsRequest>(version, body),
         key => Err(format!("{key:?} is not in this list")),
     }
+}
+
+/// The codec lacks version 2, which adds `added_bytes` after two strings and `fixed_bytes`.
+fn recode_share_request(
+    key: ApiKey,
+    body: &[u8],
+    (fixed_bytes, added_bytes): (usize, usize),
+) -> Result<(Bytes, usize), String> {
+    let mut rest = body;
+    for _ in 0..2 {
+        let length = varint::read(&mut rest).expect("the body has its shape");
+        rest = &rest[length.saturating_sub(1) as usize..];
+    }
+    let (before, after) = body.split_at(body.len() - rest.len() + fixed_bytes);
+    let (added, after) = after.split_at(added_bytes);
+    let (encoded, unread_bytes) = recode(key, 1, &[before, after].concat())?;
+    let (before, after) = encoded.split_at(before.len().min(encoded.len()));
+    Ok(([before, added, after].concat().into(), unread_bytes))
 }
 
 fn through<T: Decodable + Encodable>(version: i16, body: &[u8]) -> Result<(Bytes, usize), String> {

@@ -167,13 +167,20 @@ mod tests {
     }
 
     #[test]
+    fn share_version_is_finalized_from_its_cluster_level_on() {
+        assert_eq!(finalized_level(TestContext::new(), SHARE_VERSION), Some(1));
+        let upgrading = TestContext::new().at_level(ClusterLevel::Tiering);
+        assert_eq!(finalized_level(upgrading, SHARE_VERSION), None);
+    }
+
+    #[test]
     fn the_cluster_level_and_one_metadata_version_are_features() {
         let request = ApiVersionsRequest::default()
             .with_client_software_name(string("a"))
             .with_client_software_version(string("1"));
         let context = TestContext::new().at_level(ClusterLevel::Replication);
         let response = read_back(&run(handle(context, request, 4)), 4);
-        let ([supported, kafka_supported, _, _], [finalized, kafka_finalized]) = (
+        let ([supported, kafka_supported, _, _, _], [finalized, kafka_finalized]) = (
             &response.supported_features[..],
             &response.finalized_features[..],
         ) else {

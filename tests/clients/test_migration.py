@@ -34,8 +34,9 @@ CONFIGS = {
     "orders": {"retention.ms": "-1", "preallocate": "true", "min.insync.replicas": "1"},
     "events": {"cleanup.policy": "compact", "message.timestamp.type": "LogAppendTime"},
 }
-# Only the first can be copied. The group does not exist.
-GROUP_CONFIGS = {"consumer.session.timeout.ms": "50000", "share.auto.offset.reset": "earliest"}
+# The group does not exist.
+COPIED_GROUP_CONFIGS = {"consumer.session.timeout.ms": "50000", "share.auto.offset.reset": "earliest"}
+GROUP_CONFIGS = COPIED_GROUP_CONFIGS | {"streams.session.timeout.ms": "50000"}
 # For each partition of `orders`.
 RECORD_COUNT, LAGGING_OFFSET = 20, 12
 
@@ -267,7 +268,7 @@ def test_the_migration_guide_moves_a_cluster_to_corelog_and_back(binary, folder,
         assert shell.json("quota list", "new") == []
         move_clients(shell)
         assert shell.json("acl list", "new") == shell.json("acl list", "old")
-        assert group_configs(shell, "new") == {"consumer.session.timeout.ms": "50000"}
+        assert group_configs(shell, "new") == COPIED_GROUP_CONFIGS
         assert shell.run("corelog topic list --command-config old.properties | cut -d ' ' -f 1") == topics_of_kafka
 
         on_corelog.produce("second", 1)

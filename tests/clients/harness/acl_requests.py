@@ -69,6 +69,8 @@ def requests(target):
     producer = {"TransactionalId": name, "ProducerId": 99_999}
     voter = {"VoterId": ABSENT_NODE, "VoterDirectoryId": b"\x07" * 16, "ClusterId": "another", "TimeoutMs": 1000}
     quota = {"Entity": [{"EntityType": "user", "EntityName": "nobody"}], "Ops": [{"Key": "producer_byte_rate", "Remove": True}]}
+    shared = {"GroupId": name, "Topics": [topic | {"TopicName": name, "Partitions": [partition]}]}
+    session = shared | {"MemberId": "unknown", "MaxRecords": 1, "BatchSize": 1}
 
     def produce(records):
         return {"Acks": 1, "TimeoutMs": 5000, "TopicData": [topic | {"PartitionData": [partition | {"Records": records}]}]}
@@ -118,6 +120,13 @@ def requests(target):
         "DescribeGroups": (GROUP_DENIED, {"Groups": [name], "IncludeAuthorizedOperations": True}),
         "ConsumerGroupHeartbeat": (GROUP_DENIED, member | {"MemberEpoch": 1, "SubscribedTopicNames": [name]}),
         "ConsumerGroupDescribe": (GROUP_DENIED, {"GroupIds": [name], "IncludeAuthorizedOperations": True}),
+        "ShareGroupHeartbeat": (GROUP_DENIED, member | {"MemberEpoch": 1, "SubscribedTopicNames": [name]}),
+        "ShareGroupDescribe": (GROUP_DENIED, {"GroupIds": [name], "IncludeAuthorizedOperations": True}),
+        "ShareFetch": (GROUP_DENIED, session | {"ShareSessionEpoch": 1}),
+        "ShareAcknowledge": (GROUP_DENIED, session | {"ShareSessionEpoch": 1}),
+        "DescribeShareGroupOffsets": (GROUP_DENIED, {"Groups": [group | {"Topics": [{"TopicName": name, "Partitions": [0]}]}]}),
+        "AlterShareGroupOffsets": (GROUP_DENIED, shared),
+        "DeleteShareGroupOffsets": (GROUP_DENIED, shared),
         "ListGroups": (None, {}),
         "InitProducerId": (CLUSTER_DENIED, {}),
         "InitProducerId transactional": (TRANSACTION_DENIED, {"TransactionalId": name, "TransactionTimeoutMs": 10_000}),

@@ -1,0 +1,105 @@
+"""What Corelog adds to share groups (KIP-932): the cluster level, the metrics, and a state that outlasts restarts and failovers."""
+
+import time
+
+import pytest
+from confluent_kafka import AcknowledgeType, ShareConsumer
+from harness.local_cluster import until
+from harness.replicated import states
+from harness.schema_wire import SchemaWire, error_codes
+from harness.share_wire import ACCEPT, REJECT, RELEASE, Queue, ShareMember, deliveries
+
+NOT_LEADER_OR_FOLLOWER, UNSUPPORTED_VERSION, SESSION_NOT_FOUND = 6, 35, 122
+SETTINGS = ["offsets.topic.num.partitions=1"]
+
+
+def acknowledge_some(queue, member):
+    """Leaves the offsets 2 and 3 released, and 7 to 9 locked."""
+    queue.append(10)
+    assert member.acquire() == deliveries(range(10))
+    assert not member.acknowledge((0, 1, ACCEPT), (2, 3, RELEASE), (4, 4, REJECT), (5, 6, ACCEPT))
+
+
+# A delivery counts only once its release is stored.
+LEFT_OVER = deliveries([2, 3], 2) | deliveries([7, 8, 9])
+
+
+def test_share_groups_wait_for_cluster_level_6(start_cluster):
+    cluster = start_cluster(1, [*SETTINGS, "cluster.level.pin=5"])
+    with SchemaWire(cluster.bootstrap) as wire:
+        join = {"GroupId": "g", "MemberId": "m", "SubscribedTopicNames": ["t"]}
+        refused = wire.ask("ShareGroupHeartbeat", join)
+        assert refused["ErrorCode"] == wire.ask("ShareFetch", join)["ErrorCode"] == UNSUPPORTED_VERSION
+        assert "cluster level 6" in refused["ErrorMessage"]
+        update = {"Feature": "corelog.level", "MaxVersionLevel": 6, "UpgradeType": 1}
+        assert wire.ask("UpdateFeatures", {"FeatureUpdates": [update]})["ErrorCode"] == 0
+        with ShareMember(cluster.bootstrap, Queue(wire, "jobs"), "member") as member:
+            assert member.join().assigned == {0}
+
+
+def test_members_and_acknowledgements_outlast_a_kill(start_cluster):
+    cluster = start_cluster(1, SETTINGS)
+    with SchemaWire(cluster.bootstrap) as wire, ShareMember(cluster.bootstrap, queue := Queue(wire, "jobs"), "member") as before:
+        acknowledge_some(queue, before.join())
+        expected = {"sessions": 1, "partitions": 1, "locks": 3}
+        expected |= {"deliveries_total": 10, "records_accepted_total": 4, "records_rejected_total": 1}
+        until("the metrics are current", lambda: {name: cluster.of_shards(1, f"share_{name}") for name in expected} == expected)
+        cluster.script("kill", 1)
+    cluster.script("restart", 1)
+    cluster.await_whole()
+    with ShareMember(cluster.bootstrap, queue, "member") as after:
+        queue.wire, after.epoch = after, before.epoch
+        until("the coordinator knows the member", lambda: not after.heartbeat()["ErrorCode"])
+        assert queue.offsets() == {0: (2, 5)}
+        assert after.acknowledge((7, 9, ACCEPT), ShareSessionEpoch=before.session_epoch) == {SESSION_NOT_FOUND}
+        assert after.acquire() == LEFT_OVER
+
+
+def test_librdkafka_gets_a_released_record_again_and_fetches_only_for_a_poll(start_cluster):
+    """The fault lab relies on the second rule."""
+    cluster = start_cluster(1, SETTINGS)
+    config = {"bootstrap.servers": cluster.bootstrap, "group.id": "jobs", "share.acknowledgement.mode": "explicit", "fetch.wait.max.ms": 50}
+    with SchemaWire(cluster.bootstrap) as wire, ShareConsumer(config) as consumer:
+        queue = Queue(wire, "jobs")
+
+        def handle(*types):
+            messages = until("records arrive", lambda: list(consumer.poll(0.1)))
+            for message, kind in zip(messages, types, strict=True):
+                consumer.acknowledge(message, kind)
+            assert list(consumer.commit_sync().values()) == [None]
+            return {message.offset(): message.delivery_count() for message in messages}
+
+        queue.append(3)
+        consumer.subscribe(["jobs"])
+        assert handle(AcknowledgeType.ACCEPT, AcknowledgeType.RELEASE, AcknowledgeType.REJECT) == deliveries(range(3))
+        assert handle(AcknowledgeType.RELEASE) == {1: 2}
+        time.sleep(0.3)
+        with ShareMember(cluster.bootstrap, queue, "other") as other:
+            assert other.acquire() == {1: 3}
+
+
+@pytest.mark.long
+def test_a_new_leader_delivers_only_what_was_not_finished(start_cluster):
+    cluster = start_cluster(3, SETTINGS)
+
+    def leader_of(topic, asked):
+        found = states(cluster.clients[asked], topic)
+        return found and found[0].leader
+
+    with SchemaWire(cluster.clients[1]) as wire:
+        queue = Queue(wire, "jobs", replication_factor=3)
+    with ShareMember(cluster.clients[leader_of("__consumer_offsets", 1)], queue, "member") as member:
+        member.join()
+    leader = leader_of("jobs", 1)
+    follower = leader % 3 + 1
+    with ShareMember(cluster.clients[follower], queue, "member") as member:
+        misdirected = member.fetch()
+        assert error_codes(misdirected) == {NOT_LEADER_OR_FOLLOWER}
+        assert [endpoint["NodeId"] for endpoint in misdirected["NodeEndpoints"]] == [leader]
+    with ShareMember(cluster.clients[leader], queue, "member") as member:
+        queue.wire = member
+        acknowledge_some(queue, member)
+        cluster.script("kill", leader)
+    until("another broker leads", lambda: leader_of("jobs", follower) in set(cluster.clients) - {leader})
+    with ShareMember(cluster.clients[leader_of("jobs", follower)], queue, "member") as member:
+        assert member.acquire() == LEFT_OVER

@@ -23,6 +23,9 @@ from .history import (
     Rejection,
     Replica,
     Send,
+    ShareConfirmation,
+    ShareDelivery,
+    ShareSubscription,
     Transaction,
     TransactionEnd,
 )
@@ -46,6 +49,8 @@ KINDS = (
     "epoch-regression",
     "lost-commit",
     "two-owners",
+    "share-undelivered",
+    "share-redelivered",
     "lost-latest-value",
     "deleted-key-returned",
     "log-start-regression",
@@ -98,7 +103,15 @@ def stalled(history: History, demand: Demand) -> list[str]:
         missing.append("transactions")
     if not any(commit.began_s >= demand.since_s and (commit.acked_s or math.inf) <= demand.until_s for commit in history.all(Commit)):
         missing.append("offset commits")
-    return missing
+    fresh = {(delivery.partition, delivery.record.offset) for delivery in history.all(ShareDelivery) if delivery.record.id in sends}
+    confirmations = (confirmation for confirmation in history.all(ShareConfirmation) if confirmation.at_s <= demand.until_s)
+    served = {partition for partition, offsets, _ in confirmations if any((partition, offset) in fresh for offset in offsets)}
+    waiting = shared_partitions(history) - served
+    return missing + [f"the share group in {partition}" for partition in demand.partitions if partition in waiting]
+
+
+def shared_partitions(history: History) -> set[Partition]:
+    return {partition for subscription in history.all(ShareSubscription) for partition in subscription.partitions}
 
 
 class Checker:
@@ -144,6 +157,7 @@ class Checker:
         yield from self.transactions()
         yield from self.commits()
         yield from self.owners()
+        yield from self.share_deliveries()
         yield from self.log_starts()
         for demand in self.history.all(Demand):
             if missing := stalled(self.history, demand):
@@ -168,6 +182,7 @@ class Checker:
     def contents(self, partition: Partition) -> Iterator[Anomaly]:
         """An offset has one record, a record has one offset, and readers get only what was sent successfully."""
         readings = [("a consumer", [poll.record for poll in self.polls_of[partition]])]
+        readings += [("the share group", [got.record for got in self.history.all(ShareDelivery) if got.partition == partition])]
         readings += [(f"broker {replica.broker}", replica.records) for replica in self.replicas_of[partition]]
         acks = [(send, self.acks[send.id].offset) for send in self.sends_to[partition] if send.id in self.acks]
         acked = [Record(offset, send.id, send.digest) for send, offset in acks if offset is not None]
@@ -342,6 +357,39 @@ class Checker:
                 if (owner := owners.setdefault((group, generation, partition), member)) != member:
                     detail = f"{owner} and {member} both own {partition} in generation {generation}"
                     yield Anomaly("two-owners", f"{partition} {generation}", detail)
+
+    def share_backlog(self) -> list[Send]:
+        """The promised records that no member of the share group has tried to accept, except those that compaction may have removed."""
+        accepted = {delivery.record.id for delivery in self.history.all(ShareDelivery) if delivery.is_accepted}
+        due: list[Send] = []
+        for partition in sorted(shared_partitions(self.history)):
+            sends = [send for send in self.sends_to[partition] if not self.has_failed(send)]
+            if self.history.topics[partition.topic].is_compacted:
+                due += self.surviving(partition, sends)
+            else:
+                due += sends
+        return [send for send in due if self.is_promised(send) and send.id not in accepted]
+
+    def surviving(self, partition: Partition, sends: list[Send]) -> list[Send]:
+        """The values that no other send of their key can have followed in the log."""
+        offsets = {send.id: offset for send in sends if send.id in self.acks and (offset := self.acks[send.id].offset) is not None}
+        offsets |= {record.id: record.offset for replica in self.replicas_of[partition] for record in replica.records}
+        newest = {send.key: send for send in sorted(sends, key=lambda send: offsets.get(send.id, math.inf))}
+        return [send for send in newest.values() if not send.is_tombstone]
+
+    def share_deliveries(self) -> Iterator[Anomaly]:
+        confirmed_s: dict[tuple[Partition, int], float] = {}
+        for partition, offsets, at_s in self.history.all(ShareConfirmation):
+            for offset in offsets:
+                confirmed_s.setdefault((partition, offset), at_s)
+        for partition, record, asked_s, _ in self.history.all(ShareDelivery):
+            if confirmed_s.get((partition, record.offset), math.inf) <= asked_s:
+                detail = f"the share group got {record.id} at {partition}@{record.offset} after its acceptance was confirmed"
+                yield Anomaly("share-redelivered", record.id, detail)
+        # Members that lost power could not read to the end.
+        for send in self.share_backlog() if self.history.power_cut_s is None else []:
+            place = f"{send.id} at {send.partition}@{self.promises[send.id][0]}"
+            yield Anomaly("share-undelivered", send.id, f"the share group did not get {place}, or not again after its release")
 
     def log_starts(self) -> Iterator[Anomaly]:
         latest: dict[Partition, LogStart] = {}

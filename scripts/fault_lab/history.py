@@ -127,6 +127,29 @@ class CommittedOffset(NamedTuple):
     ended_s: float
 
 
+class ShareSubscription(NamedTuple):
+    """The read_committed share group reads these partitions from their start."""
+
+    partitions: list[Partition]
+
+
+class ShareDelivery(NamedTuple):
+    """A member of the share group got a record, by a fetch that began after `asked_s`. It then accepts or releases the record."""
+
+    partition: Partition
+    record: Record
+    asked_s: float
+    is_accepted: bool
+
+
+class ShareConfirmation(NamedTuple):
+    """The broker has confirmed that a member accepted these offsets."""
+
+    partition: Partition
+    offsets: list[int]
+    at_s: float
+
+
 class LogStart(NamedTuple):
     """A leader's response to ListOffsets. The requests for one partition do not overlap."""
 
@@ -183,6 +206,9 @@ Event = (
     | Assignment
     | Commit
     | CommittedOffset
+    | ShareSubscription
+    | ShareDelivery
+    | ShareConfirmation
     | LogStart
     | Deletion
     | Demand

@@ -12,7 +12,7 @@ from collections.abc import Iterator, Sequence
 
 from harness.replicated import Replicated
 
-from . import checker, requests
+from . import checker, requests, share_member
 from .administrator import INTERNAL_TOPICS, Administrator
 from .audit import Audit
 from .clients import Clients
@@ -44,6 +44,8 @@ class Round:
         for topic in self.topics:
             configs = [f"--set={name}={value}" for name, value in topic.configs.items()]
             self.rig.command("topic", "create", topic.name, "--partitions", topic.partition_count, "--if-not-exists", *configs)
+        configs = [f"--set={name}={value}" for name, value in share_member.GROUP_CONFIGS.items()]
+        self.rig.command("config", "alter", "--group", share_member.group_of(self.name), *configs)
         self.clients = Clients(self.rig, self.name, self.seed, self.history)
         try:
             self.require_progress()
@@ -161,6 +163,7 @@ class Round:
             self.clients.finish_producing()
             self.rig.require("the producers finish", lambda: self.clients.has_finished)
             self.rig.wait(self._consumers_have_caught_up, RECOVERY_BOUND_S, 1)
+            self.rig.wait(lambda: not checker.Checker(self.history).share_backlog(), RECOVERY_BOUND_S, 1)
             self.clients.kill()
         with self.administrator.without_moves():
             self.rig.await_health()

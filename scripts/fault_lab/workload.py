@@ -31,13 +31,12 @@ from .history import (
     Event,
     Partition,
     Poll,
-    Record,
     Topic,
     Transaction,
     TransactionEnd,
-    digest,
 )
-from .writer import CLIENT_CONFIG, CLIENT_ERRORS, SOCKET_TIMEOUT_S, Config, Writer, id_of
+from .share_member import ShareMember, group_of
+from .writer import CLIENT_CONFIG, CLIENT_ERRORS, SOCKET_TIMEOUT_S, Config, Writer, log, record_of
 
 TICK_S = 0.25
 RECORDS_PER_TICK = 3
@@ -52,6 +51,7 @@ TRANSACTION_TIMEOUT_S = 10
 BLOCKED_S = 15
 COMMIT_INTERVAL_S = 1.0
 REJOIN_INTERVAL_S = 20.0
+SHARE_MEMBER_COUNT = 2
 # After this error, librdkafka fetches nothing until its next assignment: see docs/compatibility.md#clients.
 OFFSET_FETCH_FAILED = "Failed to fetch committed offset"
 # A request that took longer may have been repeated, and its first attempt may still arrive. Kafka's protocol fences no such
@@ -78,6 +78,10 @@ class Topics(NamedTuple):
     @property
     def partitions(self) -> list[Partition]:
         return [partition for topic in self for partition in topic.partitions]
+
+    @property
+    def consumed(self) -> list[Topic]:
+        return [self.plain, self.compacted, self.synced]
 
     @property
     def offsets_partition(self) -> Partition:
@@ -135,6 +139,9 @@ class Workload:
     def run(self) -> None:
         producers = [self.start(target) for target in (self.produce, Transactor(self, 1).run, Transactor(self, 2).run)]
         members = [self.start(Member(self, name, rejoins).run) for name, rejoins in (("steady", False), ("rejoining", True))]
+        for number in range(SHARE_MEMBER_COUNT):
+            member = ShareMember(self.bootstrap, group_of(self.name), self.topics.consumed, f"{self.seed} share {number}", self.record)
+            members.append(self.start(member.run))
         sys.stdin.read()
         self.finishing.set()
         for thread in producers:
@@ -235,8 +242,7 @@ class Member:
         )
 
     def _subscribe(self) -> None:
-        topics = self._workload.topics
-        names = [topic.name for topic in (topics.plain, topics.compacted, topics.synced)]
+        names = [topic.name for topic in self._workload.topics.consumed]
         self._consumer.subscribe(names, on_assign=self._on_assign, on_revoke=lambda *_: self._positions.clear())
 
     def _on_assign(self, consumer: Consumer, assigned: list[TopicPartition]) -> None:
@@ -259,13 +265,9 @@ class Member:
                     raise KafkaException(error)
                 self._is_stranded |= OFFSET_FETCH_FAILED in error.str()
                 continue
-            topic, number, offset, key, value = message.topic(), message.partition(), message.offset(), message.key(), message.value()
-            assert topic is not None and number is not None and offset is not None
-            header = dict(message.headers() or []).get("id")
-            assert not isinstance(header, str)
-            record = Record(offset, id_of(value, header), digest(key, value))
-            self._workload.record(Poll(f"{self._name}.{self._assignment_count}", Partition(topic, number), record, time.monotonic()))
-            self._positions[Partition(topic, number)] = offset + 1
+            partition, record = record_of(message)
+            self._workload.record(Poll(f"{self._name}.{self._assignment_count}", partition, record, time.monotonic()))
+            self._positions[partition] = record.offset + 1
 
     def _commit(self) -> None:
         record, positions, began_s = self._workload.record, dict(self._positions), time.monotonic()
@@ -295,10 +297,6 @@ class Member:
                 self._poll()
                 self._subscribe()
                 joined_s = time.monotonic()
-
-
-def log(client: str, message: object) -> None:
-    print(time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()), client, message, file=sys.stderr)
 
 
 @contextlib.contextmanager

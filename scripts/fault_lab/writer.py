@@ -2,13 +2,14 @@
 
 import collections
 import functools
+import sys
 import time
 from collections.abc import Callable
 
 from confluent_kafka import KafkaError, KafkaException, Message, Producer
 
 from .fuse_disk import RECORD_MARK
-from .history import Ack, Event, Partition, Rejection, Send, digest
+from .history import Ack, Event, Partition, Record, Rejection, Send, digest
 
 Config = dict[str, str | int | float | bool]
 
@@ -29,6 +30,10 @@ PRODUCER_CONFIG: Config = {**CLIENT_CONFIG, "enable.idempotence": True, "request
 CLIENT_ERRORS = (KafkaException, SystemError)
 
 
+def log(client: str, message: object) -> None:
+    print(time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()), client, message, file=sys.stderr)
+
+
 def value_of(record_id: str, padding: bytes = b"") -> bytes:
     return RECORD_MARK + record_id.encode() + b";" + padding
 
@@ -36,6 +41,14 @@ def value_of(record_id: str, padding: bytes = b"") -> bytes:
 def id_of(value: bytes | None, header: bytes | None) -> str:
     """A tombstone has its id in its only header."""
     return (value or header or b"").removeprefix(RECORD_MARK).partition(b";")[0][:100].decode(errors="replace")
+
+
+def record_of(message: Message) -> tuple[Partition, Record]:
+    topic, number, offset, key, value = message.topic(), message.partition(), message.offset(), message.key(), message.value()
+    assert topic is not None and number is not None and offset is not None
+    header = dict(message.headers() or []).get("id")
+    assert not isinstance(header, str)
+    return Partition(topic, number), Record(offset, id_of(value, header), digest(key, value))
 
 
 class Writer:

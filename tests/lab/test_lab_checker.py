@@ -19,6 +19,9 @@ from fault_lab.history import (
     Rejection,
     Replica,
     Send,
+    ShareConfirmation,
+    ShareDelivery,
+    ShareSubscription,
     Topic,
     Transaction,
     TransactionEnd,
@@ -175,6 +178,25 @@ def two_owners(run):
     run.add(Assignment("group", 1, "second", [PLAIN]))
 
 
+def share_group(run, *without):
+    """Adds a correct share group. Compaction has removed two records before the group could get them."""
+    run.add(ShareSubscription([PLAIN, COMPACTED]))
+    for partition in (PLAIN, COMPACTED):
+        records = [record for record in run.replicas[partition, 1].records if record.id not in without]
+        run.add(*(ShareDelivery(partition, record, 200, True) for record in records))
+        run.add(ShareConfirmation(partition, [record.offset for record in records], 210))
+
+
+def share_undelivered(run):
+    share_group(run, "b")
+    run.add(ShareDelivery(PLAIN, Record(1, "b", DIGEST), 200, False))
+
+
+def share_redelivered(run):
+    share_group(run)
+    run.add(ShareDelivery(PLAIN, Record(1, "b", DIGEST), 211, True))
+
+
 def lost_latest_value(run):
     run.remove("latest")
     run.store("overwritten", COMPACTED, 0)
@@ -210,6 +232,20 @@ def client_failure(run):
 
 def test_a_correct_run_has_no_anomaly():
     assert Run().verdict() == checker.Verdict([], acknowledged=11, lost=0, duplicated=0, lost_in_flush_window=0)
+
+
+def test_a_share_group_may_get_a_record_twice_by_fetches_that_began_before_its_acceptance():
+    run = Run()
+    share_group(run)
+    run.add(ShareDelivery(PLAIN, Record(1, "b", DIGEST), 209, True))
+    assert run.kinds() == set()
+
+
+def test_a_share_group_must_make_progress_and_get_latest_values_but_no_aborted_record():
+    run = Run()
+    share_group(run, "latest")
+    run.add(ShareDelivery(PLAIN, Record(3, "in-aborted", DIGEST), 200, True), Demand(0, 205, [PLAIN], True))
+    assert run.kinds() == {"share-undelivered", "aborted-read", "no-progress"}
 
 
 @pytest.mark.parametrize("kind", checker.KINDS)

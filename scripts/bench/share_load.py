@@ -1,11 +1,12 @@
 """Java's share consumers on a backlog (ShareLoad.java), and what they measure of a broker or a cluster."""
 
 import contextlib
+import itertools
 import pathlib
 import subprocess
 import time
 from collections.abc import Iterator, Sequence
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from harness import replicated
 from harness.broker_group import BrokerGroup
@@ -15,6 +16,8 @@ from . import procfs
 
 SOURCE = pathlib.Path(__file__).with_name("ShareLoad.java")
 SAMPLE_INTERVAL_S = 0.05
+# Only Kafka has the second.
+STATE_TOPICS = ["__consumer_offsets", "__share_group_state"]
 # A failover is over when the consumers have processed this many further records.
 RESUMED_RECORD_COUNT = 500
 
@@ -81,14 +84,16 @@ class ShareLoad:
     def failover_pause_ms(self, cluster: BrokerGroup, topic: str) -> int:
         """Kills the leader of the topic's only partition, and restarts it after the deliveries have resumed."""
 
-        def leader_if_all_are_in_sync() -> Any:
-            found = [replicated.states(member.bootstrap, topic) for member in cluster.members]
-            is_in_sync = all(states and len(states[0].isr) == len(cluster.members) for states in found)
-            return is_in_sync and cluster.members[found[0][0].leader - 1]
+        def are_in_sync() -> bool:
+            with contextlib.suppress(OSError):
+                asked = itertools.product(cluster.members, [topic, *STATE_TOPICS])
+                found = [state for member, name in asked for state in replicated.states(member.bootstrap, name)]
+                return all(len(state.isr) == len(cluster.members) for state in found)
+            return False
 
-        until("all replicas are in sync", leader_if_all_are_in_sync)
+        until("all replicas are in sync", are_in_sync)
         self._longest_pause_ms()
-        leader = until("all replicas are in sync", leader_if_all_are_in_sync)
+        leader = cluster.members[replicated.states(cluster.members[0].bootstrap, topic)[0].leader - 1]
         leader.kill9()
         pause_ms = self._longest_pause_ms()
         leader.start()

@@ -5,7 +5,9 @@ mod end;
 mod filter;
 mod format;
 mod output;
+mod retry;
 mod session;
+mod share;
 mod start;
 
 use std::thread;
@@ -17,6 +19,7 @@ use corelog_base::model::{IsolationLevel, Offset, TimestampMs, counted};
 use corelog_client::cluster::Cluster;
 use corelog_client::membership::{Membership, REBALANCE_TIMEOUT};
 use corelog_client::metadata::TopicPartition;
+use corelog_client::share::ShareConsumer;
 use corelog_client::wait::Wait;
 
 use super::cluster_arguments::ClusterArguments;
@@ -30,6 +33,7 @@ use filter::Filter;
 use format::RecordFormat;
 use output::{Format, Output};
 use session::{Bounds, Session, Timeouts};
+use share::ShareSession;
 use start::Start;
 
 /// Without `--timeout`, how long the cluster may be unavailable: as long as a group keeps a silent member.
@@ -76,6 +80,11 @@ pub(super) struct ConsumeArguments {
     /// Join this consumer group: share the partitions with its other members, start at its committed offsets, and commit.
     #[arg(long, short)]
     group: Option<String>,
+    /// Join this share group: take records from the same partitions as its other members, and accept each record that is printed.
+    #[arg(long, value_name = "GROUP", conflicts_with_all = [
+        "group", "partition", "from", "from_time", "until_end", "until_offset", "until_time", "isolation", "key", "key_base64", "header",
+    ])]
+    share_group: Option<String>,
     /// Exit after printing this many records.
     #[arg(long, short = 'n', value_name = "COUNT")]
     max_messages: Option<u64>,
@@ -165,20 +174,22 @@ pub(super) fn run(arguments: &ConsumeArguments) -> Result<Outcome, CliError> {
             .max(JOIN_TIMEOUT_MIN),
     };
     stop_on_signal(cluster.wait().clone())?;
-    let mut session = Session::new(
-        start,
-        bounds,
-        timeouts,
-        arguments.filter.clone(),
-        Output::new(format, arguments.decode.open(&arguments.cluster)?),
-    );
-    match &arguments.group {
-        None => session.run_alone(&mut cluster, &partitions)?,
-        Some(group) => {
-            session.run_as_member(&mut cluster, Membership::new(group, &arguments.topics))?
+    let mut output = Output::new(format, arguments.decode.open(&arguments.cluster)?);
+    let undecodable_count = if let Some(group) = &arguments.share_group {
+        let consumer = ShareConsumer::new(group, &arguments.topics);
+        ShareSession::new(consumer, bounds, timeouts, &mut output).run(&mut cluster)?;
+        output.undecodable_count()
+    } else {
+        let mut session = Session::new(start, bounds, timeouts, arguments.filter.clone(), output);
+        match &arguments.group {
+            None => session.run_alone(&mut cluster, &partitions)?,
+            Some(group) => {
+                session.run_as_member(&mut cluster, Membership::new(group, &arguments.topics))?
+            }
         }
-    }
-    Ok(match session.undecodable_count() {
+        session.undecodable_count()
+    };
+    Ok(match undecodable_count {
         0 => Outcome::Done,
         _ => Outcome::FoundFault,
     })

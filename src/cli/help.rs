@@ -77,6 +77,9 @@ unreachable or denies access, the command exits with 1 and does not commit the r
 With --group, the command uses the range assignor. On the first SIGINT or SIGTERM it commits its offsets (for at most 2s), leaves the group (at \
 most 1s) and exits with 0. It waits at most 4s for a blocked stdout.
 
+With --share-group, the group's configs share.auto.offset.reset (default: latest) and share.isolation.level decide what is read. The broker \
+delivers whole batches, so --max-messages may release records, which uses up one of their deliveries (share.delivery.count.limit).
+
 Examples:
   corelog consume payments --until-end --format '%p:%o %k=%v [%h]'
   corelog consume payments --from -1 --until-end --json";
@@ -130,7 +133,8 @@ can be too low without a warning. Choose a period that has not been compacted ye
 
 pub(super) const GROUP_LIST: &str = "\
 LAG (lag in JSON) counts the offsets after the group's committed offsets. It is - (null) if the group has none, or if a partition is offline. A \
-transaction marker takes an offset, so a group that has read all of a transactional topic can show a lag of 1 for each partition.";
+transaction marker takes an offset, so a group that has read all of a transactional topic can show a lag of 1 for each partition. The lag of a \
+share group counts the offsets from its start offsets on that are not yet accepted or given up.";
 
 pub(super) const TRANSACTION: &str = "\
 `abort --topic` refuses a transaction that its coordinator still tracks.

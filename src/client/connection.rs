@@ -223,6 +223,21 @@ impl Connection {
         self.receive_late_response::<R>(sent, wait)
     }
 
+    /// Like `call`, for a response of a version that the codec lacks. The request must have the same bytes in all versions. Returns the
+    /// version, and a body that has the shape of that version.
+    pub(super) fn call_undecoded<R: Request>(
+        &mut self,
+        request: &R,
+    ) -> Result<(i16, Bytes), ClientError> {
+        let api = spoken(api_of::<R>());
+        let version = self
+            .versions
+            .choose(&self.address, api.key, api.min, api.max)?;
+        let sent = self.send_encoded_as(request, version, api.min)?;
+        let frame = self.response_frame(api.key, sent, self.options.response_timeout)?;
+        Ok((version, self.checked_body(api.key, sent, frame)?))
+    }
+
     pub(super) fn receive_late_response<R: Request>(
         &mut self,
         sent: Sent,
@@ -254,7 +269,16 @@ impl Connection {
         sent: Sent,
         timeout: Duration,
     ) -> Result<R::Response, ClientError> {
-        let api = api_of::<R>();
+        let frame = self.response_frame(api_of::<R>(), sent, timeout)?;
+        self.decode::<R>(sent, frame)
+    }
+
+    fn response_frame(
+        &mut self,
+        api: ApiKey,
+        sent: Sent,
+        timeout: Duration,
+    ) -> Result<Bytes, ClientError> {
         self.wait
             .awaits(|| format!("{} to answer {api:?}", self.address));
         let timeout = self
@@ -272,13 +296,12 @@ impl Connection {
             }
         };
         frame.truncate(size_bytes);
-        self.decode::<R>(sent, Bytes::from(frame))
+        Ok(Bytes::from(frame))
     }
 
-    fn decode<R: Request>(&self, sent: Sent, mut body: Bytes) -> Result<R::Response, ClientError> {
-        let api = spoken(api_of::<R>());
-        let undecodable =
-            |error: &dyn std::fmt::Display| self.protocol(format!("{:?}: {error}", api.key));
+    /// Checks the header of a response and the shape of its body.
+    fn checked_body(&self, key: ApiKey, sent: Sent, mut body: Bytes) -> Result<Bytes, ClientError> {
+        let api = spoken(key);
         let header_version = api.key.response_header_version(sent.version);
         let correlation_id = body
             .get(..4)
@@ -298,7 +321,8 @@ impl Connection {
         if header_version >= 1 {
             shape::skip_tagged_fields(&mut &body[4..]).map_err(misshapen)?;
         }
-        ResponseHeader::decode(&mut body, header_version).map_err(|error| undecodable(&error))?;
+        ResponseHeader::decode(&mut body, header_version)
+            .map_err(|error| self.protocol(format!("{key:?}: {error}")))?;
         shape::walk_fields(
             api.fields,
             sent.version,
@@ -307,13 +331,19 @@ impl Connection {
             &body,
         )
         .map_err(misshapen)?;
-        let response =
-            R::Response::decode(&mut body, sent.version).map_err(|error| undecodable(&error))?;
+        Ok(body)
+    }
+
+    fn decode<R: Request>(&self, sent: Sent, frame: Bytes) -> Result<R::Response, ClientError> {
+        let key = api_of::<R>();
+        let mut body = self.checked_body(key, sent, frame)?;
+        let response = R::Response::decode(&mut body, sent.version)
+            .map_err(|error| self.protocol(format!("{key:?}: {error}")))?;
         match body.has_remaining() {
             true => Err(self.protocol(format!(
                 "{} bytes follow the {:?} response",
                 body.remaining(),
-                api.key
+                key
             ))),
             false => Ok(response),
         }
@@ -324,6 +354,15 @@ impl Connection {
         &mut self,
         request: &R,
         version: i16,
+    ) -> Result<Sent, ClientError> {
+        self.send_encoded_as(request, version, version)
+    }
+
+    fn send_encoded_as<R: Request>(
+        &mut self,
+        request: &R,
+        version: i16,
+        body_version: i16,
     ) -> Result<Sent, ClientError> {
         if self.is_login_due() {
             self.log_in()?;
@@ -340,7 +379,7 @@ impl Connection {
         frame.extend_from_slice(&[0; 4]);
         header
             .encode(&mut frame, api.request_header_version(version))
-            .and_then(|()| request.encode(&mut frame, version))
+            .and_then(|()| request.encode(&mut frame, body_version))
             .map_err(|error| ClientError::Inexpressible {
                 address: self.address.clone(),
                 api,

@@ -20,7 +20,7 @@ use super::isolation::{TransactionFilter, wire_code};
 use super::metadata::{Broker, TopicPartition, topic_name};
 
 /// How much one broker may send at once, and of one partition. A batch that is larger comes alone.
-const RESPONSE_BYTES: i32 = 8 * 1024 * 1024;
+pub(super) const RESPONSE_BYTES: i32 = 8 * 1024 * 1024;
 const PARTITION_BYTES: i32 = 1024 * 1024;
 
 /// How long the client rests after a partition had no leader.
@@ -195,6 +195,17 @@ impl Cluster {
 }
 
 impl Fetched {
+    /// For a share group, where the broker leaves out aborted records and reports no high watermark.
+    pub(super) fn of_batches(at: TopicPartition, records: Bytes) -> Self {
+        Self {
+            at,
+            from: Offset::ZERO,
+            high_watermark: Offset::ZERO,
+            records,
+            filter: TransactionFilter::default(),
+        }
+    }
+
     pub fn is_empty(&self) -> bool {
         self.records.is_empty()
     }

@@ -106,7 +106,7 @@ pub(super) fn group_id(group: &str) -> GroupId {
     GroupId(text(group))
 }
 
-fn about(group: &str) -> String {
+pub(super) fn about(group: &str) -> String {
     format!("group '{group}'")
 }
 
@@ -145,7 +145,7 @@ impl Cluster {
     }
 
     /// Asks the group's coordinator, and again while it is being found or loads the group.
-    fn ask_coordinator<T>(
+    pub(super) fn ask_coordinator<T>(
         &mut self,
         group: &str,
         question: impl Fn(&mut Connection) -> Result<T, ClientError>,
@@ -373,7 +373,7 @@ fn blockers<'a>(
 }
 
 /// The only element of an answer about one group.
-fn the_one<'a, T>(
+pub(super) fn the_one<'a, T>(
     broker: &Connection,
     elements: &'a [T],
     api: ApiKey,

@@ -14,10 +14,10 @@ use super::error::{ClientError, ErrorCode};
 use super::groups::{Committer, group_id};
 use super::metadata::{text, topic_name};
 
-const JOIN_EPOCH: i32 = 0;
-const LEAVE_EPOCH: i32 = -1;
+pub(super) const JOIN_EPOCH: i32 = 0;
+pub(super) const LEAVE_EPOCH: i32 = -1;
 
-const FENCED_MEMBER_EPOCH: ErrorCode = ErrorCode(110);
+pub(super) const FENCED_MEMBER_EPOCH: ErrorCode = ErrorCode(110);
 const STALE_MEMBER_EPOCH: ErrorCode = ErrorCode(113);
 
 /// The first version of OffsetCommit that carries a member epoch.

@@ -45,6 +45,8 @@ pub mod reassignments;
 pub mod response_shapes;
 pub mod security;
 #[doc(hidden)]
+pub mod share;
+#[doc(hidden)]
 pub mod sizes;
 pub mod skew;
 #[doc(hidden)]

@@ -11,6 +11,7 @@ mod login;
 mod nodes;
 mod quotas;
 mod replicas;
+mod share_groups;
 mod transactions;
 mod users;
 
@@ -577,8 +578,15 @@ pub const SPOKEN: &[SpokenApi] = &[
         consumer_groups::DESCRIBE,
     ),
     consumer_groups::LIST_CONFIG_RESOURCES,
+    share_groups::HEARTBEAT,
+    share_groups::DESCRIBE,
+    share_groups::FETCH,
+    share_groups::ACKNOWLEDGE,
     api(ApiKey::AddRaftVoter, (0, 0), 0, nodes::VOTER_CHANGE),
     api(ApiKey::RemoveRaftVoter, (0, 0), 0, nodes::VOTER_CHANGE),
+    share_groups::DESCRIBE_OFFSETS,
+    share_groups::ALTER_OFFSETS,
+    share_groups::DELETE_OFFSETS,
 ];
 
 /// The row of an API. Panics if the client does not speak it: what it sends stands in the table.

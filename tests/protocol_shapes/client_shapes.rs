@@ -3,6 +3,7 @@
 //! `scripts/test` unpacks them and sets `CORELOG_KAFKA_SCHEMAS`.
 
 use corelog_client::response_shapes::SPOKEN;
+use kafka_protocol::messages::ApiKey;
 
 use crate::message_schemas::{lines_of_schema, lines_of_shape, schema, versions_of};
 
@@ -34,7 +35,11 @@ fn response_shapes_are_those_of_kafkas_message_schemas() {
 #[test]
 fn every_spoken_version_is_one_that_the_codec_reaches() {
     for api in SPOKEN {
-        let reach = api.key.valid_versions();
+        let mut reach = api.key.valid_versions();
+        // The client reads version 1 of this response itself.
+        if api.key == ApiKey::DescribeShareGroupOffsets {
+            reach.max = reach.max.max(1);
+        }
         assert!(
             reach.min <= api.min && api.max <= reach.max,
             "{:?} {} to {}, the codec has {reach}",

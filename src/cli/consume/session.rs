@@ -11,23 +11,23 @@ use corelog_client::fetch::{Fetched, is_out_of_range};
 use corelog_client::membership::{Membership, Standing};
 use corelog_client::metadata::TopicPartition;
 use corelog_client::offsets::OffsetAt;
-use corelog_client::outage::Outage;
 
 use super::super::exit::CliError;
 use super::super::tell;
 use super::end::{Ends, Until};
 use super::filter::Filter;
 use super::output::Output;
+use super::retry::{Attempt, retry};
 use super::start::Start;
 
 /// How long a fetch waits for records, and so the longest that a heartbeat waits.
-const FETCH_WAIT: Duration = Duration::from_millis(500);
+pub(super) const FETCH_WAIT: Duration = Duration::from_millis(500);
 
 /// After a signal, how long the last commit may take.
 const COMMIT_GRACE: Duration = Duration::from_secs(2);
 
 /// After a signal or an error, how long leaving the group may take.
-const LEAVE_GRACE: Duration = Duration::from_secs(1);
+pub(super) const LEAVE_GRACE: Duration = Duration::from_secs(1);
 
 /// Kafka's default for consumers (`auto.commit.interval.ms`).
 const COMMIT_INTERVAL: Duration = Duration::from_secs(5);
@@ -67,7 +67,6 @@ pub(super) struct Session {
     ends: Ends,
     /// In which order the next fetch asks the partitions: those that gave records go to the end.
     in_turn: Vec<TopicPartition>,
-    outage: Outage,
     record_count: u64,
     newest: Instant,
 }
@@ -97,7 +96,6 @@ impl Session {
             positions: BTreeMap::new(),
             ends: Ends::new(bounds.until),
             in_turn: Vec::new(),
-            outage: Outage::new(timeouts.outage),
             record_count: 0,
             newest: Instant::now(),
         }
@@ -257,36 +255,13 @@ impl Session {
         cluster: &mut Cluster,
         mut step: impl FnMut(&mut Self, &mut Cluster) -> Result<T, CliError>,
     ) -> Result<Option<T>, CliError> {
-        let wait = cluster.wait().clone();
-        let is_final =
-            |error: &CliError| !matches!(error, CliError::Client(error) if !error.is_final());
-        let result = wait.step(is_final, || {
-            loop {
-                let error = match step(self, cluster) {
-                    Err(CliError::Client(error)) => error,
-                    result => return result,
-                };
-                let limit = self.outage.limit();
-                self.outage.bear(cluster, error, |error| {
-                    tell(&format!(
-                        "{error}; retrying for up to {} s",
-                        limit.as_secs_f64()
-                    ));
-                })?;
+        retry(cluster, self.timeouts.outage, |cluster, attempt| {
+            if attempt == Attempt::Retry {
                 // An outage does not count towards the idle timeout.
                 self.newest = Instant::now();
             }
-        });
-        match result {
-            Ok(done) => {
-                if self.outage.end() {
-                    tell("the cluster is reachable again");
-                }
-                Ok(Some(done))
-            }
-            Err(error) if wait.is_interrupted() && !is_final(&error) => Ok(None),
-            Err(error) => Err(error),
-        }
+            step(self, cluster)
+        })
     }
 
     /// Where the group goes on; where it has committed nothing, the start.

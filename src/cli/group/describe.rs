@@ -7,14 +7,15 @@ use serde::Serialize;
 use corelog_base::model::counted;
 use corelog_client::cluster::Cluster;
 use corelog_client::error::ClientError;
-use corelog_client::lag::{self, GroupLag};
+use corelog_client::lag::{self, GroupLag, MemberLag};
+use corelog_client::share::{self, AnyGroup, ShareGroupLag};
 
 use super::super::escape::printable;
 use super::super::exit::{CliError, Outcome};
 use super::super::print_described;
 use super::super::table::{Align, Table};
 use super::super::watch::watch;
-use super::DescribeArguments;
+use super::{DescribeArguments, describe_share, number};
 
 pub(super) fn run(arguments: &DescribeArguments) -> Result<Outcome, CliError> {
     let describe_all = |cluster: &mut Cluster| -> Result<Vec<_>, _> {
@@ -35,14 +36,19 @@ pub(super) fn run(arguments: &DescribeArguments) -> Result<Outcome, CliError> {
 }
 
 fn describe(cluster: &mut Cluster, name: &str) -> Result<Described, ClientError> {
-    let (group, blockers) = cluster.group_with_blockers(name)?;
+    let (group, blockers) = match share::describe_any(cluster, name)? {
+        AnyGroup::Consumer(group, blockers) => (group, blockers),
+        AnyGroup::Share(group) => {
+            return describe_share::read(cluster, group).map(Described::Share);
+        }
+    };
     let committed = cluster.committed(name)?;
     let partitions = lag::partitions_of(&group, &committed);
     let ends = lag::ends(cluster, &partitions)?
         .into_iter()
         .filter_map(|(name, end)| Some((name, end?)))
         .collect();
-    Ok(Described(GroupLag::of(
+    Ok(Described::Consumer(GroupLag::of(
         group,
         &blockers,
         &partitions,
@@ -52,12 +58,18 @@ fn describe(cluster: &mut Cluster, name: &str) -> Result<Described, ClientError>
 }
 
 #[derive(Serialize)]
-#[serde(transparent)]
-struct Described(GroupLag);
+#[serde(untagged)]
+enum Described {
+    Consumer(GroupLag),
+    Share(ShareGroupLag),
+}
 
 impl fmt::Display for Described {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self(group) = self;
+        let group = match self {
+            Self::Consumer(group) => group,
+            Self::Share(group) => return describe_share::write(f, group),
+        };
         write!(
             f,
             "{}: {}, {}",
@@ -84,23 +96,7 @@ impl fmt::Display for Described {
             )?;
         }
         if !group.members.is_empty() {
-            let mut table = Table::new(&[
-                ("MEMBER", Align::Left),
-                ("CLIENT", Align::Left),
-                ("HOST", Align::Left),
-                ("PARTITIONS", Align::Right),
-                ("LAG", Align::Right),
-            ]);
-            for member in &group.members {
-                table.push([
-                    member.name().to_owned(),
-                    member.client_id.clone(),
-                    member.host.clone(),
-                    member.partitions.to_string(),
-                    member.lag.to_string(),
-                ]);
-            }
-            write!(f, "\n{table}")?;
+            write!(f, "\n{}", member_table(&group.members))?;
         }
         if !group.partitions.is_empty() {
             let mut table = Table::new(&[
@@ -111,7 +107,6 @@ impl fmt::Display for Described {
                 ("LAG", Align::Right),
                 ("MEMBER", Align::Left),
             ]);
-            let number = |number: Option<i64>| number.map_or("-".to_owned(), |n| n.to_string());
             for row in &group.partitions {
                 table.push([
                     row.topic.clone(),
@@ -126,6 +121,26 @@ impl fmt::Display for Described {
         }
         Ok(())
     }
+}
+
+pub(super) fn member_table(members: &[MemberLag]) -> Table {
+    let mut table = Table::new(&[
+        ("MEMBER", Align::Left),
+        ("CLIENT", Align::Left),
+        ("HOST", Align::Left),
+        ("PARTITIONS", Align::Right),
+        ("LAG", Align::Right),
+    ]);
+    for member in members {
+        table.push([
+            member.name().to_owned(),
+            member.client_id.clone(),
+            member.host.clone(),
+            member.partitions.to_string(),
+            member.lag.to_string(),
+        ]);
+    }
+    table
 }
 
 #[cfg(test)]
@@ -171,7 +186,7 @@ TOPIC   PARTITION  COMMITTED  END  LAG  MEMBER
 gone            0          7    -    -  -
 orders          0         40  100   60  c-1
 orders          1          -    5    -  c-1";
-        assert_eq!(Described(described).to_string(), expected);
+        assert_eq!(Described::Consumer(described).to_string(), expected);
         let blocked = GroupLag::of(
             group,
             &["c-1".into()].into(),
@@ -180,7 +195,7 @@ orders          1          -    5    -  c-1";
             &ends,
         );
         assert_eq!(
-            Described(blocked).to_string().lines().nth(1),
+            Described::Consumer(blocked).to_string().lines().nth(1),
             Some("the rebalance waits for member c-1 (client c on /10.0.0.7)")
         );
     }

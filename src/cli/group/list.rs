@@ -7,11 +7,12 @@ use serde::Serialize;
 use corelog_client::cluster::Cluster;
 use corelog_client::groups::ListedGroup;
 use corelog_client::lag;
+use corelog_client::share::{self, Totals};
 
 use super::super::exit::{CliError, Outcome};
 use super::super::table::{Align, Table};
 use super::super::{print, tell, to_json};
-use super::ListArguments;
+use super::{ListArguments, number};
 
 /// A group, as `corelog group list --json` prints it.
 #[derive(Debug, Serialize)]
@@ -19,12 +20,15 @@ struct Listed {
     group: String,
     /// Empty where the broker is too old to tell.
     state: String,
-    /// `classic` or `consumer`; empty where the broker is too old to tell.
+    /// `classic`, `consumer` or `share`; empty where the broker is too old to tell.
     #[serde(rename = "type")]
     group_type: String,
     protocol_type: String,
     /// In records. `null`: the committed offsets or an end offset could not be read.
     lag: Option<i64>,
+    /// Only share groups have these fields.
+    #[serde(flatten)]
+    totals: Option<Totals>,
 }
 
 impl From<ListedGroup> for Listed {
@@ -35,6 +39,7 @@ impl From<ListedGroup> for Listed {
             group_type: group.group_type,
             protocol_type: group.protocol_type,
             lag: None,
+            totals: None,
         }
     }
 }
@@ -62,7 +67,7 @@ pub(super) fn run(arguments: &ListArguments) -> Result<Outcome, CliError> {
                 Some(group.protocol_type)
                     .filter(|name| !name.is_empty())
                     .unwrap_or_else(|| "-".to_owned()),
-                group.lag.map_or("-".to_owned(), |lag| lag.to_string()),
+                number(group.lag),
             ]);
         }
         table.to_string()
@@ -74,7 +79,15 @@ pub(super) fn run(arguments: &ListArguments) -> Result<Outcome, CliError> {
 fn add_lag(cluster: &mut Cluster, listed: &mut [Listed]) {
     let mut first_error = None;
     let mut committed = BTreeMap::new();
-    for (index, group) in listed.iter().enumerate() {
+    for (index, group) in listed.iter_mut().enumerate() {
+        if share::is_share_type(&group.group_type) {
+            let offsets = share::offsets(cluster, &group.group).unwrap_or_else(|error| {
+                first_error.get_or_insert(error);
+                share::ShareOffsets::default()
+            });
+            (group.lag, group.totals) = (offsets.lag(), Some(offsets.totals()));
+            continue;
+        }
         match cluster.committed(&group.group) {
             Ok(offsets) => drop(committed.insert(index, offsets)),
             Err(error) => first_error = first_error.or(Some(error)),

@@ -1,7 +1,8 @@
-//! `corelog group`: lists, describes and deletes consumer groups, and resets or deletes their committed offsets.
+//! `corelog group`: lists, describes and deletes consumer groups and share groups, and resets or deletes their offsets.
 
 mod delete;
 mod describe;
+mod describe_share;
 mod list;
 mod reset;
 
@@ -22,13 +23,15 @@ pub(super) enum GroupCommand {
     /// List the groups with their lag.
     #[command(after_long_help = help::GROUP_LIST)]
     List(ListArguments),
-    /// Show members, committed offsets and lag of groups.
+    /// Show members, committed offsets and lag of groups. A share group has start offsets, redeliveries and records given up.
     Describe(DescribeArguments),
     /// Delete groups and their committed offsets. A group must have no members.
     Delete(DeleteArguments),
-    /// Reset a group's committed offsets. This is a dry run unless --yes is given. The group must have no members.
+    /// Reset a group's committed offsets, or a share group's start offsets. This is a dry run unless --yes is given.
+    /// The group must have no members.
     ResetOffsets(ResetArguments),
     /// Delete a group's committed offsets for some partitions. No member may be subscribed to the topic.
+    /// A share group must have no members, and takes only whole topics.
     DeleteOffsets(DeleteOffsetsArguments),
 }
 
@@ -96,6 +99,9 @@ pub(super) struct ResetArguments {
     all_topics: bool,
     #[command(flatten)]
     target: TargetArguments,
+    /// If the group does not exist, create a share group instead of a consumer group.
+    #[arg(long)]
+    share: bool,
     /// Apply the new offsets instead of only showing them.
     #[arg(long, alias = "execute")]
     yes: bool,
@@ -170,6 +176,11 @@ impl TargetArguments {
             Self { .. } => Target::Current,
         }
     }
+}
+
+/// A table cell.
+fn number(number: Option<i64>) -> String {
+    number.map_or("-".to_owned(), |number| number.to_string())
 }
 
 pub(super) fn run(command: GroupCommand) -> Result<Outcome, CliError> {

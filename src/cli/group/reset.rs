@@ -10,6 +10,7 @@ use corelog_client::error::ErrorCode;
 use corelog_client::groups::Committer;
 use corelog_client::metadata::TopicPartition;
 use corelog_client::offsets::OffsetAt;
+use corelog_client::share::{self, AnyGroup};
 
 use super::super::escape::printable;
 use super::super::exit::{CliError, Outcome};
@@ -38,11 +39,21 @@ struct Span {
     at_time: Option<Offset>,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum GroupKind {
+    Consumer,
+    /// Its start offsets take the place of committed offsets.
+    Share,
+}
+
 pub(super) fn run(arguments: &ResetArguments) -> Result<Outcome, CliError> {
     let mut cluster = arguments.cluster.connect()?;
     let group = &arguments.group;
-    refuse_members(&mut cluster, group)?;
-    let committed = cluster.committed(group)?;
+    let kind = kind_of_empty_group(&mut cluster, arguments)?;
+    let committed = match kind {
+        GroupKind::Consumer => cluster.committed(group)?,
+        GroupKind::Share => share::offsets(&mut cluster, group)?.starts(),
+    };
     let partitions = match arguments.all_topics {
         true => committed.keys().cloned().collect(),
         false => PartitionChoice::resolve(&arguments.topic, &mut cluster)?,
@@ -63,7 +74,10 @@ pub(super) fn run(arguments: &ResetArguments) -> Result<Outcome, CliError> {
                 )
             })
             .collect();
-        cluster.commit(group, &Committer::outsider(), &offsets)?;
+        match kind {
+            GroupKind::Consumer => cluster.commit(group, &Committer::outsider(), &offsets)?,
+            GroupKind::Share => share::alter_offsets(&mut cluster, group, &offsets)?,
+        }
     }
     print(&if arguments.json {
         to_json(&moves)
@@ -79,18 +93,33 @@ pub(super) fn run(arguments: &ResetArguments) -> Result<Outcome, CliError> {
     Ok(Outcome::Done)
 }
 
-/// A member would go on from where it is and commit over what is set here. A group that does not exist comes to be.
-fn refuse_members(cluster: &mut Cluster, group: &str) -> Result<(), CliError> {
-    match cluster.group(group) {
-        Ok(described) if described.members.is_empty() => Ok(()),
-        Ok(described) => Err(CliError::Input(format!(
-            "group '{group}' is {} and has {}; offsets can be reset only when the group is empty",
-            described.state,
-            counted(described.members.len(), "member")
-        ))),
-        Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) => Ok(()),
-        Err(error) => Err(error.into()),
+/// Refuses a group with members, which would overwrite the new offsets. The reset creates a group that does not exist.
+fn kind_of_empty_group(
+    cluster: &mut Cluster,
+    arguments: &ResetArguments,
+) -> Result<GroupKind, CliError> {
+    let group = &arguments.group;
+    let (kind, state, members) = match share::describe_any(cluster, group) {
+        Ok(AnyGroup::Consumer(..)) if arguments.share => {
+            return Err(CliError::Input(format!(
+                "group '{group}' exists and is not a share group"
+            )));
+        }
+        Ok(AnyGroup::Consumer(found, _)) => (GroupKind::Consumer, found.state, found.members),
+        Ok(AnyGroup::Share(found)) => (GroupKind::Share, found.state, found.members),
+        Err(error) if error.code() != Some(ErrorCode::GROUP_ID_NOT_FOUND) => {
+            return Err(error.into());
+        }
+        Err(_) if arguments.share => return Ok(GroupKind::Share),
+        Err(_) => return Ok(GroupKind::Consumer),
+    };
+    if !members.is_empty() {
+        return Err(CliError::Input(format!(
+            "group '{group}' is {state} and has {}; offsets can be reset only when the group is empty",
+            counted(members.len(), "member")
+        )));
     }
+    Ok(kind)
 }
 
 fn moves(

@@ -1,8 +1,10 @@
-//! Checks the protocols that groups use, and the features that enable other protocols.
+//! Checks the protocols that groups use, the configs of share groups, and the features that enable other protocols.
 
 use std::collections::BTreeMap;
 
 use super::findings::{Area, Findings, Verdict};
+use corelog_base::config::GROUP_SETTINGS;
+use corelog_client::configs::{ConfigEntry, ConfigSource};
 use corelog_client::groups::ListedGroup;
 use corelog_coordinator::group::GROUP_NAME_BYTES_MAX;
 
@@ -15,6 +17,14 @@ const FEATURES_WITHOUT_LOSS: [&str; 6] = [
     "metadata.version",
     "transaction.version",
 ];
+
+/// The next level adds dead-letter topics.
+const SHARE_VERSION_MAX: i16 = 1;
+
+const START_OFFSETS_PROBLEM: &str = "MirrorMaker 2 does not copy the start offsets of share groups, and by default a new share \
+    group skips all existing records";
+const START_OFFSETS_REMEDY: &str = "before the members start on Corelog, run: corelog group reset-offsets GROUP --share --topic TOPIC \
+    --to-time TIME --yes, with the time of the oldest unfinished record; finished records after that time are delivered again";
 
 pub(super) fn check_groups(groups: &[ListedGroup], findings: &mut Findings) {
     findings.checked(Area::Groups, groups.len());
@@ -32,6 +42,16 @@ pub(super) fn check_groups(groups: &[ListedGroup], findings: &mut Findings) {
         let protocol = group_type.to_ascii_lowercase();
         let remedy = match protocol.as_str() {
             "" | "classic" | "consumer" => continue,
+            "share" => {
+                findings.add(
+                    Verdict::Differs,
+                    Area::Groups,
+                    group,
+                    START_OFFSETS_PROBLEM,
+                    START_OFFSETS_REMEDY,
+                );
+                continue;
+            }
             "streams" => "restart the members with group.protocol=classic",
             _ => "use a consumer group instead, or keep this application on Kafka",
         };
@@ -40,10 +60,39 @@ pub(super) fn check_groups(groups: &[ListedGroup], findings: &mut Findings) {
     }
 }
 
+pub(super) fn check_configs(group: &str, entries: &[ConfigEntry], findings: &mut Findings) {
+    for entry in entries
+        .iter()
+        .filter(|entry| entry.source == ConfigSource::GROUP)
+    {
+        let (name, value) = (&entry.name, entry.value.as_deref().unwrap_or_default());
+        if !is_supported_config(name, value) {
+            let problem = format!("Corelog does not support the group config {name}={value}");
+            let remedy = "make the application work without this config, or keep it on Kafka";
+            findings.add(Verdict::Refused, Area::Groups, group, &problem, remedy);
+        }
+    }
+}
+
+pub(super) fn is_supported_config(name: &str, value: &str) -> bool {
+    let setting = GROUP_SETTINGS.iter().find(|setting| setting.name == name);
+    setting.is_some_and(|setting| setting.check_value(value).is_ok())
+}
+
 pub(super) fn check_features(features: &BTreeMap<String, i16>, findings: &mut Findings) {
     findings.checked(Area::Features, features.len());
     for (name, &level) in features {
-        if level > 0 && !FEATURES_WITHOUT_LOSS.contains(&name.as_str()) {
+        if name == "share.version" {
+            if level > SHARE_VERSION_MAX {
+                findings.add(
+                    Verdict::Differs,
+                    Area::Features,
+                    &format!("{name}={level}"),
+                    "Corelog's share groups have no dead-letter topics",
+                    "set no errors.deadletterqueue.* config; groups that already have one are listed as refused",
+                );
+            }
+        } else if level > 0 && !FEATURES_WITHOUT_LOSS.contains(&name.as_str()) {
             findings.add(
                 Verdict::Differs,
                 Area::Features,

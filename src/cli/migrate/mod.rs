@@ -34,8 +34,8 @@ Each finding has a verdict:
 The exit code is 3 if anything is refused, otherwise 1 if anything is unread, otherwise 0. The text shows the first subjects of a finding, and \
 --json shows all.
 
-The principal needs Describe and DescribeConfigs on the cluster and on all topics. Kafka hides secrets and the configs of nodes that are only \
-controllers, so also check each node's file with --config. Neither check opens key stores or JAAS files.";
+The principal needs Describe and DescribeConfigs on the cluster and on all topics, and DescribeConfigs on share groups. Kafka hides secrets and \
+the configs of nodes that are only controllers, so also check each node's file with --config. Neither check opens key stores or JAAS files.";
 
 const SCRIPT_HELP: &str = "\
 The script passes its arguments to each command as connection flags. It only adds and sets, so you can run it again. Run it after MirrorMaker has \

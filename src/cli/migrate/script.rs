@@ -3,15 +3,16 @@
 use std::fmt;
 
 use super::security::{describe_acl, describe_entity};
-use super::{survey, topics};
+use super::{groups, survey, topics};
 use crate::cli::escape::{controls_terminal, printable};
 use crate::cli::exit::CliError;
 use corelog_api::check_quota;
-use corelog_base::config::{GROUP_SETTINGS, TOPIC_SETTINGS};
+use corelog_base::config::TOPIC_SETTINGS;
 use corelog_client::acls::{Acl, PatternType, Permission, ResourceType};
 use corelog_client::cluster::{Cluster, Topics};
 use corelog_client::configs::{ConfigEntry, ConfigSource};
 use corelog_client::quotas::{QuotaEntity, QuotaValues};
+use corelog_client::share::is_share_type;
 use corelog_metadata::authorizer::HostPattern;
 use corelog_metadata::health::shell_word;
 
@@ -49,6 +50,14 @@ pub(super) fn of_cluster(cluster: &mut Cluster) -> Result<String, CliError> {
     for group in cluster.configured_groups()? {
         script.add_group(&group, &cluster.describe_group_configs(&group)?);
     }
+    for listed in cluster.groups()? {
+        if is_share_type(&listed.group_type) {
+            script.skip(&format!(
+                "the start offsets of the share group {}; set them with corelog group reset-offsets --share before its members start",
+                listed.group
+            ));
+        }
+    }
     Ok(script.to_string())
 }
 
@@ -66,10 +75,7 @@ impl Script {
         let own = entries
             .iter()
             .filter(|entry| entry.source == ConfigSource::GROUP);
-        self.add_configs("group", group, own, |name, value| {
-            let setting = GROUP_SETTINGS.iter().find(|setting| setting.name == name);
-            setting.is_some_and(|setting| setting.check_value(value).is_ok())
-        });
+        self.add_configs("group", group, own, groups::is_supported_config);
     }
 
     fn add_configs<'a>(

@@ -10,8 +10,10 @@ use corelog_client::cluster::{Cluster, Topics};
 use corelog_client::configs::Resource;
 use corelog_client::error::{ClientError, ErrorCode};
 use corelog_client::metadata::ClusterMetadata;
+use corelog_client::share::is_share_type;
 
 const TOPIC_AUTHORIZATION_FAILED: ErrorCode = ErrorCode(29);
+const GROUP_AUTHORIZATION_FAILED: ErrorCode = ErrorCode(30);
 const CLUSTER_AUTHORIZATION_FAILED: ErrorCode = ErrorCode(31);
 const SECURITY_DISABLED: ErrorCode = ErrorCode(54);
 const GRANT: &str =
@@ -71,6 +73,15 @@ fn check_brokers(cluster: &mut Cluster, metadata: &ClusterMetadata, findings: &m
         }
         if let Some(listed) = read(cluster.groups_of(broker), Area::Groups, &subject, findings) {
             groups::check_groups(&listed, findings);
+            for listed in listed
+                .iter()
+                .filter(|listed| is_share_type(&listed.group_type))
+            {
+                let configs = cluster.describe_group_configs(&listed.group);
+                if let Some(entries) = read(configs, Area::Groups, &listed.group, findings) {
+                    groups::check_configs(&listed.group, &entries, findings);
+                }
+            }
         }
     }
     let partitions = metadata.topics.iter().flat_map(|topic| &topic.partitions);
@@ -195,6 +206,9 @@ fn read<T>(
 fn remedy(code: Option<ErrorCode>) -> &'static str {
     match code {
         Some(TOPIC_AUTHORIZATION_FAILED | CLUSTER_AUTHORIZATION_FAILED) => GRANT,
+        Some(GROUP_AUTHORIZATION_FAILED) => {
+            "grant this principal DescribeConfigs on the share groups"
+        }
         _ => RETRY,
     }
 }

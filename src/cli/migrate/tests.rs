@@ -143,8 +143,8 @@ fn topics_with_the_same_problem_share_a_finding() {
 }
 
 #[test]
-fn share_groups_streams_groups_and_unsupported_quotas_are_refused() {
-    let listed = ["", "Classic", "Consumer", "share", "streams"].map(|group_type| ListedGroup {
+fn streams_groups_and_unsupported_quotas_are_refused() {
+    let listed = ["", "Classic", "Consumer", "streams"].map(|group_type| ListedGroup {
         group: format!("of-{group_type}"),
         state: String::new(),
         group_type: group_type.into(),
@@ -157,7 +157,39 @@ fn share_groups_streams_groups_and_unsupported_quotas_are_refused() {
     security::check_quotas(&BTreeMap::from([(entity, values)]), &mut findings);
     assert_findings(
         &findings,
-        &["of-share", "of-streams", "request_percentage"].map(|part| ("refused", part)),
+        &["of-streams", "request_percentage"].map(|part| ("refused", part)),
+    );
+}
+
+#[test]
+fn a_share_group_needs_new_start_offsets_and_only_its_dead_letter_topic_is_refused() {
+    let listed = ListedGroup {
+        group: "jobs".into(),
+        state: String::new(),
+        group_type: "Share".into(),
+        protocol_type: String::new(),
+    };
+    let mut findings = Findings::default();
+    groups::check_groups(&[listed], &mut findings);
+    let configs = [
+        "share.delivery.count.limit=3",
+        "errors.deadletterqueue.topic.name=failed",
+    ];
+    groups::check_configs(
+        "jobs",
+        &entries(ConfigSource::GROUP, &configs),
+        &mut findings,
+    );
+    for level in [1, 2] {
+        groups::check_features(&[("share.version".to_owned(), level)].into(), &mut findings);
+    }
+    assert_findings(
+        &findings,
+        &[
+            ("refused", "errors.deadletterqueue.topic.name"),
+            ("differs", "reset-offsets GROUP --share"),
+            ("differs", "share.version=2"),
+        ],
     );
 }
 
@@ -199,6 +231,7 @@ fn the_script_has_valid_commands_and_a_comment_for_everything_else() {
     let configs = [
         "consumer.session.timeout.ms=50000",
         "share.auto.offset.reset=earliest",
+        "errors.deadletterqueue.topic.name=failed",
     ];
     script.add_group("billing", &entries(ConfigSource::GROUP, &configs));
     script.add_group("plain", &entries(ConfigSource::Default, &configs));
@@ -214,7 +247,7 @@ fn the_script_has_valid_commands_and_a_comment_for_everything_else() {
             r#"corelog acl add --principal=User:alice --cluster --operation=Read --deny "$@""#,
             r#"corelog acl add --principal=User:alice --group='it'\''s' --operation=Read "$@""#,
             r#"corelog quota set --client-defaults --user=bob --producer-byte-rate=1000000 "$@""#,
-            r#"corelog config alter --group=billing --set='consumer.session.timeout.ms=50000' "$@""#,
+            r#"corelog config alter --group=billing --set='consumer.session.timeout.ms=50000' --set='share.auto.offset.reset=earliest' "$@""#,
         ]
     );
     for command in commands {

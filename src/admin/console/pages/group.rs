@@ -1,4 +1,4 @@
-//! `/group?id=ID`: the members and the lag of one consumer group. The id is a parameter because it can be any text, even `..`.
+//! `/group?id=ID`: the members and the lag of one consumer group or share group. The id is a parameter because it can be any text, even `..`.
 
 use maud::{Markup, html};
 use serde::Serialize;
@@ -12,6 +12,8 @@ use crate::console::html::units::{count, duration, known, length};
 use crate::console::query::{Paged, Query};
 use crate::console::survey::{Coverage, Failure, GroupDetail, Surveyed};
 use corelog_client::lag::{MemberLag, PartitionLag};
+use corelog_client::metadata::TopicPartition;
+use corelog_client::share::{ShareFigures, Totals};
 
 /// The search finds further members.
 const MEMBERS_LISTED_MAX: usize = 200;
@@ -33,6 +35,9 @@ struct Details {
     assignor: String,
     lag: Option<i64>,
     lag_seconds: Option<f64>,
+    /// Only share groups have these fields.
+    #[serde(flatten)]
+    totals: Option<Totals>,
     member_count: usize,
     /// Members that hold up a rebalance first, then the largest lag.
     members: Vec<MemberLag>,
@@ -44,6 +49,8 @@ struct PartitionRow {
     #[serde(flatten)]
     offsets: PartitionLag,
     lag_seconds: Option<f64>,
+    #[serde(flatten)]
+    share: Option<ShareFigures>,
 }
 
 pub fn build(
@@ -83,8 +90,16 @@ impl Details {
         members.sort_by_key(|member| std::cmp::Reverse((member.holds_up_rebalance, member.lag)));
         let partitions = group.partitions.iter().zip(&detail.lag_seconds);
         let partitions = partitions.filter(|(row, _)| context.viewer.sees_topic(&row.topic));
+        let share_of = |row: &PartitionLag| {
+            detail
+                .share_figures
+                .get(&TopicPartition::new(&row.topic, row.partition))
+        };
         let partitions = partitions.filter(|(row, _)| {
-            matches(&row.topic) || row.member_id.as_deref().is_some_and(&matches)
+            let readers = share_of(row)
+                .into_iter()
+                .flat_map(|share| &share.member_ids);
+            matches(&row.topic) || readers.chain(&row.member_id).any(|id| matches(id))
         });
         Self {
             state: group.state.clone(),
@@ -92,6 +107,7 @@ impl Details {
             assignor: group.assignor.clone(),
             lag: detail.total_lag,
             lag_seconds: detail.total_lag_seconds,
+            totals: detail.totals,
             member_count: group.members.len(),
             members: members
                 .into_iter()
@@ -103,6 +119,7 @@ impl Details {
                 .map(|(offsets, lag_seconds)| PartitionRow {
                     offsets: offsets.clone(),
                     lag_seconds: *lag_seconds,
+                    share: share_of(offsets).cloned(),
                 }),
         }
     }
@@ -128,15 +145,17 @@ impl Page for GroupPage {
             Number("Partitions"),
             Number("Lag in records"),
         ];
-        let partitions = [
+        let mut partitions = vec![
             Text("Topic"),
             Number("Partition"),
             Number("Lag in records"),
             Number("Lag in time"),
-            Number("Committed"),
-            Number("End"),
-            Text("Member"),
         ];
+        if group.totals.is_some() {
+            partitions.extend(["Start", "End", "Redeliveries", "Given up", "Members"].map(Number));
+        } else {
+            partitions.extend([Number("Committed"), Number("End"), Text("Member")]);
+        }
         html! {
             div.tools {
                 span {
@@ -149,6 +168,10 @@ impl Page for GroupPage {
                 (fact("lag in records", known(group.lag, count)))
                 (fact("lag in time", known(group.lag_seconds, duration)))
                 (fact("members", length(group.member_count)))
+                @if let Some(totals) = group.totals {
+                    (fact("redeliveries", known(totals.redeliveries, count)))
+                    (fact("records given up", known(totals.given_up, count)))
+                }
             }
             h2 { "Members" @if group.members.len() < group.member_count { small { (group.members.len()) " of " (group.member_count) } } }
             (table(&members, &group.members, "No members found.", |member| html! {
@@ -159,14 +182,20 @@ impl Page for GroupPage {
                 td.n { (count(member.lag)) }
             }))
             h2 { "Partitions" small { "the largest lag first" } }
-            (table(&partitions, &group.partitions.rows, "No partitions found.", |PartitionRow { offsets, lag_seconds }| html! {
+            (table(&partitions, &group.partitions.rows, "No partitions found.", |PartitionRow { offsets, lag_seconds, share }| html! {
                 td { (parts::topic_link(&offsets.topic)) }
                 td.n { (offsets.partition) }
                 td.n { (known(offsets.lag, count)) }
                 td.n { (known(*lag_seconds, duration)) }
                 td.n { (known(offsets.committed, count)) }
                 td.n { (known(offsets.end_offset, count)) }
-                td.clipped { (name(offsets.member_id.as_deref().unwrap_or_default())) }
+                @if let Some(share) = share {
+                    td.n { (known(share.totals.redeliveries, count)) }
+                    td.n { (known(share.totals.given_up, count)) }
+                    td.n { (length(share.member_ids.len())) }
+                } @else {
+                    td.clipped { (name(offsets.member_id.as_deref().unwrap_or_default())) }
+                }
             }))
             (pager(query, &group.partitions))
         }

@@ -1,4 +1,4 @@
-//! `/groups`: all consumer groups, the largest lag first.
+//! `/groups`: all consumer groups and share groups, the largest lag first.
 
 use maud::{Markup, html};
 use serde::Serialize;
@@ -74,7 +74,7 @@ impl Page for Groups {
     }
 
     fn body(&self, query: &Query) -> Markup {
-        let columns = [
+        let mut columns = vec![
             Text("Group"),
             Text("State"),
             Number("Lag in records"),
@@ -84,6 +84,10 @@ impl Page for Groups {
             Text("Type"),
             Number("Coordinator"),
         ];
+        let has_totals = self.groups.rows.iter().any(|row| row.totals.is_some());
+        if has_totals {
+            columns.extend([Number("Redeliveries"), Number("Given up")]);
+        }
         html! {
             @if self.offline_partition_count > 0 {
                 p.notice.warn {
@@ -113,6 +117,11 @@ impl Page for Groups {
                 }
                 td { (row.group_type) }
                 td.n { (row.coordinator) }
+                @if has_totals {
+                    @let totals = row.totals.unwrap_or_default();
+                    td.n { (known(totals.redeliveries, count)) }
+                    td.n { (known(totals.given_up, count)) }
+                }
             }))
             (pager(query, &self.groups))
         }

@@ -1,4 +1,4 @@
-//! Surveys consumer groups: their members, and their lag in records and in seconds.
+//! Surveys consumer groups and share groups: their members, and their lag in records and in seconds.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,6 +19,7 @@ use corelog_client::groups::ListedGroup;
 use corelog_client::lag::{self, Ends, GroupLag};
 use corelog_client::metadata::{Broker, TopicPartition};
 use corelog_client::offsets::OffsetAt;
+use corelog_client::share::{self, AnyGroup, ShareFigures, ShareGroupLag, Totals};
 
 /// The committed offsets that one survey holds in memory. The lag of further groups is unknown.
 const COMMITTED_OFFSETS_MAX: usize = 200_000;
@@ -27,6 +28,7 @@ const COMMITTED_OFFSETS_MAX: usize = 200_000;
 const TIMED_BATCHES_MAX: usize = 200;
 const TIMED_BYTES_MAX: usize = 16 << 20;
 
+/// For a share group, the start offsets.
 type Committed = BTreeMap<TopicPartition, Offset>;
 
 /// A partition and a committed offset in it.
@@ -46,6 +48,9 @@ pub struct GroupSummary {
     pub lag: Option<i64>,
     /// The age of the oldest unconsumed batch. `null` unless every lagging partition was measured.
     pub lag_seconds: Option<f64>,
+    /// Only share groups have these fields.
+    #[serde(flatten)]
+    pub totals: Option<Totals>,
 }
 
 pub struct GroupDetail {
@@ -56,6 +61,9 @@ pub struct GroupDetail {
     /// As in [`GroupSummary`].
     pub total_lag: Option<i64>,
     pub total_lag_seconds: Option<f64>,
+    pub totals: Option<Totals>,
+    /// Empty unless this is a share group.
+    pub share_figures: BTreeMap<TopicPartition, ShareFigures>,
 }
 
 /// The largest lag first.
@@ -70,7 +78,11 @@ pub(super) fn survey_all(peers: &Peers) -> Vec<GroupSummary> {
         .iter()
         .filter_map(|(_, committed)| committed.as_ref());
     let ends = ends(peers, committed.flat_map(BTreeMap::keys).collect());
-    for (summary, committed) in &mut groups {
+    // The coordinator has reported the lag of a share group.
+    for (summary, committed) in groups
+        .iter_mut()
+        .filter(|(summary, _)| summary.totals.is_none())
+    {
         summary.lag = committed
             .as_ref()
             .and_then(|committed| lag::total(committed, &ends));
@@ -131,6 +143,7 @@ impl GroupSummary {
     fn of(listed: ListedGroup, coordinator: NodeId) -> Self {
         Self {
             member_count: (listed.state == "Empty").then_some(0),
+            totals: share::is_share_type(&listed.group_type).then(Totals::default),
             group: listed.group,
             state: listed.state,
             group_type: listed.group_type,
@@ -142,10 +155,20 @@ impl GroupSummary {
     }
 
     fn read_details(&mut self, cluster: &mut Cluster) -> Result<Committed, ClientError> {
-        if self.member_count.is_none() {
-            self.member_count = Some(cluster.group(&self.group)?.members.len());
-        }
-        let committed = cluster.committed(&self.group)?;
+        let committed = if self.totals.is_some() {
+            if self.member_count.is_none() {
+                self.member_count =
+                    share::describe(cluster, &self.group)?.map(|group| group.members.len());
+            }
+            let offsets = share::offsets(cluster, &self.group)?;
+            (self.lag, self.totals) = (offsets.lag(), Some(offsets.totals()));
+            offsets.starts()
+        } else {
+            if self.member_count.is_none() {
+                self.member_count = Some(cluster.group(&self.group)?.members.len());
+            }
+            cluster.committed(&self.group)?
+        };
         let topics: BTreeSet<_> = committed.keys().map(|name| &name.topic).collect();
         self.topics = topics.into_iter().cloned().collect();
         Ok(committed)
@@ -165,21 +188,45 @@ pub(super) fn survey_one(peers: &Peers, id: &str) -> Result<GroupDetail, Failure
             Failure::Unanswered(error.to_string())
         }
     };
-    let (group, blockers) = cluster.group_with_blockers(id).map_err(failure)?;
-    let committed = cluster.committed(id).map_err(failure)?;
-    drop(cluster);
-    let partitions = lag::partitions_of(&group, &committed);
-    let ends = ends(peers, partitions.iter().collect());
-    let known_ends = ends
-        .iter()
-        .filter_map(|(name, end)| Some((name.clone(), (*end)?)));
-    let mut lag = GroupLag::of(
-        group,
-        &blockers,
-        &partitions,
-        &committed,
-        &known_ends.collect(),
-    );
+    match share::describe_any(&mut cluster, id).map_err(failure)? {
+        AnyGroup::Consumer(group, blockers) => {
+            let committed = cluster.committed(id).map_err(failure)?;
+            drop(cluster);
+            let partitions = lag::partitions_of(&group, &committed);
+            let ends = ends(peers, partitions.iter().collect());
+            let known_ends = ends
+                .iter()
+                .filter_map(|(name, end)| Some((name.clone(), (*end)?)));
+            let lag = GroupLag::of(
+                group,
+                &blockers,
+                &partitions,
+                &committed,
+                &known_ends.collect(),
+            );
+            Ok(with_lag_seconds(peers, lag, &committed, &ends))
+        }
+        AnyGroup::Share(group) => {
+            let offsets = share::offsets(&mut cluster, id).map_err(failure)?;
+            drop(cluster);
+            let ends = ends(peers, group.partitions(&offsets).iter().collect());
+            let (lag, share_figures) = ShareGroupLag::of(group, &offsets, &ends).split();
+            Ok(GroupDetail {
+                total_lag: offsets.lag(),
+                totals: Some(offsets.totals()),
+                share_figures,
+                ..with_lag_seconds(peers, lag, &offsets.starts(), &ends)
+            })
+        }
+    }
+}
+
+fn with_lag_seconds(
+    peers: &Peers,
+    mut lag: GroupLag,
+    committed: &Committed,
+    ends: &Ends,
+) -> GroupDetail {
     lag.partitions.sort_by_key(|row| Reverse(row.lag));
 
     let position = |row: &lag::PartitionLag| {
@@ -200,12 +247,14 @@ pub(super) fn survey_one(peers: &Peers, id: &str) -> Result<GroupDetail, Failure
         0 => Some(0.0),
         _ => ages.get(&position(row)?).copied(),
     });
-    Ok(GroupDetail {
+    GroupDetail {
         lag_seconds: lag_seconds.collect(),
-        total_lag: lag::total(&committed, &ends),
-        total_lag_seconds: oldest(&committed, &ends, &ages),
+        total_lag: lag::total(committed, ends),
+        total_lag_seconds: oldest(committed, ends, &ages),
+        totals: None,
+        share_figures: BTreeMap::new(),
         lag,
-    })
+    }
 }
 
 fn is_not_found(error: &ClientError) -> bool {

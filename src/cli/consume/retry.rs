@@ -1,0 +1,50 @@
+//! Retries a step of `corelog consume` while the cluster is unavailable.
+
+use std::time::Duration;
+
+use corelog_client::cluster::Cluster;
+use corelog_client::outage::Outage;
+
+use super::super::exit::CliError;
+use super::super::tell;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Attempt {
+    First,
+    Retry,
+}
+
+/// Retries for at most `outage_limit`, and within the limit that the cluster's `Wait` has now. None: a signal came.
+pub(super) fn retry<T>(
+    cluster: &mut Cluster,
+    outage_limit: Duration,
+    mut step: impl FnMut(&mut Cluster, Attempt) -> Result<T, CliError>,
+) -> Result<Option<T>, CliError> {
+    let (wait, mut outage) = (cluster.wait().clone(), Outage::new(outage_limit));
+    let is_final =
+        |error: &CliError| !matches!(error, CliError::Client(error) if !error.is_final());
+    let result = wait.step(is_final, || {
+        let mut attempt = Attempt::First;
+        loop {
+            let error = match step(cluster, attempt) {
+                Err(CliError::Client(error)) => error,
+                result => return result,
+            };
+            outage.bear(cluster, error, |error| {
+                let limit_s = outage_limit.as_secs_f64();
+                tell(&format!("{error}; retrying for up to {limit_s} s"));
+            })?;
+            attempt = Attempt::Retry;
+        }
+    });
+    match result {
+        Ok(done) => {
+            if outage.end() {
+                tell("the cluster is reachable again");
+            }
+            Ok(Some(done))
+        }
+        Err(error) if wait.is_interrupted() && !is_final(&error) => Ok(None),
+        Err(error) => Err(error),
+    }
+}

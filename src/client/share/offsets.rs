@@ -1,0 +1,267 @@
+//! Reads, resets and deletes the start offsets of a share group.
+
+use std::collections::BTreeMap;
+
+use bytes::Buf;
+use kafka_protocol::messages::alter_share_group_offsets_request::{
+    AlterShareGroupOffsetsRequestPartition as AlteredPartition,
+    AlterShareGroupOffsetsRequestTopic as AlteredTopic,
+};
+use kafka_protocol::messages::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequestTopic;
+use kafka_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
+use kafka_protocol::messages::{
+    AlterShareGroupOffsetsRequest, ApiKey, DeleteShareGroupOffsetsRequest,
+    DescribeShareGroupOffsetsRequest,
+};
+use serde::Serialize;
+
+use crate::cluster::Cluster;
+use crate::connection::Connection;
+use crate::error::ClientError;
+use crate::groups::{about, group_id};
+use crate::metadata::{TopicPartition, by_topic, topic_name};
+use corelog_base::model::Offset;
+use corelog_base::protocol::own_tags::SHARE_TOTALS;
+use corelog_base::protocol::varint;
+
+/// The first version of DescribeShareGroupOffsets that has the lag.
+const LAG_FROM: i16 = 1;
+
+/// Counted since the start offset was last reset. `null` if the broker is not Corelog, or if there is no start offset.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Totals {
+    pub redeliveries: Option<i64>,
+    /// Records that were rejected or have reached the delivery limit.
+    pub given_up: Option<i64>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct ShareOffset {
+    /// All records before this offset are finished.
+    pub(super) start: Offset,
+    /// The unfinished records. `None`: the partition is offline, or the broker is too old to tell.
+    pub(super) lag: Option<i64>,
+    pub(super) totals: Totals,
+}
+
+/// The partitions in which a share group has a start offset.
+#[derive(Clone, Debug, Default)]
+pub struct ShareOffsets(pub(super) BTreeMap<TopicPartition, ShareOffset>);
+
+impl ShareOffsets {
+    pub fn starts(&self) -> BTreeMap<TopicPartition, Offset> {
+        let offsets = self.0.iter();
+        offsets
+            .map(|(name, offset)| (name.clone(), offset.start))
+            .collect()
+    }
+
+    pub fn lag(&self) -> Option<i64> {
+        self.sum(|offset| offset.lag)
+    }
+
+    pub fn totals(&self) -> Totals {
+        Totals {
+            redeliveries: self.sum(|offset| offset.totals.redeliveries),
+            given_up: self.sum(|offset| offset.totals.given_up),
+        }
+    }
+
+    /// `None` without a partition, or if one term is unknown, because a partial sum would hide records.
+    fn sum(&self, term: impl Fn(&ShareOffset) -> Option<i64>) -> Option<i64> {
+        let terms = self.0.values().map(term);
+        terms.reduce(|sum, term| Some(sum?.saturating_add(term?)))?
+    }
+}
+
+/// A group that does not exist has no offsets.
+pub fn offsets(cluster: &mut Cluster, group: &str) -> Result<ShareOffsets, ClientError> {
+    let all_topics = DescribeShareGroupOffsetsRequestGroup::default()
+        .with_group_id(group_id(group))
+        .with_topics(None);
+    let request = DescribeShareGroupOffsetsRequest::default().with_groups(vec![all_topics]);
+    cluster.ask_coordinator(group, |broker| {
+        let (version, body) = broker.call_undecoded(&request)?;
+        read_offsets(broker, group, version, Fields(&body))
+    })
+}
+
+fn read_offsets(
+    broker: &Connection,
+    group: &str,
+    version: i16,
+    mut fields: Fields<'_>,
+) -> Result<ShareOffsets, ClientError> {
+    let api = ApiKey::DescribeShareGroupOffsets;
+    let _throttle_time_ms = fields.0.get_i32();
+    let group_count = fields.length();
+    if group_count != 1 {
+        return Err(broker.protocol(format!(
+            "a {api:?} response with {group_count} groups instead of one"
+        )));
+    }
+    let _group = fields.string();
+    let mut offsets = BTreeMap::new();
+    for _ in 0..fields.length() {
+        let topic = fields.string();
+        let _topic_id = fields.0.get_u128();
+        for _ in 0..fields.length() {
+            let name = TopicPartition::new(&topic, fields.0.get_i32());
+            let start = Offset(fields.0.get_i64());
+            let _leader_epoch = fields.0.get_i32();
+            let lag = (version >= LAG_FROM)
+                .then(|| fields.0.get_i64())
+                .filter(|lag| *lag >= 0);
+            let (code, message) = (fields.0.get_i16(), fields.string());
+            broker.refuse_error(api, &about_offset(group, &name), code, Some(&message))?;
+            let totals = fields.end_struct();
+            if start.0 >= 0 {
+                offsets.insert(name, ShareOffset { start, lag, totals });
+            }
+        }
+        fields.end_struct();
+    }
+    let (code, message) = (fields.0.get_i16(), fields.string());
+    broker.refuse_error(api, &about(group), code, Some(&message))?;
+    Ok(ShareOffsets(offsets))
+}
+
+/// The unread part of a flexible response. The connection has checked its shape, so no read can fail.
+struct Fields<'a>(&'a [u8]);
+
+impl<'a> Fields<'a> {
+    fn varint(&mut self) -> usize {
+        varint::read(&mut self.0).expect("the response has its shape") as usize
+    }
+
+    /// Of an array or a string. Null counts as empty.
+    fn length(&mut self) -> usize {
+        self.varint().saturating_sub(1)
+    }
+
+    fn bytes(&mut self, count: usize) -> &'a [u8] {
+        self.0
+            .split_off(..count)
+            .expect("the response has its shape")
+    }
+
+    fn string(&mut self) -> String {
+        let length = self.length();
+        String::from_utf8_lossy(self.bytes(length)).into_owned()
+    }
+
+    /// Reads the tagged fields, of which only the totals are known.
+    fn end_struct(&mut self) -> Totals {
+        let mut totals = Totals::default();
+        for _ in 0..self.varint() {
+            let (tag, size_bytes) = (self.varint(), self.varint());
+            let mut value = self.bytes(size_bytes);
+            if tag == SHARE_TOTALS as usize {
+                totals.redeliveries = value.try_get_i64().ok();
+                totals.given_up = value.try_get_i64().ok();
+            }
+        }
+        totals
+    }
+}
+
+/// Creates the group if it does not exist. The group must have no members, and forgets which later records it has finished.
+pub fn alter_offsets(
+    cluster: &mut Cluster,
+    group: &str,
+    starts: &BTreeMap<TopicPartition, Offset>,
+) -> Result<(), ClientError> {
+    let api = ApiKey::AlterShareGroupOffsets;
+    let partition = |(index, start): (i32, Offset)| {
+        AlteredPartition::default()
+            .with_partition_index(index)
+            .with_start_offset(start.0)
+    };
+    let topics = by_topic(starts.iter().map(|(name, &start)| (name, start)));
+    let topics = topics.into_iter().map(|(topic, starts)| {
+        AlteredTopic::default()
+            .with_topic_name(topic_name(topic))
+            .with_partitions(starts.into_iter().map(partition).collect())
+    });
+    let request = AlterShareGroupOffsetsRequest::default()
+        .with_group_id(group_id(group))
+        .with_topics(topics.collect());
+    cluster.ask_coordinator(group, |broker| {
+        let response = broker.call(&request)?;
+        let message = response.error_message.as_deref();
+        broker.refuse_error(api, &about(group), response.error_code, message)?;
+        for topic in &response.responses {
+            for partition in &topic.partitions {
+                let name = TopicPartition::new(&topic.topic_name, partition.partition_index);
+                let message = partition.error_message.as_deref();
+                broker.refuse_error(
+                    api,
+                    &about_offset(group, &name),
+                    partition.error_code,
+                    message,
+                )?;
+            }
+        }
+        Ok(())
+    })
+}
+
+/// A topic, and whether its start offsets were deleted.
+pub type DeletedTopic = (String, Result<(), ClientError>);
+
+/// The group must have no members.
+pub fn delete_offsets(
+    cluster: &mut Cluster,
+    group: &str,
+    topics: &[&str],
+) -> Result<Vec<DeletedTopic>, ClientError> {
+    let api = ApiKey::DeleteShareGroupOffsets;
+    let topics = topics.iter().map(|topic| {
+        DeleteShareGroupOffsetsRequestTopic::default().with_topic_name(topic_name(topic))
+    });
+    let request = DeleteShareGroupOffsetsRequest::default()
+        .with_group_id(group_id(group))
+        .with_topics(topics.collect());
+    cluster.ask_coordinator(group, |broker| {
+        let response = broker.call(&request)?;
+        let message = response.error_message.as_deref();
+        broker.refuse_error(api, &about(group), response.error_code, message)?;
+        let results = response.responses.iter().map(|topic| {
+            let name = topic.topic_name.to_string();
+            let about = format!("the start offsets of group '{group}' in topic '{name}'");
+            let message = topic.error_message.as_deref();
+            (
+                name,
+                broker.refuse_error(api, &about, topic.error_code, message),
+            )
+        });
+        Ok(results.collect())
+    })
+}
+
+fn about_offset(group: &str, partition: &TopicPartition) -> String {
+    format!("the start offset of group '{group}' in {partition}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_sum_is_unknown_without_partitions_and_if_one_term_is_unknown() {
+        let with_lags = |lags: &[Option<i64>]| {
+            let offset = |lag| ShareOffset {
+                start: Offset::ZERO,
+                lag,
+                totals: Totals::default(),
+            };
+            let offsets = (0..)
+                .zip(lags)
+                .map(|(index, lag)| (TopicPartition::new("t", index), offset(*lag)));
+            ShareOffsets(offsets.collect())
+        };
+        assert_eq!(with_lags(&[Some(2), Some(3)]).lag(), Some(5));
+        assert_eq!(with_lags(&[Some(2), None]).lag(), None);
+        assert_eq!(with_lags(&[]).lag(), None);
+    }
+}

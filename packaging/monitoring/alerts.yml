@@ -334,6 +334,14 @@ groups:
           summary: "{{ $labels.job }}: group {{ $labels.group }} is {{ $value | humanize }} records behind on {{ $labels.topic }}, and the lag grows"
           runbook: docs/operations.md#consumer-lag
 
+      # A rejection is the application's own decision, so it raises no alert.
+      - alert: CorelogShareRecordsGivenUp
+        expr: sum by (job) (increase(corelog_share_records_exhausted_total[1h])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}: a share group gave up records at its delivery limit in the last hour"
+          runbook: docs/operations.md#consumer-lag
+
       # A coordinator aborts a transaction after transaction.max.timeout.ms at the latest, which is 15 minutes by default.
       - alert: CorelogTransactionHanging
         expr: max by (job, instance) (corelog_oldest_open_transaction_age_seconds) > 1200

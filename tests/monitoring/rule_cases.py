@@ -218,6 +218,12 @@ CASES = {
         shards("clock_held_seconds", 3600, 3600),
         shards("clock_held_seconds", "3600x30 0x9", 0),
     ),
+    "CorelogShareRecordsGivenUp": Case(
+        "corelog: a share group gave up records at its delivery limit in the last hour",
+        CLUSTER,
+        shards("share_records_exhausted_total", ONCE, 0),
+        shards("share_records_exhausted_total", "3x20 0x19") + shards("share_records_rejected_total", RISING),
+    ),
     "CorelogTransactionHanging": Case(
         "a: a transaction has blocked read_committed consumers for 40m 0s",
         NODE,

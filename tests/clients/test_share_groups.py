@@ -256,6 +256,46 @@ class BothBrokers:
         assert holder.acknowledge((0, 9, RENEW), IsRenewAck=True) == {INVALID_RECORD_STATE}
         assert not holder.acknowledge((0, 9, ACCEPT))
 
+    def test_a_renewed_lock_outlasts_the_others_of_its_batch(self, queue, connect):
+        queue.append(2)
+        member = connect("member").join()
+
+        def renews_in_time():
+            queue.configure({"share.record.lock.duration.ms": 1000})
+            assert set(member.acquire()) == {0, 1}
+            queue.configure({"share.record.lock.duration.ms": LOCK_MS_MAX})
+            return not member.acknowledge((0, 0, RENEW), IsRenewAck=True)
+
+        until("a renewal arrives before the expiry", renews_in_time)
+        assert set(connect("other").join().acquire()) == {1}
+        assert not member.acknowledge((0, 0, ACCEPT))
+
+    def test_the_record_limit_spans_all_partitions(self, admin, broker):
+        partitions, held = range(8), []
+        queue = Queue(admin, "of-many-partitions", len(partitions))
+        for partition in partitions:
+            queue.append(3, partition)
+        with ShareMember(broker.bootstrap, queue, "member") as member:
+            until("the member has all partitions", lambda: not member.heartbeat()["ErrorCode"] and member.assigned == set(partitions))
+
+            def holds_all():
+                response = member.fetch(partitions=partitions, ShareAcquireMode=RECORD_LIMIT, MaxRecords=4, BatchSize=4)
+                parts = [part for topic in response["Responses"] for part in topic["Partitions"]]
+                new = [(part["PartitionIndex"], offset) for part in parts for offset in acquired(part)]
+                assert len(new) <= 4
+                held.extend(new)
+                return len(held) >= 3 * len(partitions)
+
+            until("the member holds all records", holds_all)
+            assert sorted(held) == [(partition, offset) for partition in partitions for offset in range(3)]
+            assert not member.acknowledge((0, 2, ACCEPT), partitions=partitions)
+
+    def test_a_fetch_gets_one_batch_whatever_its_byte_limits(self, queue, holder):
+        for _ in range(2):
+            queue.append(1, value=b"x" * 50_000)
+        assert holder.acquire(MaxBytes=100) == {10: 1}
+        assert holder.acquire(MinBytes=500_000) == {11: 1}
+
     def test_the_lock_limit_counts_from_the_start_offset(self, queue, connect):
         queue.configure({"share.partition.max.record.locks": 100})
         for _ in range(12):
@@ -384,6 +424,18 @@ class TestCorelogShareGroups(BothBrokers):
         """Kafka 4.4 answers UNKNOWN_SERVER_ERROR."""
         unknown = [{"TopicId": b"\x42" * 16, "Partitions": [{}]}]
         assert error_codes(connect("topic").fetch(Topics=unknown)) == {UNKNOWN_TOPIC_ID}
+
+    def test_a_recreated_topic_is_read_from_its_start(self, admin, queue, holder):
+        assert not holder.acknowledge((0, 4, ACCEPT))
+        queue.must("DeleteTopics", {"Topics": [{"Name": queue.name}], "TimeoutMs": 30_000})
+        until("the topic is unknown", lambda: error_codes(holder.fetch()) == {UNKNOWN_TOPIC_ID})
+        assert holder.acknowledge((5, 9, ACCEPT)) == {UNKNOWN_TOPIC_ID}
+        assert queue.offsets() == {}
+        holder.queue = Queue(admin, queue.name)
+        holder.queue.append(2)
+        assert values_of(until("a new assignment comes", lambda: holder.heartbeat()["Assignment"]), "TopicId") == [holder.queue.topic_id]
+        assert not holder.fetch(partitions=[], ForgottenTopicsData=[{"TopicId": queue.topic_id, "Partitions": [0]}])["ErrorCode"]
+        assert holder.acquire() == deliveries([0, 1])
 
     def test_an_append_ends_the_wait_of_a_fetch(self, queue, holder):
         """Kafka 4.4 may answer without the record. The socket's timeout is shorter than the wait."""

@@ -1,7 +1,6 @@
 //! `corelog group delete` and `corelog group delete-offsets`.
 
 use corelog_client::cluster::Cluster;
-use corelog_client::error::ErrorCode;
 use corelog_client::metadata::TopicPartition;
 use corelog_client::share;
 
@@ -26,17 +25,11 @@ pub(super) fn run_offsets(arguments: &DeleteOffsetsArguments) -> Result<Outcome,
     let mut cluster = arguments.cluster.connect()?;
     let partitions = PartitionChoice::resolve(&arguments.topic, &mut cluster)?;
     let group = &arguments.group;
-    let results = match cluster.delete_offsets(group, &partitions) {
-        Err(error)
-            if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND)
-                && share::describe(&mut cluster, group)?.is_some() =>
-        {
-            return delete_start_offsets(&mut cluster, group, &partitions)?.finish(arguments.json);
-        }
-        results => results?,
-    };
+    if share::describe(&mut cluster, group)?.is_some() {
+        return delete_start_offsets(&mut cluster, group, &partitions)?.finish(arguments.json);
+    }
     let mut changes = Changes::default();
-    for (at, result) in results {
+    for (at, result) in cluster.delete_offsets(group, &partitions)? {
         match result {
             Ok(()) => changes.done(&at.to_string(), "offset deleted"),
             Err(error) => changes.refused(error),

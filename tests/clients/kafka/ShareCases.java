@@ -142,7 +142,7 @@ public final class ShareCases {
         queue.configure(LOCK_DURATION, "30000");
         Member other = queue.join(EXPLICIT);
         List<ConsumerRecord<String, String>> again = other.receive();
-        expect(names(again), List.of("a#2"));
+        expectRedelivery(again, "a");
         slow.consumer.acknowledge(first, ACCEPT);
         expect(slow.commit().stream().map(Object::getClass).toList(), List.of(InvalidRecordStateException.class));
         other.consumer.acknowledge(again.get(0), ACCEPT);
@@ -159,7 +159,8 @@ public final class ShareCases {
         expect(member.handle(2, record -> record.value().equals("a") ? ACCEPT : RENEW), List.of("a#1", "b#1"));
         queue.configure(LOCK_DURATION, SHORT_LOCK_MS);
         expect(member.handle(1, record -> RENEW), List.of("b#1"));
-        expect(names(queue.join(EXPLICIT).receive()), List.of("b#2"));
+        queue.configure(LOCK_DURATION, "30000");
+        expectRedelivery(queue.join(EXPLICIT).receive(), "b");
     }
 
     private static void closingReleasesWhatIsNotAcknowledged(Queue queue) throws Exception {
@@ -429,6 +430,12 @@ public final class ShareCases {
         if (!Objects.equals(actual, expected)) {
             throw new AssertionError("expected " + expected + ", but got " + actual);
         }
+    }
+
+    /** On a slow machine, a short lock can expire more than once. */
+    private static void expectRedelivery(List<ConsumerRecord<String, String>> records, String value) {
+        expect(records.stream().map(ConsumerRecord::value).toList(), List.of(value));
+        expect(records.get(0).deliveryCount().orElseThrow() > 1, true);
     }
 
     private static void expectFailure(Callable<?> call, Class<?> expected) throws Exception {

@@ -5,6 +5,7 @@ use crate::group::answer::{Committed, FetchedOffset, GroupAnswer, GroupError};
 use crate::group::group_offsets::{GroupOffsets, StoredOffset, TopicIds};
 use crate::group::open_transactions::OpenTransactions;
 use crate::group::pending_writes::{Awaited, CommittingOffset};
+use crate::group::protocol::Protocol;
 use crate::group::record::encode_offset_key;
 use crate::group::request::{
     CommitRequest, DeleteOffsetsRequest, FetchOffsetsRequest, FetchPartitions, OffsetToCommit,
@@ -182,8 +183,13 @@ impl<T> Group<T> {
         request: DeleteOffsetsRequest,
         token: T,
     ) {
-        if self.protocol.has_opaque_members() {
-            let error = GroupError::NonEmptyGroup;
+        let refusal = match &self.protocol {
+            Protocol::Share(_) => Some(GroupError::GroupNotFound),
+            other => other
+                .has_opaque_members()
+                .then_some(GroupError::NonEmptyGroup),
+        };
+        if let Some(error) = refusal {
             return turn.answer(token, GroupAnswer::DeleteOffsets(Err(error)));
         }
         let (mut results, mut gone) = (Vec::new(), Vec::new());

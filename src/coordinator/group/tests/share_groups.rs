@@ -202,6 +202,14 @@ fn a_group_id_has_one_type_until_the_group_is_deleted() {
         stage.commit(simple_commit(0, 1)),
         Err(GroupError::GroupNotFound)
     );
+    let deletion = DeleteOffsetsRequest {
+        group: group(),
+        partitions: Vec::new(),
+    };
+    assert_eq!(
+        stage.call(GroupRequest::DeleteOffsets(deletion)),
+        GroupAnswer::DeleteOffsets(Err(GroupError::GroupNotFound))
+    );
     assert_eq!(
         stage.call(GroupRequest::DeleteGroup(group())),
         GroupAnswer::DeleteGroup(Ok(()))

@@ -356,7 +356,7 @@ pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
         Planted::MovedCopyUnsynced => (2, LOSS),
         Planted::StaleDiskTrusted => (5, ELIGIBLE_AFTER_LOSS),
         Planted::MissingDiskFormatted => (3, &["a missing disk"]),
-        Planted::AcceptanceNotStored => (0, &["an accepted record is delivered again"]),
+        Planted::AcceptanceNotStored => (2, &["an accepted record is delivered again"]),
         Planted::LockedRecordFinished => (
             0,
             &[

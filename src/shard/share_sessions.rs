@@ -128,12 +128,13 @@ impl SessionOwner {
 impl Drop for SessionOwner {
     fn drop(&mut self) {
         let table = &mut *self.sessions.lock();
-        let closed = table
-            .sessions
-            .extract_if(.., |_, session| session.connection == self.connection);
-        table.partition_count -= closed
-            .map(|(_, session)| session.items.len())
-            .sum::<usize>();
+        table.sessions.retain(|_, session| {
+            let is_closed = session.connection == self.connection;
+            if is_closed {
+                table.partition_count -= session.items.len();
+            }
+            !is_closed
+        });
     }
 }
 

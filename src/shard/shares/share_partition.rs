@@ -330,13 +330,13 @@ impl SharePartition {
                 session.holder.strong_count() == 0
                     || now.since(session.used_at) > IDLE_MAX.max(rules.lock_duration)
             };
-            let over: Vec<_> = self
-                .sessions
-                .borrow_mut()
-                .extract_if(.., |_, session| is_over(session))
-                .collect();
-            over.into_iter()
-                .for_each(|(holder, _)| self.release(holder));
+            let mut over = Vec::new();
+            self.sessions.borrow_mut().retain(|holder, session| {
+                let has_ended = is_over(session);
+                over.extend(has_ended.then_some(*holder));
+                !has_ended
+            });
+            over.into_iter().for_each(|holder| self.release(holder));
             self.unlock(&rules, |window| {
                 window.expire(now, rules.delivery_count_max)
             });
@@ -364,7 +364,12 @@ impl SharePartition {
     }
 
     fn answer_acks(&self, is_due: impl Fn(&PendingAck) -> bool, result: &Result<(), ShareError>) {
-        let next = || self.acks.borrow_mut().pop_front_if(|ack| is_due(ack));
+        let next = || {
+            let mut acks = self.acks.borrow_mut();
+            acks.front()
+                .is_some_and(&is_due)
+                .then(|| acks.pop_front())?
+        };
         while let Some(ack) = next() {
             self.context.router().fill(ack.slot, result.clone());
         }

@@ -7,10 +7,10 @@ use corelog_io::simulation::Running;
 use rand::RngExt;
 
 use super::Scenario;
-use crate::copies::admin;
 use crate::copies::load::{Load, Topic};
 use crate::copies::shares::ledger::Ledger;
 use crate::copies::shares::member::{Group, Member};
+use crate::copies::{admin, group};
 
 /// The lock duration and the delivery limit are the ledger's.
 pub const SETTINGS: [(&str, &str); 5] = [
@@ -32,7 +32,9 @@ impl Scenario {
         } else {
             self.finish("topics are made", vec![self.spawn(admin::create_topics)])?;
             self.watch()?;
-            self.spawn_tiered_clients()
+            let mut clients = self.spawn_tiered_clients();
+            clients.push(self.spawn(|load| group::Member::new(load).run()));
+            clients
         };
         let is_tiered = self.stage.store.is_some();
         if let Some(store) = self.stage.store.clone() {

@@ -501,6 +501,11 @@ impl Reader {
         }
     }
 
+    /// Frees what was downloaded ahead of a position that its reader has left.
+    pub fn abandon(&self, partition: &HostedPartition, item: &ReadItem) {
+        self.cursors.abandon(&partition.replica(), item);
+    }
+
     #[cfg(test)]
     pub fn remote_held_bytes(&self) -> usize {
         self.cursors.held_bytes()

@@ -200,6 +200,17 @@ impl RemoteCursors {
         }
     }
 
+    /// Drops the cursor of a reader that continues elsewhere, unless a fetch waits for it.
+    pub fn abandon(&self, replica: &HostedReplica, item: &ReadItem) {
+        let (position, mut cursors) = (position(replica, item), self.cursors.borrow_mut());
+        if cursors
+            .get(&position)
+            .is_some_and(|(cursor, _)| !cursor.is_polled())
+        {
+            cursors.remove(&position);
+        }
+    }
+
     /// The cursor ends at the local log, and where another consumer's cursor already is.
     fn move_cursor(&self, from: Position, offset: Offset) {
         let mut cursors = self.cursors.borrow_mut();
@@ -286,12 +297,7 @@ impl RemoteCursors {
     fn sweep(&self) {
         let (now, mut cursors) = (self.context.clock().monotonic(), self.cursors.borrow_mut());
         let idle = |cursor: &Cursor| {
-            let is_polled = cursor
-                .polls
-                .borrow()
-                .iter()
-                .any(|(poll, _)| !poll.is_over());
-            if is_polled {
+            if cursor.is_polled() {
                 Duration::ZERO
             } else {
                 now.since(cursor.used_at.get())
@@ -319,6 +325,10 @@ impl RemoteCursors {
 }
 
 impl Cursor {
+    fn is_polled(&self) -> bool {
+        self.polls.borrow().iter().any(|(poll, _)| !poll.is_over())
+    }
+
     fn has_reached_local_log(&self) -> bool {
         self.scanned.get() >= self.local_start.get()
     }

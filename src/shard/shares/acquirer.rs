@@ -188,6 +188,12 @@ impl<'a> Acquirer<'a> {
         let estimate_bytes = self.share.buffer().borrow().bytes_for(count);
         let max_bytes =
             (estimate_bytes.min(budget.left_bytes) + READ_BYTES_MIN).min(READ_BYTES_MAX);
+        // Otherwise each redelivery would leave a download behind, and these would use up the shard's download budget.
+        let read_end = self.share.buffer().borrow().read_end();
+        if let Some(left) = read_end.filter(|end| *end != offset) {
+            let item = self.share.read_item(left, &self.rules, max_bytes);
+            self.reader.abandon(self.share.partition(), &item);
+        }
         let request = ReadRequest {
             items: vec![self.share.read_item(offset, &self.rules, max_bytes)],
             bounds: ReadBounds::Whole { max_bytes },

@@ -27,6 +27,7 @@ pub struct ReadBuffer {
     isolation: IsolationLevel,
     size_bytes: usize,
     bytes_per_offset: Option<usize>,
+    read_end: Option<Offset>,
 }
 
 impl ReadBuffer {
@@ -37,6 +38,11 @@ impl ReadBuffer {
     /// By the last read.
     pub fn bytes_for(&self, offset_count: usize) -> usize {
         offset_count.saturating_mul(self.bytes_per_offset.unwrap_or(ASSUMED_BYTES_PER_OFFSET))
+    }
+
+    /// Where the last read has ended.
+    pub fn read_end(&self) -> Option<Offset> {
+        self.read_end
     }
 
     pub fn clear(&mut self) {
@@ -75,7 +81,7 @@ impl ReadBuffer {
                 batch,
             });
         }
-        self.isolation = isolation;
+        (self.isolation, self.read_end) = (isolation, Some(next));
         self.bytes_per_offset = done
             .records_bytes
             .checked_div(offset_count)
@@ -85,7 +91,10 @@ impl ReadBuffer {
 
     /// The span with `offset`. Drops the spans before it.
     pub fn seek(&mut self, offset: Offset, isolation: IsolationLevel) -> Option<&Span> {
-        while let Some(span) = self.spans.pop_front_if(|span| span.offsets.end <= offset) {
+        let passed_count = self
+            .spans
+            .partition_point(|span| span.offsets.end <= offset);
+        for span in self.spans.drain(..passed_count) {
             self.size_bytes -= span.batch.map_or(0, |batch| batch.len());
         }
         self.spans

@@ -448,6 +448,20 @@ fn more_positions_than_the_budget_and_the_cache_hold_all_get_their_records() {
 }
 
 #[test]
+fn a_position_that_its_reader_has_left_holds_no_memory() {
+    TestShard::run(async |shard| {
+        let tiered = Tiered::new(shard, &even(1, |offset| record(offset, 1, 70 * KIB)), &[]).await;
+        let reader = &tiered.log.shard.parts.reader;
+        tiered.fetch(&[tiered.item(0, 100 * KIB)]).await;
+        tiered.log.shard.pass(1).await;
+        assert!(reader.remote_held_bytes() > 0);
+        reader.abandon(&tiered.log.partition, &tiered.item(1, 100 * KIB));
+        tiered.log.shard.pass(1).await;
+        assert_eq!(reader.remote_held_bytes(), 0);
+    });
+}
+
+#[test]
 fn a_read_survives_a_new_manifest_and_stops_at_the_new_log_start() {
     TestShard::run(async |shard| {
         let mut tiered = Tiered::new(shard, &even(100, |offset| record(offset, 1, 10)), &[]).await;

@@ -24,6 +24,8 @@ pub const SETTINGS: [(&str, &str); 5] = [
 const MEMBER_COUNT: usize = 3;
 const DRAINS_WITHIN_MS: u64 = 300_000;
 
+type Groups = Vec<Rc<Group>>;
+
 impl Scenario {
     pub(super) fn play_shares(&mut self) -> Option<()> {
         let mut clients = if self.load.uses_transactions.get() {
@@ -75,7 +77,7 @@ impl Scenario {
         &mut self,
         name: &str,
         ledger: fn(&Load, Topic) -> Ledger,
-    ) -> Option<(Vec<Rc<Group>>, Vec<Running<()>>)> {
+    ) -> Option<(Groups, Vec<Running<()>>)> {
         let groups =
             Topic::ALL.map(|topic| Group::new(&self.load, name, topic, ledger(&self.load, topic)));
         let configuring = groups
@@ -94,12 +96,10 @@ impl Scenario {
     }
 
     fn drain(&mut self, groups: &[Rc<Group>], mut clients: Vec<Running<()>>) -> Option<()> {
-        clients.extend(
-            groups
-                .iter()
-                .cloned()
-                .map(|group| self.spawn(|_| group.drain())),
-        );
+        for group in groups {
+            let group = group.clone();
+            clients.push(self.spawn(|_| group.drain()));
+        }
         self.stage.expect(
             "every share group finishes its log",
             DRAINS_WITHIN_MS,

@@ -80,6 +80,10 @@ impl History {
         });
     }
 
+    pub fn have_same_key(&self, sent: &BatchId, other: &BatchId) -> bool {
+        self.keys.get(other) == Some(&self.keys[sent])
+    }
+
     pub fn on_committed(&mut self, end: i64) {
         self.committed_end = self.committed_end.max(end);
     }

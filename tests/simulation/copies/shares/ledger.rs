@@ -124,7 +124,12 @@ impl Ledger {
             let is_settled = |offset| self.settled.get(&offset) == Some(&known.id);
             // Compaction rewrites a batch, and keeps its last record.
             let is_complete = match topic {
-                Topic::Compacted => self.settled.contains_key(&(known.next - 1)),
+                // A later batch with its key may be one that only this group has read.
+                Topic::Compacted => {
+                    let mut later = self.settled.range(known.next..);
+                    self.settled.contains_key(&(known.next - 1))
+                        || later.any(|(_, batch)| history.have_same_key(&known.id, batch))
+                }
                 Topic::Kept | Topic::Deleting => (base..known.next).all(is_settled),
             };
             assert!(

@@ -8,6 +8,10 @@ use crate::options::Kind;
 /// Each failed once, and says what it found. Since a seed's course changes, what guards a fault of the broker is that it can be planted,
 /// or a test of its own.
 pub const ONCE_FAILED: &[(u64, &str)] = &[
+    (
+        2,
+        "a replayed segment with write caching was taken for sealed",
+    ),
     (17, "the next start trusted its sync after a failed one"),
     (46, "directory-name-unsynced"),
     (48, "recovery-without-sync"),

@@ -411,8 +411,10 @@ impl<'a> Walk<'a> {
                     SegmentFileKind::OffsetIndex | SegmentFileKind::TimeIndex
                 )
         });
-        self.segment_end.is_some()
-            && (has_index || !self.bytes.size_bytes().is_multiple_of(SECTOR_BYTES))
+        // The journal's replay may also leave an exact length, and with `write.caching` it lacks the records that followed.
+        let has_exact_length = !self.log.files.has_caching_mark
+            && !self.bytes.size_bytes().is_multiple_of(SECTOR_BYTES);
+        self.segment_end.is_some() && (has_index || has_exact_length)
     }
 
     /// Whether the bad bytes show that they were written in full. Without a `declared` header, only the header's own bytes are judged.

@@ -20,7 +20,7 @@ use corelog_base::model::Principal;
 use corelog_base::model::limits::ADMIN_CONNECTIONS_MAX;
 use corelog_io::tls::{ServerTls, TlsFailure};
 
-/// How long one connection to the admin listener may last, whatever it does. Then it is closed.
+/// The lifetime of a connection to the admin listener. The connection is then closed, even if it is active.
 const ADMIN_CONNECTION_LIFETIME_MS: u64 = 10_000;
 
 /// A renewable connection is closed when it has sent this much without completing the head of a request.
@@ -65,8 +65,9 @@ impl Default for Limits {
 
 /// A listener that holds a bounded number of connections, each for a bounded time.
 ///
-/// At the limit, unless connections are renewable, it stops accepting, so further clients wait in the kernel's backlog. No connection outlives its time, whether
-/// it sends slowly, reads slowly or idles: so a few bad clients cannot shut the operator out for longer than that.
+/// At the limit the listener stops accepting, unless connections are renewable, so further clients wait in the kernel's backlog. A
+/// connection is closed at its deadline even if it sends slowly, reads slowly or idles, so a few bad clients cannot lock the operator out
+/// for longer than that.
 pub struct LimitedListener {
     listener: TcpListener,
     tls: Option<Arc<ServerTls>>,
@@ -227,7 +228,7 @@ enum Transport {
     Failed,
 }
 
-/// A connection that fails every read and write once its time is over.
+/// A connection that fails every read and write after its deadline.
 pub struct LimitedStream {
     transport: Transport,
     peer: Peer,

@@ -1,4 +1,4 @@
-//! What the admin listener and the schema registry share.
+//! The HTTP code that the admin listener and the schema registry share.
 //!
 //! Owns: accepting HTTP connections within limits, TLS handshakes, logins, worker threads, and the credentials of the node's own Kafka client.
 //! Must never know: routes, or what a request means.

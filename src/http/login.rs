@@ -16,7 +16,7 @@ use corelog_base::model::{Principal, TimestampMs};
 use corelog_metadata::{MetadataImage, ScramCredentials};
 use corelog_sasl::Authenticator;
 
-/// A failed login is answered this late, which limits the rate of guesses.
+/// The response to a failed login is delayed by this time, which limits the rate of password guesses.
 const FAILURE_DELAY: Duration = Duration::from_millis(100);
 
 /// At the limit all remembered passwords are forgotten.
@@ -42,8 +42,8 @@ pub struct Logins {
     needs_certificate: bool,
     /// The worker hashes passwords and verifies tokens. Only a listener with SASL has it.
     sasl: Option<(Arc<Authenticator>, Worker)>,
-    /// Logins queue here in order, at most one for each connection. A client that disconnects leaves this queue, but would not leave
-    /// the worker's.
+    /// Logins queue here in order, at most one per connection. A client that disconnects leaves this queue, whereas its login would stay in
+    /// the worker's queue.
     queue: Arc<tokio::sync::Mutex<()>>,
     remembered: Arc<Mutex<RememberedPasswords>>,
     has_initial_users: bool,

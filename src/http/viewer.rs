@@ -9,7 +9,7 @@ use corelog_metadata::authorizer::{Authorizer, Operation, Resource, Rights};
 use corelog_metadata::health::detailed::ClusterState;
 use corelog_metadata::{Acls, MetadataImage, ResourceType};
 
-/// No topic can have this name.
+/// The placeholder for a topic that the viewer may not see. It is not a legal topic name.
 const HIDDEN_TOPIC: &str = "(hidden)";
 
 #[derive(Clone)]
@@ -61,7 +61,7 @@ impl Viewer {
         self.may(Operation::Describe, Resource::Group(id))
     }
 
-    /// For verdicts, which must count the partitions of all topics.
+    /// Replaces the names of topics that the viewer may not see. The topics stay, because health verdicts must count all partitions.
     pub fn hide_names(&self, mut cluster: ClusterState) -> ClusterState {
         for topic in &mut cluster.topics {
             if !self.sees_topic(&topic.name) {

@@ -25,7 +25,7 @@ use corelog_io::mesh::ForeignSender;
 use corelog_io::net::{Closer, Connection, Listener, Reader, Writer};
 use corelog_io::{archive, executor};
 
-/// The pieces of unfinished messages, of all connections together. The connection that brings more is closed.
+/// The most bytes of partly received messages, over all connections. A connection that exceeds the limit is closed.
 const UNFINISHED_BYTES_MAX: usize = 128 * 1024 * 1024;
 
 const RECEIPT_INTERVAL: Duration = Duration::from_millis(500);
@@ -33,16 +33,16 @@ const RECEIPT_INTERVAL: Duration = Duration::from_millis(500);
 pub(super) struct Acceptor {
     local: Rc<LocalEnd>,
     refusals: RefusalCounts,
-    /// At the limit a connection that has not named the cluster makes room (`eviction`); if all have, the new one is closed.
+    /// At the limit a connection that has not sent the cluster id is evicted (see `eviction`). If there is none, the new connection is closed.
     connections_max: usize,
     connections: RefCell<BTreeMap<u64, Open>>,
     /// The addresses from which nodes of the cluster have connected, at most `connections_max`. The oldest is forgotten first.
     known_sources: RefCell<VecDeque<IpAddr>>,
     unfinished_bytes: Cell<usize>,
     shards: RefCell<Vec<ForeignSender<ShardStream>>>,
-    /// For the connections that were passed on to shards. One more than `streams_max` is refused.
+    /// Counts the connections that were passed on to shards. Connections beyond `streams_max` are rejected.
     shard_streams: DescriptorShare,
-    /// Of all registered brokers together.
+    /// The total number of shards of all registered brokers.
     cluster_shard_count: Cell<usize>,
 }
 
@@ -154,12 +154,12 @@ impl Acceptor {
                 target: target @ (Target::Shard(shard) | Target::Transactions(shard)),
                 from,
             }) => {
-                let lane = self.shards.borrow().get(usize::from(shard)).cloned();
-                if let Some((lane, place)) = lane.zip(self.shard_streams.take(self.streams_max())) {
+                let queue = self.shards.borrow().get(usize::from(shard)).cloned();
+                if let Some((queue, place)) = queue.zip(self.shard_streams.take(self.streams_max())) {
                     self.connections.borrow_mut().remove(&number);
                     if let Ok(socket) = reader.release(writer) {
-                        // Where the lane is full the connection is closed, and the peer comes again.
-                        drop(lane.try_send(ShardStream::new(
+                        // If the shard's queue is full, the connection is closed and the peer reconnects.
+                        drop(queue.try_send(ShardStream::new(
                             socket,
                             place,
                             Hello { from, target },
@@ -220,7 +220,7 @@ impl Acceptor {
     ) -> Result<Infallible, StreamEnd> {
         let incarnation = self.local.identity().incarnation;
         write_verdict(writer, Ok(incarnation)).await?;
-        // An empty node has nothing long to say.
+        // A node that has not joined a cluster never needs to send a message in pieces.
         let expected: &[_] = match hello.from.cluster {
             Some(_) => &[FrameKind::Message, FrameKind::Fields, FrameKind::Piece],
             None => &[FrameKind::Message, FrameKind::Fields],
@@ -240,13 +240,13 @@ impl Acceptor {
                 let mut whole = self.release(unfinished);
                 whole.extend_from_slice(&body);
                 let message = archive::decode(&whole).map_err(Refusal::body)?;
-                self.local.tell(PeerEvent::Message(sender, message));
+                self.local.emit(PeerEvent::Message(sender, message));
             }
             if clock.monotonic() >= receipt_at {
                 write_frame(writer, FrameKind::Receipt, &[]).await?;
                 receipt_at = clock.monotonic() + RECEIPT_INTERVAL;
             }
-            // What a message leads to is done before the next one is read.
+            // Yield, so that the effects of this message are processed before the next message is read.
             executor::yield_now().await;
         }
     }

@@ -1,4 +1,4 @@
-//! What a broker tells the active controller about its disk, so that self-healing does not overfill it.
+//! The disk usage that a broker reports to the active controller, so that self-healing does not overfill the disk.
 
 use std::cmp::Reverse;
 
@@ -10,7 +10,7 @@ const LISTED_REPLICAS_MAX: usize = 256;
 /// The archived layout is the wire format.
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct DiskReport {
-    /// Of the log directory's file system.
+    /// The size of the log directory's file system.
     pub total_bytes: u64,
     pub used_bytes: u64,
     /// The largest replicas and their sizes, sorted by partition.

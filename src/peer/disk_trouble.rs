@@ -1,4 +1,4 @@
-//! What a node tells all members before each heartbeat while its disk is slow, hangs or is offline. A sound disk causes no message.
+//! The message that a node sends to all members before each heartbeat while its disk is slow, hung or offline. A healthy node never sends it.
 
 use corelog_metadata::{BrokerFault, ImageVersion};
 

@@ -18,10 +18,10 @@ use corelog_io::chunk::OpenChunk;
 use corelog_io::executor;
 use corelog_io::net::{Reader, Writer};
 
-/// Each end says something at least this often.
-const PULSE: Duration = Duration::from_millis(250);
+/// Each end sends a message at least this often.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(250);
 
-/// What is read beyond what was asked for, so that a small message takes one call.
+/// The size of the read-ahead buffer, which lets one system call read a whole small message.
 const READ_AHEAD_BYTES: usize = 2048;
 
 pub struct Flow {
@@ -33,7 +33,7 @@ pub struct Inflow {
     reader: Reader,
     ahead: Box<[u8; READ_AHEAD_BYTES]>,
     unread: Range<usize>,
-    /// In pulses, so that a process which has stood still does not take that for the other's silence.
+    /// The time since bytes last arrived. It advances once per heartbeat, so a paused process does not mistake its pause for a silent peer.
     silence: Rc<Cell<Duration>>,
     metrics: ShardMetrics,
 }
@@ -43,7 +43,7 @@ pub struct Outflow {
     metrics: ShardMetrics,
 }
 
-/// A half of a connection ends only with it.
+/// The result of a connection's receiving or sending half, which ends only when the connection ends.
 pub type UntilEnd = Result<Infallible, StreamEnd>;
 
 impl Flow {
@@ -80,12 +80,13 @@ impl Flow {
         (near.outflow, far.inflow)
     }
 
-    /// Runs both halves, each as a task, until one ends or nothing has arrived for `SILENCE_MAX`. `pulse` is to make `send` say something.
+    /// Runs both halves, each as a task, until one ends or nothing has arrived for `SILENCE_MAX`. `request_heartbeat` is called periodically,
+    /// and must make `send` send a message.
     pub async fn run<R, S>(
         self,
         receive: impl FnOnce(Inflow) -> R,
         send: impl FnOnce(Outflow) -> S,
-        pulse: impl Fn(),
+        request_heartbeat: impl Fn(),
     ) -> StreamEnd
     where
         R: Future<Output = UntilEnd> + 'static,
@@ -97,9 +98,9 @@ impl Flow {
             executor::spawn_local(send(self.outflow)),
         );
         let watch = async {
-            while silence.replace(silence.get() + PULSE) < SILENCE_MAX {
-                executor::sleep(PULSE).await;
-                pulse();
+            while silence.replace(silence.get() + HEARTBEAT_INTERVAL) < SILENCE_MAX {
+                executor::sleep(HEARTBEAT_INTERVAL).await;
+                request_heartbeat();
             }
             Err(StreamEnd::Closed)
         };
@@ -109,7 +110,7 @@ impl Flow {
 }
 
 impl Inflow {
-    /// The body of the next message, which fits its checksum. Skips its tagged fields.
+    /// Returns the body of the next message after verifying its checksum. Skips its tagged fields.
     pub async fn message(&mut self) -> Result<Vec<u8>, StreamEnd> {
         Ok(self.message_with_fields().await?.0)
     }
@@ -151,7 +152,7 @@ impl Inflow {
         Ok(())
     }
 
-    /// Adds `size_bytes` to the chunk, in place.
+    /// Receives `size_bytes` directly into the chunk.
     pub async fn fill_chunk(
         &mut self,
         chunk: &mut OpenChunk,
@@ -186,7 +187,7 @@ impl Inflow {
 }
 
 impl Outflow {
-    /// Completes when the kernel has a frame with `message`, and the `batches` after it, which it takes from where they lie.
+    /// Sends a frame with `message`, followed by `batches`, which are not copied in user space. Completes when the kernel has accepted all bytes.
     pub async fn send(&mut self, message: &[u8], batches: &[Bytes]) -> Result<(), StreamEnd> {
         self.send_with_fields(message, &TaggedFields::default(), batches)
             .await

@@ -15,10 +15,10 @@ use corelog_io::checksum_frame::checksum;
 pub const PROTOCOL_VERSION: u16 = 2;
 pub const HEADER_BYTES: usize = 12;
 
-/// A longer message, such as a snapshot, goes in pieces of this size.
+/// A longer message, such as a snapshot, is sent in pieces of this size.
 pub const PIECE_BYTES: usize = 64 * 1024;
 
-/// The body of a hello or a verdict. A longer one is refused.
+/// The largest body of a hello or a verdict. A larger body is rejected.
 const GREETING_BYTES_MAX: usize = 1024;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,7 +42,7 @@ impl FrameKind {
     }
 }
 
-/// A header whose version, kind and length may be believed.
+/// A frame header whose version, kind and length have been validated.
 #[derive(Clone, Copy, Debug)]
 pub struct Header {
     bytes: [u8; HEADER_BYTES],
@@ -90,7 +90,7 @@ impl Header {
     }
 }
 
-/// What stands before `body`.
+/// Builds the frame header for `body`.
 pub fn header_of(kind: FrameKind, body: &[u8]) -> [u8; HEADER_BYTES] {
     let mut header = [0; HEADER_BYTES];
     header[..4].copy_from_slice(&(body.len() as u32).to_le_bytes());

@@ -18,7 +18,7 @@ use corelog_metadata::{
     ClusterId, DirectoryId, LevelSupport, Member, MetadataImage, Registration, Seat,
 };
 
-/// The longest name of a host (RFC 1035).
+/// The longest host name (RFC 1035).
 const HOST_BYTES_MAX: usize = 255;
 
 const ANNOUNCEMENT_MARK: [u8; 4] = *b"\xffLVL";
@@ -32,7 +32,7 @@ pub struct Hello {
     pub target: Target,
 }
 
-/// What a hello is answered: the incarnation of who listens there.
+/// The response to a hello: the incarnation id of the accepting node, or its reason for rejecting the connection.
 pub type Verdict = Result<u128, Refusal>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
@@ -44,23 +44,23 @@ pub enum Target {
     Transactions(u16),
 }
 
-/// One process.
+/// Identifies one running process of a node.
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct Identity {
-    /// `None`: its directory is empty.
+    /// `None`: the node's data directory is empty.
     pub cluster: Option<ClusterId>,
     pub node: NodeId,
     pub directory: DirectoryId,
-    /// Drawn at each start.
+    /// A random id that changes at each start.
     pub incarnation: u128,
-    /// The last one that its directory knew of at the start; 0 if none.
+    /// The last broker epoch stored in the data directory at startup, or 0 if there was none.
     pub last_epoch: BrokerEpoch,
-    /// `None` until it has registered.
+    /// The current broker epoch. `None` until the broker has registered.
     pub epoch: Option<BrokerEpoch>,
-    /// Of its peer listener.
+    /// The address of the node's peer listener.
     pub address: HostPort,
     pub may_vote: bool,
-    /// Announced between controllers only.
+    /// The cluster levels that the node supports. Only connections between controllers announce them.
     #[rkyv(with = rkyv::with::Skip)]
     pub levels: LevelSupport,
 }
@@ -92,14 +92,15 @@ impl Identity {
         }
     }
 
-    /// Whether its directory has served in a later life than it remembers: it may have forgotten votes and entries too.
+    /// Whether the data directory is outdated: it has served in a later broker epoch than the one that it stores. The node may then have
+    /// lost Raft votes and entries too.
     pub fn is_older_copy(&self, broker: &Registration) -> bool {
         broker.directory == self.directory
             && broker.incarnation != self.incarnation
             && broker.served_epoch > self.last_epoch
     }
 
-    /// Whether the image describes this process.
+    /// Whether `member`, from the metadata image, matches this process.
     pub fn is(&self, member: &Member) -> bool {
         self.as_member(member.seat) == *member
     }
@@ -137,7 +138,7 @@ impl Hello {
         Ok(hello)
     }
 
-    /// What the node `me` says to it, where it came from `source`.
+    /// Decides whether the node `me` accepts this hello, which arrived from the address `source`.
     pub fn judge(&self, me: &Identity, source: IpAddr) -> Verdict {
         let Identity {
             node,

@@ -23,35 +23,35 @@ use corelog_io::net::{self, Connection, Reader, Writer};
 use corelog_io::turns::Turns;
 use corelog_io::{archive, blocking};
 
-/// While so much waits for a peer, further messages to it are dropped.
+/// While this many bytes are queued for a peer, further messages to it are dropped.
 const QUEUED_BYTES_MAX: usize = 4 * 1024 * 1024;
 
-/// Attempts in a row after which the log says so, once.
-const FAILURES_UNTIL_TOLD: u64 = 20;
+/// After this many consecutive failures to connect, the link logs one warning.
+const FAILURES_BEFORE_WARNING: u64 = 20;
 
-/// Failed attempts after which a name is looked up again.
+/// After this many failures to connect, the link resolves the host name again.
 const FAILURES_PER_LOOKUP: u64 = 5;
 
-/// Between two attempts to connect.
+/// The pause between two attempts to connect.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(20);
 
-/// After a failed TLS handshake, which is expensive for both nodes.
+/// The pause after a failed TLS handshake, which is expensive for both nodes.
 const HANDSHAKE_RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 pub(super) struct Link {
     address: HostPort,
     local: Rc<LocalEnd>,
-    /// One name is looked up at a time, so that a slow resolver leaves a blocking thread to the metadata log.
+    /// All links resolve one host name at a time, so that a slow resolver leaves a blocking thread free for the metadata log.
     lookups: Rc<Turns>,
-    /// What its name stood for, until that has failed `FAILURES_PER_LOOKUP` times: so a slow name holds up no way that is known.
+    /// The peer's addresses, cached until `FAILURES_PER_LOOKUP` attempts have failed, so that a slow resolver does not delay reconnects.
     resolved: RefCell<Vec<SocketAddr>>,
     queue: RefCell<VecDeque<AlignedVec>>,
     queued_bytes: Cell<usize>,
     has_more: Signal,
 }
 
-enum Unconnected {
-    NobodyListens,
+enum ConnectFailure {
+    ConnectionRefused,
     Unreachable,
 }
 
@@ -77,14 +77,14 @@ impl Link {
         }
     }
 
-    /// Runs until it is dropped.
+    /// Runs until the future is dropped.
     pub async fn run(self: Rc<Self>) {
-        let (mut was_there, mut failure_count) = (false, 0);
-        // A process that is dying may still take a connection, so a loss is looked into more than once.
-        let mut looks_left = 0;
+        let (mut was_connected, mut failure_count) = (false, 0);
+        // A dying process may still accept a connection, so after a disconnect the link probes the peer several times.
+        let mut probes_left = 0;
         loop {
-            if looks_left > 0 {
-                looks_left -= 1;
+            if probes_left > 0 {
+                probes_left -= 1;
             } else {
                 self.wait_for_message().await;
             }
@@ -92,27 +92,27 @@ impl Link {
                 Ok((mut reader, mut writer)) => match self.greet(&mut reader, &mut writer).await {
                     Ok(()) => {
                         let Err(end) =
-                            future::or(self.send_all(writer), take_receipts(reader)).await;
+                            future::or(self.send_all(writer), read_receipts(reader)).await;
                         tracing::debug!(peer = %self.address, %end, "the connection to a peer closed");
-                        self.local.tell(PeerEvent::Disconnected(&self.address));
-                        (was_there, looks_left, failure_count) = (true, 3, 0);
+                        self.local.emit(PeerEvent::Disconnected(&self.address));
+                        (was_connected, probes_left, failure_count) = (true, 3, 0);
                     }
                     Err(StreamEnd::Refused(why)) => {
                         self.resolved.take();
-                        self.local.tell(PeerEvent::Refused(&self.address, why));
+                        self.local.emit(PeerEvent::Refused(&self.address, why));
                     }
                     Err(StreamEnd::Closed) => drop(self.resolved.take()),
                 },
-                Err(Unconnected::NobodyListens) if was_there => {
-                    was_there = false;
-                    self.local.tell(PeerEvent::Gone(&self.address));
+                Err(ConnectFailure::ConnectionRefused) if was_connected => {
+                    was_connected = false;
+                    self.local.emit(PeerEvent::Gone(&self.address));
                 }
                 Err(_) => {
                     failure_count += 1;
                     if failure_count % FAILURES_PER_LOOKUP == 0 {
                         self.resolved.take();
                     }
-                    if failure_count == FAILURES_UNTIL_TOLD {
+                    if failure_count == FAILURES_BEFORE_WARNING {
                         tracing::warn!("cannot connect to the peer listener {}", self.address);
                     }
                 }
@@ -129,8 +129,8 @@ impl Link {
         }
     }
 
-    async fn connect(&self) -> Result<Connection, Unconnected> {
-        let mut why = Unconnected::Unreachable;
+    async fn connect(&self) -> Result<Connection, ConnectFailure> {
+        let mut why = ConnectFailure::Unreachable;
         for address in self.resolve().await {
             match timeout(CONNECT_TIMEOUT, Connection::connect(address)).await {
                 Ok(Ok(connection)) => match self
@@ -142,7 +142,7 @@ impl Link {
                     Ok(()) => return Ok(connection),
                     Err(_) => sleep(HANDSHAKE_RETRY_PAUSE).await,
                 },
-                Ok(Err(error)) if error.is_refused() => why = Unconnected::NobodyListens,
+                Ok(Err(error)) if error.is_refused() => why = ConnectFailure::ConnectionRefused,
                 Ok(Err(_)) | Err(_) => {}
             }
         }
@@ -155,7 +155,7 @@ impl Link {
             return vec![SocketAddr::new(ip, port)];
         }
         if self.resolved.borrow().is_empty() {
-            let _turn = self.lookups.take().await;
+            let _lookup_lock = self.lookups.take().await;
             let found = blocking::run(move || net::resolve(&host, port)).await;
             self.resolved.replace(found.unwrap_or_default());
         }
@@ -169,7 +169,7 @@ impl Link {
         };
         let incarnation = greet(reader, writer, &hello).await?;
         self.local
-            .tell(PeerEvent::Reached(&self.address, incarnation));
+            .emit(PeerEvent::Reached(&self.address, incarnation));
         Ok(())
     }
 
@@ -193,11 +193,11 @@ impl Link {
     }
 }
 
-/// Without receipts a connection over a way that was cut would look sound for as long as TCP tries.
-async fn take_receipts(mut reader: Reader) -> Result<Infallible, StreamEnd> {
+/// Reads the peer's receipts. Without receipts, a connection across a broken network would look healthy for as long as TCP retransmits.
+async fn read_receipts(mut reader: Reader) -> Result<Infallible, StreamEnd> {
     loop {
         read_frame(&mut reader, &[FrameKind::Receipt]).await?;
-        // They are rare; a flood of them is not worth the core.
+        // Receipts are rare. The sleep keeps a flood of them from occupying the core.
         sleep(Duration::from_millis(1)).await;
     }
 }

@@ -9,7 +9,7 @@ use super::refusal::Refusal;
 use super::transport::PeerTransport;
 use corelog_base::config::HostPort;
 
-/// Whose message it is.
+/// The node that sent a message.
 #[derive(Clone, Debug)]
 pub struct Sender {
     pub identity: Identity,
@@ -19,13 +19,13 @@ pub struct Sender {
 #[derive(Debug)]
 pub enum PeerEvent<'a> {
     Message(&'a Sender, PeerMessage),
-    /// A connection to it has just closed. `Gone` or `Reached` usually follows.
+    /// A connection to this address has just closed. `Gone` or `Reached` usually follows.
     Disconnected(&'a HostPort),
-    /// A connection to it has closed, and nobody listens there any more.
+    /// A connection to this address has closed, and no process listens there any more.
     Gone(&'a HostPort),
-    /// The process of this incarnation listens there.
+    /// The process with this incarnation id has accepted a connection at this address.
     Reached(&'a HostPort, u128),
-    /// It has refused this node's hello.
+    /// The node at this address has rejected this node's hello.
     Refused(&'a HostPort, Refusal),
 }
 
@@ -56,7 +56,7 @@ impl LocalEnd {
         self.identity.borrow_mut().clone_from(identity);
     }
 
-    pub fn tell(&self, event: PeerEvent<'_>) {
+    pub fn emit(&self, event: PeerEvent<'_>) {
         (self.on_event)(event);
     }
 }

@@ -14,7 +14,7 @@ pub enum PeerMessage {
     HeartbeatAnswer(HeartbeatAnswer, Option<Heard>),
     /// To an empty node: an image in which it is a member. To a broker whose disk hangs: the image to show its clients.
     Welcome(Snapshot),
-    /// To the process of this incarnation, which may not be the one that listens at its address.
+    /// Rejects the process with this incarnation id. Another process may be listening at its address.
     Refused(u128, Refusal),
     Raft(RaftMessage),
     Propose(Proposal),
@@ -40,37 +40,37 @@ impl PeerMessage {
     }
 }
 
-/// From every node to every voter. From a node that is no member it also asks to become one.
+/// Every node sends heartbeats to every voter. The heartbeat of a node that is not a member is also its request to join.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize,
 )]
 pub struct Heartbeat {
-    /// The registration under which its shards are ready to lead.
+    /// The broker epoch in which the sender's shards are ready to lead partitions.
     pub serves_in: Option<BrokerEpoch>,
-    /// Of its image.
+    /// The version of the sender's metadata image.
     pub version: ImageVersion,
-    /// By its own monotonic clock.
+    /// The send time on the sender's monotonic clock.
     pub sent_ns: u64,
 }
 
-/// A member's word that it has heard a heartbeat. Leases rest on these.
+/// A member's acknowledgement of a heartbeat. Brokers derive their leases from these acknowledgements.
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct Heard {
-    /// Of the heartbeat.
+    /// The incarnation id of the heartbeat's sender.
     pub incarnation: u128,
     pub sent_ns: u64,
-    /// Of who answers.
+    /// The Raft term of the acknowledging member.
     pub term: u64,
     pub session_timeout_ms: u64,
-    /// From the leader: its last entry, committed or not.
+    /// Set only by the Raft leader: its last log entry, whether committed or not.
     pub last_entry: Option<ImageVersion>,
-    /// To the leader: how long ago each node's last heartbeat came.
+    /// Sent to the Raft leader: the time since each node's last heartbeat arrived.
     pub silences_ms: Vec<(NodeId, u64)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub enum HeartbeatAnswer {
-    /// It has no cluster either, and would form one of these voters.
+    /// The responding node has no cluster yet, and would form a cluster with these voters.
     Empty {
         asker_incarnation: u128,
         voters: Vec<NodeId>,
@@ -81,7 +81,7 @@ pub enum HeartbeatAnswer {
     Leader(LeaderReport),
 }
 
-/// What only the leader knows.
+/// The state of the quorum, which only the Raft leader knows.
 #[derive(
     Clone, Debug, Default, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize,
 )]
@@ -94,23 +94,23 @@ pub struct LeaderReport {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct MemberProgress {
     pub node: NodeId,
-    /// The last entry that it has stored.
+    /// The index of the last Raft entry that the member has stored.
     pub matched: u64,
-    /// `None`: it was never heard.
+    /// The time since the leader last heard from the member. `None` if it never has.
     pub silent_ms: Option<u64>,
-    /// It is heard, and not far behind.
+    /// The member is in contact with the leader and does not lag far behind.
     pub is_following: bool,
 }
 
-/// A change that is to be the entry right after the image that it was planned on, or none at all.
+/// A metadata change. The leader appends it only as the entry directly after `based_on`, the image version that it was planned against.
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct Proposal {
     pub based_on: ImageVersion,
-    /// Empty: the node takes its last proposal back.
+    /// An empty change withdraws the node's last proposal.
     pub change: Vec<u8>,
 }
 
-/// One entry of the metadata log, also as it is stored.
+/// One entry of the metadata log, both on the wire and on disk.
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct Entry {
     pub index: u64,
@@ -120,7 +120,7 @@ pub struct Entry {
     pub change: Vec<u8>,
 }
 
-/// The image after the entry `index`, as one change; also as it is stored.
+/// The metadata image after entry `index`, encoded as one change. It has the same format on the wire and on disk.
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct Snapshot {
     pub index: u64,
@@ -128,7 +128,7 @@ pub struct Snapshot {
     pub change: Vec<u8>,
 }
 
-/// The fields of `raft::eraftpb::Message` that are used. Who sent it is in the connection's hello.
+/// The fields of `raft::eraftpb::Message` that Corelog uses. The connection's hello identifies the sender.
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct RaftMessage {
     pub kind: RaftKind,
@@ -140,7 +140,7 @@ pub struct RaftMessage {
     pub commit_term: u64,
     pub reject: bool,
     pub reject_hint: u64,
-    /// Tells the questions for the commit index apart.
+    /// Identifies a ReadIndex request, which asks for the commit index.
     pub context: Option<u128>,
 }
 

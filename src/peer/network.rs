@@ -19,14 +19,14 @@ use corelog_io::mesh::ForeignSender;
 use corelog_io::net::BoundListener;
 use corelog_io::turns::Turns;
 
-/// A link that has not been used for so long is closed.
+/// A link that has been unused for this long is closed.
 const UNUSED_MAX: Duration = Duration::from_secs(10);
 
 pub struct PeerNetwork {
     local: Rc<LocalEnd>,
     acceptor: Rc<Acceptor>,
     lookups: Rc<Turns>,
-    /// At the limit messages to further addresses are dropped.
+    /// The most links. At the limit, messages to further addresses are dropped.
     links_max: usize,
     links: BTreeMap<HostPort, RunningLink>,
 }
@@ -38,7 +38,7 @@ struct RunningLink {
 }
 
 impl PeerNetwork {
-    /// `on_event` is called by tasks of this executor, and never from within a call of this type.
+    /// Tasks of this executor call `on_event`. It is never called from inside a method of `PeerNetwork`.
     pub fn start(
         identity: Identity,
         listener: Option<BoundListener>,
@@ -66,12 +66,12 @@ impl PeerNetwork {
         }
     }
 
-    /// From now on connections for shards are passed on through these lanes.
+    /// Sets the queues through which accepted connections are passed to their shards.
     pub fn set_shards(&self, shards: Vec<ForeignSender<ShardStream>>) {
         self.acceptor.set_shards(shards);
     }
 
-    /// The shards of all registered brokers. The limit on connections from followers grows with it.
+    /// Sets the total shard count of all registered brokers. The limit on connections from followers grows with that count.
     pub fn set_cluster_shard_count(&self, count: usize) {
         self.acceptor.set_cluster_shard_count(count);
     }
@@ -82,7 +82,7 @@ impl PeerNetwork {
         self.local.transport.set_broker_count(count);
     }
 
-    /// A node that has got a cluster says hello anew.
+    /// Updates this node's identity. If its cluster id has changed, the links reconnect to send a new hello.
     pub fn set_identity(&mut self, identity: &Identity) {
         if self.local.identity().cluster != identity.cluster {
             self.links.clear();
@@ -90,7 +90,7 @@ impl PeerNetwork {
         self.local.set_identity(identity);
     }
 
-    /// Does not wait, and does not say whether the message arrives.
+    /// Queues the message without waiting. Delivery is neither guaranteed nor reported.
     pub fn send(&mut self, to: HostPort, message: &PeerMessage, now: Monotonic) {
         if self.links.len() >= self.links_max && !self.links.contains_key(&to) {
             return;
@@ -151,8 +151,8 @@ mod tests {
                 refusals.clone(),
                 |_| {},
             );
-            let (lane, mut streams) = foreign_lane(1);
-            network.set_shards(vec![lane]);
+            let (queue, mut streams) = foreign_lane(1);
+            network.set_shards(vec![queue]);
             network.set_cluster_shard_count(CLUSTER_SHARD_COUNT);
             let metrics = MetricsRegistry::new(1).shard(ShardId(0));
             let shard_metrics = metrics.clone();

@@ -8,10 +8,10 @@ use corelog_base::config::HostPort;
 use corelog_base::model::NodeId;
 use corelog_metadata::ClusterId;
 
-/// Refusals that are remembered as logged. Beyond it they are only counted.
+/// The most distinct rejections that are remembered as logged. Further rejections are counted but not logged.
 const LOGGED_MAX: usize = 1024;
 
-/// Each reads right at both ends.
+/// The reason for rejecting a peer. Each message is worded to make sense in the logs of both nodes.
 #[derive(
     Clone, Debug, PartialEq, Eq, thiserror::Error, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize,
 )]
@@ -57,7 +57,7 @@ pub enum Refusal {
 }
 
 impl Refusal {
-    /// Its label in the metrics.
+    /// The reason's label in the metrics.
     pub fn reason(&self) -> &'static str {
         match self {
             Self::Version { .. } => "version",
@@ -77,12 +77,12 @@ impl Refusal {
     }
 
     pub fn body(why: impl ToString) -> Self {
-        // It goes back in a verdict, which is short.
+        // The text is sent back in a verdict frame, whose size is limited.
         Self::Body(why.to_string().chars().take(200).collect())
     }
 }
 
-/// What this node has refused. A clone counts in the same place, on any thread.
+/// Counts this node's rejections of peers. Clones share the counts, and any thread may use them.
 #[derive(Clone, Debug, Default)]
 pub struct RefusalCounts(Arc<Mutex<Counts>>);
 
@@ -100,7 +100,7 @@ impl RefusalCounts {
         tracing::debug!(%from, %refusal, "a peer connected before the shards started");
     }
 
-    /// Counts it, and logs the first of its kind from that peer.
+    /// Counts the rejection, and logs it if it is the first of its kind for that peer.
     pub fn note(&self, from: IpAddr, refusal: &Refusal) {
         let node = match refusal {
             Refusal::OtherCluster { node, .. } | Refusal::NodeIdInUse { node, .. } => Some(*node),

@@ -44,7 +44,7 @@ pub struct Report {
 pub struct FollowerStatus {
     /// Consumers read from follower replicas of this shard, so the shard wants each new high watermark at once.
     pub has_consumers: bool,
-    /// This item comes last, because earlier releases look for it only there.
+    /// The disk guard level of the follower. Its item comes last in a report, because earlier releases look for it only there.
     pub guard_level: u64,
 }
 
@@ -119,7 +119,7 @@ pub enum FromFollower {
     Subscribe(Position),
     /// A damaged follower asks for a repair. It deletes these offsets once the leader has read them successfully in its own log.
     AskRefill(Span),
-    /// The log is durable up to here.
+    /// The follower's log is durable up to this offset.
     Acknowledge(Offset),
     Cancel,
     /// The log is compacted up to here. Holds until the subscription ends. Needs `ClusterLevel::DiskFaults`.
@@ -178,7 +178,7 @@ pub enum Cut {
     Diverged(LogEnd),
     /// The follower's log ends before the leader's log starts. The follower discards its log and restarts at this offset.
     StartOver(Offset),
-    /// The leader can restore the follower's records from this offset on.
+    /// Repair: the leader can restore the follower's records from this offset on.
     Refill(Offset),
     /// Like `StartOver`, but the remote store has the records below this offset, so the follower resets from there. Needs
     /// `ClusterLevel::Tiering`.

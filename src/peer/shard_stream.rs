@@ -14,7 +14,7 @@ use corelog_io::descriptors::DescriptorPlace;
 use corelog_io::executor::timeout;
 use corelog_io::net::{self, Accepted, Connection};
 
-/// A connection on its way to the shard that its hello has named; that is read, and not answered.
+/// An accepted connection that is being passed to the shard that its hello names. The hello has been read but not yet answered.
 pub struct ShardStream {
     socket: Accepted,
     place: DescriptorPlace,
@@ -41,7 +41,7 @@ impl ShardStream {
         self.hello.target
     }
 
-    /// Answers the hello from the executor that calls, and has `serve` do the rest.
+    /// Answers the hello on the calling executor, and then passes the connection to `serve`.
     pub async fn serve(
         self,
         metrics: &ShardMetrics,
@@ -61,7 +61,7 @@ impl ShardStream {
         drop(self.place);
     }
 
-    /// The other end: completes when that shard of the node at `to` has answered.
+    /// Connects to the shard `target` of the node at `to`. Completes when that shard has accepted the hello.
     pub async fn connect(
         from: Identity,
         to: HostPort,

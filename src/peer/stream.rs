@@ -10,12 +10,12 @@ use corelog_io::archive;
 use corelog_io::executor::timeout;
 use corelog_io::net::{Reader, Writer};
 
-/// A connection on which no whole frame arrives or leaves for so long is closed.
+/// A connection is closed if reading or writing one frame takes longer than this.
 pub(super) const SILENCE_MAX: Duration = Duration::from_secs(3);
 
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Why a connection is over.
+/// The reason why a connection ended.
 #[derive(Debug, thiserror::Error)]
 pub enum StreamEnd {
     #[error("the connection closed or timed out")]
@@ -24,7 +24,7 @@ pub enum StreamEnd {
     Refused(#[from] Refusal),
 }
 
-/// Takes the next frame, and no byte behind it.
+/// Reads the next frame, and no byte beyond it.
 pub(super) async fn read_frame(
     reader: &mut Reader,
     expected: &[FrameKind],
@@ -43,7 +43,7 @@ pub(super) async fn read_frame(
         .unwrap_or(Err(StreamEnd::Closed))
 }
 
-/// Completes when the kernel has the frame.
+/// Completes when the kernel has accepted the whole frame.
 pub(super) async fn write_frame(
     writer: &mut Writer,
     kind: FrameKind,
@@ -57,7 +57,7 @@ pub(super) async fn write_frame(
     }
 }
 
-/// Completes with the incarnation of who listens.
+/// Sends the hello and returns the incarnation id of the accepting node.
 pub(super) async fn greet(
     reader: &mut Reader,
     writer: &mut Writer,

@@ -20,7 +20,7 @@ pub const PARTITIONS_PER_REQUEST_MAX: usize = 512;
 /// The longest string of the Kafka protocol.
 pub const TRANSACTIONAL_ID_BYTES_MAX: usize = i16::MAX as usize;
 
-/// The most that the items of one message may add up to, by their `size_bytes_max`. The rest of the frame is for the message's own fields.
+/// The limit on the summed `size_bytes_max` of one message's items. The rest of the frame is for the message's own fields.
 pub const ITEM_BYTES_PER_MESSAGE_MAX: usize = PIECE_BYTES - 64;
 
 /// The most padding that rkyv puts before a string or a list.
@@ -67,7 +67,7 @@ pub struct Verify {
     pub producer_id: i64,
     pub producer_epoch: i16,
     pub partition: TopicPartition,
-    /// The coordinator adds the partition to the transaction, instead of only looking for it there.
+    /// With `transaction.version` 2, the coordinator adds the partition to the transaction instead of only verifying it.
     pub is_v2: bool,
 }
 
@@ -78,7 +78,7 @@ pub struct WriteMarkers {
     pub coordinator_epoch: i32,
     pub is_commit: bool,
     pub is_v2: bool,
-    /// Each with the leader epoch that the coordinator knows.
+    /// The partitions, each with the leader epoch that the coordinator knows.
     pub partitions: Vec<(TopicPartition, LeaderEpoch)>,
 }
 

@@ -27,7 +27,7 @@ struct MutualTls {
 }
 
 impl PeerTransport {
-    /// Reads the stores, so it blocks.
+    /// Blocks while it reads the key store and the trust store.
     pub fn with_tls(config: PeerTlsConfig) -> Result<Self, TlsError> {
         let stores = ServerTls::load_for_nodes("peer", config.settings.clone())?;
         Ok(Self(Some(Arc::new(MutualTls {
@@ -149,7 +149,7 @@ impl MutualTls {
     }
 }
 
-/// `name` is what the mapping rules make of the other's subject.
+/// Whether the certificate `other` belongs to a node. `name` is the result of applying the principal mapping rules to its subject.
 fn is_node(
     config: &PeerTlsConfig,
     own_subject: &str,

@@ -21,7 +21,7 @@ pub trait ScramLookup: Fn(&str, ScramMechanism) -> Option<ScramCredential> {}
 
 impl<F: Fn(&str, ScramMechanism) -> Option<ScramCredential>> ScramLookup for F {}
 
-/// Who has logged in.
+/// The result of a successful login.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
     pub principal: Principal,
@@ -29,7 +29,7 @@ pub struct Identity {
     pub expires_at: Option<TimestampMs>,
 }
 
-/// Any number of threads may share it.
+/// Checks the logins of one listener. Any number of threads may share it.
 pub struct Authenticator {
     pub(super) mechanisms: Vec<Mechanism>,
     pub(super) plain_users: PlainUsers,

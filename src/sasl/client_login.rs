@@ -4,7 +4,7 @@ use super::mechanism::Mechanism;
 use super::scram::client::{Proved, Started};
 use super::{oauth_bearer, plain};
 
-/// How much of a server's reason for refusing a token is kept.
+/// The most bytes that the client keeps of a server's reason for rejecting a token.
 const REASON_BYTES_MAX: usize = 256;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -37,7 +37,7 @@ enum State {
 }
 
 impl ClientLogin {
-    /// Also returns the first message to send.
+    /// Starts a login with a password. Also returns the first message to send.
     pub fn with_password(
         mechanism: Mechanism,
         user: &str,

@@ -16,7 +16,7 @@ use corelog_base::model::{Principal, TimestampMs};
 /// A larger token is refused before it is parsed.
 const TOKEN_BYTES_MAX: usize = 64 * 1024;
 
-/// What the claims of a token must satisfy.
+/// The requirements for a token's claims.
 pub(super) struct ClaimRules {
     pub issuer: String,
     pub audiences: Vec<String>,

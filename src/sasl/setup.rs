@@ -17,7 +17,7 @@ use corelog_io::{fs, tls};
 
 const SUPPORTED: &str = "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER";
 
-/// Kafka's classes whose work Corelog does. Any other class would decide differently who may log in.
+/// Corelog implements the Kafka classes listed below. Any other class could apply different rules for who may log in.
 const KAFKA_PACKAGE: &str = "org.apache.kafka.common.security.";
 const BUILT_IN_CLASSES: [&str; 6] = [
     "plain.internals.PlainServerCallbackHandler",

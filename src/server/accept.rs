@@ -26,16 +26,16 @@ use corelog_io::net::{Accepted, Listener};
 use corelog_io::recv::RecvPool;
 use corelog_shard::runtime::Shard;
 
-/// How long a listener accepts nothing after the system was short of something for it.
+/// How long a listener pauses after `accept` has failed, for example for lack of file descriptors.
 const ACCEPT_PAUSE_MS: u64 = 100;
 
-/// How often connections are looked over for those that take too long.
+/// The interval at which the shard checks its connections for timeouts.
 const SWEEP_MS: u64 = 250;
 
 /// While requests wait for memory, long polls are ended this often. Their consumers fetch again at once.
 const LONG_POLL_END_INTERVAL: Duration = Duration::from_millis(50);
 
-/// At most one line in this time tells of connections that were closed for what they sent.
+/// The minimum interval between two log lines of the same kind about rejected or closed connections.
 const REJECTION_LOG_INTERVAL_MS: u64 = 1_000;
 
 /// A connection over its address's rate quota is closed after at most this time, which slows its client down. A shard holds at most
@@ -51,9 +51,9 @@ const UNANSWERED_MAX: Duration = Duration::from_secs(1);
 
 pub struct Server {
     state: Rc<State>,
-    /// One for each listener, which it holds.
+    /// One accept task per listener. Each task owns its listener.
     accepting: RefCell<Vec<Task<()>>>,
-    /// Ends when the server is dropped.
+    /// The task that runs `free_request_memory`. It ends when the server is dropped.
     _freeing: Task<()>,
 }
 
@@ -69,30 +69,29 @@ struct State {
     pending_logins: Rc<PendingLogins>,
     over_quota: DescriptorShare,
     is_draining: Cell<bool>,
-    rejections: RareLine,
-    refusals: RareLine,
-    accept_failures: RareLine,
+    rejections: LogRateLimiter,
+    refusals: LogRateLimiter,
+    accept_failures: LogRateLimiter,
 }
 
-/// Lines of one kind, of which there is at most one each `REJECTION_LOG_INTERVAL_MS`: a flood of connections must not become a flood of
-/// lines.
+/// Limits one kind of log line to one per `REJECTION_LOG_INTERVAL_MS`, so that a flood of connections cannot flood the log.
 #[derive(Default)]
-struct RareLine {
+struct LogRateLimiter {
     logged_at: Cell<Option<Monotonic>>,
-    unlogged: Cell<u64>,
+    suppressed: Cell<u64>,
 }
 
-impl RareLine {
-    /// Whether a line is due, and how many were left out since the last one.
-    fn turn(&self, now: Monotonic) -> Option<u64> {
+impl LogRateLimiter {
+    /// If a line may be logged now, returns how many lines were suppressed since the last one. Otherwise counts this line as suppressed.
+    fn try_log(&self, now: Monotonic) -> Option<u64> {
         let interval = Duration::from_millis(REJECTION_LOG_INTERVAL_MS);
         let is_soon = |at| now.since(at) < interval;
         if self.logged_at.get().is_some_and(is_soon) {
-            self.unlogged.set(self.unlogged.get() + 1);
+            self.suppressed.set(self.suppressed.get() + 1);
             return None;
         }
         self.logged_at.set(Some(now));
-        Some(self.unlogged.take())
+        Some(self.suppressed.take())
     }
 }
 
@@ -113,9 +112,9 @@ impl Server {
             rules,
             over_quota: DescriptorShare::new(OVER_QUOTA_HELD_MAX),
             is_draining: Cell::new(false),
-            rejections: RareLine::default(),
-            refusals: RareLine::default(),
-            accept_failures: RareLine::default(),
+            rejections: LogRateLimiter::default(),
+            refusals: LogRateLimiter::default(),
+            accept_failures: LogRateLimiter::default(),
         });
         executor::spawn_local(state.clone().sweep()).detach();
         let freeing = executor::spawn_local(state.clone().free_request_memory());
@@ -126,14 +125,14 @@ impl Server {
         }
     }
 
-    /// Accepts connections from now on.
+    /// Starts accepting connections on `listener`.
     pub fn listen(&self, listener: Listener, context: ApiContext) {
         let accepting = executor::spawn_local(self.state.clone().accept(listener, context));
         self.accepting.borrow_mut().push(accepting);
     }
 
-    /// Accepts nothing more; returns when every request that had arrived is answered, at the latest after `limit`. The listeners are closed
-    /// then.
+    /// Stops accepting connections and waits up to `limit` until all received requests are answered. Then closes the connections and the
+    /// listeners.
     pub async fn drain(&self, limit: Duration) {
         let State {
             shard,
@@ -168,11 +167,11 @@ impl State {
             let accepted = match listener.accept().await {
                 Ok(accepted) => accepted,
                 Err(error) => {
-                    // A connection that broke before it was accepted is gone from the queue; whatever else it was, the next call meets
-                    // the same.
+                    // A connection that broke before it was accepted has left the backlog. Any other error would recur on the next call, so
+                    // the loop pauses.
                     if !error.is_disconnect() {
-                        if let Some(unlogged) = self.accept_failures.turn(self.now()) {
-                            tracing::warn!(%error, unlogged_before = unlogged, "cannot accept a connection");
+                        if let Some(suppressed) = self.accept_failures.try_log(self.now()) {
+                            tracing::warn!(%error, unlogged_before = suppressed, "cannot accept a connection");
                         }
                         executor::sleep(Duration::from_millis(ACCEPT_PAUSE_MS)).await;
                     }
@@ -287,7 +286,7 @@ impl State {
         }
     }
 
-    /// Meanwhile further connections wait in the listener's backlog.
+    /// Waits as long as the connection rate limits require. Meanwhile further connections wait in the listener's backlog.
     async fn pause_for_rate(&self, listener: usize) {
         let mut pause = self
             .rules
@@ -314,15 +313,15 @@ impl State {
 
     fn refuse(&self, peer: SocketAddr, reason: &str) {
         self.shard.metrics().count(Counter::ConnectionsRefused, 1);
-        if let Some(unlogged) = self.refusals.turn(self.now()) {
-            tracing::warn!(%peer, unlogged_before = unlogged, "connection refused: {reason}");
+        if let Some(suppressed) = self.refusals.try_log(self.now()) {
+            tracing::warn!(%peer, unlogged_before = suppressed, "connection refused: {reason}");
         }
     }
 
     fn note_rejection(&self, peer: SocketAddr, end: &ConnectionEnd) {
         self.shard.metrics().count(Counter::ConnectionsRejected, 1);
-        if let Some(unlogged) = self.rejections.turn(self.now()) {
-            tracing::warn!(%peer, reason = %end, unlogged_before = unlogged, "connection closed");
+        if let Some(suppressed) = self.rejections.try_log(self.now()) {
+            tracing::warn!(%peer, reason = %end, unlogged_before = suppressed, "connection closed");
         }
     }
 
@@ -330,11 +329,11 @@ impl State {
         if self.is_draining.get() {
             return;
         }
-        if let Some(unlogged) = self.refusals.turn(self.now()) {
+        if let Some(suppressed) = self.refusals.try_log(self.now()) {
             tracing::warn!(
                 %peer,
                 connections_max = connections_max.min(self.descriptors.count_max()),
-                unlogged_before = unlogged,
+                unlogged_before = suppressed,
                 "connection refused: too many connections (the limit is max.connections, or lower \
                  if the open file limit requires it)"
             );

@@ -5,7 +5,7 @@ use crate::in_flight::{ConnectionQuota, Permit, Unfinished};
 use corelog_api::reply_budget::{HeldReply, ReplyBudget, ReplySize};
 use corelog_shard::router::Router;
 
-/// The bounds that one connection is under.
+/// One connection's limits on in-flight requests and unsent responses.
 #[derive(Clone)]
 pub struct Admission {
     pub quota: ConnectionQuota,
@@ -13,7 +13,7 @@ pub struct Admission {
 }
 
 impl Admission {
-    /// Completes when the connection may receive more of a frame that takes `wanted_bytes` then, which `unfinished` holds from here on.
+    /// Waits until the connection may receive more of a frame, which will then occupy `wanted_bytes`. Charges those bytes to `unfinished`.
     pub async fn ready_to_receive(
         &self,
         router: &Router,
@@ -24,7 +24,7 @@ impl Admission {
         router.ready().await;
     }
 
-    /// Completes when a request with such a reply may be dispatched, which must then be done without another wait.
+    /// Waits until a request with this response size may be dispatched. The caller must then dispatch it without awaiting anything else.
     pub async fn ready_to_dispatch(&self, router: &Router, reply: ReplySize) {
         loop {
             if let Some(lack) = self.quota.lack() {
@@ -39,7 +39,7 @@ impl Admission {
         }
     }
 
-    /// Takes what a request of `bytes` needs, which `received` has held until now.
+    /// Reserves the quota for one request and its response. The request's `bytes` move out of the permit `received`.
     pub fn take(&self, received: &mut Permit, bytes: usize, reply: ReplySize) -> Admitted {
         Admitted {
             permit: received.split_request(bytes),
@@ -48,7 +48,7 @@ impl Admission {
     }
 }
 
-/// What a request holds that is under way, until its reply is sent.
+/// The quota that an in-flight request holds until its response is sent.
 pub struct Admitted {
     pub permit: Permit,
     pub reply: HeldReply,
@@ -71,9 +71,9 @@ mod tests {
     use corelog_io::mesh::seats;
     use corelog_shard::command::Message;
 
-    /// Each connection has received one buffer of small requests, all of them for a shard that is busy.
+    /// Each connection has received one buffer of small requests, all addressed to a busy shard.
     #[test]
-    fn frames_of_received_buffers_are_admitted_one_by_one_and_a_lane_never_holds_more_than_its_bound()
+    fn buffered_requests_are_admitted_one_by_one_and_a_mesh_queue_never_exceeds_its_limit()
      {
         const CONNECTIONS: usize = 300;
         const FRAMES: usize = 1000;

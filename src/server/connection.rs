@@ -29,7 +29,7 @@ use corelog_io::net::{Connection, NetError, Reader, Writer};
 use corelog_io::recv::RecvPool;
 use corelog_shard::send_turns::{PIECE_BYTES, SendTurns};
 
-/// How long replies may still be sent on a connection whose client sends nothing more. What is then not answered never is.
+/// How long the broker keeps sending responses after it has stopped receiving on a connection. Responses not sent by then are dropped.
 const REPLIES_AFTER_END_MS: u64 = 30_000;
 
 /// The pause before a connection whose quota is used up is closed, so that its client does not reconnect in a tight loop.
@@ -51,7 +51,7 @@ pub enum ConnectionEnd {
 }
 
 impl ConnectionEnd {
-    /// Nobody's fault: the peer went away.
+    /// Whether the client simply disconnected, which is not logged as an error.
     pub fn is_ordinary(&self) -> bool {
         match self {
             Self::Receive(ReceiveError::Net(error)) => error.is_disconnect(),
@@ -108,7 +108,7 @@ pub async fn serve(
         &pace,
         &entry.presence,
     );
-    // What has been asked can no longer be answered once sending has ended, and what is received may wait for that for ever.
+    // If sending ends first, no request can be answered any more. Receiving could then wait forever for quota, so it is dropped.
     let first = future::or(async { First::Received(receiving.await) }, async {
         First::Sent((&mut replies).await)
     });
@@ -119,7 +119,7 @@ pub async fn serve(
                 executor::sleep(QUOTA_CLOSE_DELAY).await;
             }
             order.close();
-            // A request may wait for other clients, longer than is of use to one that has gone.
+            // A request such as JoinGroup can wait a long time for other clients, which is pointless once its own client has gone.
             let limit = Duration::from_millis(REPLIES_AFTER_END_MS);
             (received, executor::timeout(limit, replies).await)
         }
@@ -147,7 +147,7 @@ async fn receive(
     let router = context.shard.router();
     let mut unfinished = Unfinished::default();
     loop {
-        // A muted connection reads nothing, so it holds none of the memory for requests.
+        // A connection that a client quota has muted reads nothing, so it holds no request memory.
         let unmuted = context.throttle.unmuted(&context.shard, &context.principal);
         presence.without_haste(context.shard.clock(), unmuted).await;
         let wanted_bytes = receiver.wanted_bytes();
@@ -251,7 +251,7 @@ async fn receive(
                 let drained = order.drained();
                 presence.without_haste(context.shard.clock(), drained).await;
             }
-            // A buffer holds thousands of small requests, and other connections wait.
+            // One buffer can hold thousands of small requests, so yield to the other connections.
             executor::yield_if_needed().await;
         }
     }
@@ -308,7 +308,7 @@ async fn send_replies(
     Ok(())
 }
 
-/// Sends replies one behind the other; says whether the connection must be closed after them.
+/// Sends the responses in order. Returns whether the connection must be closed afterwards.
 async fn send(
     writer: &mut Writer,
     ready: &[Completed],

@@ -13,7 +13,7 @@ use corelog_metadata::{ClientQuotas, QuotaEntity, QuotaName};
 
 const IP_QUOTA_KEY: &str = "connection_creation_rate";
 
-/// Addresses whose rate is tracked. At the limit, a further address is subject only to the other limits.
+/// The most addresses whose rate is tracked. At the limit, a further address is subject only to the other limits.
 const ADDRESSES_MAX: usize = 65_536;
 
 const FORGET_INTERVAL: Duration = Duration::from_secs(1);

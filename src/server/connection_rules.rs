@@ -1,4 +1,4 @@
-//! What all shards share to decide which new connections they serve: limits, and the login of each SASL listener.
+//! The state that all shards share to admit new connections: the limits, and the login state of each SASL listener.
 
 use std::io;
 use std::sync::{Arc, OnceLock};
@@ -12,7 +12,7 @@ use corelog_io::descriptors::DescriptorShare;
 use corelog_io::worker_pool::WorkerPool;
 use corelog_sasl::{Authenticator, SetupError};
 
-/// Password and token checks get one thread for this many shards, and at least one.
+/// Password and token checks get one worker thread per this many shards, and at least one thread.
 const SHARDS_PER_LOGIN_WORKER: usize = 4;
 
 #[derive(Debug, thiserror::Error)]

@@ -15,7 +15,7 @@ use corelog_base::protocol::frame::{self, FrameError, Next, SIZE_PREFIX_BYTES};
 use corelog_io::net::{NetError, Reader};
 use corelog_io::recv::{RecvBuf, RecvPool};
 
-/// Frames up to this size share a receive buffer, and one read takes as much; a larger frame is read into a buffer of its own.
+/// Frames up to this size share a receive buffer. A larger frame is read into its own buffer.
 const SHARED_BUFFER_FRAME_BYTES_MAX: usize = 64 * 1024;
 
 #[derive(Debug, thiserror::Error)]
@@ -34,15 +34,15 @@ pub struct FrameReceiver {
     pool: RecvPool,
     buffer: RecvBuf,
     frame_bytes_max: usize,
-    /// The largest frame that was received whole.
-    proven_bytes: usize,
-    /// The room for frames that share a buffer: more where reads fill it, less where they do not.
+    /// The size of the largest complete frame that this connection has delivered.
+    largest_frame_bytes: usize,
+    /// The read size for frames that share a buffer. It doubles when a read fills it, and halves when a read uses less than a quarter.
     shared_bytes: usize,
 }
 
-/// What one step of receiving led to.
+/// The result of one read from the socket.
 pub enum Received {
-    /// Bytes came, but no frame is whole yet.
+    /// Bytes arrived, but no frame is complete yet.
     Part,
     /// Whole frames, without their length prefixes.
     Frames(Frames),
@@ -57,7 +57,7 @@ impl FrameReceiver {
             pool,
             buffer,
             frame_bytes_max,
-            proven_bytes: 0,
+            largest_frame_bytes: 0,
             shared_bytes: RECV_BUF_BYTES_MIN,
         }
     }
@@ -67,7 +67,7 @@ impl FrameReceiver {
         !self.buffer.is_empty()
     }
 
-    /// How much the frame under way lacks, as far as its length is known.
+    /// The bytes that the current frame still lacks, or 0 if its length is not known yet.
     pub fn missing_bytes(&self) -> usize {
         match frame::next(self.buffer.bytes(), self.frame_bytes_max) {
             Ok(Next::Partial { size_bytes }) => size_bytes - self.buffer.len(),
@@ -75,8 +75,8 @@ impl FrameReceiver {
         }
     }
 
-    /// Memory that the frame under way takes with the next step, if that is more than the smallest buffer, which every connection has; 0
-    /// if it is not. The caller asks its quota first. A buffer that was taken for what came before counts once there is such a frame.
+    /// The memory that the current frame will occupy after the next read, which the caller must first reserve in its quota. Returns 0 if the
+    /// frame fits into the smallest buffer, which every connection has. A large buffer that was taken in advance counts once a frame needs it.
     pub fn wanted_bytes(&self) -> usize {
         let needed_bytes = self.buffer.len() + self.missing_bytes();
         let capacity = self.wanted_capacity().unwrap_or(self.buffer.capacity());
@@ -86,7 +86,7 @@ impl FrameReceiver {
         }
     }
 
-    /// Receives once. Cancelling it loses nothing.
+    /// Reads from the socket once. This is cancel-safe.
     pub async fn receive(&mut self, reader: &mut Reader) -> Result<Received, ReceiveError> {
         if let Some(capacity) = self.wanted_capacity() {
             let mut larger = self.pool.take(capacity);
@@ -127,12 +127,13 @@ impl FrameReceiver {
         }
     }
 
-    /// A large frame is read up to its end: to take more before its length is known would be a copy later.
+    /// Whether the connection has sent only small frames. Otherwise reads stay small, because any part of a large frame that is read before
+    /// its length is known must be copied later.
     fn takes_small_frames(&self) -> bool {
-        self.proven_bytes <= SHARED_BUFFER_FRAME_BYTES_MAX
+        self.largest_frame_bytes <= SHARED_BUFFER_FRAME_BYTES_MAX
     }
 
-    /// The capacity that the buffer must be exchanged for, if it must.
+    /// The capacity of the larger buffer that the current frame needs, or `None` if the current buffer is enough.
     fn wanted_capacity(&self) -> Option<usize> {
         let needed_bytes = match frame::next(self.buffer.bytes(), self.frame_bytes_max) {
             Ok(Next::Partial { size_bytes }) => size_bytes,
@@ -142,16 +143,17 @@ impl FrameReceiver {
         if needed_bytes <= self.buffer.capacity() && !is_full {
             return None;
         }
-        let earned_bytes = (self.buffer.len() * 2)
-            .max(self.proven_bytes)
+        let allowed_bytes = (self.buffer.len() * 2)
+            .max(self.largest_frame_bytes)
             .max(RECV_BUF_BYTES_MIN);
-        let capacity = needed_bytes.min(earned_bytes);
+        let capacity = needed_bytes.min(allowed_bytes);
         (capacity > self.buffer.capacity()).then_some(capacity)
     }
 
     fn take_frames(&mut self) -> Result<Frames, ReceiveError> {
-        // Nobody counts a buffer that waits for what may come. Without a large one the first bytes of a large frame are copied.
-        let next_capacity = match self.proven_bytes.max(self.shared_bytes) {
+        // No quota covers a buffer taken in advance, so the pool must have room for it. With a small buffer, the first bytes of a large
+        // frame are copied.
+        let next_capacity = match self.largest_frame_bytes.max(self.shared_bytes) {
             ahead if self.pool.has_room_ahead(ahead) => ahead,
             _ => RECV_BUF_BYTES_MIN,
         };
@@ -169,7 +171,7 @@ impl FrameReceiver {
         while let Next::Whole { size_bytes } = frame::next(&rest, self.frame_bytes_max)? {
             let mut frame = rest.split_to(size_bytes);
             let _prefix = frame.split_to(SIZE_PREFIX_BYTES);
-            self.proven_bytes = self.proven_bytes.max(size_bytes);
+            self.largest_frame_bytes = self.largest_frame_bytes.max(size_bytes);
             frames.push(frame);
         }
         if rest.len() > self.buffer.capacity() {
@@ -191,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn a_large_frame_counts_as_soon_as_its_length_is_known_whatever_buffer_is_there() {
+    fn a_large_frame_is_charged_once_its_length_is_known_whatever_the_buffer_size() {
         const FRAME_BYTES: usize = 4 << 20;
         for (buffer_bytes, wanted_bytes) in [
             (RECV_BUF_BYTES_MIN, 0),
@@ -207,12 +209,12 @@ mod tests {
     }
 
     #[test]
-    fn a_large_buffer_waits_for_the_next_frame_only_where_there_is_memory_for_it() {
+    fn a_large_buffer_is_taken_in_advance_only_if_the_pool_has_room() {
         const FRAME_BYTES: usize = 1 << 20;
         for (free_bytes_max, next_bytes) in [(8 << 20, FRAME_BYTES), (0, RECV_BUF_BYTES_MIN)] {
             let mut receiver = FrameReceiver::new(RecvPool::new(free_bytes_max), 100 << 20);
             receiver.buffer = receiver.pool.take(FRAME_BYTES);
-            receiver.proven_bytes = FRAME_BYTES;
+            receiver.largest_frame_bytes = FRAME_BYTES;
             let length = (FRAME_BYTES - SIZE_PREFIX_BYTES) as i32;
             receiver.buffer.append(&length.to_be_bytes());
             let rest = receiver.missing_bytes();
@@ -244,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn a_buffer_that_is_full_counts_as_what_it_grows_to() {
+    fn a_full_buffer_is_charged_at_the_size_that_it_grows_to() {
         let mut receiver = receiver(RECV_BUF_BYTES_MIN);
         receiver.buffer.append(&(1_i32 << 20).to_be_bytes());
         let rest = [0; RECV_BUF_BYTES_MIN - SIZE_PREFIX_BYTES];

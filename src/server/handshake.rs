@@ -10,7 +10,7 @@ use corelog_io::net::Connection;
 use corelog_io::tls::{HandshakePriority, ServerTls, TlsFailure};
 use corelog_shard::runtime::Shard;
 
-/// Returns the principal of the client's certificate. `None`: the handshake has failed, and that is counted and logged.
+/// Runs the TLS handshake and returns the client's principal. If the handshake fails, counts and logs the failure and returns `None`.
 pub async fn run(
     connection: &Connection,
     tls: &ServerTls,

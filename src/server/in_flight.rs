@@ -12,16 +12,16 @@ use corelog_base::model::limits::{
 };
 use corelog_io::event::Event;
 
-/// Requests of one connection that were dispatched and not yet answered. At the limit the connection is not read.
+/// The most dispatched but unanswered requests per connection. At the limit the shard stops reading from the connection.
 const REQUESTS_IN_FLIGHT_PER_CONNECTION_MAX: usize = 1024;
 
-/// Requests of all connections of a shard that were dispatched and not yet answered. At the limit a connection has one under way.
+/// The most dispatched but unanswered requests per shard. At the limit each connection may still have one request in flight.
 const REQUESTS_IN_FLIGHT_PER_SHARD_MAX: usize = 64 * 1024;
 
-/// A shard is crowded when more than one in this many of its bytes for requests are in use.
+/// A shard is crowded when more than `1 / CROWDED_DIVISOR` of its request memory is in use.
 const CROWDED_DIVISOR: usize = 4;
 
-/// What one element of a request's arrays, such as a partition, takes once it is decoded and has its place in the response.
+/// The memory for one element of a request's arrays, such as a partition, including its decoded form and its entry in the response.
 const DECODED_ELEMENT_BYTES: usize = 256;
 
 /// The quota that all connections of a shard share.
@@ -29,7 +29,7 @@ const DECODED_ELEMENT_BYTES: usize = 256;
 pub struct ShardQuota {
     bytes_max: usize,
     used: Rc<Usage>,
-    /// A connection begins to wait for the shard's bytes.
+    /// Notified when a connection begins to wait for the shard's request memory.
     starved: Event,
 }
 
@@ -45,33 +45,33 @@ struct Usage {
     bytes: Cell<usize>,
     requests: Cell<usize>,
     released: Event,
-    /// Of a shard: one of its connections receives although it is full.
+    /// Used only in a shard's usage: whether one of its connections holds the `OverdraftPass`.
     is_pass_taken: Cell<bool>,
 }
 
-/// Holds its part of the quota until it is dropped.
+/// Holds a part of the connection's and the shard's quota until it is dropped.
 pub struct Permit {
     connection: Rc<Usage>,
     shard: ShardQuota,
     bytes: usize,
-    /// What the decoded request takes beyond `bytes`.
+    /// The memory that the decoded request needs in addition to `bytes`.
     decoded_bytes: usize,
     requests: usize,
 }
 
-/// What a connection holds for a frame that is on its way.
+/// The quota that a connection holds for a partly received frame.
 #[derive(Default)]
 pub struct Unfinished {
     permit: Option<Permit>,
-    pass: Option<Pass>,
+    pass: Option<OverdraftPass>,
 }
 
-/// The right to receive the rest of a frame although the shard is full. One connection at a time has it: parts of frames free nothing
-/// before the rest of them has come, and they may be all that fills the shard.
-struct Pass(ShardQuota);
+/// The right to receive the rest of a frame although the shard's quota is used up. One connection at a time holds it. This prevents a
+/// deadlock: partial frames may fill the whole quota, and they free no memory until they are complete.
+struct OverdraftPass(ShardQuota);
 
 impl Default for ShardQuota {
-    /// Where memory is plenty.
+    /// The largest quota, for a broker with ample memory.
     fn default() -> Self {
         Self::new(REQUEST_BYTES_IN_FLIGHT_PER_SHARD_MAX)
     }
@@ -110,8 +110,8 @@ impl ShardQuota {
         self.used_bytes() >= self.bytes_max
     }
 
-    fn take_pass(&self) -> Option<Pass> {
-        (!self.used.is_pass_taken.replace(true)).then(|| Pass(self.clone()))
+    fn take_pass(&self) -> Option<OverdraftPass> {
+        (!self.used.is_pass_taken.replace(true)).then(|| OverdraftPass(self.clone()))
     }
 
     fn is_full(&self) -> bool {
@@ -120,9 +120,9 @@ impl ShardQuota {
 }
 
 impl ConnectionQuota {
-    /// Completes when the connection may receive more of a frame that takes `wanted_bytes` then, and counts them; 0 is one that fits into
-    /// the smallest buffer. A frame that is larger than a whole quota gets through once it is alone: what has arrived of it is no reason
-    /// to let it wait. What others have under way keeps no connection from sending a small request.
+    /// Waits until the connection may receive more of a frame, and charges `wanted_bytes`, the frame's size in memory after the next read.
+    /// `wanted_bytes` is 0 for a frame that fits into the smallest buffer. A frame's own bytes never block it, so a frame larger than a whole
+    /// quota is received once it is alone. Other connections' requests never keep a connection from sending a small request.
     pub async fn ready_to_receive(&self, unfinished: &mut Unfinished, wanted_bytes: usize) {
         loop {
             let held_bytes = unfinished.bytes();
@@ -132,7 +132,7 @@ impl ConnectionQuota {
             let is_small = own_bytes == 0 && wanted_bytes <= held_bytes;
             let is_full = self.shard.has_no_bytes_left();
             if !own {
-                // Others may go on meanwhile.
+                // Another connection may use the pass while this connection waits.
                 unfinished.pass = None;
                 self.used.released.wait().await;
                 continue;
@@ -153,7 +153,8 @@ impl ConnectionQuota {
         }
     }
 
-    /// What to wait for before one more request may be dispatched; look again then. `None`: nothing. A connection may always have one.
+    /// Returns `None` if another request may be dispatched. Otherwise returns a future to await before checking again. A connection may
+    /// always have one request in flight.
     pub fn lack(&self) -> Option<impl Future<Output = ()> + use<>> {
         let own_is_full = self.used.requests.get() >= REQUESTS_IN_FLIGHT_PER_CONNECTION_MAX;
         let shard_is_full = self.shard.used_requests() >= REQUESTS_IN_FLIGHT_PER_SHARD_MAX;
@@ -165,12 +166,12 @@ impl ConnectionQuota {
         self.used.bytes.get()
     }
 
-    /// Whether requests that wait for a client quota would keep memory from other clients.
+    /// Whether request memory is so scarce that throttled requests would take it away from other clients.
     pub fn is_shard_crowded(&self) -> bool {
         self.shard.used_bytes() > self.shard.bytes_max / CROWDED_DIVISOR
     }
 
-    /// Takes `bytes` for what is being received, or was and is not dispatched.
+    /// Charges `bytes` for data that is being received, or is received but not yet dispatched.
     pub fn take_bytes(&self, bytes: usize) -> Permit {
         let permit = Permit {
             connection: self.used.clone(),
@@ -190,7 +191,7 @@ impl Unfinished {
     }
 }
 
-impl Drop for Pass {
+impl Drop for OverdraftPass {
     fn drop(&mut self) {
         self.0.used.is_pass_taken.set(false);
         self.0.used.released.notify();
@@ -198,7 +199,7 @@ impl Drop for Pass {
 }
 
 impl Permit {
-    /// A permit for a request of `bytes`, which this one held until now.
+    /// Moves `bytes` from this permit into a new permit, which also counts as one in-flight request.
     pub fn split_request(&mut self, bytes: usize) -> Permit {
         let bytes = bytes.min(self.bytes);
         self.bytes -= bytes;
@@ -219,7 +220,7 @@ impl Permit {
         self.add(self.decoded_bytes, 0);
     }
 
-    /// Gives back the bytes; the request still counts.
+    /// Releases the bytes. The request still counts as in flight.
     pub fn release_bytes(&mut self) {
         let bytes = std::mem::take(&mut self.bytes) + std::mem::take(&mut self.decoded_bytes);
         self.give_back(bytes, 0);
@@ -243,7 +244,7 @@ impl Permit {
             used.requests.set(used.requests.get() - requests);
         }
         self.connection.released.notify();
-        // Whoever waits for the shard waits for room, and there was room before.
+        // Connections wait for the shard only while it is full, so otherwise there is no waiter to wake.
         if was_full {
             self.shard.used.released.notify();
         }
@@ -272,7 +273,7 @@ mod tests {
         assert_eq!(block_on(poll_once(&mut ready)), Some(()));
     }
 
-    /// Whether the next step of a frame is received now.
+    /// Whether the connection may receive more of the frame without waiting.
     fn is_received(
         quota: &ConnectionQuota,
         unfinished: &mut Unfinished,
@@ -302,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn frames_of_which_parts_fill_the_shard_are_received_one_after_the_other() {
+    fn partial_frames_that_fill_the_shard_quota_are_completed_one_at_a_time() {
         const MIB: usize = 1024 * 1024;
         let shard = ShardQuota::new(20 * MIB);
         let (one, other, third) = (shard.connection(), shard.connection(), shard.connection());

@@ -49,7 +49,7 @@ impl Login {
         let pending = self.pending.clone();
         let place = pending.enter(closer);
         let limit = self.session.settings().login_timeout;
-        let outcome = executor::timeout(limit, self.converse(context, reader, writer)).await;
+        let outcome = executor::timeout(limit, self.exchange_messages(context, reader, writer)).await;
         let outcome = match outcome {
             _ if place.is_evicted() => Err(LoginError::Evicted),
             Err(_elapsed) => Err(LoginError::TimedOut),
@@ -65,12 +65,12 @@ impl Login {
         outcome
     }
 
-    /// Whether the request belongs to a re-authentication or comes after the session's end. [`Self::dispatch`] must then take it.
+    /// Whether the request belongs to a re-authentication or arrives after the session has expired. [`Self::dispatch`] must then handle it.
     pub fn intercepts(&self, request: &Request, now: Monotonic) -> bool {
         self.session.intercepts(request, now)
     }
 
-    /// Also returns whether the connection may continue.
+    /// Handles an intercepted request. Also returns whether the connection may stay open.
     pub async fn dispatch(
         &mut self,
         context: &ApiContext,
@@ -88,7 +88,7 @@ impl Login {
         (dispatch, continues)
     }
 
-    async fn converse(
+    async fn exchange_messages(
         &mut self,
         context: &ApiContext,
         reader: &mut Reader,
@@ -133,7 +133,7 @@ impl Login {
         if !read_exact(reader, &mut prefix).await? {
             return Ok(None);
         }
-        // A bare frame may be shorter than any request. For a request, this check also recognizes TLS and HTTP.
+        // A raw SASL message may be shorter than any request. For a request, this check also recognizes TLS and HTTP.
         if !self.session.expects_bare_frame() {
             match frame::next(&prefix, self.session.settings().frame_bytes_max) {
                 Ok(_) | Err(frame::FrameError::TooLarge { .. }) => {}
@@ -192,7 +192,7 @@ impl Login {
         Ok(reply)
     }
 
-    /// Reports a failure, and delays its reply.
+    /// Returns the response. If the login failed, first reports the failure and waits for the failure delay.
     async fn settle(&self, context: &ApiContext, turn: Turn) -> Reply {
         if let Some(error) = turn.error {
             self.pending.report(context, &error);

@@ -1,4 +1,4 @@
-//! Bounds what one shard spends on connections that have not logged in, and reports failed logins.
+//! Limits the resources that one shard spends on connections that have not logged in, and reports failed logins.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -12,7 +12,7 @@ use corelog_io::clock::Monotonic;
 use corelog_io::descriptors::{DescriptorPlace, DescriptorShare};
 use corelog_io::net::Closer;
 
-/// Connections of one shard that have not logged in. At the limit the oldest is closed, so that idle sockets cannot lock clients out.
+/// The most connections per shard that have not logged in. At the limit the oldest is closed, so that idle sockets cannot lock clients out.
 const PENDING_COUNT_MAX: usize = 1024;
 const PENDING_COUNT_MIN: usize = 16;
 
@@ -20,7 +20,7 @@ const PENDING_COUNT_MIN: usize = 16;
 pub const SMALL_FRAME_BYTES_MAX: usize = 16 * 1024;
 const LARGE_FRAMES_MAX: usize = 16;
 
-/// More connections than this per second that end without a login are a flood.
+/// If more connections per second than this end without a login, the shard treats them as a flood.
 const FLOOD_PER_SECOND: u32 = 100;
 
 /// During a flood, and for this long after it, a SASL or TLS listener pauses for [`FLOOD_ACCEPT_PAUSE`] before each new connection.
@@ -30,7 +30,7 @@ const FLOOD_ACCEPT_PAUSE: Duration = Duration::from_millis(4);
 const LOG_LINES_PER_SECOND: u32 = 10;
 
 pub struct PendingLogins {
-    /// By order of arrival.
+    /// The pending connections, in order of arrival.
     closers: RefCell<BTreeMap<u64, Closer>>,
     next_key: Cell<u64>,
     count_max: usize,
@@ -41,7 +41,7 @@ pub struct PendingLogins {
     unlogged: Cell<u64>,
 }
 
-/// Counts a connection as pending until it is dropped.
+/// Counts a connection as pending until this guard is dropped.
 pub struct Pending<'a> {
     logins: &'a PendingLogins,
     key: u64,
@@ -90,7 +90,7 @@ impl PendingLogins {
         }
     }
 
-    /// How long a SASL or TLS listener waits before it serves a new connection. The pause leaves the shard to established clients.
+    /// How long a SASL or TLS listener waits before it serves a new connection. The pause leaves the shard's CPU time to established clients.
     pub fn accept_pause(&self, now: Monotonic) -> Duration {
         match self.flooded_at.get() {
             Some(at) if now.since(at) < FLOOD_HOLD => FLOOD_ACCEPT_PAUSE,

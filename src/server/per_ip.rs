@@ -22,7 +22,7 @@ struct Shared {
     overrides_at_start: Vec<(String, u32)>,
     /// The addresses of the hosts that had an override at start.
     resolved: BTreeMap<String, Vec<IpAddr>>,
-    /// Only addresses with an open connection, so `max.connections` bounds it.
+    /// Contains only addresses with an open connection, so `max.connections` bounds its size.
     open_counts: Mutex<BTreeMap<IpAddr, u32>>,
 }
 

@@ -6,7 +6,7 @@ use corelog_io::clock::Monotonic;
 
 const BURST: Duration = Duration::from_secs(1);
 
-/// Each event moves `paid_until` on by `1 / per_second`. An event is within the limit if that time stays less than [`BURST`] ahead.
+/// Each event advances `paid_until` by `1 / per_second`. An event is within the limit if that time stays less than [`BURST`] ahead.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Rate {
     paid_until: Option<Monotonic>,

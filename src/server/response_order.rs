@@ -23,7 +23,7 @@ pub struct Dispatched {
     pub admitted: Admitted,
 }
 
-/// A completed one.
+/// A request whose response is ready.
 pub struct Completed {
     pub id: RequestId,
     pub reply: Result<Reply, ResponseError>,
@@ -42,9 +42,9 @@ struct Inner {
     queue: RefCell<VecDeque<Dispatched>>,
     changed: Event,
     is_closed: Cell<bool>,
-    /// Requests that are dispatched and not yet handed out.
+    /// The number of dispatched requests that `next` or `next_ready` has not returned yet.
     open_count: Cell<usize>,
-    /// The bytes that they hold.
+    /// The request bytes that those requests hold.
     open_bytes: Cell<usize>,
 }
 
@@ -59,7 +59,7 @@ impl ResponseOrder {
         self.inner.changed.notify();
     }
 
-    /// No more will come; `next` ends after those that are there.
+    /// Signals that no more requests will be pushed. `next` returns `None` after the queued requests.
     pub fn close(&self) {
         self.inner.is_closed.set(true);
         self.inner.changed.notify();
@@ -69,7 +69,7 @@ impl ResponseOrder {
         self.inner.open_count.get() == 0
     }
 
-    /// Bytes that requests hold which are dispatched and not yet handed out.
+    /// The bytes held by dispatched requests that `next` or `next_ready` has not returned yet.
     pub fn open_bytes(&self) -> usize {
         self.inner.open_bytes.get()
     }
@@ -81,7 +81,7 @@ impl ResponseOrder {
         }
     }
 
-    /// The next request's reply, once it is ready; `None` after the last one.
+    /// Waits for the response to the oldest request. Returns `None` once the queue is closed and empty.
     pub async fn next(&self) -> Option<Completed> {
         loop {
             let changed = self.inner.changed.wait();
@@ -94,7 +94,7 @@ impl ResponseOrder {
         }
     }
 
-    /// The next request's reply if it is ready now.
+    /// Returns the response to the oldest request if it is ready without waiting.
     pub async fn next_ready(&self) -> Option<Completed> {
         let mut request = self.inner.queue.borrow_mut().pop_front()?;
         let reply = match request.admitted.reply.lack_to_build() {
@@ -138,7 +138,7 @@ impl ResponseOrder {
             mut admitted,
             ..
         } = request;
-        // A fetch has counted its reply itself.
+        // A fetch has already charged its response to the budget.
         if let Ok(reply) = &reply
             && reply.held.is_none()
         {
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn a_closed_order_ends_after_what_was_dispatched() {
+    fn a_closed_queue_ends_after_the_dispatched_requests() {
         let order = ResponseOrder::default();
         order.push(request(1, Rc::new(Cell::new(true))));
         order.close();

@@ -20,12 +20,12 @@ const STALL_WHILE_FULL_MAX: Duration = Duration::from_secs(2);
 /// The long polls of a connection whose requests hold at most this much are never ended early.
 const UNDISTURBED_REQUEST_BYTES_MAX: usize = 4096;
 
-/// What a connection is doing, as the sweep sees it.
+/// A connection's activity, which the periodic sweep checks for timeouts.
 pub struct Presence {
     closer: Closer,
-    /// When the first byte of a request arrived whose last one has not.
+    /// The arrival time of the first byte of a partly received request.
     pub receiving_since: Cell<Option<Monotonic>>,
-    /// When the connection last had nothing in flight and nothing received; `None` while it has.
+    /// The time at which the connection became idle. `None` while a request is being received or is in flight.
     pub idle_since: Cell<Option<Monotonic>>,
     pub sending: Sending,
     requests: OnceCell<ConnectionQuota>,
@@ -37,7 +37,7 @@ impl Presence {
         self.requests.get_or_init(|| quota.clone());
     }
 
-    /// Awaits what the client is not to be blamed for: meanwhile a request that is half there is not late.
+    /// Awaits a delay that the broker causes, such as a quota. The delay does not count towards the timeout of a partly received request.
     pub async fn without_haste<T>(&self, clock: &Clock, wait: impl Future<Output = T>) -> T {
         let mut wait = pin!(wait);
         if let Some(result) = future::poll_once(wait.as_mut()).await {
@@ -46,26 +46,26 @@ impl Presence {
         let Some(since) = self.receiving_since.take() else {
             return wait.await;
         };
-        let waits_since = clock.monotonic();
+        let wait_started_at = clock.monotonic();
         let result = wait.await;
         let now = clock.monotonic();
         self.receiving_since
-            .set(Some(since + now.since(waits_since)));
+            .set(Some(since + now.since(wait_started_at)));
         result
     }
 }
 
-/// How a client takes its replies. The connection says what has happened, and each sweep since when nothing has.
+/// Tracks how fast a client reads its responses. The connection clears a timestamp on progress, and the next sweep sets it again.
 pub struct Sending {
     replies: ReplyBudget,
-    is_under_way: Cell<bool>,
-    /// Since when the client has taken nothing of what is being sent.
+    is_sending: Cell<bool>,
+    /// The time since which the client has read nothing of the responses that are being sent.
     stalled_since: Cell<Option<Monotonic>>,
-    /// Since when replies are held of which none has gone out whole.
+    /// The time since which the connection has held response memory without completing a send.
     held_since: Cell<Option<Monotonic>>,
-    /// Since when the connection has been busy without a reply.
+    /// The time since which the connection has been busy without sending a response.
     unanswered_since: Cell<Option<Monotonic>>,
-    /// The kernel's send queue at the last sweep that looked at it.
+    /// The size of the kernel's send queue at the last sweep that checked it.
     queued_bytes: Cell<Option<usize>>,
 }
 
@@ -73,7 +73,7 @@ impl Sending {
     fn new(replies: ReplyBudget) -> Self {
         Self {
             replies,
-            is_under_way: Cell::new(false),
+            is_sending: Cell::new(false),
             stalled_since: Cell::new(None),
             held_since: Cell::new(None),
             unanswered_since: Cell::new(None),
@@ -82,7 +82,7 @@ impl Sending {
     }
 
     pub fn begins(&self) {
-        self.is_under_way.set(true);
+        self.is_sending.set(true);
     }
 
     pub fn progressed(&self) {
@@ -90,7 +90,7 @@ impl Sending {
     }
 
     pub fn ended(&self) {
-        self.is_under_way.set(false);
+        self.is_sending.set(false);
         self.stalled_since.set(None);
         self.held_since.set(None);
         self.unanswered_since.set(None);
@@ -100,7 +100,7 @@ impl Sending {
         let note = |since: &Cell<Option<Monotonic>>, is_so: bool| {
             since.set(is_so.then(|| since.get().unwrap_or(now)));
         };
-        note(&self.stalled_since, self.is_under_way.get());
+        note(&self.stalled_since, self.is_sending.get());
         note(&self.held_since, self.replies.used_bytes() > 0);
         note(&self.unanswered_since, is_busy);
     }
@@ -111,28 +111,28 @@ pub struct Roster {
     present: Rc<RefCell<Slab<Rc<Presence>>>>,
 }
 
-/// On the roster until dropped.
+/// Keeps a connection in the shard's list of open connections until it is dropped.
 pub struct Entry {
     roster: Roster,
     key: usize,
     pub presence: Rc<Presence>,
 }
 
-/// Why a connection was closed by the sweep.
+/// The number of connections that one sweep closed, by reason.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Swept {
-    /// A request took longer than `socket.request.timeout.ms` to arrive; or a reply to be taken while others waited for that.
+    /// A request took longer than `socket.request.timeout.ms` to arrive, or the client read too slowly while response memory was full.
     pub slow_count: usize,
     /// Nothing happened for `connections.max.idle.ms`.
     pub idle_count: usize,
 }
 
-/// What a sweep goes by.
+/// The timeouts and the memory state that a sweep applies.
 #[derive(Clone, Copy, Debug)]
 pub struct SweepLimits {
     pub request_timeout: Duration,
     pub idle_max: Duration,
-    /// The replies of the shard are at their bound.
+    /// The shard's memory for responses is used up.
     pub replies_are_full: bool,
 }
 
@@ -153,7 +153,7 @@ impl Roster {
         }
     }
 
-    /// Closes those that are over a limit.
+    /// Closes the connections that have exceeded a timeout.
     pub fn sweep(&self, now: Monotonic, limits: SweepLimits) -> Swept {
         let SweepLimits {
             request_timeout,
@@ -170,7 +170,7 @@ impl Roster {
         for (_, presence) in &*self.present.borrow() {
             let sending = &presence.sending;
             // A socket becomes writable only after a third of its buffer has drained, which takes a slow client many seconds.
-            if replies_are_full && sending.is_under_way.get() {
+            if replies_are_full && sending.is_sending.get() {
                 let queued_bytes = presence.closer.queued_bytes();
                 let before = sending.queued_bytes.replace(queued_bytes);
                 if before.is_some() && before != queued_bytes {
@@ -271,7 +271,7 @@ mod tests {
     };
 
     #[test]
-    fn a_client_that_takes_no_reply_is_closed_sooner_while_others_wait_for_room() {
+    fn a_client_that_reads_no_response_is_closed_sooner_while_others_wait_for_memory() {
         block_on(async {
             let (connection, _peer) = connection().await;
             let replies = ShardReplies::default().connection();
@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_that_takes_nothing_of_what_is_sent_is_closed_after_the_idle_time_and_a_slow_one_is_not()
+    fn a_client_that_reads_nothing_is_closed_after_the_idle_time_but_a_slow_reader_is_not()
      {
         block_on(async {
             let (connection, _peer) = connection().await;
@@ -346,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_that_the_broker_itself_keeps_waiting_is_not_late() {
+    fn a_delay_caused_by_the_broker_does_not_count_towards_the_request_timeout() {
         block_on(async {
             let (connection, _peer) = connection().await;
             let replies = ShardReplies::default().connection();

@@ -30,7 +30,7 @@ pub(super) const ADMIN_SETTINGS: &[Setting] = &[
     ),
 ];
 
-/// The name of the admin listener in the logs and metrics of TLS. The name of a client listener cannot have a space.
+/// The admin listener's name in TLS logs and metrics. It cannot clash with a client listener, whose name cannot contain a space.
 pub const ADMIN_TLS_NAME: &str = "admin HTTP";
 
 /// The `ssl.*` configs that a listener and a client have in common.
@@ -52,7 +52,7 @@ const CLIENT_TLS_CONFIGS: [&str; 11] = [
 pub struct AdminSecurityConfig {
     pub listener_name: String,
     pub tls: Option<TlsSettings>,
-    /// A health probe has no certificate, so `tls` only requests one, and the other routes require it.
+    /// Health probes have no certificate, so `tls` only requests a certificate. If this is set, all routes except the probes require it.
     pub needs_certificate: bool,
     pub uses_sasl: bool,
 }

@@ -19,15 +19,15 @@ use super::topic_settings::{TOPIC_SETTINGS, topic_setting};
 const LISTENER_OVERRIDES_MAX: usize = 64;
 const LISTENER_NAME_BYTES_MAX: usize = 255;
 
-/// What IncrementalAlterConfigs does with one setting, with Kafka's wire numbers.
+/// An IncrementalAlterConfigs operation on one config.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AlterOperation {
     Set,
-    /// Back to what the layers below say.
+    /// Removes the override, so that the config falls back to the next source.
     Delete,
     /// Adds elements to a list.
     Append,
-    /// Takes elements out of a list.
+    /// Removes elements from a list.
     Subtract,
 }
 
@@ -43,7 +43,7 @@ impl AlterOperation {
     }
 }
 
-/// One change of one setting as a client asked for it.
+/// A client's requested change to one config.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Alteration {
     pub name: String,
@@ -51,7 +51,7 @@ pub struct Alteration {
     pub value: Option<String>,
 }
 
-/// Whose settings are altered.
+/// The type of resource whose configs are altered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AlterScope {
     Topic,
@@ -76,7 +76,7 @@ impl From<AlterScope> for ResourceKind {
     }
 }
 
-/// What the overrides become, or the first thing that is wrong; nothing is half done.
+/// Returns the overrides with all alterations applied, or the first error. The alterations apply together or not at all.
 pub fn alter(
     scope: AlterScope,
     current: &Overrides,
@@ -210,7 +210,7 @@ impl ResourceKind {
     }
 }
 
-/// The list that is in effect (set here, or given by the layers below) with the elements of `value` added or taken out.
+/// Returns the effective list (the override, or else the inherited value) with the elements of `value` appended or subtracted.
 fn edited_list(
     kind: ResourceKind,
     setting: &Setting,
@@ -241,14 +241,14 @@ fn edited_list(
     Ok(elements.join(","))
 }
 
-/// Whether a new topic may have these overrides.
+/// Validates the config overrides of a new topic.
 pub fn check_topic_overrides(overrides: &Overrides) -> Result<(), ConfigError> {
     overrides
         .iter()
         .try_for_each(|(name, value)| check_topic_value(name, value))
 }
 
-/// Whether the properties file or `--set` may say this.
+/// Validates a static broker config from the properties file or `--set`.
 pub fn check_broker_value(name: &str, value: &str) -> Result<(), ConfigError> {
     ResourceKind::Broker.setting(name)?.check_value(value)
 }
@@ -354,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_altered_is_refused() {
+    fn invalid_alterations_are_rejected() {
         let refused = |scope, name, operation, value| {
             altered(scope, &[], alteration(name, operation, value)).unwrap_err()
         };
@@ -385,7 +385,7 @@ mod tests {
     }
 
     #[test]
-    fn a_setting_stands_once_in_a_request() {
+    fn a_request_may_name_a_config_only_once() {
         let twice = [
             alteration("retention.ms", AlterOperation::Set, Some("1")),
             alteration("retention.ms", AlterOperation::Delete, None),

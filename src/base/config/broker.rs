@@ -36,7 +36,7 @@ pub enum LogFormat {
     Json,
 }
 
-/// What consumer groups and their committed offsets are held to.
+/// The configs for consumer groups and their committed offsets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GroupConfig {
     pub initial_rebalance_delay_ms: u64,
@@ -50,8 +50,8 @@ pub struct GroupConfig {
     pub offsets_segment_bytes: u64,
 }
 
-/// The settings that this broker acts by: the properties file and `--set`, then what was set online for all brokers, then what
-/// was set online for this one; every value checked and parsed. Immutable: an online change makes a new one.
+/// The effective configs of this broker, parsed and validated. Dynamic per-broker configs override dynamic cluster-wide defaults, which
+/// override the properties file and `--set`. The struct is immutable: a dynamic change creates a new `BrokerConfig`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct BrokerConfig {
     pub admin_listener: HostPort,
@@ -65,7 +65,7 @@ pub struct BrokerConfig {
     pub connections_max: u32,
     pub connections_max_idle_ms: u64,
     pub connections_per_ip_max: u32,
-    /// Hosts, as names or addresses, that have a limit of their own.
+    /// `max.connections.per.ip.overrides`: host names or addresses, each with its own limit.
     pub connections_per_ip_overrides: Vec<(String, u32)>,
     #[doc(hidden)]
     pub consumer_groups: ConsumerGroupConfig,
@@ -81,14 +81,14 @@ pub struct BrokerConfig {
     pub quota: QuotaConfig,
     /// The name of the listener on which this broker sends Kafka requests to other brokers. Empty on a node that is only a controller.
     pub inter_broker_listener: String,
-    /// For clients: at least one on a broker, none on a node that is only a controller.
+    /// The client listeners. A broker has at least one, and a controller-only node has none.
     pub listeners: Vec<Listener>,
     /// In the order of `listeners`.
     pub listener_limits: Vec<ListenerLimits>,
     /// Holds the metadata log. On a broker with one directory, it also holds all replicas.
     pub log_dir: PathBuf,
     pub log_format: LogFormat,
-    /// For each shard. `None`: it depends on the free space.
+    /// The journal size per shard. `None`: the size depends on the free disk space.
     pub journal_bytes: Option<u64>,
     pub journal_bypass_bytes: u64,
     pub journal_syncfs_partition_count: usize,
@@ -99,7 +99,7 @@ pub struct BrokerConfig {
     pub metrics_series_max: usize,
     pub node_id: NodeId,
     pub num_partitions: i32,
-    /// `None`: nodes use plaintext between them.
+    /// `None`: connections between nodes use plaintext.
     pub peer_tls: Option<PeerTlsConfig>,
     pub producer_id_expiration_ms: u64,
     pub rack: Option<String>,
@@ -112,14 +112,14 @@ pub struct BrokerConfig {
     /// `log.retention.clock.jump.hold.ms`
     pub clock_jump_hold_ms: u64,
     pub disk_hang_timeout_ms: u64,
-    /// Used shares of the log directory's file system, from 0 to 1.
+    /// The two watermarks are fractions of the log directory's file system, from 0 to 1.
     pub disk_high_watermark: f64,
     pub disk_reserve_watermark: f64,
     pub retention_check_interval_ms: u64,
     #[doc(hidden)]
     pub share_groups: ShareGroupConfig,
     pub tls_handshake_timeout_ms: u64,
-    /// What a topic has that overrides nothing.
+    /// The configs of a topic without overrides.
     pub topic_defaults: TopicConfig,
     pub transactions: TransactionConfig,
     layers: Layers,
@@ -152,8 +152,8 @@ impl BrokerConfig {
         is_enabled.unwrap_or(true)
     }
 
-    /// From the properties file and `--set` alone. They were checked one by one (`load`); what two settings must agree on is
-    /// checked here.
+    /// Builds the config from the properties file and `--set` only. `load` has validated each value, and this function validates the rules
+    /// that involve several configs.
     pub fn from_file_settings(file: Overrides) -> Result<Self, ConfigError> {
         Self::on_host(file, HostName::default())
     }
@@ -177,7 +177,7 @@ impl BrokerConfig {
         Ok(config)
     }
 
-    /// The same broker with other online settings: `cluster` those of all brokers, `node` those of this one.
+    /// Returns this config with new dynamic configs: `cluster` has the cluster-wide defaults, and `node` has this broker's overrides.
     pub fn with_online(&self, cluster: &Overrides, node: &Overrides) -> Result<Self, ConfigError> {
         let layers = Layers {
             node: node.clone(),
@@ -185,7 +185,7 @@ impl BrokerConfig {
             ..self.layers.clone()
         };
         Ok(Self {
-            // It is read-only, and may have been lowered at start.
+            // This config is read-only, and the broker may have lowered it at startup.
             request_max_bytes: self.request_max_bytes,
             // The start may have found the metadata log in another of the log directories.
             log_dir: self.log_dir.clone(),
@@ -198,13 +198,13 @@ impl BrokerConfig {
         self.layers.file.get(name).is_some()
     }
 
-    /// Records for DescribeConfigs a value that the start has worked out from the machine, such as a cache size or a free port.
+    /// Records a value that the broker determined at startup, such as a cache size or a free port, so that DescribeConfigs can report it.
     pub fn note_in_force(&mut self, name: &str, value: impl ToString) {
         assert!(broker_setting(name).is_some(), "{name} is a broker config");
         self.layers.in_force.set(name, &value.to_string());
     }
 
-    /// Lowers `socket.request.max.bytes` to what the memory allows.
+    /// Lowers `socket.request.max.bytes` to fit the available memory.
     pub fn limit_request_bytes(&mut self, bytes_max: usize) {
         self.request_max_bytes = self.request_max_bytes.min(bytes_max);
         self.note_in_force("socket.request.max.bytes", self.request_max_bytes);
@@ -224,7 +224,7 @@ impl BrokerConfig {
         }
     }
 
-    /// The effective settings of a topic with these overrides.
+    /// The effective configs of a topic with these overrides.
     pub fn topic_config(&self, overrides: &Overrides) -> Result<TopicConfig, ConfigError> {
         self.topic_defaults.with_overrides(overrides)
     }
@@ -246,7 +246,7 @@ impl BrokerConfig {
                 .unwrap_or_else(|| text("security.inter.broker.protocol")),
             host_name: layers.host_name,
         };
-        // The peer listener ignores dynamic configs, because a node needs it to get them.
+        // The peer listener ignores dynamic configs, because a node receives them through that listener.
         let static_layers = Layers {
             file: layers.file.clone(),
             ..Layers::default()
@@ -385,7 +385,7 @@ impl BrokerConfig {
 }
 
 impl Default for BrokerConfig {
-    /// A broker where nothing is set.
+    /// A broker with every config at its default.
     fn default() -> Self {
         Self::from_file_settings(Overrides::default()).expect("the defaults are valid")
     }
@@ -468,7 +468,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_set_makes_a_broker_on_loopback() {
+    fn the_default_broker_listens_on_loopback() {
         let config = BrokerConfig::default();
         assert_eq!(config.listeners[0].bind.to_string(), "127.0.0.1:9092");
         assert_eq!(config.admin_listener.to_string(), "127.0.0.1:9644");
@@ -481,7 +481,7 @@ mod tests {
     }
 
     #[test]
-    fn log_dirs_goes_before_log_dir() {
+    fn log_dirs_overrides_log_dir() {
         assert_eq!(
             broker(&[("log.dir", "/a")]).unwrap().log_dir,
             PathBuf::from("/a")
@@ -495,7 +495,7 @@ mod tests {
     }
 
     #[test]
-    fn the_reserve_begins_no_earlier_than_produce_is_refused() {
+    fn the_reserve_watermark_is_not_below_the_high_watermark() {
         let config = broker(&[("log.dirs.high.watermark", "0.99")]).unwrap();
         assert_eq!(config.disk_reserve_watermark, 0.99);
         let config = broker(&[("log.dirs.high.watermark", "1")]).unwrap();
@@ -503,7 +503,7 @@ mod tests {
     }
 
     #[test]
-    fn topics_inherit_what_the_broker_says() {
+    fn topics_inherit_the_broker_defaults() {
         let config = broker(&[
             ("log.segment.bytes", "2097152"),
             ("log.retention.hours", "1"),
@@ -520,7 +520,7 @@ mod tests {
     }
 
     #[test]
-    fn an_online_change_makes_another_view_and_can_be_taken_back() {
+    fn a_dynamic_change_creates_a_new_config_and_can_be_reverted() {
         let config = broker(&[("log.flush.interval.ms", "50")]).unwrap();
         let cluster = [("log.flush.interval.ms", "60")].into_iter().collect();
         let changed = config.with_online(&cluster, &Overrides::default()).unwrap();
@@ -532,7 +532,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_limit_that_was_lowered_at_start_survives_an_online_change() {
+    fn a_request_limit_lowered_at_startup_survives_a_dynamic_change() {
         let mut config = BrokerConfig::default();
         config.limit_request_bytes(1 << 22);
         let changed = config.with_online(&Overrides::default(), &Overrides::default());

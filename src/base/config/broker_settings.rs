@@ -13,8 +13,8 @@ use super::topic_settings::{
 };
 use crate::model::limits::{MEMBERS_MAX, PARTITIONS_PER_TOPIC_MAX};
 
-/// The settings of a broker: those that this broker honours, under Kafka's names where Kafka has one. The defaults are Kafka's
-/// unless the doc says so. In the order of their names.
+/// The general broker configs, sorted by name. They use Kafka's name if Kafka has the config, and Kafka's default unless the description
+/// says otherwise.
 pub(super) const GENERAL_SETTINGS: &[Setting] = &[
     Setting::string("admin.listener", "127.0.0.1:9644")
         .check(Check::Form(listener::check_host_port))

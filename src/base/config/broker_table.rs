@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn the_table_is_in_the_order_of_names_and_says_everything() {
+    fn the_table_is_sorted_by_name_and_every_config_is_documented() {
         assert!(BROKER_SETTINGS.is_sorted_by(|a, b| a.name < b.name));
         for setting in BROKER_SETTINGS {
             assert!(setting.doc.ends_with('.'), "{}", setting.name);

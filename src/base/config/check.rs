@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use super::setting::ValueType;
 
-/// The value of one setting, as written: what a string of the wire holds (a 16-bit length). Longer: INVALID_CONFIG.
+/// The longest config value. Kafka's protocol gives strings a 16-bit length. A longer value is rejected with INVALID_CONFIG.
 const SETTING_VALUE_BYTES_MAX: usize = i16::MAX as usize;
 
-/// What a value must satisfy beyond its type.
+/// A constraint on a config value, in addition to its type.
 #[derive(Clone, Copy, Debug)]
 pub enum Check {
     Any,
@@ -17,16 +17,16 @@ pub enum Check {
     OneOf(&'static [&'static str]),
     /// Each element of a list. The list may be empty, and a repeated element counts once.
     ElementsOf(&'static [&'static str]),
-    /// Kafka has more values than this broker serves. Any other is refused with the reason, rather than stored and ignored.
+    /// Corelog supports only one of Kafka's values. Any other value is rejected with `reason`, rather than stored and ignored.
     Only {
         value: &'static str,
         reason: &'static str,
     },
-    /// A form of its own; the function gives the reason of a refusal.
+    /// A custom format. The function returns the reason for rejecting a value.
     Form(fn(&str) -> Result<(), String>),
 }
 
-/// Why `raw` is no value of this type that passes the check; `Ok` if it is one.
+/// Checks that `raw` has the type and passes `check`. The error is the reason for rejecting it.
 pub fn check(value_type: ValueType, check: &Check, raw: &str) -> Result<(), String> {
     if raw.len() > SETTING_VALUE_BYTES_MAX {
         return Err(format!(
@@ -83,7 +83,7 @@ pub fn parse_double(raw: &str) -> Result<f64, String> {
     }
 }
 
-/// The elements of a list value: separated by commas, trimmed, the empty list for an empty value.
+/// Splits a list value at commas, trims the elements and skips the empty ones.
 pub fn parse_list(raw: &str) -> impl Iterator<Item = &str> {
     raw.split(',')
         .map(str::trim)

@@ -8,7 +8,7 @@ use super::listener::HostPort;
 use crate::model::NodeId;
 use crate::model::limits::MEMBERS_MAX;
 
-/// Connections of other nodes that a node takes without any setting of a cluster: enough for the first ones that join it.
+/// The peer connection limit of a node without cluster configs. It is enough for the first nodes that join.
 const PEER_CONNECTIONS_OF_SINGLE_NODE: usize = 8;
 
 /// `process.roles`
@@ -29,7 +29,7 @@ impl ProcessRoles {
         }
     }
 
-    /// It hosts partitions and serves clients.
+    /// Whether the node hosts partitions and serves clients.
     pub fn is_broker(self) -> bool {
         self != Self::Controller
     }
@@ -44,11 +44,11 @@ pub struct ClusterConfig {
     pub roles: ProcessRoles,
     pub peer_listener: HostPort,
     pub advertised_peer_listener: HostPort,
-    /// No config names the port of the peer listener, so any free port will do if another process has it.
+    /// No config sets the peer listener's port, so the node may use any free port if the derived port is taken.
     pub is_peer_port_derived: bool,
-    /// Neither a quorum nor a peer listener is configured: the node does without its port if another process has it.
+    /// Neither a quorum nor a peer listener is configured. The node runs without a peer listener if the port is taken.
     pub is_single: bool,
-    /// Who forms the cluster, and where a node looks for it. Who votes after that is in the image.
+    /// The voters that form the cluster, and the addresses at which a node looks for it. After that, the metadata image defines the voters.
     pub voters: BTreeMap<NodeId, HostPort>,
     /// `controller.quorum.bootstrap.servers` without the addresses that are known to be this node's. Empty if there are several `voters`.
     pub bootstrap_servers: Vec<HostPort>,
@@ -60,7 +60,7 @@ pub struct ClusterConfig {
 }
 
 impl ClusterConfig {
-    /// Connections that the peer listener holds, and as many that the node makes. A node may be known under two addresses.
+    /// The limit on accepted peer connections, and separately on outgoing ones. It allows for two addresses per node.
     pub fn peer_connections_max(&self) -> usize {
         if self.is_single {
             PEER_CONNECTIONS_OF_SINGLE_NODE
@@ -69,7 +69,7 @@ impl ClusterConfig {
         }
     }
 
-    /// What these settings must agree on.
+    /// Checks that these configs are consistent with each other.
     pub(super) fn checked(self, node: NodeId) -> Result<Self, ConfigError> {
         let advertised = &self.advertised_peer_listener;
         let name = if *advertised == self.peer_listener {
@@ -176,9 +176,9 @@ mod tests {
     use crate::config::BrokerConfig;
 
     #[test]
-    fn settings_that_make_no_cluster_are_refused_by_name() {
+    fn invalid_cluster_configs_are_rejected_by_name() {
         let voters = "controller.quorum.voters";
-        for (setting, told) in [
+        for (setting, expected) in [
             ((voters, "1@a:1,1@b:1"), "as another voter"),
             ((voters, "1@a:1,2@a:1"), "as another voter"),
             ((voters, "a:1"), "is not ID@host:port"),
@@ -206,7 +206,7 @@ mod tests {
         ] {
             let error =
                 BrokerConfig::from_file_settings([setting].into_iter().collect()).unwrap_err();
-            assert!(error.to_string().contains(told), "{error}");
+            assert!(error.to_string().contains(expected), "{error}");
         }
     }
 }

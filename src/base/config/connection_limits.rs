@@ -34,7 +34,7 @@ pub(super) fn broker_rate_max(values: &Values<'_>) -> Option<u32> {
     limit(values.text(CREATION_RATE))
 }
 
-/// The largest value means no limit. The table has checked the text.
+/// `i32::MAX` means no limit. The config's definition has already validated the text.
 fn limit(text: Option<String>) -> Option<u32> {
     text?.parse().ok().filter(|limit| *limit < i32::MAX as u32)
 }
@@ -129,11 +129,11 @@ mod tests {
             };
             check_per_ip_change(&layers.cluster, &after.iter().copied().collect(), &layers).is_ok()
         };
-        let (nobody, one_address) = ((PER_IP, "0"), (PER_IP_OVERRIDES, "10.0.0.1:5"));
-        assert!(allows(&[], &[nobody, one_address]));
-        assert!(allows(&[nobody, one_address], &[]));
-        assert!(!allows(&[], &[nobody]));
-        assert!(!allows(&[nobody, one_address], &[nobody]));
+        let (zero_limit, one_address) = ((PER_IP, "0"), (PER_IP_OVERRIDES, "10.0.0.1:5"));
+        assert!(allows(&[], &[zero_limit, one_address]));
+        assert!(allows(&[zero_limit, one_address], &[]));
+        assert!(!allows(&[], &[zero_limit]));
+        assert!(!allows(&[zero_limit, one_address], &[zero_limit]));
         assert!(!allows(&[], &[(PER_IP_OVERRIDES, "host:5")]));
     }
 

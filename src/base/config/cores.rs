@@ -2,18 +2,18 @@
 
 use super::check::parse_list;
 
-/// One more than the highest core number that the setting `cores` may name (the kernel's own bound of a CPU set).
+/// Core numbers in `cores` must be below this limit, which is the size of the kernel's CPU set.
 const CORES_MAX: usize = 1024;
 
 /// The read-only config that tells clients how many shards a broker runs.
 pub const SHARD_COUNT: &str = "shard.count";
 
-/// Which cores run shards.
+/// The cores that run shards.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Cores {
     /// Every core that the process may use; see the setting `cores`.
     Auto,
-    /// In ascending order, each once, at least one.
+    /// At least one core, in ascending order and without duplicates.
     List(Vec<usize>),
 }
 

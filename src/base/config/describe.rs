@@ -21,16 +21,16 @@ const DESCRIBED_ONLY_IF_SET: [&str; 3] = [
     "replica.alter.log.dirs.io.max.bytes.per.second",
 ];
 
-/// One setting as DescribeConfigs shows it.
+/// One config entry of a DescribeConfigs response.
 #[derive(Clone, Debug)]
 pub struct DescribedSetting {
     /// The setting's name, with a listener's prefix if this is an override.
     pub name: Cow<'static, str>,
     pub setting: &'static Setting,
-    /// `None` is Kafka's null: unset, or a password.
+    /// `None` is Kafka's null: the config is unset, or is a password.
     pub value: Option<String>,
     pub source: Source,
-    /// Where the value comes from and what would be next, the effective one first.
+    /// The config's synonyms in DescribeConfigs: its value in each source, in order of precedence.
     pub candidates: Vec<Candidate>,
 }
 
@@ -56,7 +56,7 @@ impl DescribedSetting {
 }
 
 impl BrokerConfig {
-    /// Every setting of a topic with these overrides and so many replicas.
+    /// Describes every config of a topic with these overrides and this replication factor.
     pub fn describe_topic(
         &self,
         overrides: &Overrides,
@@ -116,7 +116,7 @@ impl BrokerConfig {
         GROUP_SETTINGS.iter().map(describe).collect()
     }
 
-    /// Every config of this broker, with the value in force in a cluster of so many registered brokers.
+    /// Describes every config of this broker. Some defaults depend on `broker_count`, the number of registered brokers.
     pub fn describe_broker(&self, broker_count: usize) -> Vec<DescribedSetting> {
         let describe = |setting: &'static Setting| {
             let candidates = self.layers().candidates(setting);
@@ -168,7 +168,7 @@ impl BrokerConfig {
         })
     }
 
-    /// The value of a config that is not set, where that is not simply the default in its table.
+    /// The value of an unset config whose default is computed rather than taken from its definition.
     fn computed_default(&self, name: &str, broker_count: usize) -> Option<String> {
         let default_factor = self.replication.default_factor(broker_count);
         Some(match name {
@@ -207,7 +207,7 @@ impl BrokerConfig {
         })
     }
 
-    /// What is set online for all brokers, and nothing else: Kafka's answer for the broker named "".
+    /// Describes only the dynamic cluster-wide defaults, as Kafka does for the broker resource named "".
     pub fn describe_all_brokers(&self) -> Vec<DescribedSetting> {
         let mut described = self.describe_broker(0);
         for setting in &mut described {
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn a_topics_setting_lists_what_is_behind_it() {
+    fn a_topic_config_lists_its_synonyms() {
         let config = broker(
             &[("log.retention.hours", "2")],
             &[("log.retention.ms", "7")],
@@ -412,7 +412,7 @@ mod tests {
     }
 
     #[test]
-    fn all_brokers_show_only_what_was_set_for_all() {
+    fn the_default_broker_shows_only_cluster_wide_dynamic_configs() {
         let config = broker(
             &[("log.retention.hours", "2")],
             &[("log.flush.interval.ms", "9")],

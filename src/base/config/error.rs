@@ -5,7 +5,7 @@ use super::remote_store::may_hold_credentials;
 use super::suggestion::nearest;
 use crate::model::Secret;
 
-/// What is wrong with a setting. Each names the setting and the reason, as the user reads it.
+/// A config error. The user-facing message names the config and the reason.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
     #[error("unknown config {name:?}{hint}")]
@@ -64,7 +64,7 @@ impl ConfigError {
         }
     }
 
-    /// The same of a setting that was given under this name.
+    /// Returns the same error with the config name that the user wrote.
     pub(super) fn under_name(self, name: &str) -> Self {
         match self {
             Self::Invalid { value, reason, .. } => Self::Invalid {
@@ -76,7 +76,7 @@ impl ConfigError {
         }
     }
 
-    /// The setting that is wrong, where it is one.
+    /// The name of the invalid config, if the error concerns a single config.
     pub(super) fn setting_name(&self) -> Option<&str> {
         match self {
             Self::Unknown { name, .. }
@@ -106,7 +106,7 @@ impl ConfigError {
     }
 }
 
-/// A name or value that a client sent may be as long as a request; a message shows the beginning.
+/// Shortens a name or value for an error message, because a client's text may be as long as a whole request.
 fn shown(text: &str) -> String {
     const CHARACTERS_MAX: usize = 100;
     match text.char_indices().nth(CHARACTERS_MAX) {

@@ -14,11 +14,11 @@ pub const CORDONED_LOG_DIRS: &str = "cordoned.log.dirs";
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct HealingConfig {
     pub is_enabled: bool,
-    /// How long a broker must have been down, or up, before its replicas change.
+    /// How long a broker must have been down, or up, before self-healing moves its replicas.
     pub delay: Duration,
     pub down_brokers_max: usize,
     pub moves_max: usize,
-    /// From 0 to 1. Never above `log.dirs.high.watermark`.
+    /// A fraction from 0 to 1. Never above `log.dirs.high.watermark`.
     pub disk_usage_max: f64,
 }
 

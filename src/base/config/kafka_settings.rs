@@ -4,14 +4,14 @@
 //! extends something is rejected unless its value requests nothing. Names are listed one by one, so that a misspelt name is rejected too.
 //! `controller.quorum.auto.join.enable` depends on other configs, so `load` checks it.
 
-/// What becomes of a config that is not in `BROKER_SETTINGS`.
+/// How Corelog treats a config that is not in `BROKER_SETTINGS`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Meaning {
     /// Accepted with any value, and named in a warning.
     NoEffect,
-    /// Accepted only with one of these values, in any case, or empty. The text is the reason for refusing another value.
+    /// Accepted only if empty or one of these values, ignoring case. The text is the reason for rejecting any other value.
     Only(&'static [&'static str], &'static str),
-    /// Kafka removed it in favour of this config, and ignores it. Accepted only if that config is set.
+    /// Kafka ignores the config, because the named config has replaced it. Accepted only if the replacement is set.
     ReplacedBy(&'static str),
 }
 
@@ -21,7 +21,7 @@ use Meaning::{NoEffect, Only, ReplacedBy};
 const LONG_MAX: &str = "9223372036854775807";
 const NO_CLASSES: &str = "Java classes cannot be loaded";
 
-/// Names separated by white space. A name that ends in a dot is a prefix: the names below it are not Kafka's to define.
+/// Config names, separated by white space. A name that ends in a dot is a prefix under which third parties define their own configs.
 const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
     (
         Only(&["PLAINTEXT"], "this is a client config; a broker uses listener.security.protocol.map"),
@@ -108,7 +108,7 @@ const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
         "auto.offset.reset bootstrap.servers fetch.message.max.bytes max.partition.fetch.bytes max.request.size metadata.broker.list
          metadata.max.age.ms sasl.mechanism transaction.timeout.ms",
     ),
-    // The rest acts only together with something that is refused above or is not advertised to clients.
+    // The remaining configs matter only together with a feature that is rejected above or is not advertised to clients.
     // Quotas, throttles and metrics reporters:
     (
         NoEffect,
@@ -195,7 +195,7 @@ const KAFKA_DEFAULTS: [(&str, &str); 2] = [
     ("max.decompressed.message.bytes", "2147483639"),
 ];
 
-/// What becomes of the config, if it is one of Kafka's or a vendor's.
+/// Returns how Corelog treats the config, or `None` if neither Kafka nor a known vendor defines it.
 pub(super) fn kafka_setting(name: &str) -> Option<Meaning> {
     if let Some(rest) = name.strip_prefix("listener.name.") {
         return of_one_listener(rest.split_once('.')?.1);
@@ -211,12 +211,12 @@ pub(super) fn kafka_setting(name: &str) -> Option<Meaning> {
         .map(|(meaning, _)| *meaning)
 }
 
-/// What follows `listener.name.NAME.`: a config, which may have a SASL mechanism before it.
+/// Looks up the part after `listener.name.NAME.`, which is a config name with an optional SASL mechanism before it.
 fn of_one_listener(name: &str) -> Option<Meaning> {
     kafka_setting(name).or_else(|| kafka_setting(name.split_once('.')?.1))
 }
 
-/// The elements of a list may have any order and case.
+/// Compares lists regardless of the order and case of their elements.
 pub(super) fn is_kafka_default(name: &str, value: &str) -> bool {
     let value = value.to_ascii_lowercase();
     let mut elements: Vec<&str> = value.split(',').map(str::trim).collect();
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn only_prefixes_of_others_match_any_name() {
+    fn only_third_party_prefixes_match_any_name() {
         assert_eq!(kafka_setting("confluent.balancer.enable"), Some(NoEffect));
         for unknown in [
             "confluent",
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn a_config_of_one_listener_means_what_it_means_for_all() {
+    fn a_listener_prefix_does_not_change_how_a_config_is_treated() {
         for name in [
             "listener.name.out.ssl.provider",
             "listener.name.out.oauthbearer.sasl.login.class",

@@ -7,14 +7,14 @@ use super::listener::HostName;
 use super::overrides::Overrides;
 use super::setting::{Setting, Synonym};
 
-/// Which layer a value comes from, with the numbers that DescribeConfigs puts on the wire.
+/// The source of a config value, as DescribeConfigs reports it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Source {
     /// Set for this topic.
     Topic,
-    /// Set online for this broker.
+    /// A dynamic config of this broker.
     DynamicBroker,
-    /// Set online for all brokers.
+    /// A dynamic cluster-wide default.
     DynamicDefault,
     /// From the properties file or `--set`.
     Static,
@@ -33,11 +33,11 @@ impl Source {
     }
 }
 
-/// A value in one layer under one name: the answer to "where does this come from, and what would be next".
+/// The value that one source has for a config or for one of its synonyms.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Candidate {
     pub name: Cow<'static, str>,
-    /// As written under that name, in that name's unit.
+    /// The value as written, in the unit of `name`.
     pub value: String,
     pub source: Source,
     factor: i64,
@@ -54,8 +54,8 @@ impl Candidate {
         }
     }
 
-    /// The value in the unit of the setting that was asked for: 2 of `log.retention.hours` is 7,200,000 of `retention.ms`.
-    /// A negative value is Kafka's "no limit" in every unit.
+    /// The value in the unit of the requested config: `log.retention.hours=2` is `retention.ms=7200000`.
+    /// A negative value means "no limit" in every unit, as in Kafka.
     pub fn converted(&self) -> String {
         match self.value.trim().parse::<i64>() {
             Ok(number) if number > 0 && self.factor != 1 => {
@@ -66,20 +66,20 @@ impl Candidate {
     }
 }
 
-/// The three places of a broker's own settings, above Kafka's defaults.
+/// The three sources that override the defaults of broker configs: dynamic per-broker, dynamic cluster-wide and static.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Layers {
     pub node: Overrides,
     pub cluster: Overrides,
     pub file: Overrides,
-    /// What the start has worked out from the machine. It is only described, and is no layer.
+    /// Values that the broker determined at startup. DescribeConfigs reports them, but they take no part in precedence.
     pub in_force: Overrides,
     pub host_name: HostName,
 }
 
 impl Layers {
-    /// Every value that a broker setting has, the effective one first: layer before layer, and within a layer the setting
-    /// itself before its synonyms.
+    /// All values of a broker config, the effective one first. They are ordered by source, and within a source the config itself comes
+    /// before its synonyms.
     pub fn candidates(&self, setting: &Setting) -> Vec<Candidate> {
         self.collect(&[&[Synonym::of(setting.name)], setting.synonyms])
     }
@@ -117,7 +117,7 @@ impl Layers {
         self.candidates(setting).first().map(Candidate::converted)
     }
 
-    /// What a topic inherits of a setting that it leaves unset.
+    /// The value that a topic inherits if it does not override `setting`.
     pub fn topic_effective(&self, setting: &Setting) -> Option<String> {
         self.topic_candidates(setting)
             .first()
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn a_finer_unit_goes_before_a_coarser_one() {
+    fn a_finer_unit_overrides_a_coarser_unit() {
         let mut layers = Layers::default();
         assert_eq!(retention_ms(&layers).as_deref(), Some("604800000"));
         layers.file.set("log.retention.hours", "2");
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_set_online_goes_before_the_file() {
+    fn dynamic_configs_override_the_file() {
         let mut layers = Layers {
             file: overrides(&[("log.retention.ms", "1")]),
             ..Layers::default()

@@ -45,7 +45,7 @@ impl HostPort {
         })
     }
 
-    /// Whether only its own machine reaches it.
+    /// Whether the host is reachable only from its own machine.
     pub fn is_loopback(&self) -> bool {
         self.host.eq_ignore_ascii_case("localhost")
             || self
@@ -54,7 +54,7 @@ impl HostPort {
                 .is_ok_and(|ip: IpAddr| ip.to_canonical().is_loopback())
     }
 
-    /// Whether it stands for every interface, so that nobody can connect to it by this name.
+    /// Whether the host stands for every interface. Clients cannot connect to such an address.
     pub fn is_wildcard(&self) -> bool {
         self.host.is_empty()
             || self
@@ -81,13 +81,13 @@ impl fmt::Display for HostPort {
     }
 }
 
-/// One place where clients are served.
+/// A listener for clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listener {
     pub name: String,
     pub protocol: SecurityProtocol,
     pub bind: HostPort,
-    /// What a client that came by this listener is told to connect to. Port 0 (any free port) is replaced once it is bound.
+    /// The address advertised to this listener's clients. Port 0 (any free port) is replaced with the actual port after binding.
     pub advertised: HostPort,
 }
 
@@ -104,7 +104,7 @@ pub(super) fn inter_broker_listener<'a>(
     named(name).or(named("PLAINTEXT")).or(listeners.first())
 }
 
-/// Looks up the name of this machine, which an empty host stands for in an advertised address. Called only where it is needed.
+/// Looks up this machine's host name, which replaces an empty host in an advertised address. The lookup runs only if it is needed.
 #[derive(Clone, Copy, Debug)]
 pub struct HostName(pub fn() -> String);
 
@@ -122,7 +122,7 @@ impl PartialEq for HostName {
 
 impl Eq for HostName {}
 
-/// The values of the configs that describe listeners; empty where one is unset. Names and protocols match in any case, as in Kafka.
+/// The values of the listener configs. An unset config is empty. Names and protocols are case-insensitive, as in Kafka.
 #[derive(Default)]
 pub(super) struct ListenerConfigs {
     pub listeners: String,
@@ -133,7 +133,7 @@ pub(super) struct ListenerConfigs {
     pub host_name: HostName,
 }
 
-/// What `listeners` and `advertised.listeners` say about the first name in `controller.listener.names`.
+/// The entries in `listeners` and `advertised.listeners` for the first name in `controller.listener.names`.
 pub(super) struct ControllerListener {
     pub bind: HostPort,
     pub advertised: Option<HostPort>,
@@ -142,7 +142,7 @@ pub(super) struct ControllerListener {
 type Endpoint = (String, HostPort);
 
 impl ListenerConfigs {
-    /// The listeners for clients: all but the controller's, at least one.
+    /// Returns the client listeners, which are all listeners except the controller's. There must be at least one.
     pub fn for_clients(&self) -> Result<Vec<Listener>, ConfigError> {
         let (mut bound, mut stated) = (self.bound()?, self.stated()?);
         bound.retain(|(name, _)| !self.is_controller(name));
@@ -191,7 +191,7 @@ impl ListenerConfigs {
         bound.into_iter().map(listener).collect()
     }
 
-    /// A controller listener that is only advertised is bound where it is advertised.
+    /// If the controller listener appears only in `advertised.listeners`, it is bound to its advertised address.
     pub fn for_controller(&self) -> Result<Option<ControllerListener>, ConfigError> {
         let (bound, stated) = (self.bound()?, self.stated()?);
         Ok(parse_list(&self.controller_names).find_map(|name| {
@@ -218,7 +218,7 @@ impl ListenerConfigs {
         parse_list(&self.controller_names).any(|other| other.eq_ignore_ascii_case(name))
     }
 
-    /// A listener that the map leaves out and that is named after a protocol has that protocol.
+    /// A listener that is missing from `listener.security.protocol.map` but is named after a protocol uses that protocol.
     pub fn protocol_of(&self, listener: &str) -> Result<Option<SecurityProtocol>, String> {
         let mapped = parse_list(&self.protocol_map)
             .filter_map(|entry| entry.split_once(':'))
@@ -322,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn a_listener_advertises_itself_unless_told_otherwise() {
+    fn a_listener_advertises_its_bind_address_by_default() {
         assert_eq!(
             advertised(
                 "PLAINTEXT://[::1]:9092, INSIDE://0.0.0.0:0",

@@ -45,7 +45,7 @@ const UNSET_IF_EMPTY: [&str; 8] = [
     "security.inter.broker.protocol",
 ];
 
-/// Where configs come from. Each overrides those before it.
+/// The sources of static configs. Each source overrides the ones before it.
 #[derive(Default)]
 pub struct Sources<'a> {
     pub file: Option<&'a Path>,
@@ -57,17 +57,17 @@ pub struct Sources<'a> {
     pub host_name: HostName,
 }
 
-/// What a broker starts with.
+/// The loaded configs, and the warnings to log at startup.
 #[derive(Debug)]
 pub struct Loaded {
     pub config: BrokerConfig,
-    /// Configs of Kafka and of vendors that were given and make no difference here.
+    /// The Kafka and vendor configs that were set but have no effect in Corelog.
     pub without_effect: Vec<String>,
     /// Anything else that the operator should know, one log line each.
     pub warnings: Vec<String>,
 }
 
-/// Everything that is wrong with what was given, in the order in which it was given.
+/// All config errors, in input order.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub struct LoadError(Vec<Problem>);
 
@@ -77,7 +77,7 @@ struct Problem {
     error: ConfigError,
 }
 
-/// Where a setting was given.
+/// The place where a config was set, for error messages.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Place {
     File(PathBuf),
@@ -94,7 +94,7 @@ struct Entry {
 }
 
 impl Loaded {
-    /// A topic's name for a config means the default of all topics: `flush.messages` is `log.flush.interval.messages`.
+    /// A topic config name sets the broker-wide default: `flush.messages` stands for `log.flush.interval.messages`.
     pub fn from_sources(sources: &Sources<'_>) -> Result<Self, LoadError> {
         let entries = read(sources);
         let mut given = Given::default();
@@ -116,7 +116,7 @@ impl Loaded {
         given.finish(sources)
     }
 
-    /// Without the environment and the host name.
+    /// Like `from_sources`, but without environment variables and the host name lookup.
     pub fn from_command_line(
         file: Option<&Path>,
         assignments: &[String],
@@ -190,21 +190,21 @@ pub(super) fn read_text(path: &Path) -> io::Result<String> {
     Ok(decode(&bytes))
 }
 
-/// What has been read so far.
+/// The configs, warnings and errors collected so far.
 #[derive(Default)]
 struct Given {
     settings: Overrides,
     places: BTreeMap<String, Place>,
     /// Removed configs of Kafka, each with the config that replaces it.
     replaced: Vec<(Entry, &'static str)>,
-    /// Names of the container images, each with the config that is derived from it.
+    /// The key store variables of the container images, each with the config that is derived from it.
     image_stores: Vec<(Entry, &'static str)>,
     metadata_log_dir: Option<Entry>,
     /// `controller.quorum.auto.join.enable`, unless it is false.
     auto_join: Option<Entry>,
     /// A config that tells a tiered storage plug-in to encrypt the objects.
     plug_in_encryption: Option<Entry>,
-    /// They share one warning: an image may set dozens, and the rate limit of the log would hide most separate lines.
+    /// These variables share one warning, because an image may set dozens and the log's rate limit would hide most separate lines.
     ignored_variables: Vec<String>,
     without_effect: Vec<String>,
     warnings: Vec<String>,
@@ -438,7 +438,7 @@ impl Given {
         }
     }
 
-    /// Controllers that name each other are voters from the start. One that names only a seed node would stay an observer.
+    /// Controllers that list each other are voters from the start. A controller that lists only a seed node would stay an observer.
     fn check_auto_join(&mut self, cluster: &ClusterConfig) {
         let Some(entry) = self.auto_join.take().filter(|_| cluster.roles.may_vote()) else {
             return;
@@ -530,7 +530,7 @@ impl Given {
     }
 }
 
-/// The broker's setting of this name, be it the broker's own name or a topic's; none if nobody here has it.
+/// Finds the broker config for a broker or topic config name. Returns `None` if Corelog does not define the name.
 fn named(name: &str) -> Result<Option<&'static Setting>, &'static str> {
     if let Some(setting) = broker_setting(name) {
         return Ok(Some(setting));
@@ -551,7 +551,7 @@ fn named(name: &str) -> Result<Option<&'static Setting>, &'static str> {
         .ok_or("can be set only per topic; it has no broker-wide default")
 }
 
-/// Every name that means something here.
+/// Every config name that Corelog recognizes.
 fn known_names() -> impl Iterator<Item = &'static str> {
     BROKER_SETTINGS
         .iter()

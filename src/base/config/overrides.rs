@@ -7,7 +7,7 @@ use std::sync::Arc;
 use super::listener_override::is_secret;
 use crate::model::Secret;
 
-/// Settings that were set by somebody, by name, as they were written. What is not in it has a lower layer's value.
+/// Explicitly set configs by name, with their values as written. An absent config takes its value from a lower-precedence source.
 ///
 /// Clones share their text until one of them changes, so copying a topic or comparing it with its copy does not depend on the size of its
 /// configs. A list of throttled replicas has up to 32 KiB.
@@ -32,7 +32,7 @@ impl Overrides {
         self.0.is_empty()
     }
 
-    /// In the order of the names.
+    /// Iterates in name order.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
         self.0
             .iter()

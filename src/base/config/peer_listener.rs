@@ -10,8 +10,8 @@ use super::listener::{
 };
 use crate::model::NodeId;
 
-/// From the inter-broker port of a broker-only node to its peer port. The port must be the same after a disk is replaced, and
-/// differ between brokers on one machine, whose ports are usually 1, 10, 100, 1,000 or 10,000 apart.
+/// A broker-only node's peer port is its inter-broker port plus this offset. The peer port must stay the same after a disk is replaced,
+/// and must differ between brokers on one machine, whose ports are usually 1, 10, 100, 1,000 or 10,000 apart.
 const PEER_PORT_OFFSET: u16 = 1111;
 
 pub(super) struct PeerConfigs<'a> {
@@ -44,7 +44,7 @@ impl PeerListener {
         }
     }
 
-    /// Whether the address is this listener's, as far as can be told without connecting to it.
+    /// Whether `address` refers to this listener, judged without connecting to it.
     fn is_at(&self, address: &HostPort) -> bool {
         let is_localhost = |at: &HostPort| matches!(at.host.as_str(), "localhost" | "127.0.0.1");
         let is_bound_host = address.host.eq_ignore_ascii_case(&self.bind.host)
@@ -77,8 +77,8 @@ impl PeerConfigs<'_> {
         listener
     }
 
-    /// Without those that mean this node: its peer listener, its entry among the voters, and its controller listener even if
-    /// `peer.listener` replaces that.
+    /// The bootstrap servers without this node's own addresses: its peer listener, its entry among the voters, and its controller listener
+    /// (even if `peer.listener` replaces the controller listener).
     pub fn other_bootstrap_servers(&self, peer: &PeerListener) -> Vec<HostPort> {
         let controller = self
             .controller
@@ -98,7 +98,7 @@ impl PeerConfigs<'_> {
         others.cloned().collect()
     }
 
-    /// Earlier releases bound the default whatever the controller listener was. A cluster whose voters say so keeps that port.
+    /// Earlier releases bound the default peer port regardless of the controller listener. A node whose voter entry names that port keeps it.
     fn is_voter_at_default(&self, controller: &ControllerListener) -> bool {
         let port = self.default_bind.port;
         let own_entry = self.voters.get(&self.node);
@@ -108,7 +108,7 @@ impl PeerConfigs<'_> {
 
     fn of_controller(&self, controller: &ControllerListener) -> PeerListener {
         let ControllerListener { bind, advertised } = controller;
-        // An entry with another port is a mapped port, which a loopback address cannot be.
+        // A voter entry with a different port implies port mapping, which is impossible for a loopback address.
         let own_entry = self.voters.get(&self.node).filter(|entry| {
             entry.port == bind.port || advertised.is_none() && !entry.is_loopback()
         });
@@ -119,7 +119,7 @@ impl PeerConfigs<'_> {
         PeerListener::new(bind.clone(), advertised)
     }
 
-    /// Kafka's broker-only files have no listener for other nodes but the inter-broker one, which clients use too.
+    /// In Kafka's broker-only config files, other nodes connect only to the inter-broker listener, which clients use too.
     fn of_broker(&self) -> PeerListener {
         let inter_broker = inter_broker_listener(
             self.client_listeners,
@@ -150,7 +150,7 @@ impl PeerConfigs<'_> {
         }
     }
 
-    /// `stated`, or its port on a better host if the controllers could not connect to it.
+    /// Returns `stated`. If the controllers could not connect to its host, returns its port on a better host.
     fn reachable(&self, stated: &HostPort, bind: &HostPort) -> HostPort {
         let is_quorum_remote = self.controllers().any(|address| !address.is_loopback());
         let is_unreachable = stated.is_wildcard() || stated.is_loopback() && is_quorum_remote;

@@ -10,7 +10,7 @@ use crate::model::{ClientAuth, SecurityProtocol, TlsSettings};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerTlsConfig {
     pub settings: TlsSettings,
-    /// Only while `peer.tls.migration` is set.
+    /// True only while `peer.tls.migration` is set.
     pub accepts_plaintext: bool,
     pub connects_in_plaintext: bool,
     /// `peer.principals`, without `User:`.
@@ -19,14 +19,14 @@ pub struct PeerTlsConfig {
     pub super_users: Vec<String>,
 }
 
-/// One of Kafka's two ways between nodes. Corelog has one peer listener for both.
+/// One of Kafka's two listeners between nodes: controller or inter-broker. Corelog uses one peer listener for both.
 struct Route {
     config: &'static str,
     listener: String,
     protocol: SecurityProtocol,
 }
 
-/// `None` is plaintext.
+/// Returns `None` if nodes use plaintext.
 pub(super) fn peer_tls(
     values: &Values<'_>,
     listeners: &ListenerConfigs,
@@ -89,7 +89,8 @@ pub(super) fn peer_tls(
     }))
 }
 
-/// For a node with TLS between nodes. Kafka's controller-only files have no inter-broker listener, so they would not choose TLS too.
+/// A warning for a node that uses TLS between nodes but has a plaintext controller listener. Kafka's controller-only config files have no
+/// inter-broker listener, so those controllers would not choose TLS.
 pub(super) fn plaintext_controller_warning(values: &Values<'_>) -> Option<String> {
     let listeners = ListenerConfigs {
         protocol_map: values
@@ -181,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn ssl_on_either_of_kafkas_routes_requires_certificates_between_nodes() {
+    fn ssl_on_the_controller_or_inter_broker_listener_requires_certificates_between_nodes() {
         assert_eq!(peer_tls_of("listeners=SSL://h:1"), Ok(None));
         for configs in [
             "security.inter.broker.protocol=ssl",
@@ -196,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_secure_the_peer_listener_is_refused_with_the_remedy() {
+    fn configs_that_cannot_secure_the_peer_listener_are_rejected_with_a_remedy() {
         for (configs, remedy) in [
             (
                 "security.inter.broker.protocol=SASL_SSL",

@@ -9,7 +9,7 @@
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("line {line}: {reason}")]
 pub struct PropertiesError {
-    /// From 1 up; of the natural line where the entry begins.
+    /// The physical line on which the entry begins, counted from 1.
     pub line: usize,
     pub reason: String,
 }
@@ -17,13 +17,13 @@ pub struct PropertiesError {
 /// One `name=value` of a file.
 #[derive(Debug, PartialEq, Eq)]
 pub struct PropertiesEntry {
-    /// From 1 up; of the natural line where the entry begins.
+    /// The physical line on which the entry begins, counted from 1.
     pub line: usize,
     pub name: String,
     pub value: String,
 }
 
-/// The text of a file. Java reads ISO 8859-1, but most files are saved as UTF-8, so only a line that is not UTF-8 is read as
+/// Decodes a file's bytes. Java reads ISO 8859-1, but most files are saved as UTF-8, so only a line that is not valid UTF-8 is read as
 /// ISO 8859-1. A byte order mark selects UTF-16, which Windows tools write.
 pub fn decode(bytes: &[u8]) -> String {
     let utf16 = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
@@ -44,14 +44,14 @@ pub fn decode(bytes: &[u8]) -> String {
     }
 }
 
-/// The entries in their order, or the first thing that is wrong. A name that stands twice is given twice: the later one counts.
+/// Returns the entries in file order, or the first error. A repeated name is returned each time, and its last value should win.
 pub fn parse_properties(text: &str) -> Result<Vec<(String, String)>, PropertiesError> {
     properties_entries(text)
         .map(|entry| entry.map(|entry| (entry.name, entry.value)))
         .collect()
 }
 
-/// The entries in their order, each with what is wrong with it.
+/// Yields each entry, or its syntax error, in file order.
 pub fn properties_entries(
     text: &str,
 ) -> impl Iterator<Item = Result<PropertiesEntry, PropertiesError>> {
@@ -91,7 +91,7 @@ fn ends_in_continuation(line: &str) -> bool {
     backslashes % 2 == 1
 }
 
-/// The name ends at the first `=`, `:` or white space that is not escaped; one `=` or `:` amid white space is dropped.
+/// The name ends at the first unescaped `=`, `:` or white space. The separator is white space with at most one `=` or `:` in it.
 fn split_entry(line: &str) -> (&str, &str) {
     let mut escaped = false;
     let end = line
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn a_trailing_backslash_goes_on_in_the_next_line() {
+    fn a_trailing_backslash_continues_the_line() {
         assert_eq!(parsed("a=b,\\\n   c,\\\r\n\td"), entry("a", "b,c,d"));
         assert_eq!(
             parsed("a=b\\\\\nc=d").len(),

@@ -48,8 +48,8 @@ impl ConfigProviders {
             .is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
     }
 
-    /// A placeholder that names no declared provider is ordinary text. Kafka also keeps a placeholder whose key is missing, which would
-    /// make the placeholder a password, so that is an error here. An error quotes only the placeholder.
+    /// A placeholder that names no declared provider is ordinary text. A missing key is an error, although Kafka keeps such a placeholder,
+    /// because the placeholder could then become a password. An error quotes only the placeholder.
     pub fn resolve(&self, value: &str) -> Result<String, String> {
         let (mut resolved, mut rest) = (String::new(), value);
         while let Some((before, opened)) = rest.split_once("${")

@@ -19,12 +19,12 @@ pub struct ReplicationConfig {
 }
 
 impl ReplicationConfig {
-    /// `default.replication.factor` where so many brokers are registered.
+    /// The effective `default.replication.factor` with `broker_count` registered brokers.
     pub fn default_factor(&self, broker_count: usize) -> i16 {
         self.default_factor.unwrap_or(usual_factor(broker_count))
     }
 
-    /// `offsets.topic.replication.factor`, likewise.
+    /// The effective `offsets.topic.replication.factor` with `broker_count` registered brokers.
     pub fn offsets_factor(&self, broker_count: usize) -> i16 {
         self.offsets_factor.unwrap_or(usual_factor(broker_count))
     }

@@ -70,7 +70,7 @@ pub struct SaslSettings {
 
 #[derive(Clone, Debug)]
 pub struct MechanismSettings {
-    /// As `sasl.enabled.mechanisms` spells it.
+    /// The mechanism's name, as written in `sasl.enabled.mechanisms`.
     pub name: String,
     /// `listener.name.LISTENER.MECHANISM.sasl.jaas.config`
     pub own_jaas: Option<Secret>,
@@ -80,7 +80,7 @@ pub struct MechanismSettings {
     pub session_max: Option<Duration>,
 }
 
-/// An empty text or list is unset.
+/// An empty string or list means that the config is unset.
 #[derive(Clone, Debug)]
 pub struct OauthSettings {
     pub key_set_url: String,

@@ -3,7 +3,7 @@
 use super::check::{Check, canonical, check};
 use super::error::ConfigError;
 
-/// Kafka's types of a value, with the numbers that DescribeConfigs puts on the wire.
+/// Kafka's config types, as DescribeConfigs reports them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ValueType {
     Boolean,
@@ -49,7 +49,7 @@ pub enum Importance {
     Low,
 }
 
-/// What a number counts; `corelog config` prints it.
+/// The unit of a numeric config, which `corelog config` prints.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unit {
     None,
@@ -71,33 +71,33 @@ impl Unit {
     }
 }
 
-/// When a change of a setting takes effect.
+/// Whether a config is static or dynamic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Update {
-    /// Only from the properties file or `--set`, at start.
+    /// Read only at startup, from the properties file or `--set`.
     ReadOnly,
-    /// Online: for one topic, for one broker, or as the default of all brokers.
+    /// A dynamic config: per topic, per broker, or as a cluster-wide default.
     Online,
 }
 
-/// Which prefixes a broker config may have.
+/// The prefixes that a broker config may have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
     Broker,
     /// `listener.name.LISTENER.`
     Listener,
-    /// The same, and with that prefix the config can be changed at run time.
+    /// `listener.name.LISTENER.`, and with that prefix the config is dynamic.
     OnlineListener,
     /// `listener.name.LISTENER.` or `listener.name.LISTENER.MECHANISM.`
     Mechanism,
 }
 
-/// A broker setting that supplies the value of another one where that is unset: `log.retention.hours` times 3,600,000 is
-/// `log.retention.ms`.
+/// A broker config that supplies the value of another config if that config is unset. For example, `log.retention.hours` times 3,600,000
+/// supplies `log.retention.ms`.
 #[derive(Clone, Copy, Debug)]
 pub struct Synonym {
     pub name: &'static str,
-    /// How many of the other setting's units one of this setting's units is.
+    /// Multiplying the synonym's value by this factor converts it to the unit of the other config.
     pub factor: i64,
 }
 
@@ -121,20 +121,20 @@ impl Synonym {
     }
 }
 
-/// Everything there is to say about one setting. The tables in `broker_settings` and `topic_settings` are the only place that
-/// says it: parsing, the checks on entry, DescribeConfigs and `corelog config` all read it from here.
+/// The complete definition of one config, in a table such as those of `broker_settings` and `topic_settings`. Parsing, validation,
+/// DescribeConfigs and `corelog config` all use this definition.
 #[derive(Clone, Copy, Debug)]
 pub struct Setting {
     pub name: &'static str,
     pub value_type: ValueType,
-    /// As it would stand in a file; `None` is Kafka's null: unset, and a synonym or the rule in the doc decides.
+    /// The default as it would be written in a file. `None` is Kafka's null: a synonym or the rule in `doc` decides the value.
     pub default: Option<&'static str>,
     pub check: Check,
     pub unit: Unit,
     pub importance: Importance,
     pub update: Update,
     pub scope: Scope,
-    /// In the order of precedence. For a topic setting they name broker settings.
+    /// In order of precedence. The synonyms of a topic config are broker configs.
     pub synonyms: &'static [Synonym],
     pub doc: &'static str,
 }

@@ -2,7 +2,7 @@
 
 use strsim::levenshtein;
 
-/// The name that was most likely meant: the nearest one, if it is near enough that saying it helps.
+/// Returns the name with the smallest edit distance from `wrong`, if it is close enough to be a useful suggestion.
 pub(super) fn nearest<'a>(wrong: &str, names: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     // A setting's name has at most a few dozen bytes; a longer input is not worth the quadratic comparison.
     const INPUT_BYTES_MAX: usize = 100;
@@ -13,7 +13,7 @@ pub(super) fn nearest<'a>(wrong: &str, names: impl Iterator<Item = &'a str>) -> 
     (distance <= name.len() / 3).then_some(name)
 }
 
-/// Whether `wrong` is at most two typing errors away from a name that is long enough for that to be no accident.
+/// Whether `wrong` is at most two edits away from `name`. Shorter names allow fewer edits, to avoid accidental matches.
 pub(super) fn is_misspelling(wrong: &str, name: &str) -> bool {
     wrong.len().abs_diff(name.len()) <= 2 && levenshtein(wrong, name) <= (name.len() / 6).min(2)
 }

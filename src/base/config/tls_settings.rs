@@ -1,6 +1,6 @@
 //! The definitions of the broker configs for TLS.
 //!
-//! The `ssl.*` values are checked when a listener uses them, so that a plaintext broker starts with whatever its file has left of them.
+//! The `ssl.*` values are validated only if a listener uses them, so leftover `ssl.*` configs cannot keep a plaintext broker from starting.
 
 use super::check::Check;
 use super::error::ConfigError;

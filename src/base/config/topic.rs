@@ -6,7 +6,7 @@ use super::overrides::Overrides;
 use super::topic_settings::{TOPIC_SETTINGS, topic_setting};
 use super::topic_tiering::TopicTiering;
 
-/// What happens to old records of a topic. With neither, everything is kept.
+/// `cleanup.policy`. With neither flag set, the topic keeps all records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CleanupPolicy {
     pub delete: bool,
@@ -16,7 +16,7 @@ pub struct CleanupPolicy {
 /// The codec in which a topic stores its batches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CompressionType {
-    /// Whichever the producer used.
+    /// Keeps the codec that the producer used.
     Producer,
     Uncompressed,
     Gzip,
@@ -31,7 +31,7 @@ pub enum TimestampType {
     LogAppendTime,
 }
 
-/// How far the broker looks into compressed batches.
+/// How thoroughly the broker validates compressed batches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RecordValidation {
     Full,
@@ -60,7 +60,7 @@ pub struct TopicConfig {
     pub message_timestamp_type: TimestampType,
     pub min_cleanable_dirty_ratio: f64,
     pub min_compaction_lag_ms: u64,
-    /// `None`: nobody has set it; see [`Self::min_in_sync_count`].
+    /// `None`: `min.insync.replicas` is unset. See [`Self::min_in_sync_count`].
     pub min_insync_replica_count: Option<usize>,
     pub record_validation: RecordValidation,
     /// `None` is no limit.
@@ -81,8 +81,8 @@ impl TopicConfig {
     /// Kafka's default of `flush.messages` and `flush.ms`.
     pub const NEVER: u64 = i64::MAX as u64;
 
-    /// The effective settings of a topic: the defaults that its broker gives it, with its overrides over them. Overrides were
-    /// checked when they were stored; one that a newer version stored and this one cannot read is an error here.
+    /// Applies a topic's overrides to the broker's defaults. The overrides were validated when they were stored, so an error means that a
+    /// newer release stored an override that this release cannot parse.
     pub fn with_overrides(self, overrides: &Overrides) -> Result<Self, ConfigError> {
         let mut config = self.with_literal_overrides(overrides)?;
         // The controller refuses this combination, but it does not know the default in each broker's file.
@@ -102,8 +102,8 @@ impl TopicConfig {
         Ok(self)
     }
 
-    /// The age at which an active segment is sealed. Compaction works on sealed segments only, so that a compacted topic's lag
-    /// bounds it too (Kafka's rule).
+    /// The age at which the active segment rolls. Compaction works only on sealed segments, so for a compacted topic `max.compaction.lag.ms`
+    /// also limits this age, as in Kafka.
     pub fn roll_ms(&self) -> u64 {
         if self.cleanup_policy.compact {
             self.segment_ms.min(self.max_compaction_lag_ms)
@@ -112,7 +112,7 @@ impl TopicConfig {
         }
     }
 
-    /// `min.insync.replicas` of a partition with so many replicas.
+    /// The effective `min.insync.replicas` of a partition with `replica_count` replicas.
     pub fn min_in_sync_count(&self, replica_count: usize) -> usize {
         let unset = if replica_count >= 3 { 2 } else { 1 };
         self.min_insync_replica_count
@@ -187,7 +187,7 @@ impl TopicConfig {
 }
 
 impl Default for TopicConfig {
-    /// What a topic has on a broker where nothing is set.
+    /// The configs of a topic if neither the topic nor the broker sets any.
     fn default() -> Self {
         let mut config = Self {
             cleanup_policy: CleanupPolicy {
@@ -235,7 +235,7 @@ impl Default for TopicConfig {
     }
 }
 
-/// Whether a topic may have this setting with this value.
+/// Validates the name and value of one topic config.
 pub fn check_topic_value(name: &str, value: &str) -> Result<(), ConfigError> {
     let setting = topic_setting(name).ok_or_else(|| {
         ConfigError::unknown(name, TOPIC_SETTINGS.iter().map(|setting| setting.name))
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn the_defaults_are_kafkas_but_for_flush_ms() {
+    fn the_defaults_match_kafka_except_for_flush_ms() {
         let config = TopicConfig::default();
         assert_eq!(
             config.cleanup_policy,
@@ -375,7 +375,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_broker_does_not_do_is_refused_with_the_reason() {
+    fn unsupported_values_are_rejected_with_the_reason() {
         let name = "max.decompressed.message.bytes";
         let error = overridden(&[(name, "1000")]).unwrap_err().to_string();
         assert!(

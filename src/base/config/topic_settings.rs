@@ -321,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn the_table_is_in_the_order_of_names_and_says_everything() {
+    fn the_table_is_sorted_by_name_and_every_config_is_documented() {
         assert!(TOPIC_SETTINGS.is_sorted_by(|a, b| a.name < b.name));
         for setting in TOPIC_SETTINGS {
             assert!(setting.doc.ends_with('.'), "{}", setting.name);
@@ -330,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn a_topics_default_is_what_its_brokers_synonym_defaults_to() {
+    fn a_topic_default_equals_the_default_of_its_broker_synonym() {
         for setting in TOPIC_SETTINGS {
             let synonyms = setting.synonyms.iter();
             let inherited = synonyms.filter_map(|synonym| {

@@ -140,7 +140,7 @@ impl TransactionConfig {
         })
     }
 
-    /// The replication factor of `__transaction_state` where so many brokers are registered.
+    /// The replication factor of `__transaction_state` with `broker_count` registered brokers.
     pub fn state_factor(&self, broker_count: usize) -> i16 {
         self.state_replication_factor
             .unwrap_or(usual_factor(broker_count))

@@ -24,7 +24,7 @@ impl<'a> Values<'a> {
         }
     }
 
-    /// The same configs, where `listener.name.LISTENER.NAME` overrides `NAME`.
+    /// Returns a view in which `listener.name.LISTENER.NAME` overrides `NAME`.
     pub fn for_listener(&self, listener: &'a str) -> Self {
         Self {
             listener: Some(listener),
@@ -32,7 +32,7 @@ impl<'a> Values<'a> {
         }
     }
 
-    /// The listener's configs, where `listener.name.LISTENER.MECHANISM.NAME` overrides the others.
+    /// Returns a view in which `listener.name.LISTENER.MECHANISM.NAME` overrides the listener's and the broker's value.
     pub fn for_mechanism(&self, mechanism: &'a str) -> Self {
         assert!(self.listener.is_some(), "a mechanism belongs to a listener");
         Self {
@@ -41,7 +41,7 @@ impl<'a> Values<'a> {
         }
     }
 
-    /// Empty for the whole broker.
+    /// Empty if this view is for the whole broker.
     pub fn listener_name(&self) -> &str {
         self.listener.unwrap_or_default()
     }
@@ -54,7 +54,7 @@ impl<'a> Values<'a> {
             .or_else(|| Some(self.layers.effective(setting)?.trim().to_owned()))
     }
 
-    /// The value under the longest prefix alone: that of the mechanism if there is one, or else that of the listener.
+    /// The value set with this view's full prefix (listener, and mechanism if there is one), without falling back to a shorter prefix.
     pub fn own_text(&self, name: &str) -> Option<String> {
         self.prefixed(self.mechanism, name)
     }

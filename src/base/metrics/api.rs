@@ -4,20 +4,20 @@ use super::catalogue::Stage;
 use super::histogram::LatencyHistogram;
 use super::single_writer::SingleWriterU64;
 
-/// Error codes from -1 up that are counted each on its own; higher ones share the last slot.
+/// The number of error code counters, starting at code -1. Higher codes share the last counter.
 const ERROR_CODES_COUNTED_MAX: usize = 160;
 
 /// The first error code that is counted: Kafka's UNKNOWN_SERVER_ERROR.
 const ERROR_CODE_FIRST: i16 = -1;
 
-/// The figures of one Kafka API on one shard. About 45 KiB, so a shard has it only for APIs that were asked for.
+/// The metrics of one Kafka API on one shard. They take about 45 KiB, so a shard allocates them at the API's first request.
 #[derive(Debug)]
 pub struct ApiFigures {
     requests: SingleWriterU64,
     bytes_in: SingleWriterU64,
     bytes_out: SingleWriterU64,
     stages: [LatencyHistogram; Stage::COUNT],
-    /// By error code from -1 up; the last also holds all higher ones.
+    /// Indexed by error code, starting at -1. The last counter also counts all higher codes.
     errors: [SingleWriterU64; ERROR_CODES_COUNTED_MAX],
 }
 
@@ -69,7 +69,7 @@ impl ApiFigures {
         &self.stages[stage.index()]
     }
 
-    /// The error codes that were answered, each with its count.
+    /// The error codes that responses have carried, each with its count.
     pub fn errors(&self) -> impl Iterator<Item = (i16, u64)> + '_ {
         let codes = ERROR_CODE_FIRST..;
         codes

@@ -1,6 +1,6 @@
 //! Defines every per-shard metric in one place, with its name on the metrics page and its description.
 
-/// Defines an enum whose variants index an array of figures, with each one's exposed name and its meaning.
+/// Defines an enum whose variants index an array of metrics. Each variant has an exported name and a help text.
 macro_rules! catalogue {
     ($(#[$doc:meta])* $name:ident { $($variant:ident => ($exposed:literal, $help:literal),)+ }) => {
         $(#[$doc])*
@@ -123,7 +123,7 @@ catalogue! {
 }
 
 catalogue! {
-    /// What is so at this moment.
+    /// Current values, which can go up and down.
     Gauge {
         Connections => ("connections", "Open client connections"),
         RequestsInFlight => ("requests_in_flight", "Requests received and not yet answered"),
@@ -199,7 +199,7 @@ catalogue! {
 }
 
 catalogue! {
-    /// Why segments leave a log.
+    /// The reasons for deleting a segment.
     Deletion {
         RetentionMs => ("retention_ms", "The segment's newest record was older than retention.ms"),
         RetentionBytes => ("retention_bytes", "The log exceeded retention.bytes"),
@@ -211,7 +211,7 @@ catalogue! {
 }
 
 catalogue! {
-    /// Durations that belong to no request.
+    /// Latencies of operations other than client requests.
     Latency {
         DiskWrite => ("disk_write", "Time from submitting a segment or journal write to its completion"),
         DiskRead => ("disk_read", "Time from submitting a segment read to its completion"),
@@ -221,7 +221,7 @@ catalogue! {
 }
 
 catalogue! {
-    /// The parts of a request's time.
+    /// The stages into which a request's latency is divided.
     Stage {
         Queue => ("queue", "From the last byte of the request until the partition's shard starts to process it"),
         Execute => ("execute", "Decoding, validating, appending or looking up"),

@@ -29,14 +29,14 @@ pub struct LogDirStatus {
     pub incoming_count: usize,
 }
 
-/// One look at the file system.
+/// One measurement of a file system's space.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DirectorySpace {
     pub used_bytes: u64,
     pub free_bytes: u64,
-    /// How much may be in use before produce is refused.
+    /// The disk usage at which the broker starts to reject produce requests.
     pub refused_from_bytes: u64,
-    /// 0: everything is appended; 1: only the broker's own topics; 2: nothing.
+    /// 0: all appends are accepted. 1: only appends to internal topics are accepted. 2: no appends are accepted.
     pub guard_level: u64,
 }
 
@@ -59,7 +59,7 @@ impl DirectoryFigures {
         each.clone()
     }
 
-    /// All zero before the first look.
+    /// All zero before the first measurement.
     pub fn space(&self) -> DirectorySpace {
         DirectorySpace {
             used_bytes: self.used_bytes.get(),
@@ -71,7 +71,7 @@ impl DirectoryFigures {
 }
 
 impl DirectorySpace {
-    /// From 0 to 1; 0 before the first look.
+    /// The used fraction, from 0 to 1. It is 0 before the first measurement.
     pub fn used_ratio(self) -> f64 {
         match self.used_bytes.saturating_add(self.free_bytes) {
             0 => 0.0,
@@ -79,7 +79,7 @@ impl DirectorySpace {
         }
     }
 
-    /// How long it takes at this many more bytes a second until produce is refused; infinitely long where nothing grows.
+    /// The seconds until produce requests are rejected, if usage grows by `bytes_per_second`. Infinite if usage does not grow.
     pub fn seconds_until_full(self, bytes_per_second: f64) -> f64 {
         let left_bytes = self.refused_from_bytes.saturating_sub(self.used_bytes);
         if self.guard_level > 0 {
@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_time_left_ends_where_produce_is_refused() {
+    fn the_time_until_full_ends_when_produce_is_rejected() {
         let mut space = DirectorySpace {
             used_bytes: 80,
             free_bytes: 20,

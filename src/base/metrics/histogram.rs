@@ -3,21 +3,21 @@
 use super::single_writer::SingleWriterU64;
 use hdrhistogram::Histogram;
 
-/// Buckets per power of two: a value is known to within 1/32 of itself.
+/// Buckets per power of two, which gives a relative precision of 1/32.
 const SUB_BUCKETS: u64 = 32;
 const SUB_BUCKET_BITS: u32 = SUB_BUCKETS.trailing_zeros();
 
-/// The largest power of two that is told apart: 2^37 ns are 137 s. Longer values count in the last bucket.
+/// The histogram covers up to 2^37 ns, which is 137 s. Larger values count in the last bucket.
 const OCTAVE_MAX: u32 = 37;
 const BUCKET_COUNT: usize = (OCTAVE_MAX - SUB_BUCKET_BITS + 1) as usize * SUB_BUCKETS as usize;
 
-/// What is told apart at most, in nanoseconds.
+/// The largest value that the histogram resolves, in nanoseconds.
 const LATENCY_NS_MAX: u64 = (1 << OCTAVE_MAX) - 1;
 
 /// Durations in nanoseconds, counted in fixed log-linear buckets: 8 KiB, no allocation and no lock when recording.
 ///
-/// Values below 32 have a bucket each; from there every power of two is cut in 32. Recording touches two cache lines.
-/// Reading turns the buckets into an `hdrhistogram::Histogram`, which merges over shards and knows the percentiles.
+/// Each value below 32 has its own bucket. Above that, each power of two is divided into 32 buckets. Recording touches two cache lines.
+/// Readers convert the buckets into an `hdrhistogram::Histogram`, which merges the shards and computes percentiles.
 #[derive(Debug)]
 pub struct LatencyHistogram {
     sum_ns: SingleWriterU64,
@@ -59,8 +59,8 @@ impl LatencyHistogram {
         self.buckets.iter().map(SingleWriterU64::get).sum()
     }
 
-    /// How many values each power of two holds: `(2^k, count of values in [2^(k-1), 2^k))` for each `k` up to and with
-    /// `octave_last`, the first holding everything below it; then the rest, which lies at or above `2^octave_last`.
+    /// Returns `(2^k, count of values in [2^(k-1), 2^k))` for each `k` in `octave_first..=octave_last`. The first entry also counts all
+    /// smaller values. The second result is the count of values at or above `2^octave_last`.
     pub fn octaves(&self, octave_first: u32, octave_last: u32) -> (Vec<(u64, u64)>, u64) {
         debug_assert!(
             SUB_BUCKET_BITS <= octave_first
@@ -92,7 +92,7 @@ impl LatencyHistogram {
         buckets.map(|(index, bucket)| (highest_of(index), bucket.get()))
     }
 
-    /// Adds what was recorded here to `merged`, which must reach 2^37 (see `empty_merged`).
+    /// Adds this histogram's values to `merged`, whose range must extend to 2^37 (see `empty_merged`).
     pub fn add_to(&self, merged: &mut Histogram<u64>) {
         for (index, bucket) in self.buckets.iter().enumerate() {
             let count = bucket.get();
@@ -102,7 +102,7 @@ impl LatencyHistogram {
         }
     }
 
-    /// What `add_to` adds to: two significant digits, which is as much as the buckets know.
+    /// An empty histogram for `add_to`. It has two significant digits, which matches the precision of the buckets.
     pub fn empty_merged() -> Histogram<u64> {
         Histogram::new_with_bounds(1, LATENCY_NS_MAX, 2)
             .expect("the bounds are constants that hdrhistogram accepts")

@@ -6,7 +6,7 @@ use super::directory::DirectoryFigures;
 use super::shard::{ShardFigures, ShardMetrics};
 use crate::model::ShardId;
 
-/// The figures of all shards. Cheap to clone; made before the shards start.
+/// The metrics of all shards. The registry is created before the shards start, and is cheap to clone.
 #[derive(Clone, Debug)]
 pub struct MetricsRegistry {
     shards: Arc<[Arc<ShardFigures>]>,
@@ -14,10 +14,10 @@ pub struct MetricsRegistry {
     budgets: Arc<Budgets>,
 }
 
-/// One part of a budget: what it is for, and how much it may take.
+/// One part of a budget: its purpose and its limit.
 pub type BudgetPart = (&'static str, u64);
 
-/// How what the process may use was divided at its start.
+/// How the process divided its file descriptors and memory at startup.
 #[derive(Debug, Default)]
 struct Budgets {
     descriptors: OnceLock<Vec<BudgetPart>>,
@@ -35,13 +35,13 @@ impl MetricsRegistry {
         }
     }
 
-    /// Once, at the start.
+    /// Must be called only once, at startup.
     pub fn set_descriptor_budget(&self, parts: Vec<BudgetPart>) {
         let is_first = self.budgets.descriptors.set(parts).is_ok();
         assert!(is_first, "the descriptor budget is set once");
     }
 
-    /// Once, at the start.
+    /// Must be called only once, at startup.
     pub fn set_memory_budget(&self, parts: Vec<BudgetPart>) {
         let is_first = self.budgets.memory.set(parts).is_ok();
         assert!(is_first, "the memory budget is set once");
@@ -55,8 +55,8 @@ impl MetricsRegistry {
         self.budgets.descriptors.get().map_or(&[], Vec::as_slice)
     }
 
-    /// The pen of one shard. To be called on that shard's own thread: the first caller's thread is the only one that may
-    /// write, and a call from another panics.
+    /// Returns the write handle for one shard's metrics. Call this on the shard's own thread: the first caller's thread becomes the only
+    /// writer, and a call from another thread panics.
     pub fn shard(&self, shard: ShardId) -> ShardMetrics {
         ShardMetrics::new(self.shards[shard.index()].clone(), self.directory.clone())
     }

@@ -6,12 +6,12 @@ use std::task::{Context, Poll, Waker};
 
 use crate::model::{Offset, TopicId, TopicPartition};
 
-/// Requests that may wait for one shard. Further requests are refused, so a stuck shard accumulates nothing.
+/// The most sample requests that may wait for one shard. Further requests are rejected, so they cannot pile up on a stuck shard.
 const REQUESTS_MAX: usize = 8;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ShardSample {
-    /// Every existing topic of which the shard has hosted a replica since the process started.
+    /// The traffic of every existing topic of which the shard has hosted a replica since the process started.
     pub traffic: Vec<(TopicId, Traffic)>,
     /// The open replicas.
     pub replicas: Vec<ReplicaSample>,
@@ -22,7 +22,7 @@ pub struct ShardSample {
     pub groups: Vec<GroupSample>,
 }
 
-/// Counts since the process started. Replication is not included.
+/// Client traffic since the process started. Replication is not included.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Traffic {
     pub bytes_in: u64,
@@ -40,7 +40,7 @@ pub struct ReplicaSample {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LeaderSample {
-    /// `None` while the previous or the next leader may have a higher one.
+    /// `None` while the previous or the next leader may have a higher high watermark.
     pub high_watermark: Option<Offset>,
     pub is_under_replicated: bool,
     pub is_under_min_isr: bool,

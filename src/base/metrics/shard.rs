@@ -14,10 +14,10 @@ use super::sample::{SampleReply, SampleRequests, ShardSample};
 use super::single_writer::SingleWriterU64;
 use crate::model::ShardId;
 
-/// API keys from 0 up that are counted each on its own; higher and negative ones share the last slot.
+/// The number of API keys with their own metrics, starting at key 0. Higher and negative keys share the last slot.
 const API_KEYS_COUNTED_MAX: usize = 128;
 
-/// The figures of one shard, as any thread may read them.
+/// The metric values of one shard. Any thread may read them.
 #[derive(Debug)]
 pub struct ShardFigures {
     shard: ShardId,
@@ -27,7 +27,7 @@ pub struct ShardFigures {
     deleted_segments: [SingleWriterU64; Deletion::COUNT],
     deleted_bytes: [SingleWriterU64; Deletion::COUNT],
     latencies: [LatencyHistogram; Latency::COUNT],
-    /// By API key; the last slot also takes every key beyond it.
+    /// Indexed by API key. The last slot also counts all keys that are out of range.
     apis: [OnceLock<Box<ApiFigures>>; API_KEYS_COUNTED_MAX],
     sample_requests: SampleRequests,
 }
@@ -59,7 +59,7 @@ impl ShardFigures {
         self.gauges[gauge.index()].get()
     }
 
-    /// The controller is the one writer of this gauge, since a shard that is stuck writes nothing.
+    /// Only the controller writes this gauge, because a stuck shard could not report its own lag.
     pub fn set_metadata_lag_ms(&self, lag_ms: u64) {
         self.gauges[Gauge::MetadataLagMs.index()].set(lag_ms);
     }
@@ -82,7 +82,7 @@ impl ShardFigures {
         self.sample_requests.push(Box::new(reply));
     }
 
-    /// The APIs that were asked for at least once, each with its key.
+    /// The metrics of each API that has had at least one request, with its key.
     pub fn apis(&self) -> impl Iterator<Item = (i16, &ApiFigures)> {
         (0i16..)
             .zip(&self.apis)
@@ -90,19 +90,19 @@ impl ShardFigures {
     }
 }
 
-/// The pen of one shard: the only way to write its figures. It clones for a reference count and stays on its thread.
+/// The handle through which a shard writes its metrics. A clone only increments reference counts, and cannot leave the thread.
 ///
-/// Every method costs a few nanoseconds and none allocates, but for the first request of each API.
+/// Every method takes a few nanoseconds. Only the first request of each API allocates.
 #[derive(Clone, Debug)]
 pub struct ShardMetrics {
     figures: Arc<ShardFigures>,
     directory: Arc<DirectoryFigures>,
-    /// Not `Send`: the figures have one writing thread.
+    /// Makes the handle `!Send`, because only one thread may write the metrics.
     thread_bound: PhantomData<Rc<()>>,
 }
 
 impl ShardMetrics {
-    /// Panics if another thread already writes these figures: then counts would get lost.
+    /// Panics if another thread already writes these metrics, because two writers would lose counts.
     pub(super) fn new(figures: Arc<ShardFigures>, directory: Arc<DirectoryFigures>) -> Self {
         let here = thread::current().id();
         let writer = *figures.writer.get_or_init(|| here);
@@ -118,20 +118,20 @@ impl ShardMetrics {
         }
     }
 
-    /// A request whose reply was handed to the socket. `bytes_in` and `bytes_out` count the frames with their length field.
+    /// Records a request whose response was written to the socket. `bytes_in` and `bytes_out` include the frames' length prefixes.
     #[inline]
     pub fn record_request(&self, api_key: i16, bytes_in: usize, bytes_out: usize, total_ns: u64) {
         self.api(api_key)
             .record_request(bytes_in, bytes_out, total_ns);
     }
 
-    /// A part of a request's time; the total is recorded by `record_request`.
+    /// Records the duration of one stage of a request. `record_request` records the total.
     #[inline]
     pub fn record_stage(&self, api_key: i16, stage: Stage, ns: u64) {
         self.api(api_key).record_stage(stage, ns);
     }
 
-    /// An error code in a reply, once for each place where it stands (such as each partition).
+    /// Records one occurrence of an error code in a response. A response can have several, such as one per partition.
     pub fn record_error(&self, api_key: i16, error_code: i16) {
         self.api(api_key).record_error(error_code);
     }
@@ -168,7 +168,7 @@ impl ShardMetrics {
         self.figures.deleted_bytes[why.index()].add(bytes);
     }
 
-    /// What the log directory's file system holds. Any shard may say so.
+    /// Records the space of the log directory's file system. Any shard may call this.
     pub fn record_directory(&self, space: DirectorySpace) {
         self.directory.record(space);
     }
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn a_second_thread_may_not_write_a_shards_figures() {
+    fn a_second_thread_may_not_write_a_shards_metrics() {
         let registry = MetricsRegistry::new(2);
         let _here = registry.shard(ShardId(0));
         let elsewhere = registry.clone();

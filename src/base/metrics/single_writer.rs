@@ -4,8 +4,8 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 /// A number that one thread writes and any thread reads.
 ///
-/// Adding is a load, an add and a store, all relaxed: about a nanosecond, where `fetch_add` would lock the cache line. Two
-/// writers would lose counts (never more than that), so `ShardMetrics` is bound to one thread.
+/// An addition is a relaxed load, an add and a relaxed store. That takes about a nanosecond, whereas `fetch_add` would lock the cache line.
+/// Two writers would lose counts (but cause no other harm), so `ShardMetrics` is bound to one thread.
 #[derive(Debug, Default)]
 pub(super) struct SingleWriterU64(AtomicU64);
 
@@ -16,7 +16,7 @@ impl SingleWriterU64 {
             .store(self.0.load(Relaxed).wrapping_add(amount), Relaxed);
     }
 
-    /// For gauges: one that would go below 0 stays at 0, so that a miscount shows as 0 and not as 2^64.
+    /// Saturates at 0, so that a miscounted gauge shows 0 and not 2^64.
     #[inline]
     pub(super) fn subtract(&self, amount: u64) {
         self.0

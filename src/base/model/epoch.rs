@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// The term of a partition's leader; each new leader has a higher one (KIP-101).
+/// A partition's leader epoch, which increases with each new leader (KIP-101).
 #[derive(
     Clone,
     Copy,
@@ -19,7 +19,7 @@ use std::fmt;
 pub struct LeaderEpoch(pub i32);
 
 impl LeaderEpoch {
-    /// What Kafka puts on the wire where no epoch is known.
+    /// Kafka's wire value for an unknown epoch.
     pub const UNKNOWN: Self = Self(-1);
     pub const FIRST: Self = Self(0);
 
@@ -34,7 +34,7 @@ impl fmt::Display for LeaderEpoch {
     }
 }
 
-/// One life of a broker, from its registration on; each has a higher one (KIP-380).
+/// Identifies one registration of a broker. Each new registration has a higher epoch (KIP-380).
 #[derive(
     Clone,
     Copy,
@@ -49,8 +49,7 @@ impl fmt::Display for LeaderEpoch {
 )]
 pub struct BrokerEpoch(pub u64);
 
-/// Tells apart the replicas that one broker has held of one partition over time. It is the partition epoch in which a reassignment added the
-/// replica.
+/// Distinguishes successive replicas of one partition on one broker. It is the partition epoch in which a reassignment added the replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct AssignmentEpoch(pub i32);
 

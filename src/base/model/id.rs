@@ -31,7 +31,7 @@ impl fmt::Display for NodeId {
     }
 }
 
-/// The number of a shard in this process, 0 up. Never stored: a restart may have another number of cores.
+/// The index of a shard in this process, from 0. It is never persisted, because the core count may change at a restart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ShardId(pub u16);
 
@@ -47,7 +47,7 @@ impl fmt::Display for ShardId {
     }
 }
 
-/// The id that a topic keeps for its whole life (KIP-516); a topic made again under the same name has a new one.
+/// A topic's permanent id (KIP-516). A topic that is recreated under the same name gets a new id.
 #[derive(
     Clone,
     Copy,
@@ -64,7 +64,7 @@ impl fmt::Display for ShardId {
 pub struct TopicId(pub uuid::Uuid);
 
 impl TopicId {
-    /// What the wire carries where a topic is named instead.
+    /// Kafka's wire value for a topic that is identified by name instead of by id.
     pub const ZERO: Self = Self(uuid::Uuid::nil());
 }
 
@@ -87,7 +87,7 @@ pub enum TopicNameError {
     IllegalCharacter,
 }
 
-/// A legal topic name, `[a-zA-Z0-9._-]{1,249}` but not `.` or `..`; so it is safe as part of a path.
+/// A legal topic name: `[a-zA-Z0-9._-]{1,249}`, except `.` and `..`. It is therefore safe as a path component.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TopicName(Arc<str>);
 
@@ -126,7 +126,7 @@ impl fmt::Debug for TopicName {
     }
 }
 
-/// The number of a partition in its topic, 0 up.
+/// The index of a partition in its topic, from 0.
 #[derive(
     Clone,
     Copy,
@@ -148,7 +148,7 @@ impl fmt::Display for PartitionIndex {
     }
 }
 
-/// A partition as the inside of the broker names it: by topic id, so that a deleted topic's name cannot be confused.
+/// Identifies a partition inside the broker. It uses the topic id, so a recreated topic cannot be confused with its deleted namesake.
 #[derive(
     Clone,
     Copy,

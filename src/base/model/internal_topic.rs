@@ -6,20 +6,20 @@ pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
 /// The state of each transactional id.
 pub const TRANSACTION_STATE_TOPIC: &str = "__transaction_state";
 
-/// Kafka keeps its controllers' log under this name. There is no such topic here, and no client may create one.
+/// Kafka's name for the KRaft metadata log. Corelog has no such topic, and clients may not create it.
 pub const CLUSTER_METADATA_TOPIC: &str = "__cluster_metadata";
 
 pub fn is_internal(topic: &str) -> bool {
     topic == OFFSETS_TOPIC || topic == TRANSACTION_STATE_TOPIC
 }
 
-/// The partition of the offsets topic that a group's records are in: `abs(hash) % partitions` over Java's hash of a string, which
-/// goes by UTF-16 code units. Kafka's rule, so that its tools look in the right partition. Transactional ids use the same rule.
+/// The `__consumer_offsets` partition of a group: `abs(hash) % partition_count`, with Java's string hash over UTF-16 code units. This is
+/// Kafka's rule, so Kafka's tools look in the right partition. Transactional ids use the same rule.
 pub fn offsets_partition_of(group: &str, partition_count: i32) -> i32 {
     let hash = group.encode_utf16().fold(0i32, |hash, unit| {
         hash.wrapping_mul(31).wrapping_add(i32::from(unit))
     });
-    // Java's abs of the smallest number is that number; Kafka takes 0 for it.
+    // Java's `Math.abs(Integer.MIN_VALUE)` is negative, so Kafka uses 0 for that hash.
     hash.checked_abs().unwrap_or(0) % partition_count
 }
 

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// The number of a record in its partition. The log end offset is the one to be assigned next.
+/// A record's offset in its partition. The log end offset is the offset that the next record will get.
 #[derive(
     Clone,
     Copy,
@@ -21,15 +21,15 @@ pub struct Offset(pub i64);
 
 impl Offset {
     pub const ZERO: Self = Self(0);
-    /// What Kafka puts on the wire where there is no offset.
+    /// Kafka's wire value for "no offset".
     pub const UNKNOWN: Self = Self(-1);
 
-    /// The offset `count` records further on. Panics on overflow: a log of 2^63 records is a bug.
+    /// Adds `count` to the offset. Panics on overflow, because only a bug can produce a log of 2^63 records.
     pub fn plus(self, count: i64) -> Self {
         Self(self.0.checked_add(count).expect("an offset overflowed i64"))
     }
 
-    /// How many offsets lie from `earlier` up to here; negative if `earlier` is the later one.
+    /// Returns `self - earlier`, which is negative if `earlier` is the larger offset.
     pub fn since(self, earlier: Self) -> i64 {
         self.0 - earlier.0
     }
@@ -41,7 +41,7 @@ impl fmt::Display for Offset {
     }
 }
 
-/// A byte's place in one segment file.
+/// A byte position in one segment file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct FilePosition(pub u64);
 
@@ -59,7 +59,7 @@ impl fmt::Display for FilePosition {
     }
 }
 
-/// A place in a log: the offset to come next, and where its batch starts or will start.
+/// A position in a log: the next offset, and the segment and file position at which its batch starts or will start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogMark {
     pub segment: Offset,

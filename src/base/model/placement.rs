@@ -2,7 +2,7 @@
 
 use super::{ShardId, TopicPartition};
 
-/// `(hash(topic id) + partition) % shards`: the partitions of one topic go round the shards, and topics start at different ones.
+/// Returns `(hash(topic id) + partition) % shards`. A topic's partitions are spread round-robin, and the hash picks the first shard.
 pub fn owner_of(partition: TopicPartition, shard_count: u16) -> ShardId {
     let hash = partition.topic.0.as_u128();
     let folded = (hash as u64) ^ (hash >> 64) as u64;

@@ -7,7 +7,7 @@ use std::fmt;
 pub struct ProducerId(pub i64);
 
 impl ProducerId {
-    /// A batch of a producer that is not idempotent.
+    /// The producer id in the batches of a non-idempotent producer.
     pub const NONE: Self = Self(-1);
 
     pub fn is_some(self) -> bool {
@@ -35,7 +35,7 @@ impl fmt::Display for ProducerEpoch {
     }
 }
 
-/// A record's number within its producer and partition: 0 to 2^31 - 1, then 0 again.
+/// A record's sequence number for its producer and partition. It runs from 0 to 2^31 - 1 and then wraps to 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Sequence(pub i32);
 
@@ -43,7 +43,7 @@ impl Sequence {
     pub const NONE: Self = Self(-1);
     pub const FIRST: Self = Self(0);
 
-    /// The sequence `count` records further on; it wraps from 2^31 - 1 to 0.
+    /// Adds `count` to the sequence number, wrapping from 2^31 - 1 to 0.
     pub fn plus(self, count: i32) -> Self {
         debug_assert!(self.0 >= 0 && count >= 0);
         Self((self.0 as u32).wrapping_add(count as u32) as i32 & i32::MAX)

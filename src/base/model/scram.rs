@@ -1,4 +1,4 @@
-//! What a server stores about the password of a SCRAM user.
+//! SCRAM mechanisms and the credentials that a server stores.
 
 use std::fmt;
 
@@ -23,7 +23,7 @@ pub enum ScramMechanism {
 impl ScramMechanism {
     pub const ALL: [Self; 2] = [Self::Sha256, Self::Sha512];
 
-    /// The number in Kafka's SCRAM APIs.
+    /// The mechanism's code in Kafka's SCRAM APIs.
     pub fn code(self) -> i8 {
         match self {
             Self::Sha256 => 1,
@@ -43,7 +43,7 @@ impl ScramMechanism {
     }
 }
 
-/// What a server stores to verify a password (RFC 5802). Equality is not constant-time, so a login must not use it.
+/// The values that a server stores to verify a password (RFC 5802). Equality is not constant-time, so a login must not use it.
 #[derive(Clone, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct ScramCredential {
     pub salt: Vec<u8>,

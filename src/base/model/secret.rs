@@ -7,7 +7,7 @@ use std::fmt;
 pub struct Secret(String);
 
 impl Secret {
-    /// What messages show in place of a secret, as in Kafka.
+    /// The text that messages show in place of a secret, as in Kafka.
     pub const HIDDEN: &str = "[hidden]";
 
     pub fn new(text: impl Into<String>) -> Self {

@@ -7,7 +7,7 @@ use super::secret::Secret;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TlsSettings {
     pub key_store: Option<KeyStore>,
-    /// Without one, a client trusts the system's CAs, and a server cannot ask for client certificates.
+    /// Without a trust store, a client trusts the system's CAs, and a server cannot request client certificates.
     pub trust_store: Option<TrustStore>,
     pub client_auth: ClientAuth,
     /// `ssl.enabled.protocols`. Empty means TLS 1.2 and 1.3.
@@ -59,7 +59,7 @@ pub enum TrustStore {
 pub enum ClientAuth {
     #[default]
     None,
-    /// A client may come without a certificate, but not with an invalid one.
+    /// A client may connect without a certificate, but not with an invalid certificate.
     Requested,
     Required,
 }

@@ -21,8 +21,8 @@ pub fn response() -> ApiVersionsResponse {
     ApiVersionsResponse::default().with_api_keys(api_keys.collect())
 }
 
-/// The frame that answers a version which is not served: a body of version 0, with the error and the range of ApiVersions itself, so that the
-/// client can ask again (KIP-511).
+/// The response to an ApiVersions request of an unsupported version. It is a version 0 body with UNSUPPORTED_VERSION and the supported
+/// range of ApiVersions, so that the client can retry (KIP-511).
 pub fn unsupported(correlation_id: i32) -> Result<Bytes, ResponseError> {
     let mut body = response().with_error_code(UNSUPPORTED_VERSION);
     body.api_keys
@@ -46,7 +46,7 @@ mod tests {
                 response::encode(ApiKey::ApiVersions, version, 7, &super::response()).unwrap();
             assert_eq!(frame.get_i32() as usize, frame.len());
             assert_eq!(frame.get_i32(), 7);
-            // The header has no tagged fields, whatever the version.
+            // The response header has no tagged fields in any version.
             let body = ApiVersionsResponse::decode(&mut frame, version).unwrap();
             assert!(frame.is_empty());
             assert_eq!(body.error_code, 0);

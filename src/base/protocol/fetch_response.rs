@@ -11,7 +11,7 @@ use super::varint;
 /// From this version on lengths are varints and structs end in tagged fields.
 const FLEXIBLE_FROM: i16 = 12;
 
-/// The answer to a fetch; `R` is a slice of log bytes that stays where it is. Fields that a version does not have are left out.
+/// A Fetch response. `R` is a slice of log bytes, which is never copied. The encoder omits fields that a version does not have.
 #[derive(Clone, Debug, PartialEq)]
 pub struct FetchResponse<R> {
     pub throttle_time_ms: i32,
@@ -19,11 +19,11 @@ pub struct FetchResponse<R> {
     /// 0: no fetch session (KIP-227).
     pub session_id: i32,
     pub topics: Vec<FetchedTopic<R>>,
-    /// Where the leaders are that `current_leader` names.
+    /// The addresses of the brokers that `current_leader` fields name.
     pub node_endpoints: Vec<NodeEndpoint>,
 }
 
-/// Named by name up to version 12, by id from 13 on.
+/// A topic is identified by name up to version 12, and by id from version 13 on.
 #[derive(Clone, Debug, PartialEq)]
 pub struct FetchedTopic<R> {
     pub name: StrBytes,
@@ -38,20 +38,20 @@ pub struct FetchedPartition<R> {
     pub high_watermark: Offset,
     pub last_stable_offset: Offset,
     pub log_start_offset: Offset,
-    /// `None` is null, what a reader of uncommitted records gets.
+    /// `None` is encoded as null, which `read_uncommitted` consumers get.
     pub aborted_transactions: Option<Vec<AbortedTransaction>>,
-    /// Where the fetcher's log parts from this one.
+    /// The point at which the fetcher's log diverges from this replica's log.
     pub diverging_epoch: Option<EpochEnd>,
-    /// Who leads instead, with NOT_LEADER_OR_FOLLOWER and FENCED_LEADER_EPOCH.
+    /// The current leader, sent with NOT_LEADER_OR_FOLLOWER and FENCED_LEADER_EPOCH.
     pub current_leader: Option<CurrentLeader>,
     /// The follower from which the consumer should fetch instead (KIP-392).
     pub preferred_read_replica: Option<NodeId>,
-    /// Whole batches, one behind the other.
+    /// Complete record batches, in log order.
     pub records: Vec<R>,
 }
 
 impl<R> FetchedPartition<R> {
-    /// A partition that gives nothing but an error.
+    /// A partition entry that has only an error code.
     pub fn error(index: PartitionIndex, error_code: i16) -> Self {
         Self {
             index,
@@ -94,7 +94,7 @@ pub struct NodeEndpoint {
     pub rack: Option<StrBytes>,
 }
 
-/// A piece of the encoded response; the pieces are sent one behind the other.
+/// A piece of the encoded response. The pieces are sent in order.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Segment<R> {
     Head(Bytes),
@@ -116,7 +116,7 @@ pub struct FetchResponseTooLarge {
     pub size_bytes: usize,
 }
 
-/// The whole frame, length prefix and header first, for a `version` from 4 to 18.
+/// Encodes the whole frame, including the length prefix and the header, for a `version` from 4 to 18.
 pub fn encode<R: AsRef<[u8]>>(
     response: FetchResponse<R>,
     version: i16,
@@ -147,8 +147,8 @@ pub fn encode<R: AsRef<[u8]>>(
     Ok(out.into_segments())
 }
 
-/// The most that everything but the records takes, of a response with these lengths of names and numbers of partitions, in which nothing
-/// is optional.
+/// An upper bound on the size of a response without its records and optional fields. `topics` yields each topic's name length and
+/// partition count.
 pub fn head_bytes_max(topics: impl Iterator<Item = (usize, usize)>) -> usize {
     const FIXED_BYTES: usize = 32;
     const TOPIC_BYTES: usize = 24;
@@ -162,7 +162,7 @@ pub fn head_bytes_max(topics: impl Iterator<Item = (usize, usize)>) -> usize {
 struct Encoder<R> {
     version: i16,
     head: BytesMut,
-    /// Records, and the length of the head before which they stand.
+    /// Slices of records, each with the position in `head` at which it is inserted.
     records: Vec<(usize, R)>,
 }
 
@@ -275,7 +275,7 @@ impl<R: AsRef<[u8]>> Encoder<R> {
         }
     }
 
-    /// The length of an array or of bytes. One that does not fit is caught by the length of the frame.
+    /// Writes the length of an array or byte string. If the length overflows its field, the check of the frame size rejects the response.
     fn count(&mut self, count: usize) {
         if self.is_flexible() {
             varint::write(&mut self.head, (count as u32).wrapping_add(1));
@@ -284,7 +284,7 @@ impl<R: AsRef<[u8]>> Encoder<R> {
         }
     }
 
-    /// A null array; in a flexible version a null string is the same.
+    /// Writes a null array. In a flexible version a null string has the same encoding.
     fn null_array(&mut self) {
         if self.is_flexible() {
             varint::write(&mut self.head, 0)
@@ -302,14 +302,14 @@ impl<R: AsRef<[u8]>> Encoder<R> {
         self.head.put_slice(string.as_bytes());
     }
 
-    /// How many tagged fields follow; nothing in versions that have none.
+    /// Writes the number of tagged fields that follow, or nothing if the version is not flexible.
     fn tags(&mut self, count: u32) {
         if self.is_flexible() {
             varint::write(&mut self.head, count);
         }
     }
 
-    /// A tagged field: tag, size, and what `body` writes.
+    /// Writes a tagged field: the tag, the size, and the bytes that `body` writes.
     fn tagged(&mut self, tag: u32, body: impl FnOnce(&mut Self)) {
         varint::write(&mut self.head, tag);
         let outer = std::mem::take(&mut self.head);
@@ -322,11 +322,11 @@ impl<R: AsRef<[u8]>> Encoder<R> {
     fn into_segments(self) -> Vec<Segment<R>> {
         let mut head = self.head.freeze();
         let mut segments = Vec::with_capacity(2 * self.records.len() + 1);
-        let mut cut = 0;
+        let mut split_at = 0;
         for (at, records) in self.records {
-            if at > cut {
-                segments.push(Segment::Head(head.split_to(at - cut)));
-                cut = at;
+            if at > split_at {
+                segments.push(Segment::Head(head.split_to(at - split_at)));
+                split_at = at;
             }
             segments.push(Segment::Records(records));
         }
@@ -337,7 +337,7 @@ impl<R: AsRef<[u8]>> Encoder<R> {
     }
 }
 
-/// Fetching from the closest replica (KIP-392) is not offered.
+/// The wire value of `preferred_read_replica` if the consumer should keep fetching from this broker (KIP-392).
 const NO_PREFERRED_READ_REPLICA: i32 = -1;
 
 #[cfg(test)]
@@ -501,7 +501,7 @@ mod tests {
     }
 
     #[test]
-    fn records_are_sent_from_where_they_are() {
+    fn records_are_not_copied() {
         let response = response();
         let slices: Vec<Bytes> = response
             .topics

@@ -1,23 +1,23 @@
 //! Splits a connection's byte stream into frames.
 
-/// Every request and response is behind its length, which does not count itself.
+/// Every request and response starts with its length, which excludes these bytes.
 pub const SIZE_PREFIX_BYTES: usize = 4;
 
-/// API key, version and correlation id: what every request begins with.
+/// Every request starts with an API key, a version and a correlation id.
 const FRAME_BYTES_MIN: i32 = 8;
 
-/// What stands at the front of the bytes received so far.
+/// The state of the first frame in the received bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Next {
-    /// Not even the length is there.
+    /// The length prefix is incomplete.
     NoLength,
-    /// A frame that is not all there. It takes `size_bytes` in all, its length prefix included.
+    /// An incomplete frame. Its full size is `size_bytes`, including the length prefix.
     Partial { size_bytes: usize },
     /// A whole frame of `size_bytes`, its length prefix included.
     Whole { size_bytes: usize },
 }
 
-/// Why a connection speaks no Kafka that is served here; it must be closed, since nothing says where the next frame begins.
+/// The received bytes are not a valid Kafka frame. The connection must be closed, because the start of the next frame is unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
     #[error(
@@ -33,7 +33,7 @@ pub enum FrameError {
     Greeting(Greeting),
 }
 
-/// Protocols whose first bytes are known, and that people point at a Kafka port by mistake.
+/// Other protocols that are often sent to a Kafka port by mistake, and that their first bytes identify.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Greeting {
     Http,
@@ -52,7 +52,7 @@ impl std::fmt::Display for Greeting {
 }
 
 impl Greeting {
-    /// Read as a length, each of these is beyond any frame that a broker would take, so they are looked for only there.
+    /// Read as a length, each of these prefixes exceeds the frame size limit, so only oversized frames are checked for them.
     fn of(start: [u8; SIZE_PREFIX_BYTES]) -> Option<Self> {
         match &start {
             b"GET " | b"PUT " | b"POST" | b"HEAD" | b"OPTI" | b"DELE" | b"PATC" | b"TRAC"
@@ -64,7 +64,7 @@ impl Greeting {
     }
 }
 
-/// Looks at the front of `received`; the body of a frame must not be awaited before this has accepted its length.
+/// Inspects the first frame in `received`. The caller must not wait for a frame's body until this function has accepted its length.
 pub fn next(received: &[u8], frame_bytes_max: usize) -> Result<Next, FrameError> {
     let Some(prefix) = received.first_chunk::<SIZE_PREFIX_BYTES>() else {
         return Ok(Next::NoLength);
@@ -97,7 +97,7 @@ mod tests {
     const MAX: usize = 100 * 1024 * 1024;
 
     #[test]
-    fn a_frame_is_whole_when_its_last_byte_is_there() {
+    fn a_frame_is_complete_when_its_last_byte_arrives() {
         let mut bytes = vec![0, 0, 0, 10];
         bytes.extend([7; 10]);
         assert_eq!(next(&bytes[..3], MAX), Ok(Next::NoLength));
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn a_length_is_refused_before_the_body_is_there() {
+    fn an_invalid_length_is_rejected_before_the_body_arrives() {
         assert_eq!(
             next(&[0xff; 4], MAX),
             Err(FrameError::TooSmall { declared: -1 })
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn greetings_of_other_protocols_are_known_from_four_bytes() {
+    fn other_protocols_are_recognized_by_their_first_four_bytes() {
         for http in ["GET / HTTP/1.1", "POST /", "HEAD /", "PRI * HTTP/2.0"] {
             assert_eq!(
                 next(http.as_bytes(), MAX),

@@ -7,19 +7,19 @@ use kafka_protocol::protocol::StrBytes;
 use super::shape::{self, ShapeError};
 use super::versions::{self, ServedApi};
 
-/// A request whose header is decoded and whose body is walked: the crate's decoder may have it.
+/// A request with a decoded header and a bounds-checked body, which is safe to pass to the `kafka-protocol` decoder.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Request {
     pub key: ApiKey,
     pub version: i16,
     pub correlation_id: i32,
-    /// The client's own name; null and empty are the same.
+    /// `client.id`. A null id is treated as empty.
     pub client_id: StrBytes,
-    /// What follows the header: a part of the frame's memory, not a copy.
+    /// The bytes after the header. They share the frame's memory.
     pub body: Bytes,
 }
 
-/// Why a request is not decoded. All but one close the connection.
+/// The reasons why a request cannot be decoded. All except `UnknownApiVersions` close the connection.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RequestError {
     #[error("a request of {frame_bytes} bytes ends inside its header")]
@@ -28,7 +28,7 @@ pub enum RequestError {
     UnknownKey { key: i16 },
     #[error("version {version} of {key:?} is not supported")]
     UnknownVersion { key: ApiKey, version: i16 },
-    /// To be answered by [`super::api_versions::unsupported`]: so a client learns what it may ask (KIP-511).
+    /// The broker responds with [`super::api_versions::unsupported`], which tells the client the supported versions (KIP-511).
     #[error("version {version} of ApiVersions is not supported")]
     UnknownApiVersions { version: i16, correlation_id: i32 },
     #[error("{key:?} version {version}: {shape}")]
@@ -40,7 +40,7 @@ pub enum RequestError {
 }
 
 impl Request {
-    /// Decodes the header of `frame`, a frame without its length prefix, and walks the body.
+    /// Decodes the header of `frame`, which has no length prefix, and checks the bounds of the body.
     ///
     /// ```text
     /// | api key 2 | version 2 | correlation id 4 | client id: length 2, -1: null | bytes | flexible: tagged fields | body
@@ -102,15 +102,15 @@ fn served(key: i16, version: i16, correlation_id: i32) -> Result<&'static Served
     }
 }
 
-/// The client id has the old encoding in flexible headers too.
+/// The client id is a non-compact string, even in a flexible header.
 fn read_client_id<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
-    let (length, behind) = rest.split_first_chunk::<2>()?;
+    let (length, after) = rest.split_first_chunk::<2>()?;
     let length = i16::from_be_bytes(*length);
-    let (client_id, behind) = match length {
-        -1 => (&behind[..0], behind),
-        _ => behind.split_at_checked(usize::try_from(length).ok()?)?,
+    let (client_id, after) = match length {
+        -1 => (&after[..0], after),
+        _ => after.split_at_checked(usize::try_from(length).ok()?)?,
     };
-    *rest = behind;
+    *rest = after;
     Some(client_id)
 }
 
@@ -118,13 +118,13 @@ fn read_client_id<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
 mod tests {
     use super::*;
 
-    /// Metadata of all topics.
-    fn frame(version: i16, client_id: &[u8], behind: &[u8]) -> Bytes {
+    /// Builds a Metadata request for all topics.
+    fn frame(version: i16, client_id: &[u8], after: &[u8]) -> Bytes {
         let mut frame = vec![0, 3];
         frame.extend(version.to_be_bytes());
         frame.extend(42i32.to_be_bytes());
         frame.extend(client_id);
-        frame.extend(behind);
+        frame.extend(after);
         frame.into()
     }
 
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn a_header_that_lies_is_refused() {
+    fn a_malformed_header_is_rejected() {
         let cut_short = |frame_bytes| Err(RequestError::CutShort { frame_bytes });
         assert_eq!(
             Request::decode(&Bytes::from_static(&[0, 3, 0])),
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_served_is_named() {
+    fn the_error_names_the_unsupported_key_or_version() {
         let refused = Request::decode(&Bytes::from_static(&[0x12, 0x34, 0, 0, 0, 0, 0, 1]));
         assert_eq!(refused, Err(RequestError::UnknownKey { key: 0x1234 }));
         let refused = Request::decode(&frame(14, b"", b""));

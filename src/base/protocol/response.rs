@@ -7,8 +7,8 @@ use kafka_protocol::protocol::Encodable;
 use super::frame::SIZE_PREFIX_BYTES;
 use super::versions::codec_version;
 
-/// The codec refused a response: a field is set that the version does not have, or something is too long for its length. A bug here,
-/// not of the client.
+/// The codec could not encode a response, because a field is set that the version lacks or a value is too long for its length field.
+/// This is a bug in the broker, not in the client.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("cannot encode a response to {key:?} version {version}: {reason}")]
 pub struct ResponseError {
@@ -17,10 +17,10 @@ pub struct ResponseError {
     pub reason: String,
 }
 
-/// The whole frame of `body`, which answers the request of `key` and `version`.
+/// Encodes `body` as the whole response frame for a request of `key` and `version`.
 ///
-/// The response header has tagged fields in flexible versions, but for ApiVersions: a client reads that answer before it knows what
-/// the broker speaks.
+/// The response header has tagged fields in flexible versions. ApiVersions is the exception, because a client reads that response before
+/// it knows which versions the broker supports.
 pub fn encode(
     key: ApiKey,
     version: i16,

@@ -2,7 +2,7 @@
 
 use bytes::BufMut;
 
-/// Reads 1 to 5 bytes at the front of `rest` and moves past them. `None`: cut short, or longer than a `u32` can be.
+/// Reads 1 to 5 bytes from the front of `rest` and advances past them. Returns `None` if the varint is truncated or overflows a `u32`.
 pub fn read(rest: &mut &[u8]) -> Option<u32> {
     let mut value = 0u32;
     for (i, &byte) in rest.iter().take(5).enumerate() {
@@ -31,7 +31,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_reads_back() {
+    fn written_varints_read_back_unchanged() {
         for value in [
             0,
             1,

@@ -6,9 +6,9 @@ use kafka_protocol::messages::ApiKey;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ServedApi {
     pub key: ApiKey,
-    /// The lowest version that ApiVersions names.
+    /// The lowest version that ApiVersions advertises.
     pub advertised_min: i16,
-    /// The lowest version that is answered. Differs from what is advertised for Produce alone.
+    /// The lowest supported version. It differs from `advertised_min` only for Produce.
     pub min: i16,
     pub max: i16,
 }
@@ -22,9 +22,9 @@ const fn api(key: ApiKey, min: i16, max: i16) -> ServedApi {
     }
 }
 
-/// The ranges of Kafka 4.x, as far as the codec reaches; in the order of the keys.
+/// The version ranges of Kafka 4.x, as far as the `kafka-protocol` crate supports them. Sorted by API key.
 pub const SERVED: &[ServedApi] = &[
-    // Advertised from 0: librdkafka up to 2.11.0 looks for version 0 to 2 before it compresses, but sends 3 and up (KAFKA-18659).
+    // Advertised from 0, because librdkafka up to 2.11.0 compresses only if it sees versions 0 to 2. It sends 3 and up (KAFKA-18659).
     ServedApi {
         key: ApiKey::Produce,
         advertised_min: 0,
@@ -102,7 +102,7 @@ impl ServedApi {
     }
 }
 
-/// The row of an API key as it stands on the wire.
+/// Looks up an API by its numeric key. Returns `None` if the API is not supported.
 pub fn served(key: i16) -> Option<&'static ServedApi> {
     SERVED.iter().find(|api| api.key as i16 == key)
 }
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn the_codec_reaches_every_served_version() {
+    fn the_codec_covers_every_supported_version() {
         for api in SERVED {
             let reach = api.key.valid_versions();
             assert!(
@@ -147,19 +147,19 @@ mod tests {
     }
 
     #[test]
-    fn keys_ascend_so_each_is_there_once() {
+    fn api_keys_are_sorted_and_unique() {
         assert!(SERVED.is_sorted_by(|a, b| (a.key as i16) < b.key as i16));
     }
 
     #[test]
-    fn produce_is_advertised_from_0_and_served_from_3() {
+    fn produce_is_advertised_from_0_and_supported_from_3() {
         let produce = served(0).expect("Produce is served");
         assert_eq!((produce.advertised_min, produce.min), (0, 3));
         assert!(!produce.serves(2));
     }
 
     #[test]
-    fn the_single_versions_that_old_librdkafka_looks_for_are_served() {
+    fn the_exact_versions_that_old_librdkafka_looks_for_are_supported() {
         use ApiKey::*;
         for (key, version) in [
             (Produce, 3),
@@ -168,7 +168,7 @@ mod tests {
             (Fetch, 10),
             (ListOffsets, 1),
             (InitProducerId, 0),
-            // Without it lz4 is off, in silence.
+            // Without this version, librdkafka silently disables lz4.
             (FindCoordinator, 0),
         ] {
             assert!(serves(key, version), "{key:?} {version}");
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn kafkajs_ignores_minimums_and_finds_its_maximums_served() {
+    fn kafkajs_ignores_minimums_and_its_maximum_versions_are_supported() {
         use ApiKey::*;
         let of_kafkajs = [
             (Produce, 7),
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn the_fixed_versions_of_kafka_python_2_0_2_are_served() {
+    fn the_fixed_versions_of_kafka_python_2_0_2_are_supported() {
         use ApiKey::*;
         for (key, version) in [
             (Fetch, 4),
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn the_versions_that_the_consumer_protocol_needs_are_served() {
+    fn the_versions_that_the_consumer_protocol_needs_are_supported() {
         use ApiKey::*;
         for (key, version) in [
             // librdkafka and franz-go send no other version.
@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn what_only_brokers_ask_each_other_is_not_served() {
+    fn inter_broker_apis_are_not_supported() {
         use ApiKey::*;
         for key in [
             AlterPartition,

@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use super::snappy::FramedSnappy;
 use super::zstd_context::FrameEncoder;
 
-/// How the records of a batch are compressed; the header of the batch never is.
+/// The compression codec of a batch's records. The batch header is never compressed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Codec {
     None,
@@ -22,7 +22,7 @@ pub struct UnknownCodec(pub u8);
 impl Codec {
     pub const ALL: [Self; 5] = [Self::None, Self::Gzip, Self::Snappy, Self::Lz4, Self::Zstd];
 
-    /// The number in the attributes of a batch.
+    /// The codec's id in the batch attributes.
     pub fn id(self) -> u8 {
         self as u8
     }
@@ -68,7 +68,7 @@ const ZSTD_MEMORY_PER_WINDOW: usize = 17;
 /// 64 KiB to 2 MiB. Every broker has the memory to decompress with the larger window.
 const ZSTD_WINDOW_LOGS: (u32, u32) = (16, 21);
 
-/// A codec with its level, as Kafka's `compression.*.level` configs count it.
+/// A codec with its level, on the scale of Kafka's `compression.*.level` configs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Compression {
     None,
@@ -79,7 +79,7 @@ pub enum Compression {
 }
 
 impl Compression {
-    /// At the default level.
+    /// The codec at its default level.
     pub fn of(codec: Codec) -> Self {
         match codec {
             Codec::None => Self::None,
@@ -104,7 +104,7 @@ impl Compression {
         }
     }
 
-    /// How much to compress before other tasks get their turn.
+    /// How many bytes to compress before yielding to other tasks.
     pub fn step_bytes(self) -> usize {
         if self.is_slow_zstd() {
             16 * 1024
@@ -113,7 +113,7 @@ impl Compression {
         }
     }
 
-    /// The most that `input_bytes` can become. Snappy has the worst bound: a sixth more, and some bytes per block.
+    /// An upper bound on the compressed size of `input_bytes`. Snappy has the worst case: a sixth more, plus a few bytes per block.
     pub fn output_bytes_max(self, input_bytes: usize) -> usize {
         match self {
             Self::None => input_bytes,
@@ -126,7 +126,7 @@ impl Compression {
     }
 }
 
-/// Compresses piece by piece, as [`Codec::compress`] does at once.
+/// The streaming form of [`Codec::compress`].
 pub struct Compressor(Encoder);
 
 enum Encoder {
@@ -142,7 +142,8 @@ impl Compressor {
         Self::appending_to(Vec::new(), Compression::of(codec))
     }
 
-    /// For exactly `input_bytes`, whose compressed form is appended to `out`. Unbounded, zstd's highest levels take hundreds of MiB.
+    /// A compressor with bounded memory for exactly `input_bytes`, which appends its output to `out`. Without a bound, zstd's highest levels
+    /// use hundreds of MiB.
     pub fn bounded(
         out: Vec<u8>,
         compression: Compression,
@@ -183,7 +184,7 @@ impl Compressor {
         }))
     }
 
-    /// What has been written so far; the codec may still hold a block.
+    /// The output so far. The codec may still be buffering a block.
     pub fn output(&self) -> &[u8] {
         match &self.0 {
             Encoder::None(out) => out,
@@ -194,7 +195,7 @@ impl Compressor {
         }
     }
 
-    /// Compresses now what a slow level would otherwise collect into one long step.
+    /// Flushes a slow zstd level, which would otherwise buffer its input and compress it in one long step.
     pub fn end_step(&mut self, compression: Compression) -> io::Result<()> {
         match &mut self.0 {
             Encoder::Zstd(encoder) if compression.is_slow_zstd() => encoder.stream.flush(),

@@ -5,15 +5,15 @@ pub fn crc32c(bytes: &[u8]) -> u32 {
     ::crc32c::crc32c(bytes)
 }
 
-/// The checksum of bytes of which those before `bytes` have the checksum `crc`.
+/// Extends `crc`, the checksum of the preceding bytes, over `bytes`.
 pub fn crc32c_append(crc: u32, bytes: &[u8]) -> u32 {
     ::crc32c::crc32c_append(crc, bytes)
 }
 
-/// The checksum of a message whose head changed in place, computed without reading the `rest_bytes` behind the head.
+/// The checksum of a message whose head changed in place, computed without reading the `rest_bytes` after the head.
 ///
-/// A CRC is linear: the difference of the heads' checksums, moved past the rest, is the difference of the messages' checksums. So
-/// stamping a log append time costs less than a microsecond, whatever the size of the batch.
+/// A CRC is linear: the XOR of the two heads' checksums, shifted past the rest, equals the XOR of the two messages' checksums. Setting the
+/// log append time therefore takes less than a microsecond for a batch of any size.
 pub fn crc32c_with_new_head(old: u32, old_head: &[u8], new_head: &[u8], rest_bytes: usize) -> u32 {
     assert_eq!(
         old_head.len(),
@@ -61,7 +61,7 @@ const fn multiply(a: u32, mut b: u32) -> u32 {
     product
 }
 
-/// x^(8 * bytes): what appending so many zero bytes multiplies a checksum by.
+/// Returns x^(8 * bytes), the factor by which appending `bytes` zero bytes multiplies a checksum.
 fn power_of_x_per_byte(bytes: usize) -> u32 {
     assert!(bytes < 1 << 31, "invalid batch size of {bytes} bytes");
     let bits_set = (0..31).filter(|bit| bytes >> bit & 1 == 1);

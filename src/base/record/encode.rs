@@ -15,12 +15,12 @@ pub struct BatchBuilder {
     base_offset: Offset,
     leader_epoch: LeaderEpoch,
     producer: (ProducerId, ProducerEpoch, Sequence),
-    /// The first record's and the largest.
+    /// The first record's timestamp and the largest timestamp.
     timestamps: Option<(TimestampMs, TimestampMs)>,
     record_count: i32,
     /// The records, not yet compressed.
     records: Vec<u8>,
-    /// The record being written, kept for its allocation.
+    /// A scratch buffer for the current record, kept to reuse its allocation.
     body: Vec<u8>,
 }
 
@@ -49,7 +49,7 @@ impl BatchBuilder {
         self
     }
 
-    /// Sets the flags as they are, codec included.
+    /// Replaces all attributes, including the codec.
     pub fn attributes(mut self, attributes: Attributes) -> Self {
         self.attributes = attributes;
         self
@@ -132,14 +132,14 @@ impl BatchBuilder {
         self.record_count
     }
 
-    /// The size of the batch if it were closed now and not compressed.
+    /// The current size of the batch without compression.
     pub fn uncompressed_bytes(&self) -> usize {
         RECORD_BATCH_HEADER_BYTES + self.records.len()
     }
 
-    /// Closes the batch: compresses, counts, and computes the CRC.
+    /// Builds the batch: compresses the records, fills in the counts and computes the CRC.
     ///
-    /// Panics if the flags name a codec that does not exist: who builds a broken batch patches the bytes.
+    /// Panics if the attributes name an unknown codec. To get such an invalid batch, patch the built bytes.
     pub fn build(&self) -> Vec<u8> {
         let codec = self
             .attributes
@@ -184,8 +184,8 @@ impl BatchBuilder {
     }
 }
 
-/// Makes the header of a finished batch that of a later one with the same records: other timestamps and another sequence, and the CRC that follows
-/// from them. The records behind it are not read, so a load generator sends one body again and again and pays for no checksum.
+/// Gives a finished batch's header new timestamps and a new base sequence, and updates its CRC. The records are not read, so a load
+/// generator can send the same records repeatedly without checksumming them again.
 pub fn restamp(
     header: &mut [u8; RECORD_BATCH_HEADER_BYTES],
     base_timestamp: TimestampMs,
@@ -208,7 +208,7 @@ pub fn restamp(
     *header = fields.to_array();
 }
 
-/// Computes the CRC of a batch whose bytes were changed.
+/// Recomputes and stores the CRC of a batch whose bytes were changed.
 pub fn seal(batch: &mut [u8]) {
     let crc = crc32c(&batch[CRC_COVERS_FROM..]);
     batch[CRC_COVERS_FROM - 4..CRC_COVERS_FROM].copy_from_slice(&crc.to_be_bytes());

@@ -9,10 +9,10 @@ use super::crc::{crc32c_append, crc32c_with_new_head};
 /// The only version of the record format that is stored (`magic`).
 pub const MAGIC: i8 = 2;
 
-/// The bytes in front of what `batch_length` counts: base offset and `batch_length` itself.
+/// The size of the base offset and `batch_length` fields, which `batch_length` does not count.
 pub const LOG_OVERHEAD_BYTES: usize = 12;
 
-/// The CRC covers everything from the attributes on; base offset and leader epoch lie before, so that a broker may stamp them.
+/// The CRC covers everything from the attributes on. The base offset and leader epoch come earlier, so a broker can set them freely.
 pub const CRC_COVERS_FROM: usize = 21;
 
 const CRC_AT: usize = 17;
@@ -23,12 +23,12 @@ const MAGIC_AT: usize = 16;
 /// The smallest `batch_length`: a header and no record.
 const BATCH_LENGTH_MIN: i32 = (RECORD_BATCH_HEADER_BYTES - LOG_OVERHEAD_BYTES) as i32;
 
-/// Who set the timestamps of a batch (`message.timestamp.type`).
+/// The source of a batch's timestamps (`message.timestamp.type`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum TimestampType {
-    /// The producer, for each record.
+    /// The producer sets each record's timestamp.
     CreateTime,
-    /// The broker, when it appended: every record then counts as stamped with the batch's max timestamp.
+    /// The broker sets the batch's max timestamp when it appends the batch. That timestamp applies to every record.
     LogAppendTime,
 }
 
@@ -64,12 +64,12 @@ impl Attributes {
         self.0 & Self::TRANSACTIONAL != 0
     }
 
-    /// Holds markers of the broker (commit, abort) instead of records.
+    /// Whether this is a control batch, which holds a commit or abort marker instead of user records.
     pub fn is_control(self) -> bool {
         self.0 & Self::CONTROL != 0
     }
 
-    /// The base timestamp is the time from which compaction may drop tombstones (KIP-534).
+    /// Whether the base timestamp holds the time from which compaction may drop tombstones (KIP-534).
     pub fn has_delete_horizon(self) -> bool {
         self.0 & Self::DELETE_HORIZON != 0
     }
@@ -167,11 +167,11 @@ impl RecordBatchHeader {
         }
     }
 
-    /// Reads the header at the start of `bytes`. The rest of the batch need not be there; nothing but the shape of the header is
-    /// checked: a length that can hold a header, and the magic.
+    /// Parses the header at the start of `bytes`, which need not contain the rest of the batch. Checks only the magic, and that the batch
+    /// length can hold a header.
     pub fn parse(bytes: &[u8]) -> Result<Self, HeaderError> {
         let Some((header, _)) = bytes.split_first_chunk::<RECORD_BATCH_HEADER_BYTES>() else {
-            // An older format has a shorter header; its magic is at the same place, and tells the better error.
+            // Older formats have a shorter header but the magic at the same position, and a wrong magic is the more helpful error.
             return match bytes.get(MAGIC_AT) {
                 Some(&magic) if magic as i8 != MAGIC => {
                     Err(HeaderError::Magic { magic: magic as i8 })
@@ -227,7 +227,7 @@ impl RecordBatchHeader {
         header
     }
 
-    /// The whole batch, header included.
+    /// The size of the whole batch, including the header.
     pub fn size_bytes(&self) -> usize {
         self.batch_length as usize + LOG_OVERHEAD_BYTES
     }
@@ -240,19 +240,19 @@ impl RecordBatchHeader {
         )
     }
 
-    /// The offset behind the batch: the log's end once it is appended.
+    /// The offset after the batch, which is the log end offset once the batch is appended.
     pub fn next_offset(&self) -> Offset {
         Offset(self.last_offset().0.saturating_add(1))
     }
 
-    /// From when on compaction may drop the batch's tombstones, if that was set (KIP-534). It stands where the base timestamp did.
+    /// The time from which compaction may drop the batch's tombstones, if set (KIP-534). It is stored in the base timestamp field.
     pub fn delete_horizon(&self) -> Option<TimestampMs> {
         self.attributes
             .has_delete_horizon()
             .then_some(self.base_timestamp)
     }
 
-    /// The largest timestamp of its records. A batch that compaction has emptied has none, though it keeps the time that it had.
+    /// The largest record timestamp. `NONE` for a batch that compaction has emptied, although its header keeps the old max timestamp.
     pub fn newest_record(&self) -> TimestampMs {
         match self.record_count {
             0 => TimestampMs::NONE,
@@ -260,13 +260,13 @@ impl RecordBatchHeader {
         }
     }
 
-    /// Whether the counts can belong together: as many records as offsets, or fewer where compaction took some.
+    /// Whether the record count is consistent with the offset range: one record per offset, or fewer after compaction.
     pub fn counts_fit(&self) -> bool {
         self.last_offset_delta >= 0
             && (0..=i64::from(self.last_offset_delta) + 1).contains(&i64::from(self.record_count))
     }
 
-    /// Whether the checksum fits; `batch` is the whole batch from its header on, no more and no less.
+    /// Whether the CRC matches. `batch` must be exactly the whole batch, including its header.
     pub fn crc_fits(&self, batch: &[u8]) -> bool {
         let mut check = CrcCheck::default();
         check.add(batch);
@@ -274,7 +274,7 @@ impl RecordBatchHeader {
     }
 }
 
-/// The checksum of a batch whose bytes are looked at piece by piece.
+/// Computes the CRC of a batch incrementally.
 pub struct CrcCheck {
     not_covered_bytes: usize,
     size_bytes: usize,
@@ -292,7 +292,7 @@ impl Default for CrcCheck {
 }
 
 impl CrcCheck {
-    /// The bytes that follow, from the batch's header on.
+    /// Adds the next bytes of the batch. The first piece starts with the batch header.
     pub fn add(&mut self, piece: &[u8]) {
         self.size_bytes += piece.len();
         let skipped = self.not_covered_bytes.min(piece.len());
@@ -300,7 +300,7 @@ impl CrcCheck {
         self.crc = crc32c_append(self.crc, &piece[skipped..]);
     }
 
-    /// Whether those were all bytes of the batch with this header, and have its checksum.
+    /// Whether the added bytes match the size and the CRC in `header`.
     pub fn fits(&self, header: &RecordBatchHeader) -> bool {
         self.size_bytes == header.size_bytes() && self.crc == header.crc
     }
@@ -312,7 +312,7 @@ fn field<const N: usize>(header: &[u8; RECORD_BATCH_HEADER_BYTES], at: usize) ->
         .expect("every field is inside the header")
 }
 
-/// Sets what only the broker knows. Both fields lie outside the CRC.
+/// Sets the base offset and the leader epoch. The CRC covers neither field.
 pub fn stamp(
     header: &mut [u8; RECORD_BATCH_HEADER_BYTES],
     base_offset: Offset,
@@ -322,7 +322,7 @@ pub fn stamp(
     header[12..16].copy_from_slice(&leader_epoch.0.to_be_bytes());
 }
 
-/// Sets the type of the timestamps and the largest one, and the CRC that follows from it. The records are not read.
+/// Sets the timestamp type and the max timestamp, and updates the CRC without reading the records.
 pub fn stamp_timestamps(
     header: &mut [u8; RECORD_BATCH_HEADER_BYTES],
     timestamp_type: TimestampType,

@@ -2,21 +2,21 @@
 
 use crate::model::limits::INFLATED_BATCH_BYTES_MAX;
 
-/// What inflating one batch is bounded by. A decoder holds as much of what it has inflated as the codec's window reaches back, so a batch
-/// that inflates to no more than `window_bytes_max` is never refused for its window.
+/// The limits for decompressing one batch. A decoder keeps as much output as the codec's window covers, so a batch that decompresses to at
+/// most `window_bytes_max` is never rejected for its window size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct InflateBounds {
-    /// All of the batch's records, inflated.
+    /// The limit on the decompressed size of all records in the batch.
     pub inflated_bytes_max: usize,
-    /// What a decoder may hold of that, and again the largest record where one is kept whole.
+    /// The limit on the output that a decoder keeps in memory. It also limits a record that is held in memory as a whole.
     pub window_bytes_max: usize,
 }
 
 impl InflateBounds {
-    /// Whatever a batch may inflate to, and all of it in memory: for tools, which look at one batch at a time.
+    /// The largest allowed batch, entirely in memory. This suits tools, which read one batch at a time.
     pub const WIDEST: Self = Self::up_to(INFLATED_BATCH_BYTES_MAX);
 
-    /// At most so many bytes, which may all be held.
+    /// Limits both the decompressed size and the window to the same number of bytes.
     pub const fn up_to(inflated_bytes_max: usize) -> Self {
         Self {
             inflated_bytes_max,
@@ -24,7 +24,7 @@ impl InflateBounds {
         }
     }
 
-    /// Whatever a batch may inflate to, of which a decoder may hold `window_bytes_max`.
+    /// Allows the largest decompressed size, but limits the decoder's window to `window_bytes_max`.
     pub fn holding(window_bytes_max: usize) -> Self {
         Self {
             window_bytes_max: window_bytes_max.min(INFLATED_BATCH_BYTES_MAX),
@@ -32,7 +32,7 @@ impl InflateBounds {
         }
     }
 
-    /// With `windows` times as much inflated as may be held: for who keeps what is inflated.
+    /// Limits the decompressed size to `windows` times the window, for callers that keep the decompressed records in memory.
     pub fn kept_in(self, windows: usize) -> Self {
         let kept_bytes = self.window_bytes_max.saturating_mul(windows);
         Self {

@@ -10,28 +10,28 @@ use super::record_checks::{RecordChecks, RecordFacts};
 use super::records::{RECORD_HEADER_BYTES_MIN, RecordBody, RecordProblem, check_header_count};
 use super::varint;
 
-/// Attributes, timestamp delta, offset delta and length of the key, at their longest.
+/// The largest total size of a record's attributes, timestamp delta, offset delta and key length.
 const RECORD_PREFIX_BYTES_MAX: usize =
     1 + varint::I64_BYTES_MAX + varint::I32_BYTES_MAX + varint::I32_BYTES_MAX;
 
-/// Inflates the records of a batch and has each of them checked. A record that fits into the inflater's buffer is looked at there; of a
-/// larger one the fields are read and the rest is skipped. Can stop after any buffer.
-pub(super) struct InflatedWalk<'a> {
+/// Decompresses and checks the records of a batch. A record that fits into the decompressor's buffer is parsed there. For a larger record,
+/// the walk reads the numeric fields and skips the rest. The walk can pause after any buffer.
+pub(super) struct CompressedWalk<'a> {
     inflater: Inflater<'a>,
-    /// The record in whose middle the walk is.
+    /// The large record that the walk has partly read.
     large: Option<LargeRecord>,
 }
 
 struct LargeRecord {
     facts: RecordFacts,
-    /// What is left of the record.
+    /// The unread bytes of the record.
     left_bytes: usize,
-    /// What of that belongs to the field that is passed over.
+    /// How many of `left_bytes` belong to the field that is being skipped.
     skipped_bytes: usize,
     next: Field,
 }
 
-/// The field behind the one that is passed over.
+/// The field after the field that is being skipped.
 #[derive(Clone, Copy)]
 enum Field {
     Value,
@@ -41,14 +41,14 @@ enum Field {
     End,
 }
 
-/// Whether a walk has come to the end of the batch.
+/// Whether a walk has reached the end of the batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Walked {
     Everything,
     SoFar,
 }
 
-impl<'a> InflatedWalk<'a> {
+impl<'a> CompressedWalk<'a> {
     pub fn new(
         codec: Codec,
         compressed: &'a [u8],
@@ -61,7 +61,7 @@ impl<'a> InflatedWalk<'a> {
         })
     }
 
-    /// Goes on until the inflater has done some `work_bytes` more, or to the end.
+    /// Continues until the decompressor has done about `work_bytes` more work, or the batch ends.
     pub fn step(
         &mut self,
         checks: &mut RecordChecks,
@@ -85,7 +85,7 @@ impl<'a> InflatedWalk<'a> {
         }
     }
 
-    /// To be called after everything was walked over: nothing may stand there that no consumer would see. Returns the decompressed size.
+    /// Call this after the last record. Rejects trailing data, which no consumer would see, and returns the decompressed size.
     pub fn finish(mut self, record_count: i32) -> Result<usize, InvalidBatch> {
         if !self.inflater.is_at_end().map_err(refused)? {
             return Err(InvalidBatch::RecordsBehindLast { record_count });
@@ -98,18 +98,18 @@ impl<'a> InflatedWalk<'a> {
     }
 
     fn next_record(&mut self, checks: &mut RecordChecks) -> Result<(), InvalidBatch> {
-        let inflated = self.inflater.peek(varint::I32_BYTES_MAX).map_err(refused)?;
-        let mut rest = inflated;
+        let decompressed = self.inflater.peek(varint::I32_BYTES_MAX).map_err(refused)?;
+        let mut rest = decompressed;
         let length = varint::read_i32(&mut rest).and_then(|length| usize::try_from(length).ok());
         let length = length.ok_or_else(|| checks.refused(RecordProblem::Length))?;
-        let length_bytes = inflated.len() - rest.len();
+        let length_bytes = decompressed.len() - rest.len();
         self.inflater.consume(length_bytes);
         if length > INFLATE_BUFFER_BYTES {
             self.large = Some(LargeRecord::begin(&mut self.inflater, length, checks)?);
             return Ok(());
         }
-        let inflated = self.inflater.peek(length).map_err(refused)?;
-        let body = inflated.get(..length);
+        let decompressed = self.inflater.peek(length).map_err(refused)?;
+        let body = decompressed.get(..length);
         let body = body.ok_or_else(|| checks.refused(RecordProblem::Length))?;
         let record = RecordBody::parse(body).map_err(|problem| checks.refused(problem))?;
         checks.check(RecordFacts {
@@ -154,7 +154,7 @@ impl LargeRecord {
         })
     }
 
-    /// Passes over one buffer at most; true at the record's end.
+    /// Advances by at most one buffer. Returns true at the end of the record.
     fn pass(
         &mut self,
         inflater: &mut Inflater<'_>,
@@ -207,10 +207,10 @@ impl LargeRecord {
         Ok(false)
     }
 
-    /// The next number of the record, if it lies in it whole.
+    /// Reads the next varint. Returns `None` if it is invalid or extends past the end of the record.
     fn read_i32(&mut self, inflater: &mut Inflater<'_>) -> Result<Option<i32>, InvalidBatch> {
-        let inflated = inflater.peek(varint::I32_BYTES_MAX).map_err(refused)?;
-        let number = &inflated[..inflated.len().min(self.left_bytes)];
+        let decompressed = inflater.peek(varint::I32_BYTES_MAX).map_err(refused)?;
+        let number = &decompressed[..decompressed.len().min(self.left_bytes)];
         let mut rest = number;
         let value = varint::read_i32(&mut rest);
         let value_bytes = number.len() - rest.len();
@@ -229,10 +229,10 @@ impl Field {
     }
 }
 
-/// The length of a key or value that is null.
+/// The length that marks a null key or value.
 const NULL: i32 = -1;
 
-/// How many bytes a field of this length takes, if there are as many.
+/// The size of a nullable field with this length. Returns `None` if the length is invalid or exceeds `left_bytes`.
 fn nullable(length: i32, left_bytes: usize) -> Option<usize> {
     match length {
         NULL => Some(0),

@@ -10,16 +10,17 @@ use super::members::{GzipMember, Members, ZstdFrame};
 use super::metered::{Allowance, Metered};
 use super::snappy::{SnappyError, SnappyReader};
 
-/// How many reads of inflated data may give less than `INFLATE_READ_WORK_BYTES` though there is room for more, and one further for as many
-/// bytes as that. More: CORRUPT_MESSAGE. No client makes such small parts, and opening them would cost thousands of times what they hold.
-const INFLATE_SHORT_READS_MAX: usize = 64;
+/// The most decoder reads that may return fewer than `INFLATE_READ_WORK_BYTES` although the buffer has room. Each `INFLATE_READ_WORK_BYTES`
+/// of output allows one more. A batch beyond the limit gets CORRUPT_MESSAGE. No client produces such small parts, and opening them would
+/// cost thousands of times more than their content.
+const SHORT_READS_MAX: usize = 64;
 
-/// How many reads an lz4 decoder makes before it gives something: it takes block by block, and the largest block is 4 MiB. More:
-/// CORRUPT_MESSAGE.
+/// The most reads that an lz4 decoder may make without producing output. The decoder consumes a block at a time, and the largest block is
+/// 4 MiB. A batch beyond the limit gets CORRUPT_MESSAGE.
 const LZ4_READS_WITHOUT_OUTPUT_MAX: usize = 1_024;
 
-/// What a byte that a decoder takes counts as at the least, in bytes that are inflated: a block that holds nothing costs some 30 ns.
-const INFLATE_INPUT_WORK: usize = 4;
+/// The minimum work charged per byte of compressed input, in decompressed bytes. Even an empty block costs about 30 ns.
+const WORK_PER_INPUT_BYTE: usize = 4;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InflateError {
@@ -39,12 +40,12 @@ pub enum InflateError {
     CutShort { codec: Codec },
 }
 
-/// Inflates a compressed body piece by piece. Never holds more than a buffer and what the codec's window needs, and gives up at its bounds,
-/// so that a small batch cannot make the broker swell.
+/// Decompresses the records of a batch incrementally. It holds only one buffer and the codec's window, and fails at its limits, so a
+/// small batch cannot exhaust the broker's memory.
 pub struct Inflater<'a> {
     codec: Codec,
     source: Source<'a>,
-    /// What is inflated and not yet consumed is `buffer[start..end]`.
+    /// `buffer[start..end]` is decompressed but not yet consumed.
     buffer: Box<[u8]>,
     start: usize,
     end: usize,
@@ -52,7 +53,7 @@ pub struct Inflater<'a> {
     inflated_bytes: usize,
     bounds: InflateBounds,
     work_bytes: usize,
-    /// Reads that gave less than they had room for.
+    /// The number of reads that returned less than `INFLATE_READ_WORK_BYTES` although the buffer had room for more.
     short_read_count: usize,
 }
 
@@ -65,7 +66,7 @@ enum Source<'a> {
 }
 
 impl Source<'_> {
-    /// Inflates into `out`; 0 at the end.
+    /// Decompresses into `out`. Returns 0 at the end of the stream.
     fn read(&mut self, out: &mut [u8]) -> Result<usize, SourceError> {
         let read = match self {
             Self::Plain(bytes) => bytes.read(out),
@@ -77,21 +78,21 @@ impl Source<'_> {
         read.map_err(SourceError::Codec)
     }
 
-    /// The compressed bytes that were taken since this was last asked, where they may cost more than what they inflate to.
-    fn take_taken_bytes(&mut self) -> usize {
+    /// The compressed bytes consumed since the last call, for codecs whose input can cost more work than their output shows.
+    fn take_consumed_bytes(&mut self) -> usize {
         match self {
-            Self::Gzip(members) => members.take_taken_bytes(),
-            Self::Zstd(frames) => frames.take_taken_bytes(),
-            Self::Lz4(decoder) => decoder.reader().refill(),
+            Self::Gzip(members) => members.take_consumed_bytes(),
+            Self::Zstd(frames) => frames.take_consumed_bytes(),
+            Self::Lz4(decoder) => decoder.reader().reset_allowance(),
             Self::Plain(_) | Self::Snappy(_) => 0,
         }
     }
 
-    /// How much of what it has inflated a decoder may hold, where that is more than some MiB.
+    /// The size of the decoder's window, for codecs whose window can exceed a few MiB. Otherwise 0.
     fn window_bytes(&self) -> usize {
         match self {
             Self::Zstd(frames) => frames.window_bytes(),
-            // A block of snappy is looked at before it is inflated; the others' windows are small.
+            // A snappy block's size is checked before it is decompressed. The other codecs have small windows.
             Self::Plain(_) | Self::Gzip(_) | Self::Snappy(_) | Self::Lz4(_) => 0,
         }
     }
@@ -149,22 +150,22 @@ impl<'a> Inflater<'a> {
         self.inflated_bytes
     }
 
-    /// What was done so far, in bytes that are inflated: data in many small parts costs more than it gives.
+    /// The work done so far, in decompressed bytes. Data in many small parts is charged more than its decompressed size.
     pub fn work_bytes(&self) -> usize {
         self.work_bytes
     }
 
-    /// The next bytes, which stay there until they are consumed: at least `wanted_bytes`, which may not be more than the buffer holds; fewer
-    /// only where the data ends.
+    /// Returns the next bytes without consuming them: at least `wanted_bytes`, or fewer at the end of the data. `wanted_bytes` must not
+    /// exceed the buffer size.
     #[inline]
     pub fn peek(&mut self, wanted_bytes: usize) -> Result<&[u8], InflateError> {
         if self.end - self.start < wanted_bytes {
-            self.refill(wanted_bytes)?;
+            self.fill_buffer(wanted_bytes)?;
         }
         Ok(&self.buffer[self.start..self.end])
     }
 
-    /// Moves past bytes that were peeked at.
+    /// Consumes bytes that `peek` has returned.
     #[inline]
     pub fn consume(&mut self, bytes: usize) {
         assert!(
@@ -174,7 +175,7 @@ impl<'a> Inflater<'a> {
         self.start += bytes;
     }
 
-    /// Takes the next `len_bytes`, which may not be more than the buffer holds.
+    /// Consumes and returns the next `len_bytes`, which must not exceed the buffer size.
     pub fn take(&mut self, len_bytes: usize) -> Result<&[u8], InflateError> {
         if self.peek(len_bytes)?.len() < len_bytes {
             return Err(InflateError::CutShort { codec: self.codec });
@@ -183,13 +184,13 @@ impl<'a> Inflater<'a> {
         Ok(&self.buffer[self.start - len_bytes..self.start])
     }
 
-    /// Whether everything was read. Bytes behind the end of the compressed stream do not count.
+    /// Whether all decompressed data was consumed. Bytes after the end of the compressed stream do not count.
     pub fn is_at_end(&mut self) -> Result<bool, InflateError> {
         self.peek(1).map(<[u8]>::is_empty)
     }
 
-    /// Puts what is next behind `out` until that has `len_bytes`, or some `work_bytes` were done; true once it has. `out` grows with what
-    /// arrives, not by the length that was declared.
+    /// Appends to `out` until it has `len_bytes` or about `work_bytes` of work is done. Returns true once `out` is complete. `out` grows with
+    /// the actual data, not with the declared length.
     pub fn append_to(
         &mut self,
         out: &mut Vec<u8>,
@@ -201,18 +202,18 @@ impl<'a> Inflater<'a> {
             if self.work_bytes >= stop_at_bytes {
                 return Ok(false);
             }
-            let inflated = self.peek(1)?;
-            if inflated.is_empty() {
+            let decompressed = self.peek(1)?;
+            if decompressed.is_empty() {
                 return Err(InflateError::CutShort { codec: self.codec });
             }
-            let taken_bytes = inflated.len().min(len_bytes - out.len());
-            out.extend_from_slice(&inflated[..taken_bytes]);
+            let taken_bytes = decompressed.len().min(len_bytes - out.len());
+            out.extend_from_slice(&decompressed[..taken_bytes]);
             self.consume(taken_bytes);
         }
         Ok(true)
     }
 
-    /// An error if so many bytes may not be held as a whole.
+    /// Fails if `len_bytes` exceeds the limit for data that is held in memory at once.
     pub fn check_held(&self, len_bytes: usize) -> Result<(), InflateError> {
         if len_bytes > self.bounds.window_bytes_max {
             return Err(self.window_too_large());
@@ -220,7 +221,7 @@ impl<'a> Inflater<'a> {
         Ok(())
     }
 
-    /// How many bytes stand after the end of the compressed stream; an error where the stream lacks its end. To be asked at the end.
+    /// Returns the number of bytes after the compressed stream, or an error if the stream is incomplete. Call this after reading all data.
     pub fn bytes_after_stream(self) -> Result<usize, InflateError> {
         let rest = match self.source {
             Source::Plain(rest) => rest,
@@ -240,7 +241,7 @@ impl<'a> Inflater<'a> {
     }
 
     #[cold]
-    fn refill(&mut self, wanted_bytes: usize) -> Result<(), InflateError> {
+    fn fill_buffer(&mut self, wanted_bytes: usize) -> Result<(), InflateError> {
         assert!(wanted_bytes <= self.buffer.len(), "more than a buffer");
         self.buffer.copy_within(self.start..self.end, 0);
         (self.start, self.end) = (0, self.end - self.start);
@@ -249,21 +250,21 @@ impl<'a> Inflater<'a> {
             let read = self.source.read(&mut self.buffer[self.end..]);
             let read_bytes = read.map_err(|error| match error {
                 SourceError::Snappy(SnappyError::TooLarge) => self.too_large(),
-                SourceError::Snappy(SnappyError::HoldsTooMuch) => self.window_too_large(),
+                SourceError::Snappy(SnappyError::BlockTooLarge) => self.window_too_large(),
                 SourceError::Snappy(SnappyError::Corrupt(reason)) => self.corrupt(reason),
                 SourceError::Codec(error) => self.corrupt(error),
             })?;
             self.is_source_at_end = read_bytes == 0;
             self.end += read_bytes;
             self.inflated_bytes += read_bytes;
-            let taken_bytes = self.source.take_taken_bytes();
+            let taken_bytes = self.source.take_consumed_bytes();
             self.work_bytes += read_bytes
                 .max(INFLATE_READ_WORK_BYTES)
-                .max(INFLATE_INPUT_WORK * taken_bytes);
+                .max(WORK_PER_INPUT_BYTE * taken_bytes);
             self.short_read_count +=
                 usize::from(read_bytes < room_bytes.min(INFLATE_READ_WORK_BYTES));
             let short_reads_max =
-                INFLATE_SHORT_READS_MAX + self.inflated_bytes / INFLATE_READ_WORK_BYTES;
+                SHORT_READS_MAX + self.inflated_bytes / INFLATE_READ_WORK_BYTES;
             if self.short_read_count > short_reads_max {
                 return Err(self.corrupt("the data is split into too many small blocks"));
             }

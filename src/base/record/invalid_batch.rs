@@ -7,7 +7,7 @@ use super::header::MAGIC;
 use super::inflater::InflateError;
 use super::records::RecordProblem;
 
-/// Why a batch is refused. The Kafka error that answers it stands at each.
+/// The reason for rejecting a batch. Each variant's comment names the Kafka error that the producer gets.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidBatch {
     /// INVALID_RECORD
@@ -92,10 +92,10 @@ pub enum InvalidBatch {
         record_count: i32,
         behind_bytes: usize,
     },
-    /// INVALID_RECORD, with the indexes as record errors: a client gives up these, and may send the others again.
+    /// INVALID_RECORD, with the indexes as record errors. A client fails these records, and may resend the others.
     #[error("a record has no key, but the topic is compacted")]
     NullKeys { indexes: Vec<i32> },
-    /// INVALID_TIMESTAMP, with the index, if it is known, among the record errors
+    /// INVALID_TIMESTAMP, with the record's index as a record error if it is known.
     #[error(
         "timestamp {timestamp} is out of range: the broker's time is {now}, \
          message.timestamp.before.max.ms is {before_max_ms} and message.timestamp.after.max.ms is \
@@ -108,13 +108,13 @@ pub enum InvalidBatch {
         before_max_ms: i64,
         after_max_ms: i64,
     },
-    /// CORRUPT_MESSAGE
+    /// CORRUPT_MESSAGE: decompression failed.
     #[error(transparent)]
     Inflate(InflateError),
-    /// MESSAGE_TOO_LARGE
+    /// MESSAGE_TOO_LARGE: the decompressed size exceeds the limit.
     #[error("the batch decompresses to more than {inflated_bytes_max} bytes")]
     InflatesTooLarge { inflated_bytes_max: usize },
-    /// MESSAGE_TOO_LARGE: in smaller batches the same records may do.
+    /// MESSAGE_TOO_LARGE: decompression needs too much memory. The same records may be accepted in smaller batches.
     #[error(
         "decompressing the batch needs more than the {window_bytes_max} bytes of memory \
          available; use smaller batches or a lower compression level"

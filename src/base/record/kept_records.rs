@@ -11,20 +11,19 @@ use super::header::{LOG_OVERHEAD_BYTES, RecordBatchHeader, TimestampType};
 use super::records::RecordBody;
 use super::varint;
 
-/// Collects the records of one batch that stay, in order. The batch keeps its base offset and last offset, so that its offsets have
-/// gaps and its producer's last sequence is still known (KIP-98); its codec; and everything else of its header but what follows from
-/// the records.
+/// Collects the retained records of one batch, in order. The batch keeps its base offset and last offset, so its offsets have gaps and its
+/// producer's last sequence is still known (KIP-98). It also keeps its codec, and every header field that does not depend on the records.
 ///
-/// With a delete horizon the batch's base timestamp is the time from which its tombstones may go (KIP-534). The records' timestamps
-/// stay what they were: they are counted from there.
+/// With a delete horizon, the batch's base timestamp is the time from which its tombstones may be removed (KIP-534). The records keep
+/// their timestamps, because their deltas are made relative to the horizon.
 #[derive(Debug)]
 pub struct KeptRecords {
     header: RecordBatchHeader,
-    /// A horizon that is set now; the records' timestamps have to be counted anew.
+    /// A delete horizon that this compaction sets. The records' timestamp deltas must then be recomputed.
     new_horizon: Option<TimestampMs>,
     max_timestamp: TimestampMs,
     record_count: i32,
-    /// The records as in a batch that is not compressed.
+    /// The encoded records, uncompressed.
     records: Vec<u8>,
 }
 
@@ -39,14 +38,14 @@ impl KeptRecords {
         }
     }
 
-    /// The same, with a delete horizon that the batch did not have. To be said before any record is pushed.
+    /// Sets a delete horizon on a batch that has none. Call this before pushing any record.
     pub fn with_delete_horizon(mut self, horizon: TimestampMs) -> Self {
         assert!(self.record_count == 0 && self.header.delete_horizon().is_none());
         self.new_horizon = Some(horizon);
         self
     }
 
-    /// Keeps a record; `encoded` is what `body` was read from.
+    /// Retains a record. `body` must have been parsed from `encoded`.
     pub fn push(&mut self, body: &RecordBody<'_>, encoded: &[u8]) {
         let timestamp = self
             .header
@@ -64,7 +63,7 @@ impl KeptRecords {
             TimestampType::CreateTime => timestamp,
             TimestampType::LogAppendTime => self.header.max_timestamp.0,
         };
-        // attributes 1 | timestamp delta | everything else, which stays
+        // attributes 1 | timestamp delta | the other fields, which stay unchanged
         let attributes = encoded[0];
         let mut rest = &encoded[1..];
         varint::read_i64(&mut rest).expect("the record was read from these bytes");
@@ -76,7 +75,7 @@ impl KeptRecords {
         self.records.extend_from_slice(rest);
     }
 
-    /// The batch with the records that were pushed; none of them: only its header, so that its offsets and sequences stay known.
+    /// Builds the batch from the pushed records. Without records the batch is only a header, which preserves its offsets and sequences.
     #[doc(hidden)]
     pub fn build(self) -> io::Result<Vec<u8>> {
         let mut building = self.building()?;
@@ -84,7 +83,7 @@ impl KeptRecords {
         building.finish()
     }
 
-    /// The same in steps, since compressing takes long.
+    /// Like `build`, but in steps, because compression is slow.
     pub fn building(self) -> io::Result<BuildingBatch> {
         let mut header = self.header;
         header.record_count = self.record_count;
@@ -117,7 +116,7 @@ impl KeptRecords {
     }
 }
 
-/// A batch whose records are all there and are being compressed.
+/// A batch that has all its records and is being compressed.
 pub struct BuildingBatch {
     header: RecordBatchHeader,
     records: Vec<u8>,
@@ -126,7 +125,7 @@ pub struct BuildingBatch {
 }
 
 impl BuildingBatch {
-    /// Compresses the next `bytes`; true once all are.
+    /// Compresses the next `bytes`. Returns true once all records are compressed.
     pub fn step(&mut self, bytes: usize) -> io::Result<bool> {
         let rest = &self.records[self.done_bytes..];
         let piece = &rest[..rest.len().min(bytes)];
@@ -238,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_keeps_its_offsets_and_sequences_whatever_is_taken_out() {
+    fn a_batch_keeps_its_offsets_and_sequences_when_records_are_removed() {
         let before = batch(Codec::Zstd, TimestampType::CreateTime);
         let old = RecordBatchHeader::parse(&before).unwrap();
         for kept_count in [0, 1] {
@@ -265,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn a_horizon_that_is_set_stays_when_more_records_go() {
+    fn a_delete_horizon_stays_when_more_records_are_removed() {
         let before = batch(Codec::Lz4, TimestampType::CreateTime);
         let first = keep(&before, Some(9_000), |delta| delta > 0);
         let second = keep(&first, None, |delta| delta > 2);

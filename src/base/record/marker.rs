@@ -14,13 +14,13 @@ use super::encode::BatchBuilder;
 use super::header::{Attributes, RecordBatchHeader};
 use super::records::{RecordBody, split_record};
 
-/// No larger batch is a marker. A new marker has 78 bytes, and a delete horizon adds up to 9.
+/// A larger batch cannot be a marker. A new marker has 78 bytes, and a delete horizon adds up to 9.
 pub const MARKER_BYTES_MAX: usize = 128;
 
 const ABORT: i16 = 0;
 const COMMIT: i16 = 1;
 
-/// The whole batch, without its offset and leader epoch.
+/// Encodes the marker's control batch. The base offset and leader epoch are not set yet.
 pub fn encode(marker: &Marker, timestamp: TimestampMs) -> Vec<u8> {
     let control_type = match marker.outcome {
         TransactionOutcome::Abort => ABORT,
@@ -60,7 +60,7 @@ pub fn decode(batch: &[u8]) -> Option<Marker> {
     })
 }
 
-/// `None` if `key` is that of another control record.
+/// Returns `None` if `key` belongs to another type of control record.
 pub fn outcome_of(key: &[u8]) -> Option<TransactionOutcome> {
     match i16::from_be_bytes(*key.get(2..)?.first_chunk()?) {
         ABORT => Some(TransactionOutcome::Abort),

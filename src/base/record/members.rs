@@ -5,34 +5,34 @@ use std::io::{self, Read};
 use super::metered::{Allowance, Metered};
 use super::zstd_context::FrameDecoder;
 
-/// How many gzip members, zstd frames or snappy blocks of a batch may hold nothing. More: CORRUPT_MESSAGE.
+/// The most empty gzip members, zstd frames or snappy blocks in a batch. A batch with more gets CORRUPT_MESSAGE.
 pub const EMPTY_PARTS_MAX: usize = 16;
 
-/// What a gzip decoder takes before it gives something; the header of a member may be that long. More: CORRUPT_MESSAGE.
+/// The most input that a gzip decoder may consume without output. A member's header can be this long. More input gets CORRUPT_MESSAGE.
 const GZIP_INPUT_WITHOUT_OUTPUT_BYTES_MAX: usize = 68 * 1024;
 
-/// The same for zstd, whose largest block is 128 KiB.
+/// The most input that a zstd decoder may consume without output. The largest zstd block is 128 KiB.
 const ZSTD_INPUT_WITHOUT_OUTPUT_BYTES_MAX: usize = 160 * 1024;
 
 /// The decoder of one member.
 pub(super) trait Member<'a>: Read + Sized {
     fn open(compressed: &'a [u8]) -> io::Result<Self>;
 
-    /// How much of what it has inflated its decoder may hold.
+    /// The window size of the member at the start of `compressed`: how much output its decoder may keep in memory.
     fn window_bytes(compressed: &[u8]) -> usize;
 
     fn source(&self) -> &Metered<'a>;
 }
 
-/// Inflates member after member. Only `EMPTY_PARTS_MAX` of them may hold nothing: they cost work without an end in sight, and no client
-/// makes them.
+/// Decompresses the members in order. At most `EMPTY_PARTS_MAX` members may be empty, because empty members cost work that the limit on
+/// the output does not bound, and no client produces them.
 pub(super) struct Members<'a, M> {
-    /// `None` at the end of the last.
+    /// `None` after the last member has ended.
     member: Option<M>,
     rest: &'a [u8],
     is_empty: bool,
     empty_count: usize,
-    /// The largest of those seen.
+    /// The largest window of the members so far.
     window_bytes: usize,
     taken_bytes: usize,
 }
@@ -49,11 +49,11 @@ impl<'a, M: Member<'a>> Members<'a, M> {
         })
     }
 
-    /// Inflates into `out`, of one member at most; 0 at the end.
+    /// Decompresses from at most one member into `out`. Returns 0 after the last member.
     pub fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         while let Some(member) = &mut self.member {
             let read_bytes = member.read(out)?;
-            self.taken_bytes += member.source().refill();
+            self.taken_bytes += member.source().reset_allowance();
             if read_bytes > 0 {
                 self.is_empty = false;
                 return Ok(read_bytes);
@@ -73,17 +73,17 @@ impl<'a, M: Member<'a>> Members<'a, M> {
         Ok(0)
     }
 
-    /// How much of what it has inflated a decoder so far may have held.
+    /// The largest window of the members so far.
     pub fn window_bytes(&self) -> usize {
         self.window_bytes
     }
 
-    /// The compressed bytes that were taken since this was last asked.
-    pub fn take_taken_bytes(&mut self) -> usize {
+    /// The compressed bytes consumed since the last call.
+    pub fn take_consumed_bytes(&mut self) -> usize {
         std::mem::take(&mut self.taken_bytes)
     }
 
-    /// What comes after the last one. To be asked at the end.
+    /// The bytes after the last member. Call this after reading all data.
     pub fn rest(&self) -> &'a [u8] {
         let member = self.member.as_ref();
         member.map_or(self.rest, |member| member.source().rest())
@@ -136,14 +136,14 @@ impl<'a> Member<'a> for ZstdFrame<'a> {
     }
 }
 
-/// What a copy of deflate may reach back (RFC 1951).
+/// The largest back-reference distance in deflate (RFC 1951).
 const DEFLATE_WINDOW_BYTES: usize = 32 * 1024;
 
 const ZSTD_MAGIC: [u8; 4] = 0xfd2f_b528_u32.to_le_bytes();
 const ZSTD_SINGLE_SEGMENT: u8 = 0x20;
 
-/// The window that the frame at the front of `compressed` asks for (RFC 8878, 3.1.1.1); `None` where no frame of data stands there. The
-/// front of such a frame:
+/// The window size that the frame at the start of `compressed` requires (RFC 8878, 3.1.1.1), or `None` if no data frame starts there.
+/// A frame starts as follows:
 ///
 /// ```text
 /// | magic 4 | descriptor 1: content size flag: 2 bits, single segment 1 bit, .. 3 bits, dictionary id flag: 2 bits |
@@ -151,7 +151,7 @@ const ZSTD_SINGLE_SEGMENT: u8 = 0x20;
 /// | content size, little-endian: 1 (a single segment's) or 0, 2 (and 256 more), 4 or 8 |
 /// ```
 ///
-/// The window of a single segment is its content.
+/// The window size of a single-segment frame is its content size.
 fn zstd_window_bytes(compressed: &[u8]) -> Option<usize> {
     let (descriptor, rest) = compressed.strip_prefix(&ZSTD_MAGIC)?.split_first()?;
     let is_single_segment = descriptor & ZSTD_SINGLE_SEGMENT != 0;
@@ -177,7 +177,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_window_is_what_the_frame_asks_for() {
+    fn the_window_size_is_read_from_the_frame_header() {
         let streamed = |log: u32| {
             let mut encoder = zstd::Encoder::new(Vec::new(), 3).unwrap();
             encoder.window_log(log).unwrap();

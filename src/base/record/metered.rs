@@ -3,24 +3,24 @@
 use std::cell::Cell;
 use std::io::{self, BufRead, Read};
 
-/// The piece of compressed data that a decoder takes at a time. Blocks that hold nothing are as small as 10 bits (gzip), 3 bytes (zstd) or
-/// 4 bytes (lz4), so a piece costs up to half a millisecond.
-const INFLATE_INPUT_PIECE_BYTES: usize = 16 * 1024;
+/// The most compressed bytes that a decoder gets per read. Empty blocks are as small as 10 bits (gzip), 3 bytes (zstd) or 4 bytes (lz4),
+/// so one piece can cost half a millisecond.
+const INPUT_PIECE_BYTES: usize = 16 * 1024;
 
-/// How much a decoder may take before it gives something: blocks may be empty, and what they cost does not show in what they inflate to.
+/// How much input a decoder may consume without producing output. Empty blocks cost time that the decompressed size does not show.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Allowance {
     pub bytes: usize,
-    /// A decoder that asks for one block at a time takes few bytes in each read.
+    /// Limits the number of reads, because a decoder that reads one block at a time consumes few bytes per read.
     pub reads: usize,
 }
 
-/// Compressed bytes of which a decoder takes no more than is allowed before it gives something.
+/// Compressed input that fails a read once the decoder has used up its allowance without producing output.
 pub(super) struct Metered<'a> {
     rest: &'a [u8],
     allowed: Allowance,
     left: Cell<Allowance>,
-    /// What it took since it last gave something.
+    /// The bytes that the decoder has consumed since its last output.
     taken_bytes: Cell<usize>,
 }
 
@@ -34,8 +34,8 @@ impl<'a> Metered<'a> {
         }
     }
 
-    /// The decoder gave something; says what it took for that.
-    pub fn refill(&self) -> usize {
+    /// Resets the allowance after the decoder has produced output. Returns the bytes consumed since the last reset.
+    pub fn reset_allowance(&self) -> usize {
         self.left.set(self.allowed);
         self.taken_bytes.take()
     }
@@ -53,7 +53,7 @@ impl BufRead for Metered<'_> {
             io::Error::other("too much of the compressed data produces no output")
         })?;
         self.left.set(Allowance { bytes, reads });
-        let piece_bytes = self.rest.len().min(INFLATE_INPUT_PIECE_BYTES).min(bytes);
+        let piece_bytes = self.rest.len().min(INPUT_PIECE_BYTES).min(bytes);
         Ok(&self.rest[..piece_bytes])
     }
 

@@ -16,11 +16,11 @@ use super::inflater::Inflater;
 use super::invalid_batch::InvalidBatch;
 use super::validate::ValidBatch;
 
-/// What is to be recompressed, and within which limits.
+/// A batch to recompress, with its target codec and limits.
 #[derive(Clone, Copy, Debug)]
 pub struct RecompressionPlan {
     pub batch: ValidBatch,
-    /// The size of its records without compression.
+    /// The uncompressed size of the batch's records.
     pub plain_bytes: usize,
     pub target: Compression,
     /// `max.message.bytes`
@@ -30,7 +30,7 @@ pub struct RecompressionPlan {
 }
 
 impl RecompressionPlan {
-    /// By how much the result may be larger than the producer's batch. A batch that would grow more is refused.
+    /// How much larger than the producer's batch the result may be. A batch that would grow more is rejected.
     pub fn growth_bytes_max(&self) -> usize {
         let size_bytes = RECORD_BATCH_HEADER_BYTES + self.target.output_bytes_max(self.plain_bytes);
         size_bytes
@@ -61,7 +61,7 @@ pub struct Recompression<'a> {
     source: Source<'a>,
     left_bytes: usize,
     header: RecordBatchHeader,
-    /// Its output starts with `header`.
+    /// The compressor's output starts with `header`.
     compressor: Compressor,
     /// The CRC of the output up to `summed_to`.
     crc: u32,
@@ -138,7 +138,7 @@ impl<'a> Recompression<'a> {
         Ok(self.left_bytes == 0)
     }
 
-    /// The new batch and its bytes.
+    /// Returns the recompressed batch and its bytes.
     pub fn finish(self) -> Result<(ValidBatch, Vec<u8>), InvalidBatch> {
         assert_eq!(self.left_bytes, 0, "all records were converted");
         let mut bytes = self.compressor.finish().map_err(failed)?;

@@ -7,10 +7,10 @@ use super::invalid_batch::InvalidBatch;
 use super::records::RecordProblem;
 use super::validate::ValidationRules;
 
-/// Records of one refused batch that the answer names; what else is wrong with it is not said.
+/// The most record errors that a produce response lists for one rejected batch. Further errors are not reported.
 const RECORD_ERRORS_MAX: usize = 1_000;
 
-/// What is asked of a record beside that it is one.
+/// The fields of a well-formed record that validation checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct RecordFacts {
     pub timestamp_delta: i64,
@@ -18,7 +18,7 @@ pub(super) struct RecordFacts {
     pub has_key: bool,
 }
 
-/// Judges the records of one batch in their order.
+/// Validates the records of one batch in order.
 pub(super) struct RecordChecks {
     rules: ValidationRules,
     now: TimestampMs,
@@ -46,7 +46,7 @@ impl RecordChecks {
         self.record_count
     }
 
-    /// Whether all records were seen that the batch declares.
+    /// Whether as many records were checked as the batch declares.
     #[inline]
     pub fn is_done(&self) -> bool {
         self.next_index >= self.record_count
@@ -60,7 +60,7 @@ impl RecordChecks {
         }
     }
 
-    /// Takes the next record.
+    /// Checks the next record.
     #[inline]
     pub fn check(&mut self, record: RecordFacts) -> Result<(), InvalidBatch> {
         let index = self.next_index;
@@ -72,7 +72,7 @@ impl RecordChecks {
         if offset_delta != index {
             return Err(self.refused(RecordProblem::OffsetDelta { offset_delta }));
         }
-        // The walk continues after a record without a key, since the answer names them all.
+        // Validation continues after a record without a key, because the response lists all such records.
         if self.rules.is_compacted && !has_key && self.null_keys.len() < RECORD_ERRORS_MAX {
             self.null_keys.push(index);
         }

@@ -9,13 +9,13 @@ use super::inflate_bounds::InflateBounds;
 use super::inflater::{InflateError, Inflater};
 use super::varint;
 
-/// Headers of one record, which are looked through at once: some 0.3 ms. More: INVALID_RECORD.
+/// The most headers per record. They are parsed without yielding, which takes about 0.3 ms. A record with more gets INVALID_RECORD.
 pub const RECORD_HEADERS_MAX: usize = 100_000;
 
 /// The smallest header of a record: an empty key and no value.
 pub(super) const RECORD_HEADER_BYTES_MIN: usize = 2;
 
-/// Why bytes are no record.
+/// The ways in which a record can be malformed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RecordProblem {
     #[error("its length is truncated, negative or extends past the batch")]
@@ -54,7 +54,7 @@ pub struct RecordBody<'a> {
 }
 
 impl<'a> RecordBody<'a> {
-    /// Reads `body`, which must be exactly one record. Everything is checked, headers too, and nothing copied.
+    /// Parses `body`, which must be exactly one record. Validates every field, including the headers, and copies nothing.
     #[inline]
     pub fn parse(body: &'a [u8]) -> Result<Self, RecordProblem> {
         let (_attributes, mut rest) = body.split_first().ok_or(RecordProblem::Prefix)?;
@@ -78,13 +78,13 @@ impl<'a> RecordBody<'a> {
     }
 }
 
-/// Takes one whole record, length and body, off the front of `rest`; gives the body.
+/// Removes one record, with its length prefix, from the front of `rest` and returns the record's body.
 #[inline]
 pub(super) fn split_record<'a>(rest: &mut &'a [u8]) -> Result<&'a [u8], RecordProblem> {
     let length = varint::read_i32(rest).ok_or(RecordProblem::Length)?;
     let length = usize::try_from(length).map_err(|_| RecordProblem::Length)?;
-    let (body, behind) = rest.split_at_checked(length).ok_or(RecordProblem::Length)?;
-    *rest = behind;
+    let (body, after) = rest.split_at_checked(length).ok_or(RecordProblem::Length)?;
+    *rest = after;
     Ok(body)
 }
 
@@ -93,8 +93,8 @@ fn read_nullable<'a>(rest: &mut &'a [u8]) -> Option<Option<&'a [u8]>> {
     match varint::read_i32(rest)? {
         -1 => Some(None),
         length => {
-            let (bytes, behind) = rest.split_at_checked(usize::try_from(length).ok()?)?;
-            *rest = behind;
+            let (bytes, after) = rest.split_at_checked(usize::try_from(length).ok()?)?;
+            *rest = after;
             Some(Some(bytes))
         }
     }
@@ -137,7 +137,7 @@ impl<'a> RecordHeaders<'a> {
     }
 }
 
-/// Whether a record may have so many.
+/// Fails if a record has more than `RECORD_HEADERS_MAX` headers.
 #[inline]
 pub(super) fn check_header_count(header_count: usize) -> Result<(), RecordProblem> {
     if header_count > RECORD_HEADERS_MAX {
@@ -163,6 +163,7 @@ pub enum RecordsError {
     },
     #[error(transparent)]
     Codec(#[from] UnknownCodec),
+    /// Decompression failed.
     #[error(transparent)]
     Inflate(#[from] InflateError),
     #[error("record {index} of the batch: {problem}")]
@@ -171,7 +172,7 @@ pub enum RecordsError {
     BytesBehindRecords { declared: i32 },
 }
 
-/// A record with what its batch adds to it.
+/// A record with its absolute offset and timestamp, computed from the batch header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Record<'a> {
     pub offset: Offset,
@@ -181,7 +182,7 @@ pub struct Record<'a> {
     pub headers: RecordHeaders<'a>,
 }
 
-/// Goes through the records of one batch, inflating as it goes; holds one record at a time.
+/// Iterates over the records of one batch. It decompresses incrementally and holds one record at a time.
 pub struct RecordReader<'a> {
     header: RecordBatchHeader,
     source: Source<'a>,
@@ -190,18 +191,18 @@ pub struct RecordReader<'a> {
 
 enum Source<'a> {
     Plain(&'a [u8]),
-    Inflated {
+    Compressed {
         inflater: Box<Inflater<'a>>,
         /// The length of the next record, once it is known.
         next_length: Option<usize>,
-        /// What was inflated of it, if it is larger than the inflater's buffer.
+        /// The decompressed part of the next record, if that record is larger than the decompressor's buffer.
         body: Vec<u8>,
     },
 }
 
 impl<'a> RecordReader<'a> {
-    /// Starts at the batch at the front of `bytes`. Its CRC is not looked at. Inflating ends with an error at `bounds`, a record that is larger than what
-    /// may be held too.
+    /// Starts reading the batch at the front of `bytes`, without checking its CRC. Reading fails if decompression exceeds `bounds`, or if a
+    /// single record is larger than the window limit.
     pub fn new(bytes: &'a [u8], bounds: InflateBounds) -> Result<Self, RecordsError> {
         let header = RecordBatchHeader::parse(bytes)?;
         let body = bytes
@@ -212,7 +213,7 @@ impl<'a> RecordReader<'a> {
             })?;
         let source = match header.attributes.codec()? {
             Codec::None => Source::Plain(body),
-            codec => Source::Inflated {
+            codec => Source::Compressed {
                 inflater: Box::new(Inflater::new(codec, body, bounds)?),
                 next_length: None,
                 body: Vec::new(),
@@ -229,21 +230,21 @@ impl<'a> RecordReader<'a> {
         &self.header
     }
 
-    /// Inflates some `work_bytes` of the next record; true once it can be had without more. Whoever must not hold its core for long, since a
-    /// record may be as large as its batch, awaits others in between.
+    /// Does about `work_bytes` of work to decompress the next record, and returns true once the record is ready. A record can be as large as
+    /// its batch, so a caller that must not block its core yields between calls.
     pub fn inflate_ahead(&mut self, work_bytes: usize) -> Result<bool, RecordsError> {
         if self.next_index >= self.header.record_count {
             return Ok(true);
         }
-        self.source.inflate(self.next_index, work_bytes)
+        self.source.decompress(self.next_index, work_bytes)
     }
 
-    /// The next record as it lies in the batch; `None` behind the last one.
+    /// The next record, with offset and timestamp as deltas. Returns `None` after the last record.
     pub fn next_body(&mut self) -> Result<Option<RecordBody<'_>>, RecordsError> {
         Ok(self.next_encoded()?.map(|(body, _)| body))
     }
 
-    /// The same, with the bytes that it was read from (its length is not among them).
+    /// Like `next_body`, but also returns the record's encoded bytes, without the length prefix.
     pub fn next_encoded(&mut self) -> Result<Option<(RecordBody<'_>, &[u8])>, RecordsError> {
         let index = self.next_index;
         if index >= self.header.record_count {
@@ -254,12 +255,12 @@ impl<'a> RecordReader<'a> {
                 }),
             };
         }
-        self.source.inflate(index, usize::MAX)?;
+        self.source.decompress(index, usize::MAX)?;
         self.next_index += 1;
         let problem = |problem| RecordsError::Record { index, problem };
         let body = match &mut self.source {
             Source::Plain(rest) => split_record(rest).map_err(problem)?,
-            Source::Inflated {
+            Source::Compressed {
                 inflater,
                 next_length,
                 body,
@@ -272,7 +273,7 @@ impl<'a> RecordReader<'a> {
         Ok(Some((parsed, body)))
     }
 
-    /// The next record with its offset and timestamp; `None` behind the last one.
+    /// The next record, with its absolute offset and timestamp. Returns `None` after the last record.
     pub fn next_record(&mut self) -> Result<Option<Record<'_>>, RecordsError> {
         let header = self.header;
         let index = self.next_index;
@@ -307,9 +308,9 @@ impl<'a> RecordReader<'a> {
 }
 
 impl Source<'_> {
-    /// Inflates the record of this index until it is there, or some `work_bytes` were done.
-    fn inflate(&mut self, index: i32, work_bytes: usize) -> Result<bool, RecordsError> {
-        let Self::Inflated {
+    /// Decompresses record `index` until it is ready or about `work_bytes` of work is done. Returns whether the record is ready.
+    fn decompress(&mut self, index: i32, work_bytes: usize) -> Result<bool, RecordsError> {
+        let Self::Compressed {
             inflater,
             next_length,
             body,
@@ -321,7 +322,7 @@ impl Source<'_> {
             Some(length) => length,
             None => {
                 let problem = RecordProblem::Length;
-                let length = inflated_length(inflater)?;
+                let length = read_record_length(inflater)?;
                 let length = length.ok_or(RecordsError::Record { index, problem })?;
                 if length > INFLATE_BUFFER_BYTES {
                     inflater.check_held(length)?;
@@ -339,22 +340,22 @@ impl Source<'_> {
     fn is_at_end(&mut self) -> Result<bool, InflateError> {
         match self {
             Self::Plain(rest) => Ok(rest.is_empty()),
-            Self::Inflated { inflater, .. } => inflater.is_at_end(),
+            Self::Compressed { inflater, .. } => inflater.is_at_end(),
         }
     }
 }
 
-fn inflated_length(inflater: &mut Inflater<'_>) -> Result<Option<usize>, InflateError> {
+fn read_record_length(inflater: &mut Inflater<'_>) -> Result<Option<usize>, InflateError> {
     let codec = inflater.codec();
-    let inflated = inflater.peek(varint::I32_BYTES_MAX)?;
-    let mut rest = inflated;
+    let decompressed = inflater.peek(varint::I32_BYTES_MAX)?;
+    let mut rest = decompressed;
     let Some(length) = varint::read_i32(&mut rest) else {
-        return match inflated.len() < varint::I32_BYTES_MAX {
+        return match decompressed.len() < varint::I32_BYTES_MAX {
             true => Err(InflateError::CutShort { codec }),
             false => Ok(None),
         };
     };
-    let length_bytes = inflated.len() - rest.len();
+    let length_bytes = decompressed.len() - rest.len();
     inflater.consume(length_bytes);
     Ok(usize::try_from(length).ok())
 }
@@ -374,7 +375,7 @@ pub fn first_at_or_after(
     Ok(None)
 }
 
-/// The record of the batch with the largest timestamp, the first of several. `None`: the batch has no records.
+/// The first record that has the batch's largest timestamp. Returns `None` if the batch has no records.
 pub fn first_of_max_timestamp(
     bytes: &[u8],
     bounds: InflateBounds,

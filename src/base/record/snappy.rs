@@ -5,16 +5,16 @@ use crate::record::members::EMPTY_PARTS_MAX;
 
 use super::inflate_bounds::InflateBounds;
 
-/// Opens a stream of xerial's snappy-java: this magic, a version and the lowest compatible version (each 4 bytes), then blocks, each
-/// behind its length (4 bytes, big-endian).
+/// A stream of xerial's snappy-java starts with this magic, a version and the lowest compatible version (4 bytes each). Blocks follow, each
+/// prefixed with its length (4 bytes, big-endian).
 const XERIAL_MAGIC: &[u8; 8] = b"\x82SNAPPY\0";
 const XERIAL_HEADER_BYTES: usize = XERIAL_MAGIC.len() + 8;
 const XERIAL_VERSION: i32 = 1;
 
-/// What snappy-java compresses at a time.
+/// The block size of snappy-java.
 const BLOCK_BYTES: usize = 32 * 1024;
 
-/// Snappy's densest element is a copy of 64 bytes said in 3. A block that declares more than this times its own length lies.
+/// Snappy's densest element encodes a 64-byte copy in 3 bytes. A block that declares a higher compression ratio than this is corrupt.
 const RATIO_MAX: usize = 22;
 
 /// Compresses in blocks, as snappy-java does.
@@ -55,10 +55,10 @@ impl FramedSnappy {
     }
 }
 
-/// A block up to this size is inflated at once, in less than half a millisecond; a larger one as it is read.
+/// A block up to this size is decompressed at once, in less than half a millisecond. A larger block is decompressed as it is read.
 const BLOCK_AT_ONCE_BYTES_MAX: usize = 256 * 1024;
 
-/// How much of a larger block is inflated ahead of its reader.
+/// How far a larger block is decompressed ahead of its reader.
 const STEP_BYTES: usize = 64 * 1024;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -67,9 +67,9 @@ pub enum SnappyError {
     Corrupt(String),
     #[error("a block exceeds the decompressed size limit")]
     TooLarge,
-    /// The block is held as a whole.
+    /// A block must be held in memory as a whole, and this block exceeds the window limit.
     #[error("a block exceeds the memory limit")]
-    HoldsTooMuch,
+    BlockTooLarge,
 }
 
 impl SnappyError {
@@ -78,7 +78,7 @@ impl SnappyError {
     }
 }
 
-/// Inflates block by block. The block that is read is kept whole: a copy may name any byte before it.
+/// Decompresses block by block. The current block stays in memory as a whole, because a copy element may refer to any earlier byte of it.
 pub struct SnappyReader<'a> {
     rest: &'a [u8],
     is_framed: bool,
@@ -89,7 +89,7 @@ pub struct SnappyReader<'a> {
 }
 
 impl<'a> SnappyReader<'a> {
-    /// A block that declares more than `bounds` allow is refused before memory is taken for it.
+    /// A block that declares a size beyond `bounds` is rejected before memory is allocated for it.
     pub fn new(compressed: &'a [u8], bounds: InflateBounds) -> Self {
         let is_framed =
             compressed.len() >= XERIAL_HEADER_BYTES && compressed.starts_with(XERIAL_MAGIC);
@@ -108,32 +108,32 @@ impl<'a> SnappyReader<'a> {
         }
     }
 
-    /// Inflates into `out`; 0 at the end.
+    /// Decompresses into `out`. Returns 0 at the end of the stream.
     pub fn read(&mut self, mut out: &mut [u8]) -> Result<usize, SnappyError> {
-        while self.read_bytes == self.block.inflated.len() {
+        while self.read_bytes == self.block.decompressed.len() {
             if !self.block.is_whole() {
-                self.block.inflate(STEP_BYTES)?;
+                self.block.decompress(STEP_BYTES)?;
             } else if self.rest.is_empty() {
                 return Ok(0);
             } else {
                 let compressed = self.next_block()?;
                 self.block.begin(compressed, self.bounds)?;
                 self.read_bytes = 0;
-                self.empty_count += usize::from(self.block.inflated_bytes == 0);
+                self.empty_count += usize::from(self.block.decompressed_bytes == 0);
                 if self.empty_count > EMPTY_PARTS_MAX {
                     return Err(SnappyError::corrupt("too many blocks are empty"));
                 }
             }
         }
-        let inflated = &self.block.inflated[self.read_bytes..];
-        let read_bytes = inflated.len().min(out.len());
+        let decompressed = &self.block.decompressed[self.read_bytes..];
+        let read_bytes = decompressed.len().min(out.len());
         out = &mut out[..read_bytes];
-        out.copy_from_slice(&inflated[..read_bytes]);
+        out.copy_from_slice(&decompressed[..read_bytes]);
         self.read_bytes += read_bytes;
         Ok(read_bytes)
     }
 
-    /// What of the compressed bytes was not looked at yet.
+    /// The compressed bytes that have not been read yet.
     pub fn rest(&self) -> &'a [u8] {
         self.rest
     }
@@ -151,7 +151,7 @@ impl<'a> SnappyReader<'a> {
     }
 }
 
-/// One block of snappy: its inflated length as a varint, then elements, each a tag byte that says what it is:
+/// One snappy block: its decompressed length as a varint, then elements. Each element starts with a tag byte that gives its type:
 ///
 /// ```text
 /// | length - 1: 6 bits (60 to 63: it follows in 1 to 4 bytes) | 00 |  a literal; its bytes follow
@@ -162,56 +162,56 @@ impl<'a> SnappyReader<'a> {
 #[derive(Default)]
 struct Block<'a> {
     elements: &'a [u8],
-    inflated: Vec<u8>,
-    inflated_bytes: usize,
-    /// What is left of the literal at the front of `elements`.
+    decompressed: Vec<u8>,
+    decompressed_bytes: usize,
+    /// The remaining bytes of the literal at the front of `elements`.
     literal_bytes: usize,
 }
 
 impl<'a> Block<'a> {
     fn begin(&mut self, compressed: &'a [u8], bounds: InflateBounds) -> Result<(), SnappyError> {
-        self.inflated_bytes =
+        self.decompressed_bytes =
             snap::raw::decompress_len(compressed).map_err(SnappyError::corrupt)?;
-        if self.inflated_bytes > compressed.len().saturating_mul(RATIO_MAX) {
+        if self.decompressed_bytes > compressed.len().saturating_mul(RATIO_MAX) {
             return Err(SnappyError::corrupt(
                 "a block declares more than snappy can hold",
             ));
         }
-        if self.inflated_bytes > bounds.inflated_bytes_max {
+        if self.decompressed_bytes > bounds.inflated_bytes_max {
             return Err(SnappyError::TooLarge);
         }
-        if self.inflated_bytes > bounds.window_bytes_max {
-            return Err(SnappyError::HoldsTooMuch);
+        if self.decompressed_bytes > bounds.window_bytes_max {
+            return Err(SnappyError::BlockTooLarge);
         }
-        if self.inflated_bytes <= BLOCK_AT_ONCE_BYTES_MAX {
-            self.inflated.resize(self.inflated_bytes, 0);
+        if self.decompressed_bytes <= BLOCK_AT_ONCE_BYTES_MAX {
+            self.decompressed.resize(self.decompressed_bytes, 0);
             snap::raw::Decoder::new()
-                .decompress(compressed, &mut self.inflated)
+                .decompress(compressed, &mut self.decompressed)
                 .map_err(SnappyError::corrupt)?;
             return Ok(());
         }
         let length_bytes = compressed.iter().take_while(|byte| **byte >= 0x80).count() + 1;
         self.elements = &compressed[length_bytes..];
         self.literal_bytes = 0;
-        self.inflated.clear();
+        self.decompressed.clear();
         Ok(())
     }
 
     fn is_whole(&self) -> bool {
-        self.inflated.len() == self.inflated_bytes
+        self.decompressed.len() == self.decompressed_bytes
     }
 
-    /// Inflates at least `step_bytes` more, or to the end of the block.
-    fn inflate(&mut self, step_bytes: usize) -> Result<(), SnappyError> {
+    /// Decompresses at least `step_bytes` more, or up to the end of the block.
+    fn decompress(&mut self, step_bytes: usize) -> Result<(), SnappyError> {
         let target_bytes = self
-            .inflated_bytes
-            .min(self.inflated.len().saturating_add(step_bytes));
-        while self.inflated.len() < target_bytes {
+            .decompressed_bytes
+            .min(self.decompressed.len().saturating_add(step_bytes));
+        while self.decompressed.len() < target_bytes {
             if self.literal_bytes > 0 {
                 let taken_bytes = self.literal_bytes.min(step_bytes);
                 let literal = take(&mut self.elements, taken_bytes)?;
                 self.literal_bytes -= taken_bytes;
-                self.inflated.extend_from_slice(literal);
+                self.decompressed.extend_from_slice(literal);
                 continue;
             }
             let tag = take(&mut self.elements, 1)?[0];
@@ -233,27 +233,27 @@ impl<'a> Block<'a> {
             let offset = offset_high | little_endian(take(&mut self.elements, offset_bytes)?);
             self.copy(offset, length)?;
         }
-        let is_over = self.inflated.len() > self.inflated_bytes;
+        let is_over = self.decompressed.len() > self.decompressed_bytes;
         if is_over || (self.is_whole() && (!self.elements.is_empty() || self.literal_bytes > 0)) {
             return Err(SnappyError::corrupt("a block holds more than it declares"));
         }
         Ok(())
     }
 
-    /// Repeats `length` bytes from `offset` bytes back; they overlap with themselves where `offset` is the smaller.
+    /// Repeats `length` bytes from `offset` bytes back. The source and the destination overlap if `offset` is less than `length`.
     fn copy(&mut self, offset: usize, length: usize) -> Result<(), SnappyError> {
         let from = self
-            .inflated
+            .decompressed
             .len()
             .checked_sub(offset)
             .filter(|_| offset > 0);
         let from =
             from.ok_or_else(|| SnappyError::corrupt("a back-reference points outside the block"))?;
         if offset >= length {
-            self.inflated.extend_from_within(from..from + length);
+            self.decompressed.extend_from_within(from..from + length);
         } else {
             for at in from..from + length {
-                self.inflated.push(self.inflated[at]);
+                self.decompressed.push(self.decompressed[at]);
             }
         }
         Ok(())
@@ -268,7 +268,7 @@ fn take<'a>(elements: &mut &'a [u8], bytes: usize) -> Result<&'a [u8], SnappyErr
     Ok(taken)
 }
 
-/// A number of up to 4 bytes.
+/// Decodes a little-endian number of up to 4 bytes.
 fn little_endian(bytes: &[u8]) -> usize {
     bytes
         .iter()
@@ -282,24 +282,24 @@ mod tests {
 
     use super::*;
 
-    /// Inflates a bare block in steps, whatever its size.
+    /// Decompresses a raw block in steps, even if the block is small.
     fn in_steps(compressed: &[u8], step_bytes: usize) -> Result<Vec<u8>, SnappyError> {
         let length_bytes = compressed.iter().take_while(|byte| **byte >= 0x80).count() + 1;
-        let inflated_bytes = snap::raw::decompress_len(compressed).map_err(SnappyError::corrupt)?;
+        let decompressed_bytes = snap::raw::decompress_len(compressed).map_err(SnappyError::corrupt)?;
         let mut block = Block {
             elements: &compressed[length_bytes..],
-            inflated_bytes,
+            decompressed_bytes,
             ..Block::default()
         };
         while !block.is_whole() {
-            block.inflate(step_bytes)?;
+            block.decompress(step_bytes)?;
         }
-        Ok(block.inflated)
+        Ok(block.decompressed)
     }
 
     proptest! {
         #[test]
-        fn a_block_inflated_in_steps_is_what_was_compressed(
+        fn a_block_decompressed_in_steps_equals_the_input(
             words in prop::collection::vec(prop::collection::vec(0u8..4, 1..40), 1..80),
             step_bytes in 1usize..3_000,
         ) {
@@ -309,7 +309,7 @@ mod tests {
         }
 
         #[test]
-        fn a_garbled_block_inflates_in_steps_to_what_it_inflates_to_at_once(
+        fn a_garbled_block_decompresses_the_same_in_steps_and_at_once(
             words in prop::collection::vec(prop::collection::vec(0u8..4, 1..40), 1..40),
             changes in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..4),
         ) {
@@ -339,6 +339,6 @@ mod tests {
         let too_large = InflateBounds::up_to(text.len() - 1);
         assert_eq!(read_within(too_large), Err(SnappyError::TooLarge));
         let held = InflateBounds::holding(text.len() - 1);
-        assert_eq!(read_within(held), Err(SnappyError::HoldsTooMuch));
+        assert_eq!(read_within(held), Err(SnappyError::BlockTooLarge));
     }
 }

@@ -7,21 +7,21 @@ use super::compression::Codec;
 use super::crc::crc32c_append;
 use super::header::{self, CRC_COVERS_FROM, HeaderError, RecordBatchHeader, TimestampType};
 use super::inflate_bounds::InflateBounds;
-use super::inflated_walk::{InflatedWalk, Walked};
+use super::inflated_walk::{CompressedWalk, Walked};
 use super::invalid_batch::InvalidBatch;
 use super::record_checks::{RecordChecks, RecordFacts, check_timestamp};
 use super::records::{RecordBody, split_record};
 
-/// How far the broker looks into batches that are compressed.
+/// How thoroughly the broker validates compressed batches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RecordValidation {
-    /// Their records are inflated and looked at one by one, as those of other batches are.
+    /// Decompresses the batch and checks each record, as for an uncompressed batch.
     Full,
-    /// Only their headers are looked at, but for batches of compacted topics: what the records are is left to the producers.
+    /// Checks only the batch header and trusts the producer for the records. Batches for compacted topics are still checked in full.
     Header,
 }
 
-/// What a topic asks of the batches that it takes.
+/// The topic configs that a produced batch must satisfy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ValidationRules {
     /// `max.message.bytes`: the largest batch, header included.
@@ -38,7 +38,7 @@ pub struct ValidationRules {
     pub records: RecordValidation,
 }
 
-/// Who sent a batch, where it came from an idempotent producer.
+/// The idempotent producer that sent a batch, and the batch's base sequence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchProducer {
     pub id: ProducerId,
@@ -46,11 +46,11 @@ pub struct BatchProducer {
     pub base_sequence: Sequence,
 }
 
-/// A batch that passed. The bytes themselves stay where they are; the header here is the one to store in front of the records, once
-/// [`ValidBatch::stamped_header`] has put in what the broker decides.
+/// A batch that has passed validation. Its bytes stay in the request's buffer. [`ValidBatch::stamped_header`] returns the header to store
+/// in front of its records, with the fields that the broker assigns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ValidBatch {
-    /// As it will be stored, but for base offset and leader epoch, which are still the producer's.
+    /// The header as it will be stored, except that the base offset and the leader epoch still have the producer's values.
     pub header: RecordBatchHeader,
     pub codec: Codec,
     pub producer: Option<BatchProducer>,
@@ -92,7 +92,7 @@ impl ValidBatch {
         self.header.max_timestamp
     }
 
-    /// The time that the broker stamped, if the topic stamps: what a produce response calls its log append time.
+    /// The `log_append_time_ms` of the produce response. `None` unless the topic uses LogAppendTime.
     pub fn log_append_time(&self) -> Option<TimestampMs> {
         (self.header.attributes.timestamp_type() == TimestampType::LogAppendTime)
             .then_some(self.header.max_timestamp)
@@ -110,10 +110,9 @@ impl ValidBatch {
     }
 }
 
-/// Checks `field`, the whole `records` field of one partition in a produce request: it must be one batch that `rules` allow.
+/// Validates `field`, the whole `records` field of one partition in a produce request. It must be exactly one batch that satisfies `rules`.
 ///
-/// Costs one pass of the CRC and a walk over the records, which are inflated for it where they are compressed. [`Validation`] does the
-/// same in steps.
+/// This costs one CRC pass and one walk over the records, which decompresses them if necessary. [`Validation`] does the same in steps.
 pub fn validate(
     field: &[u8],
     rules: &ValidationRules,
@@ -127,7 +126,7 @@ pub fn validate(
     }
 }
 
-/// The same, if it costs no more than `work_bytes`, of which what was done is taken off; else `None`.
+/// Like [`validate`], but returns `None` if the batch needs more than `work_bytes` of work. Subtracts the work done from `work_bytes`.
 pub fn validate_within(
     field: &[u8],
     rules: ValidationRules,
@@ -137,20 +136,20 @@ pub fn validate_within(
     if needed_bytes(field).is_none_or(|needed_bytes| needed_bytes > *work_bytes) {
         return Ok(None);
     }
-    // Nothing is inflated here.
+    // The batch is not compressed, so the decompression limits do not matter.
     let mut validation = Validation::begin(field, rules, InflateBounds::WIDEST, now)?;
     let valid = validation.step(*work_bytes)?;
     *work_bytes = work_bytes.saturating_sub(validation.done_bytes);
     Ok(valid)
 }
 
-/// What [`validate`] will cost at the least for this field, in bytes of its CRC: what headers its records have is not known before. `None`
-/// where the records are compressed, since nothing tells what they inflate to.
+/// A lower bound on the cost of [`validate`], in checksummed bytes. It omits record headers, whose number is not known in advance. Returns
+/// `None` for a compressed batch, whose decompressed size is unknown.
 fn needed_bytes(field: &[u8]) -> Option<usize> {
     match RecordBatchHeader::parse(field) {
         Ok(header) if header.attributes.codec() == Ok(Codec::None) => {
             let record_count = usize::try_from(header.record_count).unwrap_or(0);
-            // There cannot be more than bytes.
+            // The declared count is untrusted, and a batch cannot have more records than bytes.
             let record_count = record_count.min(field.len());
             Some(field.len() + record_count * RECORD_WORK_BYTES)
         }
@@ -159,13 +158,13 @@ fn needed_bytes(field: &[u8]) -> Option<usize> {
     }
 }
 
-/// What a look at one record costs, in bytes of a CRC: some 8 ns against 0.2.
+/// The cost of checking one record, in checksummed bytes: a record takes about 8 ns, and a byte of CRC 0.2 ns.
 const RECORD_WORK_BYTES: usize = 32;
 
-/// And one at a header of it.
+/// The cost of checking one record header, in checksummed bytes.
 const RECORD_HEADER_WORK_BYTES: usize = 16;
 
-/// The check of one batch in steps, so that a large one does not keep others waiting. Holds no more than a codec and its buffer.
+/// Validates one batch in steps, so that a large batch does not block other tasks. It holds only a decoder and its buffer.
 pub struct Validation<'a> {
     field: &'a [u8],
     rules: ValidationRules,
@@ -173,13 +172,13 @@ pub struct Validation<'a> {
     now: TimestampMs,
     header: RecordBatchHeader,
     stage: Stage<'a>,
-    /// What was done of the work, but for what was inflated.
+    /// The work done so far, not counting decompression.
     done_bytes: usize,
     plain_bytes: Option<usize>,
 }
 
 enum Stage<'a> {
-    /// The CRC of the first `summed_bytes` that it covers.
+    /// `crc` is the checksum of the first `summed_bytes` of the range that the batch's CRC covers.
     Crc {
         crc: u32,
         summed_bytes: usize,
@@ -189,10 +188,10 @@ enum Stage<'a> {
         checks: RecordChecks,
         rest: &'a [u8],
     },
-    Inflated {
+    Compressed {
         batch: ValidBatch,
         checks: RecordChecks,
-        walk: Box<InflatedWalk<'a>>,
+        walk: Box<CompressedWalk<'a>>,
     },
     Ended,
 }
@@ -226,7 +225,7 @@ impl<'a> Validation<'a> {
         self.plain_bytes
     }
 
-    /// Does the next `work_bytes` of the work, about, where a byte is one of the CRC or of what is inflated; gives the batch once it has passed.
+    /// Does about `work_bytes` of work, counted in checksummed or decompressed bytes. Returns the batch once it has passed all checks.
     pub fn step(&mut self, work_bytes: usize) -> Result<Option<ValidBatch>, InvalidBatch> {
         match std::mem::replace(&mut self.stage, Stage::Ended) {
             Stage::Crc { crc, summed_bytes } => self.step_crc(crc, summed_bytes, work_bytes),
@@ -234,7 +233,7 @@ impl<'a> Validation<'a> {
                 batch,
                 mut checks,
                 mut rest,
-            } => match self.hop_over_records(&mut rest, &mut checks, work_bytes)? {
+            } => match self.check_plain_records(&mut rest, &mut checks, work_bytes)? {
                 Walked::SoFar => {
                     self.stage = Stage::Plain {
                         batch,
@@ -252,13 +251,13 @@ impl<'a> Validation<'a> {
                     Ok(Some(self.stamped(batch, checks.finish()?)))
                 }
             },
-            Stage::Inflated {
+            Stage::Compressed {
                 batch,
                 mut checks,
                 mut walk,
             } => match walk.step(&mut checks, work_bytes)? {
                 Walked::SoFar => {
-                    self.stage = Stage::Inflated {
+                    self.stage = Stage::Compressed {
                         batch,
                         checks,
                         walk,
@@ -300,12 +299,12 @@ impl<'a> Validation<'a> {
                 checks,
                 rest,
             },
-            // A record of a compacted topic must have a key, so somebody must look.
+            // Every record of a compacted topic must have a key, so the records are checked even in `Header` mode.
             codec if self.rules.records == RecordValidation::Full || self.rules.is_compacted => {
-                Stage::Inflated {
+                Stage::Compressed {
                     batch,
                     checks,
-                    walk: Box::new(InflatedWalk::new(codec, rest, self.bounds)?),
+                    walk: Box::new(CompressedWalk::new(codec, rest, self.bounds)?),
                 }
             }
             _ => {
@@ -322,8 +321,8 @@ impl<'a> Validation<'a> {
         }
     }
 
-    /// Checks records of an uncompressed batch, at least one, as many as some `work_bytes` do for.
-    fn hop_over_records(
+    /// Checks records of an uncompressed batch until about `work_bytes` of work is done. Checks at least one record per call.
+    fn check_plain_records(
         &mut self,
         rest: &mut &[u8],
         checks: &mut RecordChecks,
@@ -350,7 +349,7 @@ impl<'a> Validation<'a> {
         Ok(walked)
     }
 
-    /// With what the broker decides of its timestamps. A wrong max timestamp is put right, as Kafka does: the time index is built on it.
+    /// Sets the timestamp type and the max timestamp. A wrong max timestamp is corrected, as in Kafka, because the time index depends on it.
     fn stamped(&self, mut batch: ValidBatch, max_timestamp: TimestampMs) -> ValidBatch {
         let timestamp_type = self.rules.timestamp_type;
         let stored_max = match timestamp_type {
@@ -368,7 +367,7 @@ impl<'a> Validation<'a> {
     }
 }
 
-/// The header, if the field is as long as it says, and no longer than is allowed.
+/// Parses the header, and checks that the field holds the declared length and that the batch is within `max.message.bytes`.
 fn check_length(field: &[u8], rules: &ValidationRules) -> Result<RecordBatchHeader, InvalidBatch> {
     if field.is_empty() {
         return Err(InvalidBatch::Empty);
@@ -402,14 +401,14 @@ fn check_length(field: &[u8], rules: &ValidationRules) -> Result<RecordBatchHead
     Ok(header)
 }
 
-/// Everything else that needs no look at the single records.
+/// Runs the remaining checks that need only the batch header.
 fn check_header(
     field: &[u8],
     header: RecordBatchHeader,
     computed: u32,
 ) -> Result<ValidBatch, InvalidBatch> {
     let batch_bytes = header.size_bytes();
-    // The CRC before everything that believes the bytes: a length that lies comes out here, not as a second batch.
+    // The CRC comes before all checks that trust the bytes, so a wrong length is reported as corruption and not as a second batch.
     if computed != header.crc {
         return Err(InvalidBatch::Crc {
             declared: header.crc,
@@ -458,7 +457,7 @@ fn check_header(
     })
 }
 
-/// Without a producer id, epoch and sequence mean nothing: KafkaJS sends 0 for both, librdkafka and Java -1.
+/// Without a producer id, the epoch and the sequence are ignored: KafkaJS sends 0 for both, and librdkafka and Java send -1.
 fn check_producer(header: &RecordBatchHeader) -> Result<Option<BatchProducer>, InvalidBatch> {
     let RecordBatchHeader {
         producer_id: id,

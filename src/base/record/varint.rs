@@ -1,9 +1,9 @@
 //! Zigzag variable-length integers, which the fields of a record use.
 
-/// The longest `i32`.
+/// The largest encoded size of an `i32`.
 pub const I32_BYTES_MAX: usize = 5;
 
-/// Reads an `i32` of 1 to 5 bytes at the front of `rest` and moves past it. `None`: cut short, or longer than an `i32` can be.
+/// Reads an `i32` of 1 to 5 bytes from the front of `rest` and advances past it. Returns `None` if the varint is truncated or too long.
 #[inline(always)]
 pub fn read_i32(rest: &mut &[u8]) -> Option<i32> {
     match **rest {
@@ -21,10 +21,10 @@ pub fn read_i32(rest: &mut &[u8]) -> Option<i32> {
     }
 }
 
-/// The longest `i64`.
+/// The largest encoded size of an `i64`.
 pub const I64_BYTES_MAX: usize = 10;
 
-/// Reads an `i64` of 1 to 10 bytes at the front of `rest` and moves past it. `None`: cut short, or longer than an `i64` can be.
+/// Reads an `i64` of 1 to 10 bytes from the front of `rest` and advances past it. Returns `None` if the varint is truncated or too long.
 #[inline(always)]
 pub fn read_i64(rest: &mut &[u8]) -> Option<i64> {
     match **rest {
@@ -65,7 +65,7 @@ pub fn write(out: &mut Vec<u8>, value: i64) {
     out.push(rest as u8);
 }
 
-/// How many bytes `value` takes.
+/// The encoded size of `value`.
 pub fn size_bytes(value: i64) -> usize {
     let zigzag = (value << 1 ^ value >> 63) as u64;
     ((64 - (zigzag | 1).leading_zeros()) as usize).div_ceil(7)
@@ -79,7 +79,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_written_reads_back(long: i64, int: i32) {
+        fn written_varints_read_back_unchanged(long: i64, int: i32) {
             for (value, fits_i32) in [(long, i32::try_from(long).is_ok()), (int.into(), true)] {
                 let mut out = Vec::new();
                 write(&mut out, value);
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn an_overlong_or_cut_number_is_none() {
+    fn an_overlong_or_truncated_varint_is_none() {
         assert_eq!(read_i32(&mut &[0x80, 0x80, 0x80, 0x80, 0x80, 0][..]), None);
         assert_eq!(read_i32(&mut &[0xff, 0xff, 0xff, 0xff, 0x1f][..]), None);
         assert_eq!(read_i32(&mut &[0x80][..]), None);

@@ -8,7 +8,7 @@ use aws_lc_rs::{digest, hmac, pbkdf2};
 use corelog_base::model::{ScramCredential, ScramMechanism};
 use corelog_io::random;
 
-/// Kafka's range.
+/// Kafka's range for the iteration count.
 pub const ITERATIONS_MIN: u32 = 4096;
 pub const ITERATIONS_MAX: u32 = 16_384;
 
@@ -63,7 +63,7 @@ pub fn salted_password(
     hashed
 }
 
-/// What a server stores. The credential alone does not let its reader log in.
+/// Derives the credential that a server stores. The credential alone is not enough to log in.
 pub fn credential(
     mechanism: ScramMechanism,
     salted_password: &[u8],

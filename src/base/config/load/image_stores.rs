@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::{Entry, Given, read_text};
 
-/// Where those images expect the files.
+/// The directory in which those images expect the files.
 const SECRETS_DIRECTORY: &str = "/etc/kafka/secrets";
 
 /// The config that an image derives from this name.

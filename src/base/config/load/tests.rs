@@ -18,7 +18,7 @@ fn of_set(set: &str) -> Result<Loaded, LoadError> {
 }
 
 #[test]
-fn the_command_line_goes_before_the_file() {
+fn the_command_line_overrides_the_file() {
     let file = file("node.id=7\nnum.partitions=3\nlog.dirs=/file\n");
     let sets = ["num.partitions=4".to_owned(), "broker.rack = r1".to_owned()];
     let data = Some(Path::new("/data"));
@@ -33,7 +33,7 @@ fn the_command_line_goes_before_the_file() {
 }
 
 #[test]
-fn a_topics_name_of_a_setting_is_the_default_of_all_topics() {
+fn a_topic_config_name_sets_the_broker_wide_default() {
     for set in ["flush.messages=1", "log.flush.interval.messages=1"] {
         let config = of_set(set).unwrap().config;
         assert_eq!(config.topic_defaults.flush_message_count, 1, "{set}");
@@ -50,7 +50,7 @@ fn a_topics_name_of_a_setting_is_the_default_of_all_topics() {
 }
 
 #[test]
-fn a_topics_setting_without_a_default_for_all_says_so() {
+fn a_topic_config_without_a_broker_wide_default_is_rejected() {
     let refused = of_set("remote.storage.enable=false")
         .unwrap_err()
         .to_string();
@@ -58,7 +58,7 @@ fn a_topics_setting_without_a_default_for_all_says_so() {
 }
 
 #[test]
-fn everything_that_is_wrong_is_told_at_once_with_its_line() {
+fn all_errors_are_reported_at_once_with_their_lines() {
     let text = "num.partitions=x\n\nno.such=1\nc=\\u12\nnode.id=2\nlog.segment.bytes=1\n";
     let file = file(text);
     let sets = ["nonsense".to_owned(), "num.partitons=2".to_owned()];
@@ -76,17 +76,17 @@ fn everything_that_is_wrong_is_told_at_once_with_its_line() {
             &Place::CommandLine
         ]
     );
-    let told = error.to_string();
-    assert!(told.starts_with("6 configs are invalid:\n  "), "{told}");
+    let message = error.to_string();
+    assert!(message.starts_with("6 configs are invalid:\n  "), "{message}");
     assert!(
-        told.contains(": line 6: log.segment.bytes=1: must be at least"),
-        "{told}"
+        message.contains(": line 6: log.segment.bytes=1: must be at least"),
+        "{message}"
     );
-    assert!(told.contains("did you mean num.partitions?"), "{told}");
+    assert!(message.contains("did you mean num.partitions?"), "{message}");
 }
 
 #[test]
-fn what_settings_must_agree_on_is_told_with_the_line_of_the_wrong_one() {
+fn a_conflict_between_configs_is_reported_with_the_line_of_the_invalid_config() {
     let error = |text: &str| of_file(text).unwrap_err().to_string();
     let wildcard = error(
         "listeners=PLAINTEXT://0.0.0.0:9092\nnode.id=1\nadvertised.listeners=PLAINTEXT://0.0.0.0:9092\n",
@@ -136,7 +136,7 @@ fn the_server_properties_of_kafka_start_a_broker() {
 }
 
 #[test]
-fn a_setting_that_somebody_relies_on_is_refused() {
+fn an_unsupported_config_that_users_could_rely_on_is_rejected() {
     for set in [
         "authorizer.class.name=org.example.Authorizer",
         "create.topic.policy.class.name=org.example.Policy",
@@ -158,7 +158,7 @@ fn a_setting_that_somebody_relies_on_is_refused() {
 }
 
 #[test]
-fn a_value_that_asks_for_nothing_is_accepted() {
+fn an_unsupported_config_is_accepted_if_its_value_enables_nothing() {
     let text = "authorizer.class.name=\nsuper.users=\nzookeeper.connect=\nadvertised.listeners=\nbroker.rack=\nprocess.roles=\n\
         broker.id=-1\nsecurity.inter.broker.protocol=plaintext\nlog.preallocate=False\nmax.connection.creation.rate=2147483647\n\
         group.coordinator.rebalance.protocols=CONSUMER, classic\ninter.broker.protocol.version=3.6-IV2\nconfluent.license=\n\

@@ -9,15 +9,15 @@ use corelog_base::model::TopicPartition;
 use corelog_io::event::Signal;
 
 #[derive(Default)]
-pub struct Attention {
+pub struct PartitionQueue {
     order: RefCell<VecDeque<TopicPartition>>,
-    called: RefCell<FxHashSet<TopicPartition>>,
+    queued: RefCell<FxHashSet<TopicPartition>>,
     signal: Signal,
 }
 
-impl Attention {
-    pub fn call(&self, id: TopicPartition) {
-        if self.called.borrow_mut().insert(id) {
+impl PartitionQueue {
+    pub fn enqueue(&self, id: TopicPartition) {
+        if self.queued.borrow_mut().insert(id) {
             self.order.borrow_mut().push_back(id);
             self.wake();
         }
@@ -29,7 +29,7 @@ impl Attention {
     }
 
     /// Wakes the task if partitions are still queued.
-    pub fn wake_if_called(&self) {
+    pub fn wake_if_not_empty(&self) {
         if !self.order.borrow().is_empty() {
             self.wake();
         }
@@ -37,11 +37,11 @@ impl Attention {
 
     pub fn take(&self) -> Option<TopicPartition> {
         let id = self.order.borrow_mut().pop_front()?;
-        self.called.borrow_mut().remove(&id);
+        self.queued.borrow_mut().remove(&id);
         Some(id)
     }
 
-    /// Completes when there has been a `call` or a `wake` since the previous wait.
+    /// Completes when there has been a `enqueue` or a `wake` since the previous wait.
     pub async fn wait(&self) {
         self.signal.wait().await;
     }

@@ -18,13 +18,13 @@ use slab::Slab;
 use corelog_base::model::ShardId;
 use corelog_io::answer::{Answer, AnswerSender, answer};
 
-/// The place in its caller's table of a call that waits.
+/// The index of a pending call in the caller's [`CallTable`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CallSlot(u32);
 
 type Cell<T> = Arc<Mutex<Option<T>>>;
 
-/// Where an answer goes. It must be used: a call whose `ReplyTo` is dropped is never answered.
+/// The reply address of a call. If it is dropped without a reply, the call never completes.
 #[must_use]
 #[derive(Debug)]
 pub struct ReplyTo<T>(Target<T>);
@@ -36,26 +36,26 @@ enum Target<T> {
         origin: ShardId,
         slot: CallSlot,
     },
-    /// Whoever is not a member of the mesh: the controller, or a thread that runs no executor.
+    /// A caller outside the mesh: the controller, or a thread without an executor.
     Outside(AnswerSender<T>),
 }
 
 impl<T> ReplyTo<T> {
-    /// The answer goes to somebody who is not a member of the mesh.
+    /// Creates a reply address for a caller outside the mesh.
     pub fn outside() -> (Self, Answer<T>) {
         let (sender, answer) = answer();
         (Self(Target::Outside(sender)), answer)
     }
 
-    /// Whether the call on a core has been dropped, so that nobody would read the answer.
+    /// Whether the calling shard has dropped its [`Call`], so that the reply would never be read.
     pub(crate) fn is_abandoned(&self) -> bool {
         matches!(&self.0, Target::Core { cell, .. } if Arc::strong_count(cell) == 1)
     }
 
-    /// Gives the answer. If it is for a core, and the call still waits there, that core must then be told that `slot` can go on.
+    /// Stores the reply. If a shard still waits for it, returns the shard and the call slot that must be woken.
     pub fn fill(self, value: T) -> Option<(ShardId, CallSlot)> {
         match self.0 {
-            // Clients that ask and go away would otherwise leave wake-ups without a bound.
+            // Send no wake-up for a dropped call. Otherwise clients that send requests and disconnect could queue unlimited wake-ups.
             Target::Core { cell, .. } if Arc::strong_count(&cell) == 1 => None,
             Target::Core { cell, origin, slot } => {
                 let before = cell
@@ -73,7 +73,7 @@ impl<T> ReplyTo<T> {
     }
 }
 
-/// The calls of one core that are under way. Bounded by the requests in flight.
+/// One shard's pending calls. The limit on requests in flight bounds their number.
 #[derive(Clone, Default)]
 pub struct CallTable {
     wakers: Rc<RefCell<Slab<Option<Waker>>>>,
@@ -92,7 +92,7 @@ impl CallTable {
         (ReplyTo(Target::Core { cell, origin, slot }), call)
     }
 
-    /// Lets the call of `slot` look at its cell. A slot that was given up, or is another call's by now, is woken for nothing.
+    /// Wakes the call in `slot`, so that it checks for its reply. If the slot was freed or reused meanwhile, the wake-up is harmless.
     pub fn wake(&self, slot: CallSlot) {
         let waker = self
             .wakers
@@ -105,7 +105,7 @@ impl CallTable {
     }
 }
 
-/// Completes with the answer of the other core.
+/// A future that completes with the other shard's reply.
 #[must_use = "a call is only awaited by its caller"]
 pub struct Call<T> {
     cell: Cell<T>,
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn a_call_that_is_given_up_frees_its_slot() {
+    fn a_dropped_call_frees_its_slot() {
         let table = CallTable::default();
         let (reply, call) = table.open::<u32>(ShardId(0));
         drop(call);

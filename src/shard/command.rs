@@ -32,15 +32,15 @@ use corelog_storage::transactions::aborted_index::AbortedTransaction;
 use corelog_tiering::StoreError;
 use corelog_writer::disk_guard::Room;
 
-/// What travels over the mesh.
+/// A message that a shard receives over the mesh.
 #[derive(Debug)]
 pub enum Message {
     Command(Command),
-    /// The call in this slot has its answer.
+    /// The reply to the call in this slot is ready.
     Wake(CallSlot),
-    /// Everything stands; clients may come.
+    /// Startup is complete, so the shard may accept clients.
     Start,
-    /// The shard has stopped; its executor may end.
+    /// The shard has stopped, so its executor may exit.
     End,
 }
 
@@ -51,7 +51,7 @@ pub enum Command {
     WriteMarkers(Vec<MarkerItem>, ReplyTo<Vec<AppendReply>>),
     Read(ReadRequest, ReplyTo<Vec<ReadReply>>),
     AwaitData(Vec<ReadItem>, Weak<LongPoll>),
-    /// Answers for each item whether the owner keeps its watch.
+    /// The reply says for each item whether the owning shard has registered the watch.
     Watch(Vec<WatchItem>, ReplyTo<Vec<bool>>),
     ListOffsets(Vec<ListOffsetsItem>, ReplyTo<Vec<ListOffsetsReply>>),
     /// With the request's own timeout for the remote store.
@@ -71,11 +71,11 @@ pub enum Command {
     Groups(Vec<GroupItem>, ReplyTo<Vec<GroupReply>>),
     Transactions(Vec<TransactionItem>, ReplyTo<Vec<TransactionReply>>),
     ApplyMetadata(MetadataUpdate, ReplyTo<MetadataApplied>),
-    /// Newer roles than those of the last update. Answered at once.
+    /// Applies the leader and follower roles of a newer image ahead of its metadata update. The shard replies at once.
     PreviewMetadata(Arc<MetadataImage>, ReplyTo<()>),
-    /// The broker is about to stop. Answered when other brokers lead what they can, or after a while.
+    /// Controlled shutdown: transfers leadership to other brokers. The shard replies when the transfers are done or have timed out.
     HandOver(ReplyTo<()>),
-    /// Flush and checkpoint everything; nothing is appended afterwards.
+    /// Flushes and checkpoints all partitions. Nothing is appended afterwards.
     Stop(ReplyTo<Result<(), String>>),
     /// Each watch reports the next change of its partition. Unlike `Watch`, this needs no answer, because a read follows.
     #[doc(hidden)]
@@ -84,7 +84,7 @@ pub enum Command {
     Share(Box<ShareCommand>),
 }
 
-/// Why a partition's owner refuses.
+/// Why the shard that owns a partition rejects a request.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum PartitionError {
     #[error("this broker does not host partition {0}")]
@@ -130,7 +130,7 @@ pub enum PartitionError {
     NoRoom(Room),
     #[error("the disk is full: {0}")]
     DiskFull(Arc<DiskError>),
-    /// Descriptors or memory of the kernel; it passes.
+    /// The process is temporarily out of file descriptors or kernel memory.
     #[error("the system is out of resources: {0}")]
     Shortage(Arc<DiskError>),
     #[error("the log directory is offline: {0}")]
@@ -162,7 +162,7 @@ pub struct AppendRequest {
     pub acks: Acks,
     /// How long to wait for followers.
     pub timeout: Duration,
-    /// When it was dispatched, on the clock that all cores share.
+    /// When the request was dispatched, on the monotonic clock that all cores share.
     pub sent_at: Monotonic,
 }
 
@@ -184,14 +184,14 @@ pub struct MarkerItem {
 #[derive(Clone, Copy, Debug)]
 pub enum MarkerSender {
     Coordinator,
-    /// With WriteTxnMarkers.
+    /// An operator sent the marker in a WriteTxnMarkers request.
     Operator,
 }
 
 #[derive(Debug)]
 pub struct AppendItem {
     pub partition: TopicPartition,
-    /// The `records` field of the produce request, as it came.
+    /// The `records` field of the produce request, unchanged.
     pub records: Bytes,
     /// The batch is refused unless it would be appended at this offset.
     pub expected_end: Option<Offset>,
@@ -200,7 +200,7 @@ pub struct AppendItem {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AppendDone {
     pub base_offset: Offset,
-    /// Set where the topic's timestamps are the broker's.
+    /// Set if the topic has `message.timestamp.type=LogAppendTime`.
     pub log_append_time: Option<TimestampMs>,
     pub log_start: Offset,
 }
@@ -211,23 +211,23 @@ pub type AppendReply = Result<AppendDone, PartitionError>;
 pub struct ReadRequest {
     pub items: Vec<ReadItem>,
     pub bounds: ReadBounds,
-    /// Nothing is read while there is less, only counted; an error of one of the items counts as enough.
+    /// While fewer bytes are available, the shard only counts them and reads nothing. An error in any item also satisfies this minimum.
     pub min_bytes: u64,
-    /// Pieces of memory; at the limit the answer ends after a whole batch.
+    /// The most buffers that the response may consist of. At the limit, the response ends at a batch boundary.
     pub max_pieces: usize,
-    /// When it was dispatched.
+    /// When the request was dispatched.
     pub sent_at: Monotonic,
 }
 
-/// How an owner keeps a fetch within its `max_bytes`, of which only the first partition that has something may send more (KIP-74).
+/// How a shard keeps a fetch within its `max_bytes`. Only the first partition that has records may exceed that limit (KIP-74).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReadBounds {
-    /// These are all partitions of the fetch.
+    /// This shard owns all partitions of the fetch.
     Whole { max_bytes: usize },
-    /// Others own some of them. What surely fits into `share_bytes`, with nothing cut, is read; else it is only counted.
+    /// Other shards own some of the partitions. This shard reads its records if they surely all fit into `share_bytes`, or else only counts them.
     Share { share_bytes: usize },
-    /// After all owners have counted: each item's own bound is what it was granted, and only the first item may exceed it, if
-    /// `first_may_exceed`.
+    /// All shards have counted, and each item's `max_bytes` is its granted part of the response. If `first_may_exceed` is set, the first item
+    /// may exceed its part.
     Granted { first_may_exceed: bool },
 }
 
@@ -236,9 +236,9 @@ pub struct ReadItem {
     pub partition: TopicPartition,
     pub offset: Offset,
     pub max_bytes: usize,
-    /// The leader epoch the client believes in, if it says so (KIP-320).
+    /// The client's current leader epoch, if the client sent one (KIP-320).
     pub current_epoch: LeaderEpoch,
-    /// The leader epoch of the last record that the client has read, if it says so (KIP-595).
+    /// The leader epoch of the last record that the client has read, if the client sent one (KIP-595).
     pub last_fetched_epoch: LeaderEpoch,
     pub client: ReadClient,
     pub isolation: IsolationLevel,
@@ -257,7 +257,7 @@ pub enum ReadClient {
     Debugging,
 }
 
-/// A partition that a fetch session has found idle: the item's offset was the high watermark.
+/// A partition that is idle in a fetch session: its fetch offset was at the high watermark.
 #[derive(Debug)]
 pub struct WatchItem {
     pub item: ReadItem,
@@ -273,25 +273,25 @@ pub struct ReadDone {
     pub log_start: Offset,
     /// For a `read_committed` consumer: the aborted transactions that overlap `records`.
     pub aborted: Vec<AbortedTransaction>,
-    /// Whole batches, in pieces that are not copied.
+    /// Whole batches, as shared buffers (zero-copy).
     pub records: SmallVec<[Bytes; 4]>,
     pub records_bytes: usize,
-    /// What was only counted, with no records.
+    /// The bytes that were counted but not read. `records` is empty in that case.
     pub unread: Unread,
-    /// The client has read records that this log lacks: where the last epoch that both may share ends. There are no records then.
+    /// Set if the client has read records that this log lacks: the end of the last epoch that both may share. `records` is empty in that case.
     pub diverging_epoch: Option<LogEnd>,
-    /// The follower from which the client should fetch instead. There are no records then.
+    /// The follower from which the client should fetch instead. `records` is empty in that case.
     pub preferred_replica: Option<NodeId>,
 }
 
-/// What a partition has for a fetch that has not been read.
+/// The bytes that a partition has available for a fetch but has not read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Unread {
-    /// Not beyond what the item asks for; where something is, at least 1.
+    /// At most the item's `max_bytes`, but at least 1 if any record is available.
     pub bytes: u64,
-    /// The size of the first batch where it is known, else 0.
+    /// The size of the first batch, or 0 if it is unknown.
     pub first_batch_bytes: usize,
-    /// What one read gives of them at the most: the disk gives less at once than memory does.
+    /// The most bytes that one read can return. A read from disk returns less than a read from memory.
     pub at_once_bytes: usize,
     /// The records are in the remote store, and none has arrived yet.
     #[doc(hidden)]
@@ -333,7 +333,7 @@ pub struct ListedOffset {
     pub leader_epoch: LeaderEpoch,
 }
 
-/// None: no record has such a timestamp.
+/// `Ok(None)` means that no record matches the timestamp.
 pub type ListOffsetsReply = Result<Option<ListedOffset>, PartitionError>;
 
 #[derive(Clone, Copy, Debug)]
@@ -345,14 +345,14 @@ pub struct EpochEndItem {
 
 pub type EpochEndReply = Result<(LeaderEpoch, Offset), PartitionError>;
 
-/// Up to where DeleteRecords deletes.
+/// The offset below which DeleteRecords deletes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DeleteBefore {
     Offset(Offset),
     HighWatermark,
 }
 
-/// The log start offset afterwards.
+/// The log start offset after the deletion.
 pub type DeleteRecordsReply = Result<Offset, PartitionError>;
 
 #[derive(Clone, Copy, Debug)]
@@ -376,14 +376,14 @@ pub struct Tiers {
     pub upload_stall: Option<Duration>,
 }
 
-/// A shard's report that it has followed an update of the metadata.
+/// A shard's report that it has applied a metadata update.
 #[derive(Debug)]
 pub struct MetadataApplied {
     pub version: MetadataVersion,
     pub unopened: Vec<UnopenedPartition>,
 }
 
-/// A new partition that could not be opened, and is tried again.
+/// A new partition that could not be opened. The shard keeps retrying.
 #[derive(Clone, Debug)]
 pub struct UnopenedPartition {
     pub partition: TopicPartition,
@@ -402,7 +402,7 @@ pub type GroupItem = CoordinatorItem<GroupRequest>;
 
 pub type TransactionItem = CoordinatorItem<TransactionRequest>;
 
-/// The error: no coordinator has seen the request.
+/// An `Err` means that the request reached no coordinator.
 pub type GroupReply = Result<GroupAnswer, GroupError>;
 
 pub type ProducersReply = Result<Vec<ActiveProducer>, PartitionError>;

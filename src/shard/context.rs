@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::attention::Attention;
+use crate::attention::PartitionQueue;
 use crate::follower_reads::FollowerReads;
 use crate::lease::ShardLease;
 use crate::log_dirs::LogDirs;
@@ -36,7 +36,7 @@ use corelog_writer::log_dir::LogDir;
 use corelog_writer::open_ring::OpenRing;
 use corelog_writer::{Buffers, DiskScheduler};
 
-/// What a shard is made of besides its partitions.
+/// Everything that a shard needs to start, except its partitions.
 pub struct ShardSetup {
     pub router: Router,
     pub controller: ControllerClient,
@@ -48,9 +48,9 @@ pub struct ShardSetup {
     pub config: Arc<BrokerConfig>,
     pub cache_budget: CacheBudget,
     pub memory: MemoryShare,
-    /// Segment files that this shard may have open.
+    /// The most segment files that this shard may keep open.
     pub open_files_max: usize,
-    /// `None`: the shard writes without a journal.
+    /// `None` if the shard writes without a journal.
     pub ring: Option<OpenRing>,
 }
 
@@ -112,7 +112,7 @@ pub struct ShardContext {
     me: NodeId,
     controller: ControllerClient,
     lease: ShardLease,
-    reviews: Attention,
+    reviews: PartitionQueue,
     lost_objects: LostObjects,
     memory: MemoryShare,
     budgets: SharedBudgets,
@@ -152,7 +152,7 @@ impl ShardContext {
             me: setup.config.node_id,
             controller: setup.controller,
             lease: ShardLease::new(setup.cluster),
-            reviews: Attention::default(),
+            reviews: PartitionQueue::default(),
             lost_objects: LostObjects::default(),
             retention_clock: RefCell::default(),
             send_turns: SendTurns::new(clock.clone()),
@@ -224,22 +224,22 @@ impl ShardContext {
         &self.unanswered
     }
 
-    /// What each batch is bounded by that this shard inflates.
-    pub(super) fn inflate_bounds(&self) -> InflateBounds {
+    /// The limits for decompressing one batch on this shard.
+    pub(super) fn decompression_limits(&self) -> InflateBounds {
         InflateBounds::holding(self.memory.inflate_window_bytes)
     }
 
     /// The bounds that a broker with one shard would have. `None` if they are no larger than this shard's.
-    pub(super) fn large_inflate_bounds(&self) -> Option<InflateBounds> {
+    pub(super) fn large_decompression_limits(&self) -> Option<InflateBounds> {
         let bounds = InflateBounds::holding(self.of_all_shards(self.memory.inflate_window_bytes));
-        (bounds != self.inflate_bounds()).then_some(bounds)
+        (bounds != self.decompression_limits()).then_some(bounds)
     }
 
     /// Waits until no other check or lookup of the broker uses the large bounds.
-    pub(super) async fn reserve_large_inflate_bounds(
+    pub(super) async fn reserve_large_decompression_limits(
         &self,
     ) -> Option<(InflateBounds, Reservation)> {
-        let bounds = self.large_inflate_bounds()?;
+        let bounds = self.large_decompression_limits()?;
         Some((bounds, self.budgets.large_decompression.reserve_all().await))
     }
 
@@ -268,7 +268,7 @@ impl ShardContext {
         *self.image.borrow_mut() = image;
     }
 
-    /// What roles and clients go by. It is ahead of `image` while directories are made or removed, for which no failover waits.
+    /// The image that roles and client requests use. It is ahead of `image` while directories are created or removed, so failovers never wait.
     pub fn newest_image(&self) -> Arc<MetadataImage> {
         self.newest_image.borrow().clone()
     }
@@ -280,8 +280,8 @@ impl ShardContext {
         view.map_or_else(|| self.newest_image(), |view| view.image.clone())
     }
 
-    /// Whether the replica that this shard hosts of a partition is the one that `newest` assigns to this broker. It is not from the moment
-    /// that a reassignment removes it until the shard has deleted it, even if the broker has been given the partition again.
+    /// Whether the replica that this shard hosts is the replica that `newest` assigns to this broker. False from its removal by a reassignment
+    /// until the shard has deleted it, even if a later reassignment has given the partition back to this broker.
     pub(super) fn hosts_assigned_replica(&self, id: TopicPartition, newest: &Partition) -> bool {
         let image = self.image.borrow();
         let hosted = image
@@ -306,7 +306,7 @@ impl ShardContext {
         self.lease.cluster()
     }
 
-    /// The lease, renewed if it has run out.
+    /// Whether the broker holds its lease. If the lease has expired, this first checks for a renewal.
     pub(super) fn holds_lease(&self) -> bool {
         let now = self.clock.monotonic();
         if !self.lease.holds(now) {
@@ -332,11 +332,11 @@ impl ShardContext {
             .renew(self.newest_image.borrow().version(), self.clock.monotonic());
     }
 
-    pub(super) fn is_unrivalled(&self) -> bool {
-        self.lease.is_unrivalled()
+    pub(super) fn no_election_possible(&self) -> bool {
+        self.lease.no_election_possible()
     }
 
-    /// The copies in sync, the leader's included. Without a controller nobody takes the dead out of the ISR, so they are left out here.
+    /// The number of in-sync replicas, including the leader. If no controller can exist to shrink the ISR, disconnected followers do not count.
     pub(super) fn in_sync_count(&self, followers: &Followers) -> usize {
         if self.lease.is_deserted() {
             followers.subscribed_count()
@@ -346,7 +346,7 @@ impl ShardContext {
     }
 
     /// The partitions that may need a request to the controller.
-    pub(super) fn reviews(&self) -> &Attention {
+    pub(super) fn reviews(&self) -> &PartitionQueue {
         &self.reviews
     }
 
@@ -379,7 +379,7 @@ impl ShardContext {
         &self.buffers.pool
     }
 
-    /// Whether this is the shard that does what one must do for all.
+    /// Whether this is shard 0, which does the work that is needed only once per broker.
     pub(super) fn is_first(&self) -> bool {
         self.router.me() == ShardId(0)
     }
@@ -405,7 +405,7 @@ impl ShardContext {
         &self.follower_reads
     }
 
-    /// The time by which ages are judged; see [`RetentionClock`].
+    /// The time against which ages are computed. It ignores forward jumps of the wall clock; see [`RetentionClock`].
     pub(super) fn judging_time(&self) -> TimestampMs {
         self.watch_clock();
         self.retention_clock.borrow().judging()
@@ -419,18 +419,18 @@ impl ShardContext {
         }
     }
 
-    /// What is written down now, to be judged by later.
+    /// The current time, for a timestamp whose age is computed later. It ignores backward jumps of the wall clock.
     pub(super) fn stamping_time(&self) -> TimestampMs {
         self.watch_clock();
         self.append_time()
     }
 
-    /// The same as of the last look at whether the clock was set back, at most a tick ago.
+    /// Like `stamping_time`, but relies on the last check for a clock jump, which is at most one tick old.
     pub(super) fn append_time(&self) -> TimestampMs {
         self.retention_clock.borrow().stamping(self.clock().now())
     }
 
-    /// Looks whether the wall clock goes as time does.
+    /// Checks whether the wall clock has jumped relative to the monotonic clock.
     pub(super) fn watch_clock(&self) {
         let hold = Duration::from_millis(self.config().clock_jump_hold_ms);
         let (wall, monotonic) = (self.clock().now(), self.clock().monotonic());

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use corelog_io::clock::Monotonic;
 
-/// Twice the interval at which a fetch session looks at its idle partitions, so that an idle consumer still counts.
+/// Twice the interval at which a fetch session rechecks its idle partitions, so that an idle consumer still counts.
 const RECENT: Duration = Duration::from_secs(120);
 
 #[derive(Debug, Default)]

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use corelog_io::event::Event;
 use corelog_io::turns::Turns;
 
-/// At the limit recompressions wait, in the order in which they asked.
+/// When the budget is used up, recompressions wait in FIFO order.
 pub struct GrowthBudget {
     shared: Rc<Shared>,
     queue: Turns,
@@ -18,7 +18,7 @@ struct Shared {
     released: Event,
 }
 
-/// Part of the budget, until it is dropped.
+/// A reservation from the budget, released on drop.
 pub struct Growth {
     shared: Rc<Shared>,
     bytes: usize,
@@ -38,7 +38,7 @@ impl GrowthBudget {
 
     pub async fn reserve(&self, bytes: usize) -> Growth {
         assert!(bytes <= self.limit_bytes, "a reservation fits the budget");
-        let _turn = self.queue.take().await;
+        let _lock = self.queue.take().await;
         while self.shared.free_bytes.get() < bytes {
             self.shared.released.wait().await;
         }

@@ -13,27 +13,27 @@ use corelog_io::executor;
 use corelog_io::reached::Reached;
 use corelog_writer::Writer;
 
-/// How often a shard looks after its partitions.
+/// The interval between two ticks.
 const HOUSEKEEPING_MS: u64 = 100;
 
-/// At most one line in this time tells that descriptors are short.
+/// The minimum interval between two warnings about a lack of file descriptors.
 const SHORTAGE_LOG_INTERVAL_MS: u64 = 10_000;
 
-/// How often a shard adds up what its partitions take on disk, and looks for their oldest open transaction.
+/// How often a shard sums the disk usage of its partitions, and finds their oldest open transaction.
 const DISK_BYTES_MS: u64 = 5_000;
 
-/// How often a shard adds up its groups and transactions.
-const GROUP_FIGURES_MS: u64 = 1_000;
+/// How often a shard publishes its group and transaction metrics.
+const GROUP_METRICS_MS: u64 = 1_000;
 
 /// How often a shard that is appended to adds up the indexes of its active segments.
 const INDEX_MEMORY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// When something was last done that is not done at every tick.
+/// When a periodic job last ran, for jobs that do not run on every tick.
 #[derive(Default)]
 struct Last(Option<Monotonic>);
 
 impl Last {
-    /// Whether it is due; it counts as done then.
+    /// Returns whether the job is due. If so, records `now` as its last run.
     fn take_due(&mut self, now: Monotonic, interval: Duration) -> bool {
         let is_due = self.0.is_none_or(|last| now.since(last) >= interval);
         if is_due {
@@ -46,7 +46,7 @@ impl Last {
 #[derive(Default)]
 pub struct Housekeeping {
     retention: Last,
-    group_figures: Last,
+    group_metrics: Last,
     disk_bytes: Last,
     index_memory: Last,
     shortage_line: Last,
@@ -55,9 +55,9 @@ pub struct Housekeeping {
 }
 
 impl Housekeeping {
-    /// Runs as long as the shard does: a tick every `HOUSEKEEPING_MS`.
+    /// Ticks every `HOUSEKEEPING_MS`, for the lifetime of the shard.
     pub async fn run(mut self, parts: Rc<Parts>) {
-        // What the clock says now is what a jump is measured by, also one that comes before the first tick.
+        // Take a first reading of the clocks, so that a jump before the first tick is detected too.
         parts.context.watch_clock();
         loop {
             // The tick starts the syncs that are due.
@@ -82,17 +82,17 @@ impl Housekeeping {
         context.cache().evict_excess();
         context.pool().trim();
         publish_gauges(parts);
-        self.tell_of_refusals(context);
+        self.report_descriptor_refusals(context);
         for writer in &parts.writers {
             writer.maintain().await;
         }
         let now = context.clock().monotonic();
         if self.retention.take_due(now, parts.retention.interval()) {
-            parts.retention.expire_everywhere().await;
+            parts.retention.expire_all_partitions().await;
         }
         if self
-            .group_figures
-            .take_due(now, Duration::from_millis(GROUP_FIGURES_MS))
+            .group_metrics
+            .take_due(now, Duration::from_millis(GROUP_METRICS_MS))
         {
             parts.groups.publish_gauges();
             parts.transactions.publish_gauges();
@@ -141,8 +141,8 @@ impl Housekeeping {
         }
     }
 
-    /// Tells of files that could not be opened for want of descriptors: a figure for each, a line now and then.
-    fn tell_of_refusals(&mut self, context: &ShardContext) {
+    /// Reports the files that could not be opened for lack of file descriptors: counts each in a metric, and logs a rate-limited warning.
+    fn report_descriptor_refusals(&mut self, context: &ShardContext) {
         let refused = context.files().take_given_up();
         if refused == 0 {
             return;
@@ -163,7 +163,7 @@ impl Housekeeping {
     }
 }
 
-/// Evicts at once when memory is short or another shard needs its share back. Runs as long as the shard does.
+/// Evicts from the cache as soon as memory is short or another shard needs its share back. Runs for the lifetime of the shard.
 pub async fn evict_on_demand(context: Rc<ShardContext>) {
     loop {
         let woken = context.cache().next_excess();
@@ -224,7 +224,7 @@ mod tests {
     use crate::test_shard::TestShard;
 
     #[test]
-    fn a_failure_on_another_shard_reaches_those_who_wait_here() {
+    fn a_disk_failure_on_another_shard_fails_the_requests_waiting_on_this_shard() {
         TestShard::run(async |shard| {
             let partition = shard.create("t", &[]).await;
             shard.produce(&partition, 10).await.unwrap();
@@ -235,7 +235,7 @@ mod tests {
                 waiting.await,
                 Err(PartitionError::LogDirOffline(_))
             ));
-            assert_eq!(shard.figures.gauge(Gauge::LogDirectoriesOffline), 1);
+            assert_eq!(shard.metrics.gauge(Gauge::LogDirectoriesOffline), 1);
         });
     }
 }

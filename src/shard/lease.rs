@@ -11,11 +11,11 @@ use corelog_metadata::ImageVersion;
 pub struct ShardLease {
     cluster: ClusterWatch,
     until: Cell<Monotonic>,
-    /// The oldest grant whose image the shard did not have yet.
+    /// The oldest lease grant that does not apply yet, because it requires a newer metadata image than the shard has.
     awaited: Cell<Option<Grant>>,
     is_deserted: Cell<bool>,
-    /// The cluster was deserted before the lease ran out, and has been since.
-    is_unrivalled: Cell<bool>,
+    /// The cluster lost its controller quorum (`is_deserted`) before the lease expired, and has not regained it.
+    no_election_possible: Cell<bool>,
 }
 
 impl ShardLease {
@@ -39,14 +39,14 @@ impl ShardLease {
         self.until.set(until);
     }
 
-    /// See `ClusterView::is_deserted`.
+    /// Whether at least half of the voters have exited, so that there can be no active controller.
     pub fn is_deserted(&self) -> bool {
         self.is_deserted.get()
     }
 
-    /// Whether no controller can have replaced this broker: there has been none since its lease held.
-    pub fn is_unrivalled(&self) -> bool {
-        self.is_unrivalled.get()
+    /// Whether no other broker can have been elected in place of this one, because no controller has existed since the lease was last valid.
+    pub fn no_election_possible(&self) -> bool {
+        self.no_election_possible.get()
     }
 
     /// Takes what the controller has got, for a shard whose roles are those of `version`.
@@ -62,7 +62,7 @@ impl ShardLease {
                 self.awaited.update(|it| it.or(Some(grant)));
             }
         }
-        self.is_unrivalled
+        self.no_election_possible
             .update(|it| view.is_deserted && (it || self.holds(now)));
     }
 }

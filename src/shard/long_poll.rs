@@ -14,7 +14,7 @@ use crate::call::ReplyTo;
 use crate::session_watch::Watch;
 use corelog_partition::fetch_waiters::WaitsForBytes;
 
-/// Held by the fetch as long as it waits; owners hold it weakly, so that one that ended is forgotten.
+/// The waiting fetch owns this value. The shards of its partitions hold weak references, so they forget a fetch that has completed.
 #[derive(Debug)]
 pub struct LongPoll {
     missing_bytes: AtomicU64,
@@ -22,7 +22,7 @@ pub struct LongPoll {
 }
 
 impl LongPoll {
-    /// `reply` is answered once `missing_bytes` have been counted. Panics at 0: there is nothing to wait for.
+    /// `reply` is answered once `missing_bytes` have been counted. Panics if `missing_bytes` is 0.
     pub fn new(missing_bytes: u64, reply: ReplyTo<()>) -> Self {
         assert!(missing_bytes > 0, "a long poll waits for at least one byte");
         Self {
@@ -35,7 +35,7 @@ impl LongPoll {
         self.missing_bytes.load(Ordering::Relaxed) == 0
     }
 
-    /// Says whether these were the last bytes that it lacked.
+    /// Counts `bytes` towards the poll. Returns true if they were the last missing bytes.
     fn count(&self, bytes: u64) -> bool {
         let before = self
             .missing_bytes
@@ -47,7 +47,7 @@ impl LongPoll {
     }
 }
 
-/// What waits on a partition, as the partition's owner holds it.
+/// A long poll or a fetch session that waits for a partition to change.
 #[derive(Clone, Debug)]
 pub enum DataWaiter {
     Poll(Weak<LongPoll>),
@@ -56,7 +56,7 @@ pub enum DataWaiter {
 }
 
 impl DataWaiter {
-    /// What to answer so that the fetch goes on; `None` if it does already.
+    /// Ends the wait, and returns the reply address that wakes the fetch. `None` if no fetch is waiting.
     pub fn take_reply(&self) -> Option<ReplyTo<()>> {
         let poll = match self {
             Self::Poll(poll) => poll.upgrade()?,
@@ -97,7 +97,7 @@ mod tests {
     use std::sync::Arc;
 
     #[test]
-    fn the_owner_whose_bytes_complete_the_sum_tells_and_no_other() {
+    fn only_the_shard_that_counts_the_last_missing_bytes_wakes_the_fetch() {
         let (reply, answer) = ReplyTo::outside();
         let poll = Arc::new(LongPoll::new(100, reply));
         let mut owners = [(); 2].map(|()| DataWaiter::Poll(Arc::downgrade(&poll)));
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn a_poll_that_nobody_waits_for_is_over() {
+    fn a_poll_is_over_once_its_fetch_stops_waiting() {
         let poll = Arc::new(LongPoll::new(100, ReplyTo::outside().0));
         let mut owner = DataWaiter::Poll(Arc::downgrade(&poll));
         drop(poll);

@@ -19,15 +19,15 @@ const DOWNLOAD_BYTES_MAX: usize = 256 * 1024 * 1024;
 pub struct MemoryShare {
     /// Disk reads in flight. At the limit nothing is prefetched.
     pub read_blocks_bytes: usize,
-    /// Free chunks that are kept; more goes back to the allocator.
+    /// Free chunks that are kept for reuse. The excess returns to the allocator.
     pub free_chunks_bytes: usize,
     /// Appended bytes that are not in their segments yet. Above half of it, the oldest are written. At the limit, acks wait.
     pub write_back_bytes: usize,
-    /// Free receive buffers that are kept.
+    /// Free receive buffers that are kept for reuse.
     pub free_buffers_bytes: usize,
     /// Requests that were received and not yet answered. At the limit connections are not read.
     pub request_bytes: usize,
-    /// Batches of leaders that are on their way or not durable yet. At the limit leaders send no more.
+    /// Replication: batches from leaders that are in flight or not durable yet. At the limit, leaders stop sending.
     pub copy_bytes: usize,
     /// Replies that are not sent yet.
     pub reply_bytes: usize,
@@ -35,9 +35,9 @@ pub struct MemoryShare {
     pub fetch_session_bytes: usize,
     /// Consumer groups and transactional ids. At the limit a request that needs more is refused.
     pub group_bytes: usize,
-    /// What one batch may take while it is inflated (`InflateBounds`); more is refused to a producer.
+    /// The memory for decompressing one batch (`InflateBounds`). A produced batch that needs more waits for the broker's large window or is rejected.
     pub inflate_window_bytes: usize,
-    /// Keys of the log that is being compacted; more keys take several passes.
+    /// The keys of the log that is being compacted. A log with more keys takes several passes.
     pub cleaner_key_bytes: usize,
 }
 

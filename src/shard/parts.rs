@@ -178,11 +178,11 @@ impl Parts {
         self.mover.until_no_switch().await;
         self.writers.iter().for_each(|writer| writer.begin_stop());
         for partition in self.table.all() {
-            let hands_over = partition
+            let is_transferring = partition
                 .replica()
                 .leader()
                 .is_ok_and(|it| it.hand_over().is_some());
-            if hands_over || partition.replication().is_replicated() {
+            if is_transferring || partition.replication().is_replicated() {
                 self.roles.resign(&partition, &PartitionError::Stopping);
             }
         }
@@ -196,8 +196,8 @@ impl Parts {
             }
         }
         for partition in self.table.all() {
-            // What is being prepared or deleted changes files, and what is being checked may be the broker's own; it ends soon, since nothing
-            // more is admitted.
+            // Wait for preallocation and deletion, which change files, and for validation, which may hold one of the broker's own batches.
+            // The wait is short, because no new request is accepted.
             let is_quiet = |it: &HostedPartition| {
                 !it.writer().status().is_making_room
                     && !self.retention.is_deleting(it)
@@ -211,7 +211,7 @@ impl Parts {
             }
         }
         for partition in self.table.all() {
-            // Long polls are answered with what there is; no batch waits any more, unless its write failed.
+            // Answer long polls with the available records. An ack is still pending here only if its write failed.
             self.replies.give_up(&partition, &PartitionError::Stopping);
         }
         first_failure
@@ -257,12 +257,12 @@ mod tests {
     use corelog_base::model::Offset;
 
     #[test]
-    fn a_stop_confirms_what_was_appended_and_leaves_nothing_to_recover() {
+    fn a_clean_stop_acknowledges_appended_batches_and_leaves_nothing_to_recover() {
         TestShard::run(async |shard| {
             let partition = shard.create("t", &[]).await;
-            let under_way = shard.produce(&partition, 10);
+            let in_flight = shard.produce(&partition, 10);
             shard.parts.stop().await.unwrap();
-            assert_eq!(under_way.await.unwrap(), Offset(0));
+            assert_eq!(in_flight.await.unwrap(), Offset(0));
             assert_eq!(
                 stored_checkpoint(&partition).recovery_point.offset,
                 Offset(1)

@@ -11,20 +11,20 @@ pub struct ReplyGroup<T> {
     reply: Cell<Option<ReplyTo<Vec<T>>>>,
 }
 
-/// One item's place in its group.
+/// The slot for one item's reply.
 pub struct ReplySlot<T> {
     group: Rc<ReplyGroup<T>>,
     index: usize,
 }
 
-/// What a whole command is answered, and where that goes.
+/// The replies to all items of a command, and the command's reply address.
 pub struct Complete<T> {
     pub reply: ReplyTo<Vec<T>>,
     pub replies: Vec<T>,
 }
 
 impl<T> ReplyGroup<T> {
-    /// A slot for each of `count` items. A command without items is complete at once.
+    /// Returns a slot for each of `count` items. A command without items is complete at once, which is returned as `Err`.
     pub fn open(
         count: usize,
         reply: ReplyTo<Vec<T>>,
@@ -65,7 +65,7 @@ impl<T> ReplySlot<T> {
         is_abandoned
     }
 
-    /// Gives the item its answer; the command's, if this was the last one.
+    /// Stores the item's reply. Returns the replies of the whole command if this was the last missing one.
     pub fn fill(self, answer: T) -> Option<Complete<T>> {
         let group = &self.group;
         group.replies.borrow_mut()[self.index] = Some(answer);
@@ -88,7 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_command_is_answered_in_the_order_of_its_items_once_the_last_of_them_is() {
+    fn a_command_is_answered_in_item_order_once_every_item_has_a_reply() {
         let (reply, _receiver) = ReplyTo::<Vec<char>>::outside();
         let Ok(mut slots) = ReplyGroup::open(2, reply) else {
             panic!("two items are open");

@@ -23,23 +23,23 @@ use std::time::Duration;
 use corelog_base::model::TimestampMs;
 use corelog_io::clock::Monotonic;
 
-/// How far the wall clock may go apart from the monotonic one between two looks, which are `HOUSEKEEPING_MS` apart. More is a jump.
+/// The wall clock has jumped if it drifts more than this from the monotonic clock between two readings, which are `HOUSEKEEPING_MS` apart.
 const CLOCK_STEP_MS_MAX: i64 = 60_000;
 
 #[derive(Debug, Default)]
 pub struct RetentionClock {
     last: Option<(TimestampMs, Monotonic)>,
-    /// How far ahead of the time by which ages are judged the wall clock is; not negative.
+    /// How far the wall clock is ahead of the judging time. Never negative.
     held_ms: i64,
-    /// How far behind the time by which stamps are made it is; not negative.
+    /// How far the wall clock is behind the stamping time. Never negative.
     back_ms: i64,
-    /// The last step ahead.
+    /// When the wall clock last jumped forward.
     held_since: Monotonic,
-    /// The last step back.
+    /// When the wall clock last jumped backward.
     back_since: Monotonic,
 }
 
-/// What an operator is told of.
+/// A jump of the wall clock, to be logged for the operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClockStep {
     Ahead {
@@ -48,14 +48,14 @@ pub enum ClockStep {
     Back {
         ms: i64,
     },
-    /// What was held has lasted long enough and counts from now on.
+    /// An ignored forward jump has lasted for the hold time, and now takes effect.
     Believed {
         ms: i64,
     },
 }
 
 impl RetentionClock {
-    /// To be told both clocks often. A step is believed after `hold`.
+    /// Takes a reading of both clocks, and must be called often. A jump takes effect once it has lasted for `hold`.
     pub fn observe(
         &mut self,
         wall: TimestampMs,
@@ -70,14 +70,14 @@ impl RetentionClock {
             .saturating_sub(passed_ms.unwrap_or(i64::MAX));
         if step_ms > CLOCK_STEP_MS_MAX {
             self.held_ms = self.held_ms.saturating_add(step_ms);
-            self.back_ms = without_rest(self.back_ms.saturating_sub(step_ms));
+            self.back_ms = zero_if_negligible(self.back_ms.saturating_sub(step_ms));
             self.held_since = monotonic;
             return Some(ClockStep::Ahead { ms: step_ms });
         }
         if step_ms < -CLOCK_STEP_MS_MAX {
             let left_ms = self.held_ms.saturating_add(step_ms);
-            self.held_ms = without_rest(left_ms);
-            let back_ms = without_rest(left_ms.saturating_neg());
+            self.held_ms = zero_if_negligible(left_ms);
+            let back_ms = zero_if_negligible(left_ms.saturating_neg());
             self.back_ms = self.back_ms.saturating_add(back_ms);
             self.back_since = monotonic;
             return Some(ClockStep::Back {
@@ -94,15 +94,15 @@ impl RetentionClock {
         None
     }
 
-    /// The time by which ages are judged, as of the last observation: a later look at the wall clock might already see a jump that nobody
-    /// has noticed. `NONE`, by which nothing is old, before the first.
+    /// The time against which ages are computed. It uses the last reading, because a fresh reading could contain an undetected jump. Before the
+    /// first reading it is `NONE`, which expires nothing.
     pub fn judging(&self) -> TimestampMs {
         self.last.map_or(TimestampMs::NONE, |(wall, _)| {
             TimestampMs(wall.0.saturating_sub(self.held_ms))
         })
     }
 
-    /// What is written down at `wall` for `judging` to be compared with later.
+    /// The timestamp to store when the wall clock shows `wall`. Its age is later computed against `judging`.
     pub fn stamping(&self, wall: TimestampMs) -> TimestampMs {
         TimestampMs(wall.0.saturating_add(self.back_ms))
     }
@@ -112,8 +112,8 @@ impl RetentionClock {
     }
 }
 
-/// A step that undoes another one is seldom of the same length to the millisecond.
-fn without_rest(ms: i64) -> i64 {
+/// Rounds a small or negative remainder to 0, because a jump that corrects an earlier jump rarely matches it to the millisecond.
+fn zero_if_negligible(ms: i64) -> i64 {
     if ms <= CLOCK_STEP_MS_MAX { 0 } else { ms }
 }
 
@@ -156,24 +156,24 @@ mod tests {
             self.observe()
         }
 
-        /// How far the wall clock is ahead of the time by which ages are judged.
+        /// How far the wall clock is ahead of the judging time.
         fn ahead_ms(&self) -> i64 {
             self.clock.now().0 - self.retention.judging().0
         }
 
-        /// How far the wall clock is behind the time by which stamps are made.
+        /// How far the wall clock is behind the stamping time.
         fn behind_ms(&self) -> i64 {
             self.retention.stamping(self.clock.now()).0 - self.clock.now().0
         }
     }
 
     #[test]
-    fn before_the_first_look_nothing_is_old() {
+    fn nothing_expires_before_the_first_clock_reading() {
         assert_eq!(RetentionClock::default().judging(), TimestampMs::NONE);
     }
 
     #[test]
-    fn a_clock_that_goes_as_time_does_is_the_wall_clock() {
+    fn without_jumps_the_retention_clock_equals_the_wall_clock() {
         let mut watched = Watched::new();
         for _ in 0..100 {
             assert_eq!(watched.pass(Duration::from_secs(3_600)), None);
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn a_step_ahead_makes_nothing_older_until_it_has_lasted() {
+    fn a_forward_jump_is_ignored_until_the_hold_time_has_passed() {
         let mut watched = Watched::new();
         let ahead = ClockStep::Ahead { ms: 3 * DAY_MS };
         assert_eq!(watched.step(3 * DAY_MS), Some(ahead));
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn steps_ahead_add_up_and_the_last_one_counts_for_how_long_they_last() {
+    fn forward_jumps_add_up_and_each_restarts_the_hold_time() {
         let mut watched = Watched::new();
         watched.step(DAY_MS);
         watched.pass(HOLD - Duration::from_secs(1));
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_is_set_right_again_holds_nothing() {
+    fn correcting_the_clock_cancels_an_ignored_jump() {
         let mut watched = Watched::new();
         watched.step(3 * DAY_MS);
         let ms = 3 * DAY_MS - 70;
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn a_step_back_is_followed_at_once_and_the_way_ahead_again_is_a_step() {
+    fn a_backward_jump_applies_at_once_and_its_correction_counts_as_a_forward_jump() {
         let mut watched = Watched::new();
         assert_eq!(watched.step(-DAY_MS), Some(ClockStep::Back { ms: DAY_MS }));
         assert_eq!(watched.ahead_ms(), 0, "everything is younger now");
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_stamped_while_the_clock_is_set_back_is_not_old_when_it_is_set_right() {
+    fn a_timestamp_taken_while_the_clock_is_set_back_is_not_old_after_the_correction() {
         let mut watched = Watched::new();
         watched.step(-10 * DAY_MS);
         assert_eq!(watched.behind_ms(), 10 * DAY_MS);
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn a_step_back_that_lasts_counts_for_stamps_too() {
+    fn a_lasting_backward_jump_also_applies_to_timestamps() {
         let mut watched = Watched::new();
         watched.step(-10 * DAY_MS);
         watched.pass(HOLD - Duration::from_secs(1));
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn a_step_back_that_only_undoes_one_ahead_leaves_stamps_at_the_wall_clock() {
+    fn a_backward_jump_that_undoes_a_forward_jump_leaves_timestamps_at_the_wall_clock() {
         let mut watched = Watched::new();
         watched.step(3 * DAY_MS);
         assert_eq!(watched.behind_ms(), 0, "stamps are not held back");
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_clock_is_corrected_by_little_by_little_is_no_step() {
+    fn a_gradual_clock_correction_is_not_a_jump() {
         let mut watched = Watched::new();
         for _ in 0..1_000 {
             assert_eq!(watched.step(CLOCK_STEP_MS_MAX), None);

@@ -40,18 +40,18 @@ impl Router {
         placement::owner_of(partition, self.shard_count)
     }
 
-    /// A place for an answer, and the call that waits for it.
+    /// Creates a reply address, and the future that waits for the reply.
     pub fn open_call<T>(&self) -> (ReplyTo<T>, Call<T>) {
         self.calls.open(self.me)
     }
 
-    /// Lays new work out for `target`; it leaves at the end of this turn, with one wake-up for all of them. Only where `is_ready`.
+    /// Queues a message for `target`. The messages of one event-loop iteration leave together, with one wake-up. Check `is_ready` first.
     pub fn send(&self, target: ShardId, message: Message) {
         assert_ne!(target, self.me, "a shard does not send to itself");
         self.outbox.push(target.index(), message);
     }
 
-    /// Messages on their way to other cores.
+    /// The number of sent messages that other shards have not received yet.
     pub fn untaken_count(&self) -> usize {
         let others = self.shards().filter(|shard| *shard != self.me);
         others
@@ -59,19 +59,19 @@ impl Router {
             .sum()
     }
 
-    /// Whether every lane has room, so that a request may be dispatched whoever it is for.
+    /// Whether the queues to all other shards have room, so that a request can be dispatched to any shard.
     pub fn is_ready(&self) -> bool {
-        self.full_lane().is_none()
+        self.shard_with_full_queue().is_none()
     }
 
-    /// Completes when every lane has room at the same time: connections are not read while one is full.
+    /// Completes when the queues to all other shards have room at the same time. Connections are not read while any queue is full.
     pub async fn ready(&self) {
-        while let Some(shard) = self.full_lane() {
+        while let Some(shard) = self.shard_with_full_queue() {
             self.outbox.ready(shard.index()).await;
         }
     }
 
-    fn full_lane(&self) -> Option<ShardId> {
+    fn shard_with_full_queue(&self) -> Option<ShardId> {
         let mut others = self.shards().filter(|shard| *shard != self.me);
         others.find(|shard| self.outbox.is_full(shard.index()))
     }
@@ -84,7 +84,7 @@ impl Router {
         }
     }
 
-    /// Answers one item of a command, and with the last one the command.
+    /// Stores the reply to one item of a command. After the last item, sends the command's reply.
     pub(super) fn fill<T>(&self, slot: ReplySlot<T>, value: T) {
         if let Some(Complete { reply, replies }) = slot.fill(value) {
             self.answer(reply, replies);

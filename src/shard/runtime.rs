@@ -11,7 +11,7 @@ use crate::command::{
     Command, ListOffsetsItem, ListOffsetsReply, Message, PartitionError, UnopenedPartition,
 };
 use crate::context::{ShardLogDirs, ShardSetup};
-use crate::hosted::table::Occasion;
+use crate::hosted::table::OpenReason;
 use crate::housekeeping::{Housekeeping, evict_on_demand};
 use crate::lifecycle::opening::RecoveredPartition;
 use crate::lifecycle::test_role::TestRole;
@@ -36,14 +36,14 @@ use corelog_metadata::MetadataImage;
 use corelog_peer::{ShardStream, Target};
 use corelog_writer::log_dir::LogDir;
 
-/// What a start found of the partitions that a shard owns.
+/// The partitions of one shard, as startup found them.
 #[derive(Default)]
 pub struct PartitionsAtStart {
     pub recovered: Vec<RecoveredPartition>,
     pub unopened: Vec<UnopenedPartition>,
-    /// They lack what the cluster counts on.
+    /// Replicas that have lost records on which the cluster relies.
     pub lost: Vec<TopicPartition>,
-    /// Directories that are removed later; one shard does it for all.
+    /// Stray directories to remove later. One shard removes them for the whole broker.
     pub strays: Vec<PathBuf>,
 }
 
@@ -69,7 +69,7 @@ impl Shard {
         Self::start_in(setup, log_dirs, budgets, found)
     }
 
-    /// Hosts the partitions, and starts the tasks that run as long as the shard does.
+    /// Hosts the partitions, and starts the shard's permanent tasks.
     #[doc(hidden)]
     pub fn start_in(
         setup: ShardSetup,
@@ -79,15 +79,15 @@ impl Shard {
     ) -> Rc<Self> {
         let parts = Parts::new(setup, log_dirs, budgets);
         for partition in found.recovered {
-            parts.hosting.host(partition, Occasion::Start);
+            parts.hosting.host(partition, OpenReason::Start);
         }
         for UnopenedPartition { partition, why } in found.unopened {
             parts
                 .table
-                .set_pending(partition, Occasion::Start, PartitionError::NotOpened(why));
+                .set_pending(partition, OpenReason::Start, PartitionError::NotOpened(why));
         }
         for partition in found.lost {
-            parts.table.set_lost(partition, Occasion::Start);
+            parts.table.set_lost(partition, OpenReason::Start);
         }
         parts.strays.remove_later(found.strays);
         let writer_tasks = parts.writers.iter().flat_map(|writer| writer.start());
@@ -162,14 +162,14 @@ impl Shard {
         sizes
     }
 
-    /// Asks the core that owns the partition; at once if it is this one.
+    /// Sends a command to the shard `owner`, and returns the future of its reply. A command for this shard executes at once.
     pub fn call<T>(&self, owner: ShardId, command: impl FnOnce(ReplyTo<T>) -> Command) -> Call<T> {
         let (reply, call) = self.router().open_call();
         self.tell(owner, command(reply));
         call
     }
 
-    /// Has the core execute what needs no answer; at once if it is this one.
+    /// Sends a command to the shard `owner` without waiting for a reply. A command for this shard executes at once.
     pub fn tell(&self, owner: ShardId, command: Command) {
         if owner == self.router().me() {
             self.execute(command);
@@ -178,7 +178,7 @@ impl Shard {
         }
     }
 
-    /// Takes a connection from a shard of another broker.
+    /// Serves a connection from a shard of another broker.
     pub fn serve_peer(&self, stream: ShardStream) {
         let parts = &self.parts;
         if let Target::Transactions(_) = stream.target() {
@@ -188,7 +188,7 @@ impl Shard {
         }
     }
 
-    /// Takes what another core sent.
+    /// Handles a message from the mesh.
     pub fn receive(&self, message: Message) {
         match message {
             Message::Command(command) => self.execute(command),
@@ -268,7 +268,7 @@ impl Shard {
             Command::HandOver(reply) => {
                 let parts = parts.clone();
                 executor::spawn_local(async move {
-                    parts.review.transfers().leave().await;
+                    parts.review.transfers().transfer_all_for_shutdown().await;
                     parts.context.router().answer(reply, ());
                 })
                 .detach();
@@ -283,7 +283,7 @@ impl Shard {
         }
     }
 
-    /// Answers one item after the other, and lets others run in between: a request may name every partition.
+    /// Answers the items in order, and yields between them, because a request may name every partition.
     fn answer_each<T: 'static, R: 'static>(
         &self,
         items: Vec<T>,
@@ -302,7 +302,7 @@ impl Shard {
         .detach();
     }
 
-    /// Whether the executor may end.
+    /// Whether the shard has stopped, so that its executor may exit.
     pub fn is_ended(&self) -> bool {
         self.is_ended.get()
     }
@@ -365,7 +365,7 @@ impl Shard {
         self.parts.context.config()
     }
 
-    /// For who leads what; its topics may not be open yet.
+    /// The image with the latest leaders. Its partitions may not be open yet.
     pub fn newest_image(&self) -> Arc<MetadataImage> {
         if Planted::MetadataAfterDirectories.is_here() {
             return self.parts.context.image();

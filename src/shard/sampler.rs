@@ -10,7 +10,7 @@ use corelog_base::metrics::{LeaderSample, ReplicaSample, ShardMetrics, ShardSamp
 use corelog_io::executor;
 use corelog_metadata::Partition;
 
-/// Runs as long as the shard does. `parts` is weak because the metrics hold this task's waker and outlive the shard.
+/// Runs for the lifetime of the shard. `parts` is weak because the metrics hold this task's waker and outlive the shard.
 pub async fn serve_samples(metrics: ShardMetrics, parts: Weak<Parts>) {
     loop {
         let replies = metrics.sample_requests().await;

@@ -25,7 +25,7 @@ const TURN_MAX: Duration = Duration::from_millis(5);
 
 pub struct SendTurns {
     clock: Clock,
-    /// Set for each produce request and append, which need not read the clock.
+    /// Set by each produce request and append. A flag saves them from reading the clock.
     has_produced: Cell<bool>,
     producing_until: Cell<Option<Monotonic>>,
     turn_ends: Cell<Option<Monotonic>>,

@@ -24,13 +24,13 @@ use std::sync::{Arc, Mutex, MutexGuard, Weak};
 
 use crate::long_poll::LongPoll;
 
-/// The changes that owners have reported to one session. A clone shares them.
+/// The changes that the partitions' shards have reported to one fetch session. Clones share the same state.
 #[derive(Clone, Debug, Default)]
 pub struct SessionChanges(Arc<Mutex<Changes>>);
 
 #[derive(Debug, Default)]
 struct Changes {
-    /// At most one for each watch, so the session's size bounds them.
+    /// The keys of the changed partitions. Each watch adds at most one, so the session's size bounds this list.
     keys: Vec<usize>,
     poll: Weak<LongPoll>,
 }
@@ -43,7 +43,7 @@ pub struct Watch {
 }
 
 impl SessionChanges {
-    /// `key` is the session's name for the partition.
+    /// `key` identifies the partition within the session.
     pub fn watch(&self, key: usize) -> Arc<Watch> {
         let changes = self.clone();
         Arc::new(Watch { changes, key })

@@ -15,7 +15,7 @@ use crate::command::{
 };
 use crate::context::{ShardLogDirs, ShardSetup};
 use crate::hosted::partition::HostedPartition;
-use crate::hosted::table::Occasion;
+use crate::hosted::table::OpenReason;
 use crate::log_dirs::{self, LogDirs};
 use crate::memory_share::MemoryShare;
 use crate::parts::Parts;
@@ -56,8 +56,8 @@ pub struct TestShard {
     pub parts: Rc<Parts>,
     pub disk: TestDisk,
     pub store: SimulatedStore,
-    pub figures: Arc<ShardFigures>,
-    /// The last update that the shard was sent.
+    pub metrics: Arc<ShardFigures>,
+    /// The last metadata update that was sent to the shard.
     sent: RefCell<(MetadataVersion, Arc<MetadataImage>)>,
     /// They end with this shard, so that they do not write to the files of the next one.
     writer_tasks: Vec<executor::Task<()>>,
@@ -69,7 +69,7 @@ impl TestShard {
     pub const RING_BYTES: u64 = 1 << 20;
     pub const SYNCFS_PARTITION_COUNT: usize = 4;
     pub const CACHE_BYTES: usize = 2 << 20;
-    /// A value of which a segment holds one.
+    /// A value size so large that a segment holds only one such record.
     pub const LARGE_BYTES: usize = 600_000;
 
     pub fn run(test: impl AsyncFnOnce(Self) + Copy + 'static) {
@@ -152,7 +152,7 @@ impl TestShard {
         for id in recovered {
             parts
                 .table
-                .set_pending(id, Occasion::Start, PartitionError::NotLeader);
+                .set_pending(id, OpenReason::Start, PartitionError::NotLeader);
         }
         parts.hosting.open_pending().await;
         executor::spawn_local(parts.applier.clone().run()).detach();
@@ -166,7 +166,7 @@ impl TestShard {
             parts,
             disk,
             store,
-            figures: metrics.shards()[0].clone(),
+            metrics: metrics.shards()[0].clone(),
             sent: RefCell::new((MetadataVersion::default(), image)),
         }
     }
@@ -186,13 +186,13 @@ impl TestShard {
         OpenRing::open(rings::prepare(data, 1, Self::RING_BYTES).unwrap().remove(0)).await
     }
 
-    /// Stops it, and starts another on the same directory.
+    /// Stops the shard cleanly, and starts a new shard on the same directory.
     pub async fn restart(self) -> Self {
         self.parts.stop().await.unwrap();
         self.restart_after_kill().await
     }
 
-    /// Starts another on the same directory, without a stop. This one must have nothing in flight.
+    /// Starts a new shard on the same directory without a clean stop. The old shard must have no I/O in flight.
     pub async fn restart_after_kill(self) -> Self {
         drop(self.writer_tasks);
         Self::start(
@@ -214,7 +214,7 @@ impl TestShard {
         executor::sleep(Duration::from_secs(seconds)).await;
     }
 
-    /// Sends the update at once; the future is the shard's report.
+    /// Sends the metadata update at once. The future completes when the shard has applied it.
     pub fn apply(&self, record: MetadataRecord) -> impl Future<Output = MetadataApplied> + use<> {
         self.apply_all(&[record])
     }
@@ -239,7 +239,7 @@ impl TestShard {
         async { applied.await.unwrap() }
     }
 
-    /// Of a topic with one partition.
+    /// The record that creates a topic with one partition.
     pub fn creation(name: &str, settings: Settings) -> MetadataRecord {
         MetadataRecord::TopicCreated {
             topic_id: random::uuid().as_u128(),
@@ -298,7 +298,7 @@ impl TestShard {
             .await;
     }
 
-    /// A new epoch.
+    /// Makes `leader` the leader, in a new leader epoch.
     pub async fn elect(&self, partition: &HostedPartition, leader: Option<NodeId>) {
         self.change_partition(partition, |it| {
             it.leader = leader;
@@ -307,13 +307,13 @@ impl TestShard {
         .await;
     }
 
-    /// From now on nothing is confirmed.
+    /// Adds a follower that never acknowledges to the ISR, so the high watermark stops advancing.
     pub async fn add_silent_follower(&self, partition: &HostedPartition) {
         self.change_partition(partition, |it| it.isr.push(NodeId(2)))
             .await;
     }
 
-    /// Hands the batch over at once; the future is its answer, with the base offset.
+    /// Submits the batch at once. The future completes with the base offset or the error.
     pub fn append(
         &self,
         partition: &HostedPartition,
@@ -355,7 +355,7 @@ impl TestShard {
         self.append(partition, batch(value_bytes))
     }
 
-    /// One record into each of `count` segments, with a second after each for seal and checkpoint.
+    /// Writes one record into each of `count` segments. After each record, waits a second for the seal and the checkpoint.
     pub async fn fill_segments(&self, partition: &HostedPartition, count: usize) {
         for _ in 0..count {
             self.produce(partition, Self::LARGE_BYTES).await.unwrap();
@@ -363,7 +363,7 @@ impl TestShard {
         }
     }
 
-    /// The offsets of the records that a consumer is shown from `from` on.
+    /// The offsets of the records that a consumer reads, starting at `from`.
     pub async fn offsets(
         &self,
         partition: &HostedPartition,
@@ -399,7 +399,7 @@ impl TestShard {
     }
 }
 
-/// One record, always of the same key.
+/// A batch with one record, whose key is always the same.
 pub fn builder(value_bytes: usize) -> BatchBuilder {
     BatchBuilder::new().record(
         Clock::system().now(),
@@ -412,7 +412,7 @@ pub fn batch(value_bytes: usize) -> Bytes {
     builder(value_bytes).build().into()
 }
 
-/// Of an idempotent producer.
+/// A batch from an idempotent producer.
 pub fn sequenced(sequence: i32, value_bytes: usize) -> Bytes {
     builder(value_bytes)
         .producer(ProducerId(1), ProducerEpoch(0), Sequence(sequence))
@@ -438,7 +438,7 @@ pub fn stored_checkpoint(partition: &HostedPartition) -> PartitionCheckpoint {
         .unwrap()
 }
 
-/// How many files of the partition's directory have a name that ends so.
+/// Counts the files in the partition's directory whose names end in `suffix`.
 pub fn file_count(partition: &HostedPartition, suffix: &str) -> usize {
     let names = fs::read_dir(partition.directory().path())
         .unwrap()

@@ -35,7 +35,7 @@ pub enum VerifyRefusal {
 }
 
 impl VerifyRefusal {
-    /// Whether the client sends the same batch again.
+    /// Whether the producer retries the batch after this error.
     pub fn is_retriable(self) -> bool {
         matches!(self, Self::Concurrent | Self::CoordinatorUnavailable)
     }

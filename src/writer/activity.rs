@@ -27,7 +27,7 @@ const IDLE_AFTER_MS: u64 = 10_000;
 /// The shortest time between two checks of one partition.
 const RECHECK_MS: u64 = 250;
 
-/// Checkpoints that one shard starts in one tick; the others wait for the next.
+/// The most checkpoints that one shard starts in one tick. The others wait for the next tick.
 const CHECKPOINTS_PER_TICK_MAX: usize = 8;
 
 /// Limits the bytes that no checkpoint covers, which a recovery reads. Above the limit, the partition with the most such bytes is
@@ -170,7 +170,7 @@ impl Activity {
         };
         self.set_inactive(partition);
         partition.assert_invariants();
-        // Nothing awaits before these two have stopped further appends from relying on the mark and on the space.
+        // Do not await before both futures have started: they stop further appends from relying on the caching mark and the preallocated space.
         let released = self.release_space(partition, end, &lock);
         future::zip(caching::remove_mark(partition, &lock), released).await;
         drop(lock);

@@ -1,4 +1,4 @@
-//! Has the bytes in the ack buffer written, and synced within `flush.ms`.
+//! Makes sure that the bytes in the ack buffer are written and synced within `flush.ms`.
 //!
 //! ```text
 //! a partition's first buffered byte
@@ -53,7 +53,7 @@ impl BufferFlush {
     }
 
     /// Partitions whose wait is half over join those that are due, so that they share one round of syncs.
-    pub fn flush_what_is_due(&self) {
+    pub fn flush_due_partitions(&self) {
         let now = self.context.clock().monotonic();
         if self.due.first().is_none_or(|(due, _)| due > now) {
             return;

@@ -142,7 +142,7 @@ impl Buffering {
         (block, ends)
     }
 
-    /// The partition is closed.
+    /// Cancels the scheduled flush of a closed partition.
     pub fn forget(&self, partition: &OpenPartition) {
         self.flush.unschedule(partition);
     }

@@ -1,4 +1,4 @@
-//! `write.caching`: decides whether a partition may acknowledge from memory, and has those bytes written within `flush.ms`.
+//! `write.caching`: decides whether a partition may acknowledge from memory, and schedules the write of those bytes within `flush.ms`.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -34,7 +34,7 @@ impl Caching {
         })
     }
 
-    /// Whether the partition's new bytes may be acknowledged from memory. Until the mark exists, they take the usual path.
+    /// Whether the partition's new bytes may be acknowledged from memory. False until the caching mark file exists.
     pub fn applies_to(&self, partition: &Rc<OpenPartition>) -> bool {
         // Paced catch-up is acknowledged after its writes, so that the leader sends no faster than the disk scheduler admits them.
         if !is_enabled(partition) || partition.is_paced() {
@@ -68,7 +68,7 @@ impl Caching {
         }
     }
 
-    pub fn write_what_is_due(&self) {
+    pub fn write_due_partitions(&self) {
         let now = self.context.clock().monotonic();
         for partition in self.due.earliest(|due, _| due <= now) {
             self.due.remove(&partition);
@@ -110,7 +110,7 @@ async fn create_mark(context: Rc<WriterContext>, partition: Rc<OpenPartition>) {
     });
 }
 
-/// For a partition that has no acknowledged bytes only in memory.
+/// Removes the caching mark file. The partition must have no acknowledged bytes that are only in memory.
 pub async fn remove_mark(partition: &OpenPartition, lock: &DirectoryLock) {
     if partition.caching_mark() == CachingMark::Present {
         partition.set_caching_mark(CachingMark::Absent);

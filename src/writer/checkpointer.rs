@@ -44,7 +44,7 @@ impl Checkpointer {
         })
     }
 
-    /// Completes when a checkpoint of everything appended so far, or of more, is on disk.
+    /// Completes when a checkpoint is on disk that covers at least everything appended before this call.
     pub async fn checkpoint(&self, partition: &Rc<OpenPartition>) -> Result<(), WriteError> {
         let checkpoints = partition.checkpoints();
         let _in_flight = checkpoints.begin();

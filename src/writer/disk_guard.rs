@@ -22,7 +22,7 @@ use corelog_io::disk::FileSystemSpace;
 const BUDGET_DIVISOR: u64 = 8;
 const BUDGET_BYTES_MIN: u64 = 256 * 1024;
 
-/// How long a change of the room must last before leadership moves because of it. Brokers that share a disk all notice the change within
+/// How long a new disk guard level must last before leadership moves because of it. Brokers that share a disk all notice the change within
 /// this time, and preallocated space is released within it.
 const ROOM_SETTLES_IN: Duration = Duration::from_secs(1);
 
@@ -36,7 +36,7 @@ const DISK_GUARD_HYSTERESIS_RATIO: f64 = 0.01;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Room {
     Free,
-    /// Only for the broker's own topics.
+    /// Only internal topics accept appends.
     Reserve,
     Full,
 }
@@ -51,7 +51,7 @@ pub struct DiskMarks {
 impl Room {
     pub const ALL: [Self; 3] = [Self::Free, Self::Reserve, Self::Full];
 
-    /// From `room as u64`. An unknown level counts as full.
+    /// The inverse of `room as u64`. An unknown level counts as full.
     pub fn of_level(level: u64) -> Self {
         Self::ALL
             .into_iter()
@@ -59,7 +59,7 @@ impl Room {
             .unwrap_or(Self::Full)
     }
 
-    /// The room at `used_ratio`, where it was `self` before.
+    /// The level at `used_ratio`. `self` is the previous level, which matters because of the hysteresis.
     #[must_use]
     pub fn at(self, used_ratio: f64, marks: DiskMarks) -> Self {
         // The usage must fall some way below a watermark that it has exceeded.
@@ -98,8 +98,8 @@ impl Room {
     }
 }
 
-/// What the shards of a broker know of their file system. Any shard measures it; the fields need not agree with each other, since the
-/// next measurement replaces them.
+/// The disk guard state of one file system, shared by all shards. Any shard may measure it. The fields need not be consistent with each other,
+/// because the next measurement replaces them.
 #[derive(Debug)]
 pub struct DiskGuard {
     /// Indexes of `Room::ALL`.
@@ -108,7 +108,7 @@ pub struct DiskGuard {
     settled_at_ns: AtomicU64,
     refused_until_ns: AtomicU64,
     headroom_bytes: AtomicU64,
-    /// What may still be allocated before the next measurement.
+    /// The bytes that may still be allocated before the next measurement.
     budget_bytes: AtomicI64,
 }
 
@@ -127,12 +127,12 @@ impl Default for DiskGuard {
 }
 
 impl DiskGuard {
-    /// What may be appended now.
+    /// The current level, which says which appends are accepted.
     pub fn room(&self) -> Room {
         Room::ALL[usize::from(self.room.load(Relaxed))]
     }
 
-    /// Returns the room before.
+    /// Sets the level, and returns the previous level.
     pub fn set_room(&self, room: Room, now: Monotonic) -> Room {
         let before = self.room.swap(room as u8, Relaxed);
         if before != room as u8 {
@@ -143,7 +143,7 @@ impl DiskGuard {
         Room::ALL[usize::from(before)]
     }
 
-    /// Returns the room before and after.
+    /// Records a measurement. Returns the previous level and the new level.
     pub fn on_measured(
         &self,
         space: FileSystemSpace,
@@ -174,12 +174,12 @@ impl DiskGuard {
         self.budget_bytes.load(Relaxed) >= bytes as i64
     }
 
-    /// To be called before `bytes` are allocated.
+    /// Call this before allocating `bytes`.
     pub fn charge(&self, bytes: u64) {
         self.budget_bytes.fetch_sub(bytes as i64, Relaxed);
     }
 
-    /// An allocation for a batch has failed, and the file system was measured since.
+    /// Call this when an allocation for a batch has failed, after measuring the file system again.
     pub fn on_refused(&self, now: Monotonic) {
         if self.room() == Room::Free {
             self.refused_until_ns
@@ -187,13 +187,13 @@ impl DiskGuard {
         }
     }
 
-    /// The room by which this broker gives up leadership. It worsens late.
+    /// The level that decides whether this broker gives up leadership. A worse level counts only after `ROOM_SETTLES_IN`.
     pub fn room_to_keep_leading(&self, now: Monotonic) -> Room {
         let [before, room] = self.recent_rooms(now);
         before.min(room)
     }
 
-    /// The room by which this broker is offered leadership. It improves late.
+    /// The level that decides whether this broker is offered leadership. A better level counts only after `ROOM_SETTLES_IN`.
     pub fn room_to_begin_leading(&self, now: Monotonic) -> Room {
         let [before, room] = self.recent_rooms(now);
         before.max(room)
@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn produce_is_refused_from_the_high_mark_on_and_the_brokers_own_topics_from_the_second() {
+    fn the_high_watermark_stops_produce_and_the_reserve_watermark_stops_internal_topics() {
         use Room::{Free, Full, Reserve};
         let rooms = along(&[0.5, 0.949, 0.95, 0.989, 0.99, 1.0]);
         assert_eq!(rooms, [Free, Free, Reserve, Reserve, Full, Full]);
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mark_is_left_only_some_way_below_it() {
+    fn a_level_is_left_only_when_usage_is_well_below_its_watermark() {
         use Room::{Free, Full, Reserve};
         let rooms = along(&[0.95, 0.945, 0.941, 0.939, 0.945]);
         assert_eq!(rooms, [Reserve, Reserve, Reserve, Free, Free]);
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mark_at_one_never_refuses_before_the_disk_does() {
+    fn a_watermark_of_one_refuses_nothing_until_the_disk_is_full() {
         let off = DiskMarks {
             high: 1.0,
             reserve: 1.0,

@@ -49,7 +49,7 @@ const EARNED_BYTES_MAX: u64 = 4 * 1024 * 1024;
 /// A shorter wait is added to the next one.
 const WAIT_MIN: Duration = Duration::from_millis(1);
 
-/// One piece of work costs at most this, so that a raised rate or a stop takes effect soon.
+/// The longest wait that one piece of work can cause, so that a raised rate or a shutdown takes effect soon.
 const COST_SECONDS_MAX: f64 = 60.0;
 
 /// A wait for a replication throttle rereads the rate this often.
@@ -128,7 +128,7 @@ impl DiskScheduler {
         self.remote_rates.set(rates);
     }
 
-    /// The requests of clients since the start, including live batches that a leader has passed on.
+    /// The number of client requests since startup. Live batches from a leader count as requests too.
     pub fn served_count(&self) -> u64 {
         self.load.served_count.get()
     }

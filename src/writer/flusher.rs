@@ -96,14 +96,14 @@ impl Flusher {
         })
     }
 
-    /// The partition has something to write.
+    /// Queues a partition that has new bytes to write.
     pub fn mark_dirty(&self, partition: &Rc<OpenPartition>) {
         self.activity.mark_active(partition);
         self.queue.add(partition);
         partition.assert_invariants();
     }
 
-    /// The partition is closed: nothing more is written or synced for it.
+    /// Cancels all scheduled writes and syncs of a closed partition.
     pub fn forget(&self, partition: &OpenPartition) {
         self.activity.set_inactive(partition);
         self.syncer.unschedule(partition);
@@ -191,7 +191,7 @@ impl Flusher {
             .filter(|buffering| buffering.applies_to(partition))
     }
 
-    /// From this many new bytes on, the partition bypasses the journal.
+    /// The partition bypasses the journal if it has at least this many new bytes.
     fn bypass_bytes(&self, partition: &OpenPartition) -> u64 {
         let factor = if partition.replica().syncs_next_ack() {
             SYNCED_BYPASS_FACTOR
@@ -266,7 +266,7 @@ impl Flusher {
                     );
                     continue;
                 }
-                // Without an entry, the partition has a segment write to wait for, whose completion brings it back.
+                // If the partition gets no entry, it has a segment write in flight. The completion of that write queues the partition again.
                 let mut replica = partition.replica_mut();
                 let log = replica.log_mut();
                 if let Some(range) = log.add_to_block(&mut block, partition.id(), bypass_bytes) {
@@ -311,7 +311,7 @@ impl Flusher {
                     partition
                 }
             };
-            // Without a write to start, the partition has one in flight, whose completion brings it back.
+            // If there is no write to start, one is in flight. The completion of that write queues the partition again.
             if let Some(urgency) = next_urgency(&partition) {
                 self.start_write(&partition, urgency);
                 self.start_awaited_writes(&partition);

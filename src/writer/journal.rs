@@ -44,7 +44,7 @@ pub type BlockRanges = Vec<(Rc<OpenPartition>, JournalRange)>;
 
 struct InFlight {
     ranges: BlockRanges,
-    /// Nothing more was waiting when the block was submitted.
+    /// The block was submitted before it was full, because no more bytes were waiting.
     is_partial: bool,
     is_done: bool,
 }
@@ -61,7 +61,7 @@ pub struct Journal {
     /// The ranges of the written blocks, until the flusher takes them.
     written: RefCell<BlockRanges>,
     syncs: Turns,
-    /// A block was written, space was freed, or the log directory went offline.
+    /// Fires when a block is written, space is freed, or the log directory goes offline.
     changes: Event,
 }
 
@@ -238,7 +238,7 @@ impl Journal {
         Ok(())
     }
 
-    /// The ring is empty and gets no more entries.
+    /// Closes the journal. The ring must be empty, and must get no more entries.
     pub async fn close(&self) -> Result<(), WriteError> {
         let Some(in_use) = self.in_use.take() else {
             return Ok(());

@@ -78,12 +78,12 @@ impl LogDir {
         &self.inner.path
     }
 
-    /// Why it is offline, if it is.
+    /// Why the directory is offline. `None` while it is online.
     pub fn failure(&self) -> Option<Arc<str>> {
         self.inner.failure.get().cloned()
     }
 
-    /// What may be appended.
+    /// The disk guard level, which says which appends are accepted.
     pub fn room(&self) -> Room {
         self.inner.guard.room()
     }
@@ -107,7 +107,7 @@ impl LogDir {
         self.inner.is_only
     }
 
-    /// The entries of an earlier process that wait for their partitions to be opened.
+    /// The journal entries that an earlier process left. They are replayed when their partitions are opened.
     pub fn stored_journal(&self) -> &StoredJournal {
         &self.inner.journal
     }
@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_shard_sees_the_room_that_one_has_found() {
+    fn all_shards_see_the_disk_guard_level_that_one_shard_measured() {
         let dir = LogDir::new("d".into());
         for room in Room::ALL {
             dir.clone()
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_failure_stays() {
+    fn only_the_first_failure_is_kept() {
         let dir = LogDir::new("d".into());
         assert_eq!(dir.failure(), None);
         dir.fail(&"first");

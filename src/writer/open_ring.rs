@@ -1,4 +1,4 @@
-//! A shard's journal ring with its open file, on its way from the start sequence to the write path.
+//! A shard's journal ring with its open file. Startup opens it and passes it to the writer.
 
 use corelog_io::blocking;
 use corelog_io::disk::{LogFile, OpenMode};

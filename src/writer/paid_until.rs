@@ -12,7 +12,7 @@ const UNUSED_MAX: Duration = Duration::from_millis(5);
 /// A throttle saves up at most this much time. That makes up for the reads and round trips between two runs.
 const THROTTLE_CREDIT_SECONDS_MAX: f64 = 0.1;
 
-/// The background work that has a rate.
+/// The kinds of background work that are rate-limited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Background {
     CatchUp,

@@ -43,7 +43,7 @@ impl Preallocation {
 
     pub fn limit_bytes(&self, partition: &OpenPartition) -> u64 {
         let of_log_bytes = partition.replica().log().size_bytes() / 4 + BASE_BYTES;
-        // Partitions are spread evenly, so this shard's count stands for the others'.
+        // Partitions are spread evenly, so assume that every shard has as many active partitions as this one.
         let active_count =
             self.activity.active_count().max(1) as u64 * u64::from(self.context.shard_count());
         of_log_bytes.min(self.context.log_dir().guard().headroom_bytes() / 2 / active_count)
@@ -73,7 +73,7 @@ impl Preallocation {
     pub async fn release_excess(&self) {
         for partition in self.activity.active() {
             let limit_bytes = self.limit_bytes(&partition);
-            // The slack keeps a limit that wavers from causing a truncation and an allocation in alternation.
+            // The slack keeps a fluctuating limit from causing alternating truncations and allocations.
             let is_over =
                 partition.preallocated_bytes() > limit_bytes * 3 / 2 + PREPARE_STEP_BYTES_MIN;
             if is_over

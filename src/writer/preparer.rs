@@ -266,7 +266,7 @@ impl Preparer {
         (fits && prepared > FilePosition::ZERO).then_some(Need::Spare(prepared))
     }
 
-    /// How much disk space the partition's next need takes.
+    /// The disk space that the partition's next preallocation takes.
     fn growth_bytes(&self, partition: &OpenPartition, first: Option<WaitingAppend>) -> u64 {
         match self.need(partition, first) {
             None => 0,
@@ -354,7 +354,7 @@ impl Preparer {
         {
             Ok(prepared) => prepared,
             Err(error) => {
-                // Before the clean-up, during which another sync of the directory could report success.
+                // Take the log directory offline before the clean-up, during which another sync of the directory could wrongly report success.
                 if error.shortage().is_none() && !partition.is_closed() {
                     self.context.log_dir().fail(&error);
                 }

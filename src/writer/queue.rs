@@ -21,7 +21,7 @@ impl WriteQueue {
         })
     }
 
-    /// The partition may have something to write.
+    /// Queues a partition that may have bytes to write.
     pub fn add(&self, partition: &Rc<OpenPartition>) {
         if self.dirty.add(partition) {
             self.wake();
@@ -37,7 +37,7 @@ impl WriteQueue {
         }
     }
 
-    /// The journal may take more blocks.
+    /// Wakes the flusher without adding a partition, for example because the journal can accept more blocks.
     pub fn wake(&self) {
         self.has_work.raise();
     }

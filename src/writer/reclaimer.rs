@@ -33,7 +33,7 @@ const HEADER_INTERVAL: Duration = Duration::from_secs(1);
 const ROUND_BYTES_MIN: u64 = 128 * 1024 * 1024;
 const ROUND_BYTES_PER_PARTITION: u64 = 256 * 1024;
 
-/// The other partitions of a round continue to gather bytes until these are written.
+/// The most write-backs that a round queues at a time. The round's other partitions continue to gather bytes meanwhile.
 const WRITE_BACKS_QUEUED_MAX: usize = 64;
 
 /// What a header says about the ring's blocks, and about those of the ack buffer.
@@ -172,7 +172,7 @@ impl Reclaimer {
     }
 }
 
-/// How much of a ring is used before a round starts.
+/// The used size of the ring at which a round starts.
 fn round_bytes(ring_bytes: u64, partition_count: usize) -> u64 {
     (ROUND_BYTES_MIN + ROUND_BYTES_PER_PARTITION * partition_count as u64).min(ring_bytes / 2)
 }

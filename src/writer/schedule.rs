@@ -9,7 +9,7 @@ use crate::partition::places::Deadline;
 use corelog_io::clock::Monotonic;
 use corelog_storage::log::LogId;
 
-/// Contains each partition at most once. The partition's `places` also have its time.
+/// Contains each partition at most once. Each partition also stores its own deadline, in `places`.
 pub struct Schedule {
     by_time: RefCell<BTreeMap<(Monotonic, LogId), Rc<OpenPartition>>>,
     deadline: Deadline,

@@ -135,7 +135,7 @@ impl Sealer {
         file.fdatasync().await
     }
 
-    /// Writes the indexes that only memory has, in the background, if there is space by now.
+    /// Writes the indexes that exist only in memory, in the background, if the disk has space again.
     pub fn store_indexes(&self, partition: &Rc<OpenPartition>, unstored: Vec<Rc<SealedSegment>>) {
         if unstored.is_empty() || self.context.log_dir().room() != Room::Free {
             return;

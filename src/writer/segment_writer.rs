@@ -40,7 +40,7 @@ impl SegmentWriter {
         })
     }
 
-    /// Completes when the chunk is written and the log knows it, or when the write has failed.
+    /// Completes when the chunk is written and the log has recorded that, or when the write has failed.
     pub async fn perform(&self, partition: &Rc<OpenPartition>, write: TailWrite, urgency: Urgency) {
         let size_bytes = write.chunk.padded_len();
         // Write-back is never paced, because all partitions wait for its memory. The page that two runs share delays no other write.

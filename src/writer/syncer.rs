@@ -39,7 +39,7 @@ const CATCH_UP_SYNC_AHEAD_BYTES: u64 = 256 * 1024;
 /// The shortest time between two early syncs.
 const SYNC_AHEAD_INTERVAL_MS: u128 = 4;
 
-/// A longer `flush.ms` counts as this: a year.
+/// A longer `flush.ms` is capped at one year.
 const FLUSH_MS_MAX: u64 = 365 * 24 * 3_600_000;
 
 /// Why a sync failed. Unless the cause was a shortage, the disk's contents are unknown.
@@ -127,7 +127,7 @@ impl Syncer {
         }
     }
 
-    /// A write to the journal or to a segment has completed. The partition's `flush.ms` begins, unless it runs already.
+    /// Called when a write to the journal or a segment completes. Starts the partition's `flush.ms` timer, unless it is running.
     pub fn on_written(
         self: &Rc<Self>,
         partition: &Rc<OpenPartition>,
@@ -150,7 +150,7 @@ impl Syncer {
         }
     }
 
-    /// A shorter `flush.ms`, or the end of `write.caching`, also applies to what is acknowledged already.
+    /// A shorter `flush.ms`, or the end of `write.caching`, also applies to records that are already acknowledged.
     pub fn on_reconfigured(&self, partition: &Rc<OpenPartition>) {
         self.write_cached(partition);
         if is_unsynced(partition) {
@@ -187,7 +187,7 @@ impl Syncer {
 
     /// Requests a sync of every partition whose `flush.ms` has expired. Partitions whose `flush.ms` is half over join that round, because
     /// one large round costs less than many small ones, unless a flush of the ack buffer will sync them anyway.
-    pub fn sync_what_is_due(self: &Rc<Self>) {
+    pub fn sync_due_partitions(self: &Rc<Self>) {
         let now = self.context.clock().monotonic();
         if self.unsynced.first().is_none_or(|(due, _)| due > now) {
             return;
@@ -256,7 +256,7 @@ impl Syncer {
                 if is_early && let Some(journal) = &syncer.journal {
                     let _offline = journal.sync_now().await;
                 } else if needs_journal {
-                    // It runs beside the syncs of the segments.
+                    // The journal's sync runs concurrently with the syncs of the segments.
                     let _offline = syncer.sync_journal(journal_end).await;
                 }
                 for (partition, plan) in journaled {
@@ -337,8 +337,8 @@ impl Syncer {
         }
     }
 
-    /// Syncs what the segments of `partitions` hold now with one syncfs, which also reports errors in the files of other programs. So
-    /// unless the device has failed, an error only leaves the segments unsynced. Their own fdatasyncs still report their errors.
+    /// Syncs the segments of `partitions` with one syncfs. That call also reports errors in other programs' files. So unless the device has failed,
+    /// an error only leaves the segments unsynced, and their own fdatasyncs still report any error of theirs.
     async fn sync_file_system<'a>(
         self: &Rc<Self>,
         partitions: impl Iterator<Item = &'a Rc<OpenPartition>>,
@@ -382,7 +382,7 @@ impl Syncer {
         }
     }
 
-    /// Carries out `plan`, whose journal entries lie below `journal_end`, and acknowledges what waited for it.
+    /// Carries out `plan`, whose journal entries lie below `journal_end`, and acknowledges the batches that waited for the sync.
     async fn sync(
         self: &Rc<Self>,
         partition: &Rc<OpenPartition>,
@@ -468,7 +468,7 @@ fn awaits_buffer_flush(partition: &OpenPartition) -> bool {
     partition.places().due(Deadline::BufferFlush).is_some() || partition.flush().is_some()
 }
 
-/// `None` if `flush.ms` is never.
+/// `None` if `flush.ms` is unlimited.
 pub fn flush_interval(partition: &OpenPartition) -> Option<Duration> {
     let flush_ms = partition.config().flush_ms;
     (flush_ms != TopicConfig::NEVER).then(|| Duration::from_millis(flush_ms.min(FLUSH_MS_MAX)))

@@ -18,7 +18,7 @@ pub struct WriteBack {
     held_bytes: Cell<usize>,
     cached_backlog_bytes_max: usize,
     cached_backlog_bytes: Cell<usize>,
-    /// In the order in which they began to hold memory.
+    /// The partitions that hold write-back memory, in the order in which they began to hold it.
     gathering: PartitionList,
     backlog: PartitionList,
     journaled: PartitionList,
@@ -31,9 +31,9 @@ pub struct WriteBack {
 
 /// The next partition that may use the disk in the background.
 pub enum Next {
-    /// It has a write ready.
+    /// This partition has a write ready.
     Ready(Rc<OpenPartition>),
-    /// It has gathered for longest, and memory is short.
+    /// Memory is short, and this partition has held unwritten bytes the longest.
     Oldest(Rc<OpenPartition>),
 }
 
@@ -92,7 +92,7 @@ impl WriteBack {
             .update(|all_bytes| all_bytes - before_bytes + held_bytes);
     }
 
-    /// The partition has a background write ready.
+    /// Queues a partition that has a background write ready.
     pub fn enqueue(&self, partition: &Rc<OpenPartition>) {
         let is_cached = partition.has_acknowledged_unwritten();
         self.has_cached_in_backlog
@@ -131,7 +131,7 @@ impl WriteBack {
             .then(|| self.gathering.pop().map(Next::Oldest))?
     }
 
-    /// The partition has an entry in the journal's newest block.
+    /// Records that the partition has an entry in the journal's newest block.
     pub fn on_journaled(&self, partition: &Rc<OpenPartition>) {
         self.journaled.add(partition);
     }
@@ -145,7 +145,7 @@ impl WriteBack {
         self.journaled.take()
     }
 
-    /// The partition is closed.
+    /// Stops counting the memory of a closed partition.
     pub fn forget(&self, partition: &OpenPartition) {
         self.set_held(partition, 0, 0);
         self.has_closed.set(true);

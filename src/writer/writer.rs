@@ -178,9 +178,9 @@ impl Writer {
 
     /// Starts the writes and syncs for which `flush.ms` has expired. Call this every 100 ms.
     pub fn tick(&self) {
-        self.caching.write_what_is_due();
-        self.syncer.sync_what_is_due();
-        self.buffer_flush.flush_what_is_due();
+        self.caching.write_due_partitions();
+        self.syncer.sync_due_partitions();
+        self.buffer_flush.flush_due_partitions();
         self.write_back.remove_closed();
         if let Some(journal) = &self.journal {
             // After a failed store, the buffer's header may lack the newest block.

@@ -10,10 +10,10 @@ use corelog_partition::transaction_guard::TransactionGuard;
 /// The writes of one iteration share a batch up to this size. Further writes begin another batch.
 const STATE_BATCH_BYTES: usize = 256 * 1024;
 
-/// The most that a record takes beside its key and value: lengths, deltas, attributes, and a header with a topic id.
+/// The maximum size of a record without its key and value: lengths, deltas, attributes, and a header with a topic id.
 const RECORD_OVERHEAD_BYTES_MAX: usize = 64;
 
-/// One append. `W` is the id of a write.
+/// One batch to append, with the ids (`W`) of the writes that it contains.
 pub struct StateBatch<W> {
     pub records: Bytes,
     pub writes: Vec<W>,
@@ -48,8 +48,8 @@ impl<W> Default for BatchPacker<W> {
 }
 
 impl<W> BatchPacker<W> {
-    /// Returns the batch that takes all records of `write`. A write that is larger than `STATE_BATCH_BYTES` has a batch of its own, which
-    /// the log refuses if it is too large for any.
+    /// Returns the batch to which all records of `write` must be added. A write larger than `STATE_BATCH_BYTES` gets its own batch, which the
+    /// log rejects if it exceeds the maximum batch size.
     pub fn batch_for(&mut self, write: W, write_bytes: usize) -> &mut BatchBuilder {
         if self.room_bytes == 0 || write_bytes > self.room_bytes {
             self.batches.push((BatchBuilder::new(), Vec::new(), None));

@@ -1,4 +1,4 @@
-//! The interface between the shared hosting and one kind of coordinator.
+//! The trait that the group coordinator and the transaction coordinator implement, so that the same code can host both.
 
 use std::rc::Rc;
 
@@ -22,7 +22,7 @@ pub trait HostedCoordinator: Sized + 'static {
 
     fn tenure(&self) -> &Tenure;
 
-    /// The load has skipped a damaged batch.
+    /// Called when the load skips a damaged batch.
     fn on_batch_lost(&self, _offset: Offset) {}
 
     /// Whether a coordinator without a lease delays this error for a leader check, as it does every `Answer`. The errors that come from a
@@ -36,7 +36,7 @@ pub trait HostedCoordinator: Sized + 'static {
     /// Called only while the coordinator serves. It fills `slot` exactly once, now or later.
     fn execute(self: &Rc<Self>, request: Self::Request, slot: ReplySlot<Reply<Self>>);
 
-    /// Takes what has to be appended. Called at the end of the event-loop iteration in which the coordinator woke its writer.
+    /// Takes the batches to append. Called at the end of the event-loop iteration in which the coordinator woke its writer.
     fn take_batches(&self) -> Vec<StateBatch<Self::WriteId>>;
 
     /// Whether the coordinator has records that `take_batches` has not taken, or is about to have them.

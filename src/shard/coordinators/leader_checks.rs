@@ -10,7 +10,7 @@ use crate::hosted::table::PartitionTable;
 use corelog_base::model::TopicPartition;
 use corelog_io::executor;
 
-/// Where the answers of the coordinators of `partitions` go. An answer whose check fails becomes NOT_COORDINATOR.
+/// Returns a reply address that delays the responses until the leader checks of `partitions` end. A failed check yields NOT_COORDINATOR.
 pub fn after_leader_checks<A: 'static, E: From<NotServing> + 'static>(
     context: &Rc<ShardContext>,
     table: &PartitionTable,

@@ -22,7 +22,7 @@ use corelog_storage::reading::byte_run::ByteRun;
 use corelog_storage::reading::read_steps::ReadSteps;
 use corelog_storage::reading::reader::{ReadError, read_batches};
 
-/// How long a load waits after a read that the disk failed.
+/// How long a load waits before it retries a failed disk read.
 const LOAD_RETRY_MS: u64 = 1_000;
 
 /// Why a coordinator skips a record.
@@ -34,10 +34,10 @@ pub enum Unreadable {
     Bad(#[from] BadRecord),
 }
 
-/// A load that has replayed the log. The next partition loads when this is dropped.
+/// A load that has replayed the log. It holds the load lock, so the next partition loads only after this is dropped.
 pub struct Load {
     pub started: Monotonic,
-    _turn: Option<Turn>,
+    _lock: Option<Turn>,
 }
 
 /// Passes every record of the log to `replay`, including control records, and counts unreadable ones in `skipped`. Returns `None` if the
@@ -63,7 +63,7 @@ pub async fn load(
         resign(hosted);
         return None;
     }
-    let turn = loads.take().await;
+    let lock = loads.take().await;
     let started = context.clock().monotonic();
     let loader = Loader {
         context,
@@ -72,10 +72,10 @@ pub async fn load(
         replay,
         on_batch_lost: &|offset| hosted.on_batch_lost(offset),
     };
-    let turn = loader.replay_log(loads, turn, || tenure.wants_load()).await;
+    let lock = loader.replay_log(loads, lock, || tenure.wants_load()).await;
     tenure.wants_load().then_some(Load {
         started,
-        _turn: turn,
+        _lock: lock,
     })
 }
 
@@ -92,11 +92,11 @@ impl<R: Fn(&RecordBatchHeader, &Record<'_>) -> Result<(), Unreadable>> Loader<'_
     async fn replay_log(
         &self,
         loads: &Turns,
-        mut turn: Option<Turn>,
+        mut lock: Option<Turn>,
         is_wanted: impl Fn() -> bool,
     ) -> Option<Turn> {
-        let pause = async |turn| {
-            drop(turn);
+        let pause = async |lock| {
+            drop(lock);
             executor::sleep(Duration::from_millis(LOAD_RETRY_MS)).await;
             loads.take().await
         };
@@ -111,7 +111,7 @@ impl<R: Fn(&RecordBatchHeader, &Record<'_>) -> Result<(), Unreadable>> Loader<'_
                 .as_ref()
                 .map_or_else(|it| it.shortage().is_none(), ByteRun::is_empty);
             if is_damaged && self.partition.report_damage(offset, self.context) {
-                turn = pause(turn).await;
+                lock = pause(lock).await;
                 continue;
             }
             let run = match read {
@@ -119,7 +119,7 @@ impl<R: Fn(&RecordBatchHeader, &Record<'_>) -> Result<(), Unreadable>> Loader<'_
                 Err(error @ (ReadError::Disk(_) | ReadError::Index(_))) => {
                     // The disk failed, not the log. Skipping would lose acknowledged state.
                     tracing::error!(topic = %self.partition.topic(), partition = %self.partition.id().partition, %error, "cannot load the coordinator yet; retrying");
-                    turn = pause(turn).await;
+                    lock = pause(lock).await;
                     continue;
                 }
                 damaged => {
@@ -132,7 +132,7 @@ impl<R: Fn(&RecordBatchHeader, &Record<'_>) -> Result<(), Unreadable>> Loader<'_
                             Err(error) => self.skip_batch(offset, &error),
                         }
                     }
-                    // Only trying each offset finds the next readable batch.
+                    // The only way to find the next readable batch is to try each offset.
                     offset = offset.plus(1);
                     executor::yield_if_needed().await;
                     continue;
@@ -148,7 +148,7 @@ impl<R: Fn(&RecordBatchHeader, &Record<'_>) -> Result<(), Unreadable>> Loader<'_
                 rest = behind;
             }
         }
-        turn
+        lock
     }
 
     async fn replay_batch(&self, batch: &[u8]) {
@@ -187,7 +187,7 @@ impl<R: Fn(&RecordBatchHeader, &Record<'_>) -> Result<(), Unreadable>> Loader<'_
         tracing::error!(%topic, partition = %index, %offset, reason = %why, "skipping damaged data while loading a coordinator");
     }
 
-    /// Batches from `offset` on, as much as one read takes.
+    /// Reads up to one block of batches, starting at `offset`.
     async fn read_for_load(&self, offset: Offset, end: Offset) -> Result<ByteRun, ReadError> {
         let wanted = Wanted {
             offset,

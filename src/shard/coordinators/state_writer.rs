@@ -38,8 +38,8 @@ pub struct StateWriter<W> {
     has_writes: Signal,
     /// Appended and not yet acknowledged, in log order.
     appends: RefCell<VecDeque<OwnAppend<W>>>,
-    is_confirming: Cell<bool>,
-    /// In the log before all of `appends`.
+    is_awaiting_acks: Cell<bool>,
+    /// The timed-out batches. They precede all of `appends` in the log.
     late: RefCell<LateAppends<W>>,
     is_awaiting_late: Cell<bool>,
     settled: Event,
@@ -51,7 +51,7 @@ impl<W> StateWriter<W> {
             intake: intake.clone(),
             has_writes: Signal::new(),
             appends: RefCell::default(),
-            is_confirming: Cell::new(false),
+            is_awaiting_acks: Cell::new(false),
             late: RefCell::default(),
             is_awaiting_late: Cell::new(false),
             settled: Event::new(),
@@ -76,7 +76,7 @@ impl<W> StateWriter<W> {
 /// Completes when everything that the coordinator had to write is acknowledged or has failed.
 pub(super) async fn settle(hosted: &impl HostedCoordinator) {
     let writer = hosted.writer();
-    while hosted.has_unwritten() || writer.is_confirming.get() {
+    while hosted.has_unwritten() || writer.is_awaiting_acks.get() {
         writer.settled.wait().await;
     }
 }
@@ -112,11 +112,11 @@ pub(super) async fn append_writes<H: HostedCoordinator>(hosted: Rc<H>) {
                 forward_to: None,
             });
         }
-        begin_confirming(&hosted);
+        begin_awaiting_acks(&hosted);
     }
 }
 
-/// Appends a transaction's marker now. The coordinator gets its outcome as that of `write`, in log order with its own writes.
+/// Appends a transaction marker now. The coordinator receives the outcome under the id `write`, in log order with its own writes.
 pub fn append_marker<H: HostedCoordinator>(
     hosted: &Rc<H>,
     item: MarkerItem,
@@ -141,17 +141,17 @@ pub fn append_marker<H: HostedCoordinator>(
         done,
         forward_to: Some(slot),
     });
-    begin_confirming(hosted);
+    begin_awaiting_acks(hosted);
 }
 
-fn begin_confirming<H: HostedCoordinator>(hosted: &Rc<H>) {
-    if !hosted.writer().is_confirming.replace(true) {
-        executor::spawn_local(confirm_writes(hosted.clone())).detach();
+fn begin_awaiting_acks<H: HostedCoordinator>(hosted: &Rc<H>) {
+    if !hosted.writer().is_awaiting_acks.replace(true) {
+        executor::spawn_local(report_write_outcomes(hosted.clone())).detach();
     }
 }
 
 /// Reports the outcomes of the appends in log order, until none is left.
-async fn confirm_writes<H: HostedCoordinator>(hosted: Rc<H>) {
+async fn report_write_outcomes<H: HostedCoordinator>(hosted: Rc<H>) {
     let (tenure, writer) = (hosted.tenure(), hosted.writer());
     let next = || writer.appends.borrow_mut().pop_front();
     while let Some(append) = next() {
@@ -194,7 +194,7 @@ async fn confirm_writes<H: HostedCoordinator>(hosted: Rc<H>) {
             }
         }
     }
-    writer.is_confirming.set(false);
+    writer.is_awaiting_acks.set(false);
     writer.settled.notify();
 }
 

@@ -20,7 +20,7 @@ use corelog_io::executor;
 use corelog_io::turns::Turns;
 
 /// How long a stop waits for writes to be acknowledged. After that their clients get NOT_COORDINATOR.
-const STOP_AWAITS_WRITES: Duration = Duration::from_secs(10);
+const STOP_WRITES_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub struct CoordinatorTable<H> {
     context: Rc<ShardContext>,
@@ -50,7 +50,7 @@ impl<H: HostedCoordinator> CoordinatorTable<H> {
         assert!(before.is_none(), "the previous coordinator has resigned");
     }
 
-    /// This broker does not lead the partition any more, or not in the same epoch.
+    /// Called when this broker's leader epoch of the partition ends. Stops the partition's coordinator.
     pub fn on_resigned(&self, id: TopicPartition) {
         let hosted = self.hosted.borrow_mut().remove(&id);
         if let Some(hosted) = hosted {
@@ -106,7 +106,7 @@ impl<H: HostedCoordinator> CoordinatorTable<H> {
                 settle(&*hosted).await;
             }
         };
-        let _late = executor::timeout(STOP_AWAITS_WRITES, settled).await;
+        let _late = executor::timeout(STOP_WRITES_TIMEOUT, settled).await;
         self.all().iter().for_each(|hosted| resign(&**hosted));
     }
 

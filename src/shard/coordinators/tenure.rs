@@ -20,11 +20,11 @@ const TICK_MIN: Duration = Duration::from_millis(1);
 enum Phase {
     Loading,
     Serving,
-    /// Final: the next leader epoch has another coordinator.
+    /// The final phase. The next leader epoch gets a new coordinator.
     Resigned,
 }
 
-/// Why no coordinator takes a request.
+/// Why no coordinator accepts a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NotServing {
     Loading,
@@ -42,7 +42,7 @@ pub struct Tenure {
 }
 
 impl Tenure {
-    /// Serves at once if the log is empty, else after `begin_serving`.
+    /// The coordinator serves at once if the log is empty, and otherwise after `begin_serving`.
     pub fn new(context: &Rc<ShardContext>, partition: &Rc<HostedPartition>) -> Self {
         let replica = partition.replica();
         let is_empty = replica.log().start() == replica.log().end().offset;
@@ -111,7 +111,7 @@ impl Tenure {
         self.phase.set(Phase::Resigned);
     }
 
-    /// Moves the timer forward if the coordinator's next deadline is earlier.
+    /// Resets the timer if the coordinator's next deadline is earlier than the current one.
     pub fn set_deadline(&self, next: Option<Monotonic>) {
         if let Some(deadline) = self.while_serving(next)
             && self.timer.get().is_none_or(|timer| deadline < timer)

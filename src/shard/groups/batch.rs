@@ -9,7 +9,7 @@ use corelog_coordinator::group::{GroupWrite, GroupWriteId};
 /// Kafka's tools and older nodes ignore.
 const TOPIC_ID_HEADER: &str = "topic.id";
 
-/// What the group coordinator applies when the log commits it.
+/// A write that the group coordinator applies once it is committed.
 #[derive(Clone, Copy)]
 pub enum LogWrite {
     Records(GroupWriteId),
@@ -26,7 +26,7 @@ pub fn topic_id_in(headers: RecordHeaders<'_>) -> Option<TopicId> {
     uuid::Uuid::from_slice(value?).ok().map(TopicId)
 }
 
-/// Each write goes into one batch as a whole.
+/// Packs the writes into batches. A write is never split across batches.
 pub fn batches_of(writes: Vec<QueuedWrite>, now: TimestampMs) -> Vec<StateBatch<LogWrite>> {
     let mut packer = BatchPacker::default();
     for (write, producer) in writes {

@@ -45,7 +45,7 @@ impl GroupHost {
         })
     }
 
-    /// This broker has begun to lead the partition. If it is one of the offsets topic, its groups are loaded in the background.
+    /// Called when this broker becomes the leader. For a partition of `__consumer_offsets`, loads the groups in the background.
     pub fn on_elected(self: &Rc<Self>, partition: &Rc<HostedPartition>) {
         if partition.topic().as_str() != OFFSETS_TOPIC {
             return;
@@ -69,7 +69,7 @@ impl GroupHost {
         }
     }
 
-    /// This broker does not lead the partition any more, or not in the same epoch.
+    /// Called when this broker's leader epoch of the partition ends. Stops the partition's coordinator.
     pub fn on_resigned(&self, id: TopicPartition) {
         self.hosted.on_resigned(id);
     }
@@ -94,7 +94,7 @@ impl GroupHost {
         }
     }
 
-    /// New settings hold, and the offsets that were committed for deleted topics go.
+    /// Applies a metadata change: adopts new configs, and deletes the committed offsets of deleted topics.
     pub async fn follow(&self, delta: &MetadataDelta) {
         self.cluster.follow(delta);
         let has_deletions = delta.deleted_topics().next().is_some();
@@ -122,7 +122,7 @@ impl GroupHost {
         publish(Gauge::GroupBytes, |it| it.coordinator().bytes());
     }
 
-    /// The groups whose coordinator accepts requests now.
+    /// Samples the groups of all coordinators that are serving.
     pub async fn sample(&self) -> Vec<GroupSample> {
         let mut samples = Vec::new();
         for groups in self.hosted.all() {

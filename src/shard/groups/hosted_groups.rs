@@ -34,7 +34,7 @@ use corelog_io::executor;
 use corelog_io::turns::Turns;
 use corelog_metadata::MetadataImage;
 
-/// Groups that a change of all of them takes at a time; between these others may run.
+/// An operation on all groups yields to other tasks after this many groups.
 const GROUPS_PER_SLICE: usize = 100;
 
 type GroupCoordinator = Coordinator<ReplySlot<GroupReply>>;
@@ -52,15 +52,15 @@ pub struct HostedGroups {
     coordinator: RefCell<GroupCoordinator>,
     /// The groups may hold offsets of deleted topics.
     has_deletions: Cell<bool>,
-    /// To be appended at the end of this event-loop iteration.
+    /// The writes to append at the end of this event-loop iteration.
     writes: RefCell<Vec<QueuedWrite>>,
-    /// Changes of all groups that are in progress, some groups at a time.
+    /// The number of `run_in_slices` calls in progress.
     sliced_count: Cell<usize>,
     usage: Usage,
 }
 
 impl HostedGroups {
-    /// Serves at once if the log is empty, else after `load`.
+    /// The coordinator serves at once if the log is empty, and otherwise after `load`.
     pub fn start(
         context: &Rc<ShardContext>,
         intake: &Rc<Intake>,
@@ -96,12 +96,12 @@ impl HostedGroups {
         self.tenure.check_serving().is_ok()
     }
 
-    /// For metrics and configs, which have no effects to pass on.
+    /// Direct access, for metrics and configs. Calls that return effects must go through `run`.
     pub fn coordinator(&self) -> RefMut<'_, GroupCoordinator> {
         self.coordinator.borrow_mut()
     }
 
-    /// Completes when the coordinator serves, or never will. `image` is the metadata at the election.
+    /// Completes when the coordinator is serving or the load is abandoned. `image` is the metadata at the time of the election.
     pub async fn load(&self, loads: &Turns, image: &MetadataImage) {
         let replay =
             |header: &RecordBatchHeader, record: &Record<'_>| self.replay(header, record, image);
@@ -113,10 +113,10 @@ impl HostedGroups {
         self.coordinator().loaded(clock.monotonic());
         // The last coordinator may have stopped before it wrote the tombstones for a deleted topic.
         self.has_deletions.set(true);
-        self.forget_what_was_deleted().await;
-        // Late, since no heartbeat is taken before the end.
+        self.delete_offsets_of_deleted_topics().await;
+        // Start the session timeouts as late as possible, because heartbeats are rejected until the load ends.
         self.run_in_slices(Coordinator::begin_sessions).await;
-        self.forget_what_was_deleted().await;
+        self.delete_offsets_of_deleted_topics().await;
         if !self.tenure.wants_load() {
             return;
         }
@@ -192,12 +192,12 @@ impl HostedGroups {
     pub async fn on_topics_deleted(&self) {
         self.has_deletions.set(true);
         if !self.is_loading() {
-            self.forget_what_was_deleted().await;
+            self.delete_offsets_of_deleted_topics().await;
         }
     }
 
-    /// Nothing is left to forget when it completes.
-    async fn forget_what_was_deleted(&self) {
+    /// Deletes the offsets of deleted topics, including topics that are deleted while this runs.
+    async fn delete_offsets_of_deleted_topics(&self) {
         while self.has_deletions.take() {
             self.run_in_slices(|coordinator, ids, now, wall| {
                 // Between two slices a topic may be created and get commits, so each slice needs the current image.
@@ -262,7 +262,7 @@ impl HostedGroups {
         self.tenure.set_deadline(self.next_deadline());
     }
 
-    /// The same for all groups, some at a time, between which others run.
+    /// Like `run`, for all groups. Yields to other tasks after every `GROUPS_PER_SLICE` groups.
     async fn run_in_slices(
         &self,
         call: impl Fn(&mut GroupCoordinator, &[GroupId], Monotonic, TimestampMs) -> GroupEffects,

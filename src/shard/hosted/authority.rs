@@ -29,10 +29,10 @@ use corelog_io::planted::Planted;
 use corelog_partition::followers::{Followers, ProbeRound};
 use corelog_partition::leader::Leader;
 
-/// How long a request waits for a leader check. After that the client is told to look for the leader.
+/// How long a request waits for a leader check. After that, the request fails with NOT_LEADER_OR_FOLLOWER.
 const LEADER_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A leader check whose probes are on their way.
+/// A leader check whose probes are in flight.
 pub struct LeaderCheck {
     partition: Rc<HostedPartition>,
     epoch: LeaderEpoch,
@@ -40,7 +40,7 @@ pub struct LeaderCheck {
 }
 
 impl HostedPartition {
-    /// Whether the controller cannot have fenced this broker for its silence. A single replica has no successor, and needs no lease.
+    /// Whether the lease is valid, so the controller cannot have fenced this broker for missed heartbeats. A single replica needs no lease.
     pub fn has_lease(&self, context: &ShardContext) -> bool {
         !self.replication().is_replicated() || context.holds_lease()
     }
@@ -77,12 +77,12 @@ impl HostedPartition {
         }
     }
 
-    /// Whether no successor can have extended the log. Without any controller there is no election to fear.
+    /// Whether this leader is sure that no newer leader has appended records. While no controller exists, no election can happen.
     pub fn knows_end(&self, context: &ShardContext) -> bool {
-        !self.may_be_replaced(context) || context.is_unrivalled() && !self.is_transferring()
+        !self.may_be_replaced(context) || context.no_election_possible() && !self.is_transferring()
     }
 
-    /// Completes when no successor can have extended the log before this call.
+    /// Completes when it is certain that no newer leader appended records before this call.
     pub async fn check_knows_end(
         self: &Rc<Self>,
         context: &ShardContext,
@@ -106,7 +106,7 @@ impl HostedPartition {
             epoch: leader.epoch(),
             round: leader.followers_mut().begin_probe_round(),
         };
-        self.streams().call();
+        self.streams().notify();
         Ok(check)
     }
 
@@ -123,7 +123,7 @@ impl HostedPartition {
                 .is_ok_and(|leader| leader.hand_over().is_some())
     }
 
-    /// False unless this replica leads.
+    /// Evaluates `holds` on the leader's followers. Returns false if this replica is not the leader.
     fn with_followers(&self, holds: impl FnOnce(&Followers) -> bool) -> bool {
         let replica = self.replica();
         replica

@@ -7,11 +7,11 @@ use corelog_base::model::{LeaderEpoch, NodeId, Offset};
 use corelog_io::clock::Monotonic;
 use corelog_metadata::{Loss, Partition};
 
-/// The back-off between a setback and the next subscription.
-const REST: Duration = Duration::from_millis(500);
+/// How long a follower waits before it subscribes again after a failure.
+const BACKOFF: Duration = Duration::from_millis(500);
 
-/// The back-off doubles with each consecutive setback on a full disk, up to this limit. Each attempt costs the leader a window of batches.
-const FULL_DISK_REST_MAX: Duration = Duration::from_secs(16);
+/// The back-off doubles with each consecutive failure on a full disk, up to this limit. Each attempt costs the leader a window of batches.
+const FULL_DISK_BACKOFF_MAX: Duration = Duration::from_secs(16);
 
 #[derive(Debug, Default)]
 pub struct Health {
@@ -20,11 +20,11 @@ pub struct Health {
     last_damaged: Cell<Offset>,
     readable_from: Cell<Offset>,
     is_known_compacted: Cell<bool>,
-    setback_count: Cell<u64>,
-    rests_until: Cell<Monotonic>,
+    failure_count: Cell<u64>,
+    backoff_until: Cell<Monotonic>,
     /// The last back-off, if a full disk caused it and nothing was appended since.
-    full_disk_rest: Cell<Option<Duration>>,
-    is_being_cut: Cell<bool>,
+    full_disk_backoff: Cell<Option<Duration>>,
+    is_truncating: Cell<bool>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -57,7 +57,7 @@ impl Health {
         before.is_none()
     }
 
-    /// Forgets damage in deleted records. The last known damage stays on record; damage between the two will be found again.
+    /// Forgets damage below `log_start`. The highest known damaged offset stays on record, and any damage before it will be found again.
     pub fn forget_damage_below(&self, log_start: Offset) {
         if let Some(damage) = self.damage.get().filter(|damage| damage.from < log_start) {
             let from = self.last_damaged.get();
@@ -75,7 +75,7 @@ impl Health {
         self.readable_from.get()
     }
 
-    /// Gaps between the log's batches are not damage.
+    /// Records that the log was compacted, so offset gaps between its batches are not damage.
     pub fn set_known_compacted(&self) {
         self.is_known_compacted.set(true);
     }
@@ -85,47 +85,47 @@ impl Health {
     }
 
     /// Records that the follower has dropped received batches, which ends its subscription.
-    pub fn on_setback(&self, is_full: bool, now: Monotonic) {
-        self.setback_count.update(|it| it + 1);
-        let rest = match self.full_disk_rest.get() {
+    pub fn on_replication_failure(&self, is_full: bool, now: Monotonic) {
+        self.failure_count.update(|it| it + 1);
+        let backoff = match self.full_disk_backoff.get() {
             // Batches that were already in flight do not count as another attempt.
-            Some(before) if is_full && now < self.rests_until.get() => before,
-            Some(before) if is_full => FULL_DISK_REST_MAX.min(2 * before),
-            _ => REST,
+            Some(before) if is_full && now < self.backoff_until.get() => before,
+            Some(before) if is_full => FULL_DISK_BACKOFF_MAX.min(2 * before),
+            _ => BACKOFF,
         };
-        self.rests_until.set(now + rest);
-        self.full_disk_rest.set(is_full.then_some(rest));
+        self.backoff_until.set(now + backoff);
+        self.full_disk_backoff.set(is_full.then_some(backoff));
     }
 
-    /// Batches of a subscription have become durable.
+    /// Resets the back-off, because replicated batches have become durable.
     pub fn on_progress(&self) {
-        self.full_disk_rest.set(None);
+        self.full_disk_backoff.set(None);
     }
 
-    pub fn has_met_full_disk(&self) -> bool {
-        self.full_disk_rest.get().is_some()
+    pub fn has_hit_full_disk(&self) -> bool {
+        self.full_disk_backoff.get().is_some()
     }
 
-    pub fn setback_count(&self) -> u64 {
-        self.setback_count.get()
+    pub fn failure_count(&self) -> u64 {
+        self.failure_count.get()
     }
 
     /// Whether the follower is backing off because its disk was full.
     pub fn is_full(&self, now: Monotonic) -> bool {
-        self.has_met_full_disk() && now < self.rests_until.get()
+        self.has_hit_full_disk() && now < self.backoff_until.get()
     }
 
-    pub fn set_being_cut(&self, is_so: bool) {
-        self.is_being_cut.set(is_so);
+    pub fn set_truncating(&self, is_so: bool) {
+        self.is_truncating.set(is_so);
     }
 
-    pub fn is_being_cut(&self) -> bool {
-        self.is_being_cut.get()
+    pub fn is_truncating(&self) -> bool {
+        self.is_truncating.get()
     }
 
     /// Whether the follower is neither backing off nor being truncated.
     pub fn is_ready(&self, now: Monotonic) -> bool {
-        !self.is_being_cut.get() && now >= self.rests_until.get()
+        !self.is_truncating.get() && now >= self.backoff_until.get()
     }
 }
 

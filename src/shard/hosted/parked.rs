@@ -10,18 +10,18 @@ use corelog_partition::checked_batch::CheckedBatch;
 use corelog_storage::copied_run::CopiedRun;
 use corelog_storage::log::Extent;
 
-/// Whose batch it is.
+/// The origin of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BatchSource {
-    /// The rules of the topic hold for it.
+    /// A client's batch. The topic's validation rules apply.
     Producer,
-    /// The broker wrote it.
+    /// A batch that the broker itself wrote.
     Broker,
-    /// The broker wrote it, and it is a transaction marker.
+    /// A transaction marker, which the broker itself wrote.
     Marker,
 }
 
-/// A batch of which nothing is known yet.
+/// A batch that has not been validated yet.
 pub struct UncheckedBatch {
     pub records: Bytes,
     pub source: BatchSource,
@@ -29,7 +29,7 @@ pub struct UncheckedBatch {
 }
 
 pub enum Parked {
-    /// Waits for its check: it takes long, or there were others before it.
+    /// Waits for validation, because its validation is slow or earlier batches are parked.
     Unchecked(UncheckedBatch),
     /// Waits for room in the log, or for memory.
     Checked {
@@ -52,18 +52,18 @@ impl Parked {
     }
 }
 
-/// One batch is checked at a time, so that a quick check does not overtake a slow one: while that lasts the batch is not in the queue, and
-/// nothing else of the partition is appended. Bounded by what connections may have under way.
+/// Batches are validated one at a time, so that a fast validation cannot overtake a slow one. The batch being validated is outside the queue,
+/// and no other batch of the partition is appended meanwhile. The connections' limits on requests in flight bound the queue.
 #[derive(Default)]
 pub struct ParkedBatches {
     queue: RefCell<VecDeque<Parked>>,
     is_checking: Cell<bool>,
-    /// Of a follower: what waits for room. Bounded by its connection's window.
-    copied: RefCell<VecDeque<CopiedRun>>,
+    /// On a follower: replicated batches that wait for room in the log. The replication connection's window bounds them.
+    replicated: RefCell<VecDeque<CopiedRun>>,
 }
 
 impl ParkedBatches {
-    /// Whether a batch that comes now may be appended at once.
+    /// Whether no batch is parked or being validated, so that a new batch may be appended at once.
     pub fn is_empty(&self) -> bool {
         !self.is_checking.get() && self.queue.borrow().is_empty()
     }
@@ -72,13 +72,13 @@ impl ParkedBatches {
         self.queue.borrow_mut().push_back(parked);
     }
 
-    // ---- the check
+    // ---- validation
 
     pub fn is_checking(&self) -> bool {
         self.is_checking.get()
     }
 
-    /// Whether the caller is to check what is in front. It then does so until `next_unchecked` gives nothing more.
+    /// Returns true if the caller must start validating. The caller then calls `next_unchecked` until it returns `None`.
     pub fn begin_check(&self) -> bool {
         let is_due = !self.is_checking.get()
             && matches!(self.queue.borrow().front(), Some(Parked::Unchecked(_)));
@@ -88,7 +88,7 @@ impl ParkedBatches {
         is_due
     }
 
-    /// The batch to check next; `None` ends the check.
+    /// Takes the next batch to validate. Returning `None` ends the work that `begin_check` started.
     pub fn next_unchecked(&self) -> Option<UncheckedBatch> {
         assert!(self.is_checking.get(), "a check was begun");
         let mut queue = self.queue.borrow_mut();
@@ -104,13 +104,13 @@ impl ParkedBatches {
         next
     }
 
-    // ---- the wait for room
+    // ---- waiting for room in the log
 
-    /// The room that is waited for.
+    /// The room in the log that the first waiting batch needs.
     pub fn first_extent(&self) -> Option<Extent> {
         match self.queue.borrow().front() {
             Some(Parked::Checked { batch, .. }) => Some(Extent::of(batch.header())),
-            _ => self.copied.borrow().front().map(CopiedRun::extent),
+            _ => self.replicated.borrow().front().map(CopiedRun::extent),
         }
     }
 
@@ -118,30 +118,30 @@ impl ParkedBatches {
     pub fn first_needs_memory(&self) -> bool {
         match self.queue.borrow().front() {
             Some(Parked::Checked { token, .. }) => !token.is_of_broker(),
-            _ => !self.copied.borrow().is_empty(),
+            _ => !self.replicated.borrow().is_empty(),
         }
     }
 
-    pub fn push_copied(&self, run: CopiedRun) {
-        self.copied.borrow_mut().push_back(run);
+    pub fn push_replicated(&self, run: CopiedRun) {
+        self.replicated.borrow_mut().push_back(run);
     }
 
-    /// Hands the runs to `append` until it gives one back.
+    /// Passes the replicated runs to `append` in order. A run that `append` returns as `Err` stays queued, with all later runs.
     pub fn append_copied(&self, append: impl Fn(CopiedRun) -> Result<(), CopiedRun>) {
-        let mut copied = self.copied.borrow_mut();
-        while let Some(run) = copied.pop_front() {
+        let mut replicated = self.replicated.borrow_mut();
+        while let Some(run) = replicated.pop_front() {
             if let Err(run) = append(run) {
-                return copied.push_front(run);
+                return replicated.push_front(run);
             }
         }
     }
 
-    /// True if there were any.
-    pub fn drop_copied(&self) -> bool {
-        !self.copied.take().is_empty()
+    /// Discards the replicated batches that are waiting. Returns whether there were any.
+    pub fn drop_replicated(&self) -> bool {
+        !self.replicated.take().is_empty()
     }
 
-    /// Takes the batch that waits for room, if none that came before it is being checked.
+    /// Takes the first batch if it is already validated and no earlier batch is being validated.
     pub fn take_checked(&self) -> Option<(CheckedBatch, AppendToken)> {
         let mut queue = self.queue.borrow_mut();
         match queue.pop_front() {
@@ -156,13 +156,13 @@ impl ParkedBatches {
         }
     }
 
-    /// Puts a batch in front that found no room.
+    /// Returns a batch that could not be appended yet to the front of the queue.
     pub fn put_back(&self, batch: CheckedBatch, token: AppendToken) {
         let mut queue = self.queue.borrow_mut();
         queue.push_front(Parked::Checked { batch, token });
     }
 
-    /// Everyone who waits, but for the batch that is being checked: whoever checks it looks whether it may still be appended.
+    /// Empties the queue and returns its tokens. A batch under validation is not included: its task checks whether it may still be appended.
     pub fn take_tokens(&self) -> impl Iterator<Item = AppendToken> {
         let parked = std::mem::take(&mut *self.queue.borrow_mut());
         parked.into_iter().map(Parked::into_token)

@@ -229,7 +229,7 @@ impl HostedPartition {
         Ok(self.replica().leader()?.epoch())
     }
 
-    /// The result of a fetch has changed, although the high watermark and the role have not.
+    /// Notifies fetch sessions that the result of a fetch has changed, although the high watermark and the role have not.
     pub fn report_to_sessions(&self) {
         self.replica_mut().report_to_sessions();
     }
@@ -261,8 +261,8 @@ impl HostedPartition {
         }) {
             context.metrics().count(Counter::DamagedCopies, 1);
             tracing::error!(topic = %self.topic, partition = %self.partition.partition, %from, "replica is damaged; it will be repaired once an intact replica is the leader");
-            context.reviews().call(self.partition);
-            self.streams.call();
+            context.reviews().enqueue(self.partition);
+            self.streams.notify();
         }
         state
             .replicas
@@ -270,7 +270,7 @@ impl HostedPartition {
             .any(|it| *it != context.me() && state.is_electable(*it))
     }
 
-    /// Completes when `is_so` returns true, which is checked after each of the `changes`. Fails if the partition becomes unusable.
+    /// Completes when `is_so` returns true. It is evaluated each time `changes` fires. Fails if the partition becomes unusable.
     pub async fn until(&self, is_so: impl Fn(&Self) -> bool) -> Result<(), PartitionError> {
         loop {
             let changed = self.changes.wait();
@@ -312,7 +312,7 @@ impl HostedPartition {
 
     /// Whether this follower has dropped batches for lack of space, and the disk guard would refuse them again.
     pub fn awaits_room(&self) -> bool {
-        self.health.has_met_full_disk()
+        self.health.has_hit_full_disk()
             && !self.writer.log_dir().room().takes(true)
             && self.follower().is_some()
     }

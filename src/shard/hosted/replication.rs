@@ -16,7 +16,7 @@ pub struct Replication {
     allows_unclean_election: Cell<bool>,
     wanted_start: Cell<Offset>,
     compacted_end: Cell<Offset>,
-    copied_in: Cell<Option<LeaderEpoch>>,
+    last_subscribed_epoch: Cell<Option<LeaderEpoch>>,
     last_heard: Cell<Option<(LeaderProcess, Offset)>>,
     local_starts: LocalStarts,
 }
@@ -66,12 +66,12 @@ impl Replication {
     }
 
     /// The leader epoch in which the replica last asked for batches. `None` if it has not asked since the log was opened.
-    pub fn copied_in(&self) -> Option<LeaderEpoch> {
-        self.copied_in.get()
+    pub fn last_subscribed_epoch(&self) -> Option<LeaderEpoch> {
+        self.last_subscribed_epoch.get()
     }
 
-    pub fn set_copied_in(&self, epoch: LeaderEpoch) {
-        self.copied_in.set(Some(epoch));
+    pub fn set_last_subscribed_epoch(&self, epoch: LeaderEpoch) {
+        self.last_subscribed_epoch.set(Some(epoch));
     }
 
     /// The high watermark that `leader` last sent. `None` if another leader has sent one since.

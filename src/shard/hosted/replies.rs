@@ -34,7 +34,7 @@ impl Replies {
             self.acknowledge(partition, token);
         }
         progress.waiters.iter().for_each(|it| self.wake(it));
-        partition.streams().call();
+        partition.streams().notify();
         progress.needs_sync
     }
 
@@ -56,7 +56,7 @@ impl Replies {
         }
     }
 
-    /// Lets a long poll look at its partitions again.
+    /// Wakes a long poll, so that it reads its partitions again.
     pub fn wake(&self, waiter: &DataWaiter) {
         if let Some(reply) = waiter.take_reply() {
             self.context.router().answer(reply, ());
@@ -67,15 +67,15 @@ impl Replies {
         token.refuse(why, &self.context);
     }
 
-    /// Refuses the batches that wait for their check or for room.
+    /// Rejects the batches that wait for validation or for room in the log.
     pub fn refuse_parked(&self, partition: &HostedPartition, why: &PartitionError) {
-        if partition.parked().drop_copied() {
+        if partition.parked().drop_replicated() {
             let is_full = matches!(why, PartitionError::NoRoom(_) | PartitionError::DiskFull(_));
             partition
                 .health()
-                .on_setback(is_full, self.context.clock().monotonic());
-            partition.streams().call();
-            self.context.reviews().call(partition.id());
+                .on_replication_failure(is_full, self.context.clock().monotonic());
+            partition.streams().notify();
+            self.context.reviews().enqueue(partition.id());
         }
         for token in partition.parked().take_tokens() {
             self.refuse_unread(partition.id(), token, why.clone());

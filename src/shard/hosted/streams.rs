@@ -3,12 +3,12 @@
 use std::cell::RefCell;
 use std::rc::{Rc, Weak};
 
-use crate::attention::Attention;
+use crate::attention::PartitionQueue;
 use corelog_base::model::TopicPartition;
 
 pub struct Streams {
     partition: TopicPartition,
-    all: RefCell<Vec<Weak<Attention>>>,
+    all: RefCell<Vec<Weak<PartitionQueue>>>,
 }
 
 impl Streams {
@@ -19,25 +19,25 @@ impl Streams {
         }
     }
 
-    pub fn add(&self, stream: &Rc<Attention>) {
+    pub fn add(&self, stream: &Rc<PartitionQueue>) {
         let (mut all, added) = (self.all.borrow_mut(), Rc::downgrade(stream));
         all.retain(|it| it.strong_count() > 0 && !it.ptr_eq(&added));
         all.push(added);
-        stream.call(self.partition);
+        stream.enqueue(self.partition);
     }
 
-    /// Tells each stream that the partition may have something to send.
-    pub fn call(&self) {
+    /// Notifies each stream that the partition may have something to send.
+    pub fn notify(&self) {
         self.all
             .borrow()
             .iter()
             .filter_map(Weak::upgrade)
-            .for_each(|it| it.call(self.partition));
+            .for_each(|it| it.enqueue(self.partition));
     }
 
-    /// Calls each stream one last time, because the role has ended.
+    /// Notifies each stream one last time and forgets it, because the role has ended.
     pub fn dismiss(&self) {
-        self.call();
+        self.notify();
         self.all.take();
     }
 }

@@ -22,23 +22,23 @@ pub struct PartitionTable {
     traffic: TrafficTable,
 }
 
-/// Why a partition is opened. That stays the same, however many attempts it takes.
+/// Why a partition is being opened. Retries keep the reason of the first attempt.
 #[derive(Clone, Copy, Debug)]
-pub enum Occasion {
+pub enum OpenReason {
     Creation,
     Start,
-    /// A start, of a replica that this broker has not finished creating before.
+    /// Startup, for a replica that this broker had not finished creating.
     UnfinishedCreation,
     Truncation {
-        /// The log begins no later, unless it has lost segments.
+        /// The log must start at or below this offset. Otherwise it has lost segments.
         start: Offset,
-        /// What was known of it, and has not been cut off.
+        /// Known damage that the truncation has not removed.
         damage: Option<Damage>,
     },
 }
 
 struct Pending {
-    occasion: Occasion,
+    open_reason: OpenReason,
     why: PartitionError,
     loss: Loss,
 }
@@ -109,42 +109,42 @@ impl PartitionTable {
         assert!(before.is_none(), "a partition is hosted once");
     }
 
-    /// Whether it was here, open or pending.
+    /// Removes the partition. Returns whether it was in the table, either open or pending.
     pub fn remove(&self, id: TopicPartition) -> bool {
         self.open.borrow_mut().remove(&id).is_some()
             || self.pending.borrow_mut().remove(&id).is_some()
     }
 
-    /// The partition answers `why` until it is inserted.
-    pub fn set_pending(&self, id: TopicPartition, occasion: Occasion, why: PartitionError) {
+    /// Marks the partition as pending. Its requests fail with `why` until `insert` is called.
+    pub fn set_pending(&self, id: TopicPartition, open_reason: OpenReason, why: PartitionError) {
         let loss = match why {
             PartitionError::NotLeader => Loss::Nothing,
             _ => Loss::Something,
         };
-        self.replace(id, occasion, why, loss);
+        self.replace(id, open_reason, why, loss);
     }
 
-    /// It is pending until the cluster counts on it no more.
-    pub fn set_lost(&self, id: TopicPartition, occasion: Occasion) {
-        self.replace(id, occasion, PartitionError::NotLeader, Loss::Everything);
+    /// Marks a replica that has lost its log. It stays pending until the cluster no longer relies on it.
+    pub fn set_lost(&self, id: TopicPartition, open_reason: OpenReason) {
+        self.replace(id, open_reason, PartitionError::NotLeader, Loss::Everything);
     }
 
-    fn replace(&self, id: TopicPartition, occasion: Occasion, why: PartitionError, loss: Loss) {
+    fn replace(&self, id: TopicPartition, open_reason: OpenReason, why: PartitionError, loss: Loss) {
         self.open.borrow_mut().remove(&id);
         let pending = Pending {
-            occasion,
+            open_reason,
             why,
             loss,
         };
         self.pending.borrow_mut().insert(id, pending);
     }
 
-    pub fn pending(&self) -> Vec<(TopicPartition, Occasion)> {
+    pub fn pending(&self) -> Vec<(TopicPartition, OpenReason)> {
         let pending = self.pending.borrow();
-        pending.iter().map(|(id, it)| (*id, it.occasion)).collect()
+        pending.iter().map(|(id, it)| (*id, it.open_reason)).collect()
     }
 
-    /// What the cluster is to take a pending partition for.
+    /// The loss to report to the controller for a pending partition.
     pub fn loss_of_pending(&self, id: TopicPartition) -> Loss {
         self.pending
             .borrow()
@@ -180,7 +180,7 @@ mod tests {
             let id = partition.id();
             table.set_pending(
                 id,
-                Occasion::Start,
+                OpenReason::Start,
                 PartitionError::NotOpened("full".into()),
             );
             assert!(matches!(table.led(id), Err(PartitionError::NotOpened(_))));

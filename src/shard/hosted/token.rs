@@ -18,18 +18,18 @@ use corelog_partition::transaction_guard::TransactionalAppend;
 /// Holds a batch's base offset from the moment it is appended. An error alone does not say whether the batch is in the log.
 pub type AppendReceipt = Rc<Cell<Option<Offset>>>;
 
-/// One batch's place in its command, and what it will be answered.
+/// A pending ack: the slot for one batch's reply, and the reply itself once it is known.
 pub struct AppendToken {
     slot: ReplySlot<AppendReply>,
     answer: Option<AppendReply>,
-    /// When its batch was copied into the log.
+    /// When the batch was appended to the log.
     appended_at: Option<Monotonic>,
     acks: Acks,
-    /// The offset after its batch, once the log has seen the batch.
+    /// The offset that the log must reach before the reply is sent: the end of the batch. Set by `appended`.
     confirm_at: Offset,
-    /// It waits no longer for followers.
+    /// When the wait for followers times out.
     deadline: Monotonic,
-    /// The memory that recompression has added to its batch, until the batch is appended.
+    /// The memory that recompression has added to the batch. The token holds the reservation until the batch is appended.
     growth: Option<Growth>,
     cost: BatchCost,
     receipt: Option<AppendReceipt>,
@@ -130,7 +130,7 @@ impl AppendToken {
         now >= self.deadline
     }
 
-    /// The log has seen the batch; `answer` is given when that is confirmed.
+    /// Stores the result of the append. `answer` is sent once the log is acknowledged up to `confirm_at`.
     pub fn appended(self, answer: AppendReply, confirm_at: Offset, at: Monotonic) -> Self {
         if let (Some(receipt), Ok(done)) = (&self.receipt, &answer) {
             receipt.set(Some(done.base_offset));
@@ -148,7 +148,7 @@ impl AppendToken {
         self.answer(context);
     }
 
-    /// Gives the answer that it carries.
+    /// Sends the stored reply.
     pub fn answer(self, context: &ShardContext) {
         let metrics = context.metrics();
         metrics.lower_gauge(Gauge::AcksWaiting, 1);

@@ -15,7 +15,7 @@ pub struct PartitionEvents {
 impl WriteEvents for PartitionEvents {
     fn on_writing(&self) {
         if let Some(partition) = self.partition.upgrade() {
-            partition.streams().call();
+            partition.streams().notify();
         }
     }
 

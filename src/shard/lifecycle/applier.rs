@@ -15,7 +15,7 @@ use crate::command::MetadataApplied;
 use crate::context::ShardContext;
 use crate::continuing_producers::ContinuingProducers;
 use crate::groups::host::GroupHost;
-use crate::hosted::table::{Occasion, PartitionTable};
+use crate::hosted::table::{OpenReason, PartitionTable};
 use crate::lifecycle::deleter::ReplicaDeleter;
 use crate::lifecycle::hosting::Hosting;
 use crate::lifecycle::opening::PartitionToOpen;
@@ -31,7 +31,7 @@ use corelog_metadata::{
 /// The longest pause after a slow attempt to open the pending partitions.
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(10);
 
-/// How long after one attempt to open the partitions that could not be opened the next one follows.
+/// The interval between attempts to open the pending partitions.
 const PENDING_PARTITIONS_RETRY_MS: u64 = 1_000;
 
 pub struct MetadataApplier {
@@ -72,7 +72,7 @@ impl MetadataApplier {
         })
     }
 
-    /// Roles change at once. `report` is answered when the update is applied, after all that came before it.
+    /// Changes the roles at once, and queues the rest of the update. `report` is answered when this update and all earlier ones are applied.
     pub fn push(&self, update: MetadataUpdate, report: ReplyTo<MetadataApplied>) {
         if self.has_preview.replace(false) {
             let delta = update.image.delta_since(&self.context.newest_image());
@@ -83,7 +83,7 @@ impl MetadataApplier {
         self.queue.push((update, report));
     }
 
-    /// Takes the roles of an image whose update has to wait because the queue is full.
+    /// Applies the roles of an image whose update has to wait because the queue is full.
     pub fn preview(&self, image: &Arc<MetadataImage>) {
         self.has_preview.set(true);
         self.change_roles(image, &image.delta_since(&self.context.newest_image()));
@@ -117,7 +117,7 @@ impl MetadataApplier {
         }
     }
 
-    /// Runs as long as the shard does: applies the updates, and in between tries to open the pending partitions.
+    /// Applies the queued updates, and retries the pending partitions between them. Runs for the lifetime of the shard.
     pub async fn run(self: Rc<Self>) {
         let (clock, retry_after) = (
             self.context.clock(),
@@ -141,7 +141,7 @@ impl MetadataApplier {
         }
     }
 
-    /// Completes when every partition of the new image that belongs here is open in its role or pending, and the deleted ones are gone.
+    /// Completes when each of this shard's partitions in the new image is either open in its role or pending, and the deleted ones are gone.
     async fn apply(&self, update: MetadataUpdate) -> MetadataApplied {
         let MetadataUpdate {
             version,
@@ -170,7 +170,7 @@ impl MetadataApplier {
             );
         }
         self.groups.follow(&delta).await;
-        self.hosting.open_forfeited().await;
+        self.hosting.open_lost_replicas().await;
         self.applied.set(version);
         self.context
             .metrics()
@@ -179,8 +179,8 @@ impl MetadataApplier {
     }
 
     async fn take_configs(&self, image: &Arc<MetadataImage>, delta: &MetadataDelta) {
-        // A truncation in flight would reopen its partition with the config from before.
-        let _no_truncation = self.hosting.turn().await;
+        // A truncation in flight would reopen its partition with the old config.
+        let _no_truncation = self.hosting.lock().await;
         if delta.broker_settings_changed {
             self.take_broker_settings(image);
         }
@@ -200,7 +200,7 @@ impl MetadataApplier {
     }
 
     fn take_broker_settings(&self, image: &MetadataImage) {
-        // The controller has made the same of them, so that this cannot fail.
+        // The controller has already validated these configs, so this should not fail.
         match image.config_of(&self.context.config()) {
             Ok(config) => {
                 self.context.set_config(Arc::new(config));
@@ -214,7 +214,7 @@ impl MetadataApplier {
         }
     }
 
-    /// The new partitions that belong here.
+    /// The new replicas in `delta` that this shard owns.
     fn created_by(&self, delta: &MetadataDelta) -> Vec<PartitionToOpen> {
         let created = delta
             .topics
@@ -226,7 +226,7 @@ impl MetadataApplier {
                 topic: topic.clone(),
                 partition,
                 node: self.context.me(),
-                occasion: Occasion::Creation,
+                open_reason: OpenReason::Creation,
                 remote: None,
             })
             .collect()
@@ -259,15 +259,15 @@ mod tests {
     fn an_update_waits_for_the_one_before_and_each_is_reported_with_its_version() {
         TestShard::run(async |shard| {
             let old = shard.create("t", &[]).await;
-            let turn = old.directory().lock().await;
+            let lock = old.directory().lock().await;
             let (deleted, created) = (
                 shard.delete(&old),
                 shard.apply(TestShard::creation("u", &[])),
             );
             shard.pass(5).await;
             assert!(shard.parts.context.image().topic("u").is_none());
-            assert_eq!(shard.figures.gauge(Gauge::MetadataVersion), 1);
-            drop(turn);
+            assert_eq!(shard.metrics.gauge(Gauge::MetadataVersion), 1);
+            drop(lock);
             assert_eq!((deleted.await.version.0, created.await.version.0), (2, 3));
             assert!(shard.parts.context.image().topic("u").is_some());
         });

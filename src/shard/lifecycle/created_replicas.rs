@@ -37,7 +37,7 @@ const FILE_BYTES_MAX: u64 = 64 * PARTITIONS_PER_CLUSTER_MAX as u64;
 /// The content of one file.
 #[derive(Debug, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub(super) struct TopicList {
-    /// Of the process that wrote the file.
+    /// The shard count of the process that wrote the file.
     shard_count: u16,
     partition_counts: BTreeMap<u128, i32>,
 }
@@ -61,7 +61,7 @@ enum Stored {
 }
 
 impl CreatedReplicas {
-    /// Blocks.
+    /// Reads the lists in `log_dir`. Blocks the thread.
     pub fn read(log_dir: &Path) -> Result<Self, FileError> {
         let Stored::List(of_start) = Stored::read(&log_dir.join(FILE_NAME))? else {
             return Ok(Self::Unknown);
@@ -86,7 +86,7 @@ impl CreatedReplicas {
             return true;
         };
         let owner = placement::owner_of(id, lists.of_start.shard_count);
-        // A shard's file from before the last start lists nothing that the start's file lacks.
+        // A shard's file from before the last startup lists nothing that the startup file lacks.
         let of_owner = lists.of_shards.get(&owner.0);
         lists.of_start.includes(id) || of_owner.is_some_and(|list| list.includes(id))
     }
@@ -168,7 +168,7 @@ mod tests {
     use corelog_base::model::{NodeId, PartitionIndex};
     use corelog_metadata::{ClusterId, MetadataRecord, Partition};
 
-    /// Of two shards, shard 0 owns this topic's even partitions.
+    /// With two shards, shard 0 owns this topic's even partitions.
     const TOPIC: u128 = 2;
 
     fn config(log_dir: &Path) -> BrokerConfig {
@@ -189,7 +189,7 @@ mod tests {
         empty.apply(&[created]).unwrap()
     }
 
-    /// Of partitions 0 to 5.
+    /// Returns those of partitions 0 to 5 that count as created.
     fn included(log_dir: &Path) -> Vec<i32> {
         let created = CreatedReplicas::read(log_dir).unwrap();
         let id = |index| TopicPartition {
@@ -199,7 +199,7 @@ mod tests {
         (0..6).filter(|&at| created.may_include(id(at))).collect()
     }
 
-    /// A start with two partitions, after which shard 0 of 2 has followed a growth to five.
+    /// Simulates a startup with two partitions. The topic then grows to five, and only shard 0 of 2 has recorded that.
     fn half_created(log_dir: &Path) -> BrokerConfig {
         let config = config(log_dir);
         CreatedReplicas::write_at_start(&config, &image(2), 2).unwrap();
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn every_replica_counts_as_created_without_a_sound_list() {
+    fn every_replica_counts_as_created_without_an_intact_list() {
         for name in [FILE_NAME, "created-replicas.0"] {
             let dir = tempfile::tempdir().unwrap();
             assert_eq!(included(dir.path()).len(), 6);

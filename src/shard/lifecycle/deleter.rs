@@ -58,7 +58,7 @@ impl ReplicaDeleter {
         })
     }
 
-    /// Closes the replicas that `delta` takes from this shard. Completes when their names are free; their files go in the background.
+    /// Deletes the replicas that `delta` removes from this shard. Completes when their directory names are free. The files are removed later.
     pub async fn delete_replicas(&self, delta: &MetadataDelta) {
         let of_deleted_topics = delta
             .deleted_topics()
@@ -80,7 +80,7 @@ impl ReplicaDeleter {
         let log_dirs = self.context.log_dirs();
         let mut directories = BTreeMap::<_, Vec<_>>::new();
         let mut closed = Vec::new();
-        let no_truncation = self.hosting.turn().await;
+        let no_truncation = self.hosting.lock().await;
         for (topic, id) in replicas {
             let open = self.table.get(id);
             if self.table.remove(id)
@@ -191,7 +191,7 @@ pub(super) fn repeat_or_fail(log_dir: &LogDir, mut work: impl FnMut() -> Result<
         if error.shortage().is_none() || log_dir.failure().is_some() {
             return log_dir.fail(&error);
         }
-        // Nothing was asked of the disk yet.
+        // The call failed before it reached the disk, so a retry is safe.
         blocking::pause(Duration::from_millis(SHORTAGE_RETRY_MS));
     }
 }
@@ -223,17 +223,17 @@ mod tests {
     use futures_lite::future;
 
     #[test]
-    fn a_deletion_answers_who_waits_and_frees_the_name_after_the_turn_under_way() {
+    fn a_deletion_answers_waiting_requests_and_frees_the_name_once_the_directory_is_unlocked() {
         TestShard::run(async |shard| {
             let partition = shard.create("t", &[]).await;
             shard.fill_segments(&partition, 1).await;
-            let turn = partition.directory().lock().await;
+            let lock = partition.directory().lock().await;
             let parked = shard.produce(&partition, TestShard::LARGE_BYTES);
             let meanwhile = async {
                 assert!(matches!(parked.await, Err(PartitionError::Unknown(_))));
                 shard.pass(5).await;
                 assert!(fs::is_dir(partition.directory().path()));
-                drop(turn);
+                drop(lock);
             };
             future::zip(shard.delete(&partition), meanwhile).await;
             assert!(!fs::is_dir(partition.directory().path()));
@@ -261,12 +261,12 @@ mod tests {
                 shard.produce(&old, 10).await.unwrap();
                 let (id, image) = (old.id(), shard.parts.context.image());
                 let states = removed_and_returned(image.partition(id).unwrap());
-                let turn = old.directory().lock().await;
+                let lock = old.directory().lock().await;
                 let apply =
                     |state| shard.apply_all(&Vec::from_iter(MetadataRecord::setting(id, state)));
                 let applied: Vec<_> = states[first_seen..].iter().map(apply).collect();
                 assert!(old.leader_epoch().is_err() && old.follower().is_none());
-                drop(turn);
+                drop(lock);
                 for update in applied {
                     update.await;
                 }

@@ -8,7 +8,7 @@ use crate::command::{PartitionError, UnopenedPartition};
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::replies::Replies;
-use crate::hosted::table::{Occasion, PartitionTable};
+use crate::hosted::table::{OpenReason, PartitionTable};
 use crate::lifecycle::created_replicas::TopicList;
 use crate::lifecycle::open_batch::{Opened, open_all};
 use crate::lifecycle::opening::{OpenError, PartitionToOpen, RecoveredPartition, tell_of_losses};
@@ -29,7 +29,7 @@ pub struct Hosting {
     roles: Rc<Roles>,
     strays: Rc<Strays>,
     next_log_id: Cell<u64>,
-    turns: Turns,
+    lock: Turns,
 }
 
 impl Hosting {
@@ -49,7 +49,7 @@ impl Hosting {
             roles: roles.clone(),
             strays: strays.clone(),
             next_log_id: Cell::new(0),
-            turns: Turns::default(),
+            lock: Turns::default(),
         })
     }
 
@@ -59,12 +59,12 @@ impl Hosting {
 
     /// Truncations hold this lock, so that their partitions are not deleted, reconfigured or opened by another task meanwhile. Other
     /// holders must not wait for the disk: a failover may need the next truncation.
-    pub async fn turn(&self) -> Turn {
-        self.turns.take().await.expect("this lock is never closed")
+    pub async fn lock(&self) -> Turn {
+        self.lock.take().await.expect("this lock is never closed")
     }
 
-    /// Serves what a recovery found, in the role that the metadata gives it.
-    pub fn host(&self, found: RecoveredPartition, occasion: Occasion) {
+    /// Adds a recovered partition to the table, in the role that the metadata gives it.
+    pub fn host(&self, found: RecoveredPartition, open_reason: OpenReason) {
         let id = LogId(self.next_log_id.replace(self.next_log_id.get() + 1));
         let damaged_from = found.damaged_from();
         let (setup, replica) = found.into_replica(id, &self.context);
@@ -84,10 +84,10 @@ impl Hosting {
         if let Some(from) = damaged_from {
             partition.report_damage(from, &self.context);
         }
-        if let Occasion::Truncation {
+        if let OpenReason::Truncation {
             damage: Some(damage),
             ..
-        } = occasion
+        } = open_reason
         {
             partition.health().on_damage(damage);
         }
@@ -95,7 +95,7 @@ impl Hosting {
         self.table.insert(partition);
     }
 
-    /// Opens and hosts these partitions; those that cannot be opened wait, and come back with the reason.
+    /// Opens and hosts the partitions. A partition that cannot be opened becomes pending, and is returned with the reason.
     pub async fn open(&self, wanted: Vec<PartitionToOpen>) -> Vec<UnopenedPartition> {
         if wanted.is_empty() {
             return Vec::new();
@@ -116,7 +116,7 @@ impl Hosting {
         }
         let wanted = wanted.into_iter().map(|it| {
             let it = it.with_remote_log(&newest_image);
-            // Later updates reconfigure by their difference from the applied image. A config that only a preview had would stay for ever.
+            // Use the applied image, because later updates are diffs against it. A config that only a preview had would never be reverted.
             let applied = image.topic_by_id(it.partition.topic).unwrap_or(&it.topic);
             let topic_config = config.topic_config(&applied.overrides);
             (it, topic_config.map_err(OpenError::from))
@@ -129,7 +129,7 @@ impl Hosting {
             // The list has every topic of the cluster, so it is built outside the shard's thread.
             let created = wanted
                 .iter()
-                .any(|(wanted, _)| matches!(wanted.occasion, Occasion::Creation))
+                .any(|(wanted, _)| matches!(wanted.open_reason, OpenReason::Creation))
                 .then(|| TopicList::of(&config, &image, shard_count))
                 .flatten()
                 .map(|list| (shard, list));
@@ -143,22 +143,22 @@ impl Hosting {
         } = opened.await;
         self.remove_displaced(displaced);
         for (it, found) in hosted {
-            self.host(found, it.occasion);
+            self.host(found, it.open_reason);
             executor::yield_if_needed().await;
         }
         tell_of_losses(lost.iter().map(|(_, why)| why));
         for (it, _) in lost {
-            self.table.set_lost(it.partition, it.occasion);
-            self.context.reviews().call(it.partition);
+            self.table.set_lost(it.partition, it.open_reason);
+            self.context.reviews().enqueue(it.partition);
         }
         let unopened = failed.into_iter().map(|(it, why)| {
             let partition = it.partition;
             if it.state().is_replicated() {
-                self.context.reviews().call(partition);
+                self.context.reviews().enqueue(partition);
             }
             self.table.set_pending(
                 partition,
-                it.occasion,
+                it.open_reason,
                 PartitionError::NotOpened(why.clone()),
             );
             UnopenedPartition { partition, why }
@@ -166,8 +166,8 @@ impl Hosting {
         unopened.collect()
     }
 
-    /// Opens a partition again that was closed under `_turn`, the lock of [`Self::turn`].
-    pub async fn reopen(&self, id: TopicPartition, occasion: Occasion, _turn: &Turn) {
+    /// Opens a partition again that was closed under `_lock`, the lock of [`Self::lock`].
+    pub async fn reopen(&self, id: TopicPartition, open_reason: OpenReason, _lock: &Turn) {
         // The applied image may be far behind; the newest one may lack a replica whose deletion is queued.
         let is_hosted = |state| self.context.hosts_assigned_replica(id, state);
         let images = [self.context.newest_image(), self.context.image()];
@@ -180,7 +180,7 @@ impl Hosting {
             topic,
             partition: id,
             node: self.context.me(),
-            occasion,
+            open_reason,
             remote: None,
         };
         self.open(vec![wanted]).await;
@@ -192,14 +192,14 @@ impl Hosting {
         self.strays.remove_later(displaced);
     }
 
-    /// Tries those that wait once more.
+    /// Retries the pending partitions, except for lost replicas on which the cluster still relies.
     pub async fn open_pending(&self) {
         self.open_pending_if(|it| !(self.is_lost(it) && it.is_counted_on()))
             .await;
     }
 
-    /// Opens those that have lost their logs, and on which the cluster counts no more.
-    pub async fn open_forfeited(&self) {
+    /// Opens the replicas that have lost their logs, once the cluster no longer relies on them.
+    pub async fn open_lost_replicas(&self) {
         self.open_pending_if(|it| self.is_lost(it) && !it.is_counted_on())
             .await;
     }
@@ -213,25 +213,25 @@ impl Hosting {
             return;
         }
         // A partition is also pending while it is truncated. Only open ones are truncated, so the lock is not needed after the choice.
-        let turn = self.turn().await;
+        let lock = self.lock().await;
         if self.context.is_stopping() {
             return;
         }
         let image = self.context.image();
         let waiting = self.table.pending().into_iter();
-        let wanted = waiting.filter_map(|(partition, occasion)| {
+        let wanted = waiting.filter_map(|(partition, open_reason)| {
             Some(PartitionToOpen {
                 topic: image.topic_by_id(partition.topic)?.clone(),
                 partition,
                 node: self.context.me(),
-                occasion,
+                open_reason,
                 remote: None,
             })
         });
         let has_chance =
             |wanted: &PartitionToOpen| !self.context.log_dirs().is_stranded(&wanted.placing());
         let wanted: Vec<_> = wanted.filter(has_chance).filter(is_wanted).collect();
-        drop(turn);
+        drop(lock);
         let ids: Vec<_> = wanted.iter().map(|wanted| wanted.partition).collect();
         self.open(wanted).await;
         let opened_count = ids.iter().filter_map(|id| self.table.get(*id)).count();
@@ -258,7 +258,7 @@ mod tests {
     use crate::test_shard::TestShard;
 
     #[test]
-    fn a_partition_that_finds_no_room_is_reported_and_opened_when_there_is_some() {
+    fn a_partition_created_on_a_full_disk_is_reported_and_opens_when_space_returns() {
         TestShard::run(async |shard| {
             shard.disk.set_full(true);
             let id = shard.apply(TestShard::creation("t", &[])).await.unopened[0].partition;

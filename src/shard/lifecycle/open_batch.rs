@@ -16,7 +16,7 @@ use corelog_writer::log_dir::LogDir;
 
 pub(super) type Wanted = (PartitionToOpen, Result<TopicConfig, OpenError>);
 
-/// What became of several partitions that were to be opened.
+/// The results of opening several partitions.
 #[derive(Default)]
 pub(super) struct Opened {
     pub hosted: Vec<(PartitionToOpen, RecoveredPartition)>,

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedReplica;
 use crate::hosted::remote_end::remote_log;
-use crate::hosted::table::Occasion;
+use crate::hosted::table::OpenReason;
 use crate::lifecycle::created_replicas::CreatedReplicas;
 use crate::log_dirs::Placing;
 use crate::placement;
@@ -49,8 +49,8 @@ use corelog_storage::segment::segment_times::SegmentTimes;
 use corelog_writer::PartitionSetup;
 use corelog_writer::log_dir::LogDir;
 
-/// Recovered partitions that are synced each by itself. For more the file system is synced as a whole, which also waits for what other
-/// programs have written to it.
+/// Up to this many recovered partitions are synced one by one. For more, the whole file system is synced, which also waits for the writes of
+/// other programs.
 const SYNCED_ONE_BY_ONE_MAX: usize = 256;
 
 /// The same limit for new directories, for which a client waits. The default `__consumer_offsets` stays below it.
@@ -61,14 +61,14 @@ const NEW_SYNCED_ONE_BY_ONE_MAX: usize = 64;
 pub struct PartitionToOpen {
     pub topic: Arc<Topic>,
     pub partition: TopicPartition,
-    /// Whose copy it is.
+    /// The broker that hosts the replica.
     pub node: NodeId,
-    pub(super) occasion: Occasion,
+    pub(super) open_reason: OpenReason,
     /// The offsets that the remote store has.
     pub(super) remote: Option<Range<Offset>>,
 }
 
-/// A partition that recovery has read, on its way to the shard that will host it.
+/// A partition whose log has been recovered, and that its shard does not host yet.
 pub struct RecoveredPartition {
     partition: TopicPartition,
     topic: TopicName,
@@ -77,7 +77,7 @@ pub struct RecoveredPartition {
     config: TopicConfig,
     directory: PathBuf,
     recovered: Recovered,
-    /// At or above that of `recovered`, which is the partition checkpoint's.
+    /// At or above the high watermark in `recovered`, which comes from the partition's checkpoint.
     high_watermark: LogMark,
     active_times: SegmentTimes,
     tail_page: Box<[u8]>,
@@ -97,7 +97,7 @@ pub enum OpenError {
     Settings(#[from] ConfigError),
     #[error("{} is missing its first segments, starting at offset {from}", path.display())]
     LacksStart { path: PathBuf, from: Offset },
-    /// The directory is created only once these entries are void. Otherwise a crash would replay them into it.
+    /// The directory is created only after these entries are revoked. Otherwise recovery from a crash would replay them into it.
     #[error("the journal may hold entries of a removed replica of the partition")]
     StaleJournal,
 }
@@ -112,19 +112,19 @@ impl OpenError {
         }
     }
 
-    /// Whether a later attempt may succeed by itself: the disk is full, or something else is used up.
+    /// Whether a retry may succeed without repair, because the cause is a full disk or another exhausted resource.
     pub fn is_shortage(&self) -> bool {
         self.file_error()
             .is_some_and(|error| error.shortage().is_some())
     }
 
-    /// Whether it is no fault of the partition's files: a start goes on without the partition.
+    /// Whether startup may continue without this partition: the cause is a resource shortage or a foreign directory, not damaged files.
     pub fn leaves_the_rest_sound(&self) -> bool {
         self.is_shortage() || matches!(self, Self::Claim(ClaimError::Foreign(_)))
     }
 
-    /// Whether the replica's journal entries are dropped, and it opens only while the cluster does not count on it. Except for
-    /// `StaleJournal`, it has lost what the cluster counts on.
+    /// Whether the replica counts as lost: its journal entries are dropped, and it opens only when the cluster no longer relies on it. Except for
+    /// `StaleJournal`, these errors mean that the replica has lost records on which the cluster relies.
     pub fn is_loss(&self) -> bool {
         matches!(
             self,
@@ -149,17 +149,17 @@ impl PartitionToOpen {
         node: NodeId,
         created: &CreatedReplicas,
     ) -> Self {
-        let occasion =
+        let open_reason =
             if created.may_include(partition) || Planted::UncreatedReplicaCountsAsLost.is_here() {
-                Occasion::Start
+                OpenReason::Start
             } else {
-                Occasion::UnfinishedCreation
+                OpenReason::UnfinishedCreation
             };
         Self {
             topic: topic.clone(),
             partition,
             node,
-            occasion,
+            open_reason,
             remote: None,
         }
     }
@@ -172,7 +172,7 @@ impl PartitionToOpen {
         Self { remote, ..self }
     }
 
-    /// Whether it could be elected for the records that it had.
+    /// Whether the cluster relies on this replica's records, so that the replica could be elected leader.
     pub fn is_counted_on(&self) -> bool {
         let state = self.state();
         state.is_replicated() && state.counts_on(self.node, Loss::Everything)
@@ -186,8 +186,8 @@ impl PartitionToOpen {
     #[doc(hidden)]
     pub fn placing(&self) -> Placing<'_> {
         let is_new = matches!(
-            self.occasion,
-            Occasion::Creation | Occasion::UnfinishedCreation
+            self.open_reason,
+            OpenReason::Creation | OpenReason::UnfinishedCreation
         );
         Placing::of(&self.topic.name, self.partition, self.state(), self.node).never_served(is_new)
     }
@@ -211,19 +211,19 @@ impl PartitionToOpen {
         let is_own = |(shard, count)| placement::owner_of(self.partition, count) == shard;
         let mut losses = journal.losses().iter();
         let ring = losses.find(|loss| loss.ring.is_none_or(is_own))?.ring;
-        let lost = match self.occasion {
-            Occasion::Creation | Occasion::Truncation { .. } => LostEntries::default(),
+        let lost = match self.open_reason {
+            OpenReason::Creation | OpenReason::Truncation { .. } => LostEntries::default(),
             _ => journal.lost_entries(self.partition, ring.map(|(shard, _)| shard)),
         };
         journal.may_cover(self.partition).then_some(lost)
     }
 
-    /// Where a replicated log should begin, if it begins later: it has lost segments. Only the first recovery after that can tell by itself.
+    /// The expected log start offset, if a replicated log starts later and so has lost segments. Only the first recovery can detect this alone.
     fn missing_from(&self, recovered: &Recovered) -> Option<Offset> {
         let state = self.state();
-        let start = match self.occasion {
-            Occasion::Truncation { start, .. } => start.max(state.log_start),
-            Occasion::Creation | Occasion::Start | Occasion::UnfinishedCreation => state.log_start,
+        let start = match self.open_reason {
+            OpenReason::Truncation { start, .. } => start.max(state.log_start),
+            OpenReason::Creation | OpenReason::Start | OpenReason::UnfinishedCreation => state.log_start,
         };
         (state.is_replicated() && state.has_log_start() && start < recovered.log_start_offset)
             .then_some(start)
@@ -237,7 +237,7 @@ impl PartitionToOpen {
         displaced: &mut Vec<PathBuf>,
     ) -> Result<(), OpenError> {
         // A replica that has been in sync is not new. If its directory is missing, it has lost its log.
-        let may_be_new = matches!(self.occasion, Occasion::Creation)
+        let may_be_new = matches!(self.open_reason, OpenReason::Creation)
             || !self.state().counts_on(self.node, Loss::Everything);
         if !may_be_new || !directory.awaits_creation()? {
             return Ok(());
@@ -253,8 +253,8 @@ impl PartitionToOpen {
         Ok(())
     }
 
-    /// Claims the partition's directory and recovers what is in it; what was in the way is put into `displaced`. Blocks, and may read
-    /// much after a crash. The log directory is then to be synced, before the partition is hosted.
+    /// Claims the partition's directory and recovers its log. Directories that were renamed to free the name are added to `displaced`. Blocks,
+    /// and may read a lot after a crash. The caller must sync the log directory before it hosts the partition.
     pub fn open(
         &self,
         log_dir: &LogDir,
@@ -268,9 +268,9 @@ impl PartitionToOpen {
 
         let directory = self.directory(log_dir);
         self.clear_earlier_replica(&directory, log_dir, displaced)?;
-        let expected = match self.occasion {
-            Occasion::Creation => Expected::Nothing,
-            Occasion::UnfinishedCreation => Expected::Anything,
+        let expected = match self.open_reason {
+            OpenReason::Creation => Expected::Nothing,
+            OpenReason::UnfinishedCreation => Expected::Anything,
             _ if self.is_counted_on() => Expected::Directory,
             _ => Expected::Anything,
         };
@@ -307,7 +307,7 @@ impl PartitionToOpen {
             recovered
         };
         recovered.is_unsynced |= replayed_bytes > 0;
-        if !matches!(self.occasion, Occasion::Creation) {
+        if !matches!(self.open_reason, OpenReason::Creation) {
             cleaner::checkpoint::limit_to_log_end(&directory, recovered.log_end_offset)?;
         }
         let missing_from = self.missing_from(&recovered);
@@ -363,8 +363,8 @@ pub fn replay_journal<'a>(
     journal.replay_ahead(targets.collect(), thread_count);
 }
 
-/// Makes what was made and renamed in opening them, and what was found in them, survive a power cut, before anything is confirmed or shown.
-/// Blocks.
+/// Syncs the files and directories that opening these partitions has created, renamed or recovered. Call this before any of their records is
+/// acknowledged or served. Blocks.
 pub fn sync_opened(log_dir: &Path, opened: &[RecoveredPartition]) -> Result<(), FileError> {
     let unsynced = opened
         .iter()
@@ -385,7 +385,7 @@ pub fn sync_opened(log_dir: &Path, opened: &[RecoveredPartition]) -> Result<(), 
     dir::sync_dir(log_dir)
 }
 
-/// One line in the broker's log for all.
+/// Logs one warning for all replicas that have lost their logs.
 pub fn tell_of_losses<'a>(errors: impl Iterator<Item = &'a OpenError>) {
     let mut losses = errors.filter(|error| !matches!(error, OpenError::StaleJournal));
     if let Some(first) = losses.next() {
@@ -399,12 +399,12 @@ impl RecoveredPartition {
         self.partition
     }
 
-    /// The first offset of what is missing or damaged before the log's end.
+    /// The first missing or damaged offset below the log end offset.
     pub fn damaged_from(&self) -> Option<Offset> {
         self.damaged_from
     }
 
-    /// Whether the last process ended while it acknowledged this partition's records from memory.
+    /// Whether the previous process exited while it was acknowledging this partition's records from memory (`write.caching`).
     pub fn had_cached_writes(&self) -> bool {
         self.had_cached_writes
     }
@@ -413,12 +413,12 @@ impl RecoveredPartition {
         &mut self.recovered
     }
 
-    /// What recovery did, for the log.
+    /// The result of the recovery, for logging.
     pub fn recovered(&self) -> &Recovered {
         &self.recovered
     }
 
-    /// Raises the high watermark to the one in the broker's high watermark file, as far as the log bears that out. Blocks.
+    /// Raises the high watermark to the value in the broker's high watermark file, as far as the recovered log matches that entry. Blocks.
     pub fn restore_high_watermark(&mut self, log_dir: &LogDir) -> Result<(), FileError> {
         if let Some(stored) = log_dir.high_watermarks().get(self.partition)
             && let Some(mark) = stored.locate(&self.directory, &self.recovered)?
@@ -505,7 +505,7 @@ fn active_path(directory: &Path, recovered: &Recovered) -> PathBuf {
     directory.join(name.to_string())
 }
 
-/// The bytes from the start of the active segment's last page to its end, which the next write covers again.
+/// Reads the partial last page of the active segment. The next write rewrites that page.
 fn read_tail_page(directory: &Path, recovered: &Recovered) -> Result<Box<[u8]>, FileError> {
     let partial_bytes = recovered.active.size_bytes as usize % PAGE_BYTES;
     let mut page = vec![0; partial_bytes].into_boxed_slice();

@@ -7,18 +7,18 @@ use std::collections::VecDeque;
 use corelog_io::event::Signal;
 use corelog_io::planted::Planted;
 
-/// The controller sends no more than `METADATA_UPDATES_IN_FLIGHT_MAX` ahead.
+/// The controller limits the queue to `METADATA_UPDATES_IN_FLIGHT_MAX` updates.
 #[derive(Debug)]
 pub struct MetadataQueue<T> {
     waiting: RefCell<VecDeque<T>>,
-    came: Signal,
+    added: Signal,
 }
 
 impl<T> Default for MetadataQueue<T> {
     fn default() -> Self {
         Self {
             waiting: RefCell::default(),
-            came: Signal::new(),
+            added: Signal::new(),
         }
     }
 }
@@ -26,7 +26,7 @@ impl<T> Default for MetadataQueue<T> {
 impl<T> MetadataQueue<T> {
     pub fn push(&self, change: T) {
         self.waiting.borrow_mut().push_back(change);
-        self.came.raise();
+        self.added.raise();
     }
 
     fn take(&self) -> Option<T> {
@@ -37,14 +37,14 @@ impl<T> MetadataQueue<T> {
         }
     }
 
-    /// The oldest change; completes when there is one. Dropped before it completes, it takes none.
+    /// Waits for an update and takes the oldest. Cancel-safe: dropping the future loses no update.
     pub async fn next(&self) -> T {
         loop {
             let next = self.take();
             if let Some(change) = next {
                 return change;
             }
-            self.came.wait().await;
+            self.added.wait().await;
         }
     }
 }
@@ -58,7 +58,7 @@ mod tests {
     use corelog_io::executor;
 
     #[test]
-    fn a_change_waits_for_the_one_before_however_long_that_takes() {
+    fn an_update_waits_for_the_previous_update_however_long_that_takes() {
         executor::block_on(async {
             let queue = Rc::new(MetadataQueue::default());
             let followed = Rc::new(RefCell::new(Vec::new()));
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn waiting_for_a_while_takes_nothing() {
+    fn a_cancelled_wait_loses_no_update() {
         executor::block_on(async {
             let queue = MetadataQueue::default();
             let limit = Duration::from_millis(2);

@@ -4,7 +4,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::attention::Attention;
+use crate::attention::PartitionQueue;
 use crate::command::PartitionError;
 use crate::context::ShardContext;
 use crate::groups::host::GroupHost;
@@ -23,8 +23,8 @@ use corelog_metadata::Partition;
 use corelog_partition::follower::Follower;
 use corelog_partition::leader::Leadership;
 
-/// How long a leader that has become a follower keeps its clients waiting for the new one to be ready.
-const NEW_LEADER_AWAITED: Duration = Duration::from_millis(50);
+/// How long a former leader delays its errors to waiting clients, so that the new leader has time to become ready.
+const NEW_LEADER_GRACE: Duration = Duration::from_millis(50);
 
 pub struct Roles {
     context: Rc<ShardContext>,
@@ -32,8 +32,8 @@ pub struct Roles {
     retention: Rc<Retention>,
     groups: Rc<GroupHost>,
     transactions: Rc<TransactionHost>,
-    new_roles: Rc<Attention>,
-    resets: Rc<Attention>,
+    new_roles: Rc<PartitionQueue>,
+    resets: Rc<PartitionQueue>,
 }
 
 impl Roles {
@@ -56,16 +56,16 @@ impl Roles {
     }
 
     /// The replicated partitions whose metadata has changed, for the replication streams.
-    pub fn new_roles(&self) -> &Rc<Attention> {
+    pub fn new_roles(&self) -> &Rc<PartitionQueue> {
         &self.new_roles
     }
 
     /// The partitions that may need the state at the end of their remote log.
-    pub fn resets(&self) -> &Rc<Attention> {
+    pub fn resets(&self) -> &Rc<PartitionQueue> {
         &self.resets
     }
 
-    /// Gives the copy the role that the newest image has for it; none if its topic is deleted there.
+    /// Gives the replica its role in the newest image. If the topic is deleted in that image, the replica resigns.
     pub fn follow_image(&self, partition: &Rc<HostedPartition>) {
         match self.context.newest_image().partition(partition.id()) {
             Some(state) => self.assume(partition, state),
@@ -73,7 +73,7 @@ impl Roles {
         }
     }
 
-    /// A new epoch is a new role, also for a copy that led before.
+    /// Gives the replica its role in `state`. A new leader epoch starts a new role, even if the leader stays the same.
     pub fn assume(&self, partition: &Rc<HostedPartition>, state: &Partition) {
         partition.switch().on_epoch(state.leader_epoch);
         if !self.context.hosts_assigned_replica(partition.id(), state)
@@ -106,8 +106,8 @@ impl Roles {
         partition.writer().on_role_changed();
         if state.is_replicated() {
             self.retention.follow_start(partition, state.log_start);
-            self.new_roles.call(partition.id());
-            self.context.reviews().call(partition.id());
+            self.new_roles.enqueue(partition.id());
+            self.context.reviews().enqueue(partition.id());
         } else if was_replicated {
             self.retention.take_over_start(partition, state.log_start);
         }
@@ -124,7 +124,7 @@ impl Roles {
             return false;
         };
         // A log that has those records may still lack the markers of their transactions.
-        self.resets.call(partition.id());
+        self.resets.enqueue(partition.id());
         partition.lacks_remote_end(pointer, state)
     }
 
@@ -148,12 +148,12 @@ impl Roles {
         if waiting.acks.is_empty() && waiting.waiters.is_empty() {
             return;
         }
-        // Clients go to the new leader at once, and back off if that does not know yet that it leads.
+        // Delay the errors. Clients retry at the new leader at once, and back off if that broker does not know yet that it leads.
         let (replies, partition) = (self.replies.clone(), partition.clone());
         executor::spawn_local(async move {
             let has_answered =
                 partition.until(|it| it.follower().is_none_or(|it| it.is_accepted()));
-            let _late = executor::timeout(NEW_LEADER_AWAITED, has_answered).await;
+            let _late = executor::timeout(NEW_LEADER_GRACE, has_answered).await;
             replies.dismiss(&partition, waiting, &PartitionError::NotLeader);
         })
         .detach();
@@ -163,7 +163,7 @@ impl Roles {
         let continues = partition.leader_epoch() == Ok(state.leader_epoch);
         if !continues {
             self.end_role(partition, &PartitionError::NotLeader);
-            // Parked batches have no epoch yet, and keep their place; but the next coordinator knows nothing of those of the one before.
+            // Parked batches have no epoch yet and stay queued, except in internal topics: a new coordinator does not know the old one's writes.
             if is_internal(partition.topic().as_str()) {
                 self.replies
                     .refuse_parked(partition, &PartitionError::NotLeader);
@@ -192,7 +192,7 @@ impl Roles {
         }
     }
 
-    /// Ends the copy's role: producers that wait are told `why`, long polls are woken, members of groups are told NOT_COORDINATOR.
+    /// Ends the replica's role: pending acks fail with `why`, long polls are woken, and waiting group members get NOT_COORDINATOR.
     pub fn resign(&self, partition: &HostedPartition, why: &PartitionError) {
         self.end_role(partition, why);
         self.replies.refuse_parked(partition, why);
@@ -202,7 +202,7 @@ impl Roles {
         self.groups.on_resigned(partition.id());
         self.transactions.on_resigned(partition.id());
         partition.streams().dismiss();
-        partition.parked().drop_copied();
+        partition.parked().drop_replicated();
         partition.replication().on_role_ended();
         let waiting = partition.replica_mut().resign();
         self.replies.dismiss(partition, waiting, why);
@@ -394,7 +394,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_that_another_broker_leads_takes_and_shows_nothing() {
+    fn a_replica_that_is_not_the_leader_rejects_produce_and_fetch() {
         TestShard::run(async |shard| {
             let partition = shard.create("t", &[]).await;
             shard.elect(&partition, Some(NodeId(2))).await;
@@ -432,7 +432,7 @@ mod tests {
             let partition = shard.create("t", &[]).await;
             shard.produce(&partition, 10).await.unwrap();
             shard.add_silent_follower(&partition).await;
-            let _unconfirmed = shard.produce(&partition, 10);
+            let _unacknowledged = shard.produce(&partition, 10);
             let shard = shard.restart().await;
             assert_eq!(shard.offsets(&partition, 0).await.unwrap(), [0]);
             shard
@@ -450,13 +450,13 @@ mod tests {
     }
 
     #[test]
-    fn a_parked_batch_keeps_its_place_when_the_same_copy_leads_in_a_new_epoch() {
+    fn a_parked_batch_stays_queued_when_the_same_replica_leads_in_a_new_epoch() {
         TestShard::run(async |shard| {
             let partition = shard.create("t", &[]).await;
-            let turn = partition.directory().lock().await;
+            let lock = partition.directory().lock().await;
             let parked = shard.produce(&partition, 10);
             shard.elect(&partition, Some(TestShard::NODE)).await;
-            drop(turn);
+            drop(lock);
             assert_eq!(parked.await.unwrap(), Offset(0));
         });
     }

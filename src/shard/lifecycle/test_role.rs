@@ -17,8 +17,8 @@ use crate::lifecycle::truncator::{NotTruncated, Truncator};
 use corelog_base::model::NodeId;
 use corelog_storage::recovery::truncation::TruncationError;
 
-/// How long a copy plays the role at the most.
-const UNCONFIRMED_MS_MAX: u64 = 2_000;
+/// The longest time for which a replica keeps this role.
+const ROLE_MS_MAX: u64 = 2_000;
 
 const SILENT_FOLLOWER: NodeId = NodeId(i32::MAX);
 
@@ -47,7 +47,7 @@ impl TestRole {
         })
     }
 
-    /// Runs as long as the shard does, with one partition about once in `interval`.
+    /// Gives the role to a random partition about once per `interval`, until the shard stops.
     pub async fn run(self: Rc<Self>, interval: Duration) {
         while !self.context.is_stopping() {
             executor::sleep(Duration::from_millis(random::up_to(
@@ -55,14 +55,14 @@ impl TestRole {
             )))
             .await;
             if let Some(partition) = self.begin().await {
-                executor::sleep(Duration::from_millis(random::up_to(UNCONFIRMED_MS_MAX))).await;
+                executor::sleep(Duration::from_millis(random::up_to(ROLE_MS_MAX))).await;
                 self.end(&partition).await;
             }
         }
     }
 
     async fn begin(&self) -> Option<Rc<HostedPartition>> {
-        let _turn = self.hosting.turn().await;
+        let _lock = self.hosting.lock().await;
         let mut all = self.table.all();
         let last = all.len().checked_sub(1)?;
         let partition = all.swap_remove(random::up_to(last as u64) as usize);
@@ -77,19 +77,19 @@ impl TestRole {
     }
 
     async fn end(&self, partition: &Rc<HostedPartition>) {
-        let turn = self.hosting.turn().await;
+        let lock = self.hosting.lock().await;
         if partition.is_gone() {
             return;
         }
         self.roles.resign(partition, &PartitionError::NotLeader);
         let end_of = |it: &HostedPartition| it.replica().log().end().offset;
-        let confirmed = partition.replica().high_watermark();
-        let to = confirmed.plus(random::up_to(end_of(partition).since(confirmed) as u64) as i64);
-        match self.truncator.truncate_to(partition, to, &turn).await {
+        let committed = partition.replica().high_watermark();
+        let to = committed.plus(random::up_to(end_of(partition).since(committed) as u64) as i64);
+        match self.truncator.truncate_to(partition, to, &lock).await {
             Ok(end) => {
                 assert!(
-                    (confirmed..=to).contains(&end),
-                    "a log truncated to {to}, above {confirmed}, ends at {end}"
+                    (committed..=to).contains(&end),
+                    "a log truncated to {to}, above {committed}, ends at {end}"
                 );
             }
             Err(NotTruncated::Refused(_) | NotTruncated::Failed(TruncationError::File(_))) => {}

@@ -17,7 +17,7 @@ use crate::command::PartitionError;
 use crate::context::ShardContext;
 use crate::hosted::health::Damage;
 use crate::hosted::partition::HostedPartition;
-use crate::hosted::table::{Occasion, PartitionTable};
+use crate::hosted::table::{OpenReason, PartitionTable};
 use crate::lifecycle::hosting::Hosting;
 use corelog_base::metrics::Counter;
 use corelog_base::model::{LeaderEpoch, Offset};
@@ -30,10 +30,10 @@ use corelog_storage::recovery::truncation::{Removed, TruncationError, Truncation
 
 #[derive(Debug, thiserror::Error)]
 pub enum NotTruncated {
-    /// Nothing was cut.
+    /// The log is unchanged.
     #[error(transparent)]
     Refused(#[from] PartitionError),
-    /// Some of it may be cut; the next attempt does the rest.
+    /// The log may be partly truncated. The next attempt completes the truncation.
     #[error(transparent)]
     Failed(#[from] TruncationError),
 }
@@ -57,15 +57,15 @@ impl Truncator {
         })
     }
 
-    /// Completes when the log ends at `to`, or as near below as it can, also after a power loss; returns that end. If anything was
-    /// cut, the table has another `HostedPartition` for it, or it is pending. `turn` is that of [`Hosting::turn`]. Panics if the copy leads.
+    /// Durably truncates the log to `to`, or to the nearest possible offset below it, and returns the new log end offset. If records were
+    /// removed, the table has a new `HostedPartition`, or the partition is pending. `lock` comes from [`Hosting::lock`]. Panics on a leader.
     pub async fn truncate_to(
         &self,
         partition: &Rc<HostedPartition>,
         to: Offset,
-        turn: &Turn,
+        lock: &Turn,
     ) -> Result<Offset, NotTruncated> {
-        self.truncate_within(partition, to, None, turn).await
+        self.truncate_within(partition, to, None, lock).await
     }
 
     /// Like `truncate_to`, but fails instead of removing a record below `verified_from`.
@@ -74,9 +74,9 @@ impl Truncator {
         partition: &Rc<HostedPartition>,
         to: Offset,
         verified_from: Option<Offset>,
-        turn: &Turn,
+        lock: &Turn,
     ) -> Result<Offset, NotTruncated> {
-        self.truncate(partition, to, verified_from, Removed::Discard, turn)
+        self.truncate(partition, to, verified_from, Removed::Discard, lock)
             .await
     }
 
@@ -85,15 +85,15 @@ impl Truncator {
         &self,
         partition: &Rc<HostedPartition>,
         to: Option<Offset>,
-        turn: &Turn,
+        lock: &Turn,
     ) -> Result<Offset, NotTruncated> {
         if let Some(to) = to {
             return self
-                .truncate(partition, to, None, Removed::SetAside, turn)
+                .truncate(partition, to, None, Removed::SetAside, lock)
                 .await;
         }
         let id = partition.id();
-        self.cut(partition, Offset::ZERO, turn, move |dir| {
+        self.close_and_truncate(partition, Offset::ZERO, lock, move |dir| {
             truncation::set_segments_aside(dir, Offset::ZERO)?;
             truncation::start_over(dir, id, Offset::ZERO)
         })
@@ -106,7 +106,7 @@ impl Truncator {
         to: Offset,
         verified_from: Option<Offset>,
         removed: Removed,
-        turn: &Turn,
+        lock: &Turn,
     ) -> Result<Offset, NotTruncated> {
         assert!(
             partition.leader_epoch().is_err(),
@@ -122,21 +122,21 @@ impl Truncator {
             is_compacted: config.cleanup_policy.compact,
             verified_from,
         };
-        self.cut(partition, Offset::ZERO, turn, move |dir| {
+        self.close_and_truncate(partition, Offset::ZERO, lock, move |dir| {
             truncation::truncate(dir, to, producers, rules, removed)
         })
         .await
     }
 
-    /// Like `truncate_to`, but nothing stays, and the log begins at `at`.
+    /// Like `truncate_to`, but removes all records and restarts the log at offset `at`.
     pub async fn start_over(
         &self,
         partition: &Rc<HostedPartition>,
         at: Offset,
-        turn: &Turn,
+        lock: &Turn,
     ) -> Result<Offset, NotTruncated> {
         let id = partition.id();
-        self.cut(partition, at, turn, move |dir| {
+        self.close_and_truncate(partition, at, lock, move |dir| {
             truncation::start_over(dir, id, at)
         })
         .await
@@ -146,10 +146,10 @@ impl Truncator {
     pub async fn remove_local_records(
         &self,
         partition: &Rc<HostedPartition>,
-        turn: &Turn,
+        lock: &Turn,
     ) -> Result<Offset, NotTruncated> {
         let (id, start) = (partition.id(), partition.replica().log().start());
-        self.cut(partition, Offset::ZERO, turn, move |dir| {
+        self.close_and_truncate(partition, Offset::ZERO, lock, move |dir| {
             truncation::remove_local_records(dir, id, start)
         })
         .await
@@ -162,7 +162,7 @@ impl Truncator {
         partition: &Rc<HostedPartition>,
         start: LocalStart,
         evicted: Removed,
-        turn: &Turn,
+        lock: &Turn,
     ) -> Result<Offset, NotTruncated> {
         // In a repair, the leader has read the records that follow.
         let is_repair = partition.follower().is_some()
@@ -173,7 +173,7 @@ impl Truncator {
             Removed::Discard if is_repair => None,
             Removed::Discard => self.first_unstored_segment(partition, &start),
         };
-        let reset = self.cut(partition, start.log_start, turn, move |dir| {
+        let reset = self.close_and_truncate(partition, start.log_start, lock, move |dir| {
             if let Some(from) = set_aside_from {
                 truncation::set_segments_aside(dir, from)?;
             }
@@ -218,13 +218,13 @@ impl Truncator {
         (!is_stored_up_to(committed_end)).then(|| last_stored.unwrap_or(log.base()))
     }
 
-    /// `cut_files` raises the log's start to `start` at most.
-    async fn cut(
+    /// Closes the partition, runs `truncate_files` on its directory and reopens it. `truncate_files` may raise the log start offset up to `start`.
+    async fn close_and_truncate(
         &self,
         partition: &Rc<HostedPartition>,
         start: Offset,
-        turn: &Turn,
-        cut_files: impl FnOnce(&Path) -> Result<Offset, TruncationError> + Send + 'static,
+        lock: &Turn,
+        truncate_files: impl FnOnce(&Path) -> Result<Offset, TruncationError> + Send + 'static,
     ) -> Result<Offset, NotTruncated> {
         let epoch_now = || {
             self.context
@@ -234,11 +234,11 @@ impl Truncator {
         };
         let (epoch, end) = (epoch_now(), partition.replica().log().end().offset);
         match partition.checkpoint().await {
-            // The log is synced and sealed all the same, and the cut may make the room that is missing.
+            // The log is still synced and sealed, and the truncation may free the space that the checkpoint lacked.
             Err(PartitionError::Checkpoint(error)) if error.shortage().is_some() => {}
             settled => settled?,
         }
-        // Under another leader, and be it this copy, something else may have to stay.
+        // A new leader, which may be this replica, may need records that this truncation would remove.
         if epoch_now() != epoch || partition.leader_epoch().is_ok() || self.context.is_stopping() {
             return Err(PartitionError::NotLeader.into());
         }
@@ -251,21 +251,21 @@ impl Truncator {
         let start = start
             .max(partition.replica().log().start())
             .max(agreed.unwrap_or(start));
-        let occasion = |damage| Occasion::Truncation { start, damage };
+        let open_reason = |damage| OpenReason::Truncation { start, damage };
         self.table
-            .set_pending(id, occasion(damage), PartitionError::NotLeader);
+            .set_pending(id, open_reason(damage), PartitionError::NotLeader);
         self.hosting.close(partition, &PartitionError::NotLeader);
         let closed = partition.writer().close().await;
-        let cut = match closed.truncate(cut_files).await {
-            Ok(cut) => cut,
+        let truncated = match closed.truncate(truncate_files).await {
+            Ok(truncated) => truncated,
             Err(offline) => {
                 let why = partition.error_for(offline);
-                self.table.set_pending(id, occasion(damage), why.clone());
+                self.table.set_pending(id, open_reason(damage), why.clone());
                 return Err(why.into());
             }
         };
         let (topic, index) = (partition.topic(), id.partition);
-        match &cut {
+        match &truncated {
             Ok(to) => {
                 self.context.metrics().count(Counter::LogTruncations, 1);
                 tracing::info!(%topic, partition = %index, from = %end, %to, "truncated a log");
@@ -277,15 +277,15 @@ impl Truncator {
                 tracing::warn!(%topic, partition = %index, %error, "cannot truncate a log")
             }
         }
-        let is_left = |damage: &Damage| !cut.as_ref().is_ok_and(|end| *end <= damage.from);
-        let occasion = occasion(damage.filter(is_left));
+        let is_left = |damage: &Damage| !truncated.as_ref().is_ok_and(|end| *end <= damage.from);
+        let open_reason = open_reason(damage.filter(is_left));
         if let Some(why) = partition.writer().log_dir().failure() {
             self.table
-                .set_pending(id, occasion, PartitionError::LogDirOffline(why));
+                .set_pending(id, open_reason, PartitionError::LogDirOffline(why));
         } else {
-            self.hosting.reopen(id, occasion, turn).await;
+            self.hosting.reopen(id, open_reason, lock).await;
         }
-        Ok(cut?)
+        Ok(truncated?)
     }
 }
 
@@ -307,7 +307,7 @@ mod tests {
         partition: &Rc<HostedPartition>,
         to: i64,
     ) -> Result<Offset, NotTruncated> {
-        let turn = shard.parts.hosting.turn().await;
+        let lock = shard.parts.hosting.lock().await;
         shard
             .parts
             .roles
@@ -315,12 +315,12 @@ mod tests {
         shard
             .parts
             .truncator
-            .truncate_to(partition, Offset(to), &turn)
+            .truncate_to(partition, Offset(to), &lock)
             .await
     }
 
     #[test]
-    fn of_writes_in_flight_those_below_the_cut_stay_and_the_others_never_come_back() {
+    fn a_truncation_keeps_in_flight_writes_below_its_offset_and_drops_the_others_for_good() {
         TestShard::run(async |shard| {
             let partition = shard.create("t", &[]).await;
             shard.produce(&partition, 10).await.unwrap();
@@ -329,7 +329,7 @@ mod tests {
                 stall: Duration::from_secs(2),
                 ..DiskFaults::default()
             });
-            let _unconfirmed = [5_000; 4].map(|bytes| shard.produce(&partition, bytes));
+            let _unacknowledged = [5_000; 4].map(|bytes| shard.produce(&partition, bytes));
             executor::sleep(Duration::from_millis(1)).await;
             shard.disk.set_faults(DiskFaults::default());
             assert!(!partition.replica().log().is_all_durable());
@@ -344,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_in_a_sealed_segment_takes_segments_cache_epochs_producers_and_checkpoint_back() {
+    fn a_truncation_in_a_sealed_segment_rolls_back_segments_cache_epochs_producers_and_checkpoint() {
         TestShard::run(async |shard| {
             let partition = shard.create("t", &[]).await;
             for sequence in 0..5 {
@@ -377,7 +377,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_at_the_end_costs_nothing_and_one_below_the_start_harms_nothing() {
+    fn a_truncation_at_the_log_end_is_a_no_op_and_one_below_the_log_start_is_harmless() {
         TestShard::run(async |shard| {
             let partition = shard.create("t", &[]).await;
             shard.fill_segments(&partition, 2).await;
@@ -444,7 +444,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_is_cut_on_a_full_disk() {
+    fn a_log_can_be_truncated_on_a_full_disk() {
         TestShard::run(async |shard| {
             let partition = shard.create("t", &[]).await;
             for sequence in 0..8 {
@@ -467,7 +467,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_in_the_batch_that_holds_the_log_start_ends_at_that_start() {
+    fn a_truncation_in_the_batch_that_holds_the_log_start_offset_ends_at_that_offset() {
         TestShard::run(async |shard| {
             let partition = shard.create("t", &[]).await;
             let now = shard.parts.context.clock().now();

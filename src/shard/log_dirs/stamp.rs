@@ -23,7 +23,7 @@ const FRAME: ChecksumFrame = ChecksumFrame {
     version: 1,
 };
 
-/// More than the file ever has.
+/// An upper bound on the file's size.
 const FILE_BYTES_MAX: u64 = 512;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,7 +46,7 @@ impl Stamp {
         }))
     }
 
-    /// Blocks.
+    /// Writes the stamp file atomically. Blocks the thread.
     pub fn create(self, log_dir: &Path) -> Result<(), FileError> {
         atomic_file::replace(&log_dir.join(FILE_NAME), &self.encode())
     }

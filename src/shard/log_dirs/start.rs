@@ -1,4 +1,4 @@
-//! The start of a broker with several directories: formats the new ones, and settles where each replica is.
+//! Startup with several log directories: formats the new directories, and decides which directory holds each replica.
 //!
 //! ```text
 //! survey -> list the copies -> save the table -> raise the stamps -> place the new replicas -> save the table
@@ -30,7 +30,7 @@ use corelog_storage::journal::stored::{JournalError, StoredJournal};
 use corelog_writer::log_dir::LogDir;
 use corelog_writer::note_space;
 
-/// The partitions named in one log line.
+/// The most partitions that one log line names.
 const NAMES_PER_LINE: usize = 2_000;
 
 pub struct StartedLogDirs {

@@ -3,14 +3,14 @@
 use crate::command::ReadBounds;
 use corelog_storage::log::Ahead;
 
-/// What of a fetch's partitions has been counted.
+/// The running total of the bytes that a fetch's partitions have available.
 pub struct Count {
     bounds: ReadBounds,
     min_bytes: u64,
     found_bytes: u64,
     is_refused: bool,
-    /// With nothing cut it is this much or less; `None`: something must be cut.
-    uncut_bytes: Option<u64>,
+    /// An upper bound on the size of all available records. `None` if a partition may have more than its own `max_bytes`.
+    total_bytes: Option<u64>,
 }
 
 impl Count {
@@ -20,25 +20,25 @@ impl Count {
             min_bytes,
             found_bytes: 0,
             is_refused: false,
-            uncut_bytes: Some(0),
+            total_bytes: Some(0),
         }
     }
 
-    /// A partition answers with an error, which is reason enough to answer the fetch.
+    /// Records that a partition has an error to report, so the fetch is answered without waiting for `min_bytes`.
     pub fn add_refusal(&mut self) {
         self.is_refused = true;
     }
 
-    /// Whether an estimate will do that may be an index interval too much.
+    /// Whether an estimate is good enough, although it may be too high by one index interval.
     pub fn takes_estimates(&self) -> bool {
         self.min_bytes <= 1
     }
 
     pub fn add(&mut self, ahead: Ahead, max_bytes: usize) {
         self.found_bytes += counted_bytes(ahead, max_bytes);
-        self.uncut_bytes = match ahead {
+        self.total_bytes = match ahead {
             Ahead::Bytes(bytes) if bytes <= max_bytes as u64 => {
-                self.uncut_bytes.map(|before| before + bytes)
+                self.total_bytes.map(|before| before + bytes)
             }
             _ => None,
         };
@@ -48,16 +48,16 @@ impl Count {
         self.is_refused || self.found_bytes >= self.min_bytes
     }
 
-    fn is_cut(&self, share_bytes: usize) -> bool {
-        self.uncut_bytes
+    fn exceeds_share(&self, share_bytes: usize) -> bool {
+        self.total_bytes
             .is_none_or(|bytes| bytes > share_bytes as u64)
     }
 
-    /// Whether the rest of the items would not change what is done.
+    /// Whether counting the remaining partitions could no longer change the decision to read.
     pub fn is_decided(&self) -> bool {
         match self.bounds {
             ReadBounds::Whole { .. } => self.is_enough(),
-            ReadBounds::Share { share_bytes } => self.is_cut(share_bytes),
+            ReadBounds::Share { share_bytes } => self.exceeds_share(share_bytes),
             ReadBounds::Granted { .. } => true,
         }
     }
@@ -65,14 +65,14 @@ impl Count {
     pub fn is_to_be_read(&self) -> bool {
         match self.bounds {
             ReadBounds::Whole { .. } => self.is_enough(),
-            ReadBounds::Share { share_bytes } => self.is_enough() && !self.is_cut(share_bytes),
+            ReadBounds::Share { share_bytes } => self.is_enough() && !self.exceeds_share(share_bytes),
             ReadBounds::Granted { .. } => true,
         }
     }
 }
 
-/// What of a partition's bytes counts for a fetch that takes `max_bytes` of them; something always counts as something, since a first
-/// batch is sent whatever its size.
+/// The available bytes of a partition, capped at its `max_bytes`. The cap is at least 1, because the first batch is sent regardless of its
+/// size.
 pub fn counted_bytes(ahead: Ahead, max_bytes: usize) -> u64 {
     let max_bytes = max_bytes.max(1) as u64;
     match ahead {
@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_partition_counts_up_to_its_own_bound_and_an_error_is_enough() {
+    fn a_partition_counts_up_to_its_max_bytes_and_an_error_satisfies_min_bytes() {
         let mut count = Count::new(ReadBounds::Whole { max_bytes: 1_000 }, 100);
         count.add(Ahead::Bytes(500), 99);
         assert!(!count.is_to_be_read());
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn a_share_is_read_only_if_nothing_of_it_is_cut() {
+    fn a_shard_reads_its_share_of_a_fetch_only_if_all_its_records_fit() {
         let mut count = Count::new(ReadBounds::Share { share_bytes: 100 }, 1);
         count.add(Ahead::Bytes(100), 1_000);
         assert!(count.is_to_be_read() && !count.is_decided());

@@ -26,10 +26,10 @@ use corelog_storage::reading::reader::TimestampedOffset;
 /// The lookups of one request that wait for the remote store at the same time.
 const REMOTE_LOOKUPS_MAX: usize = 64;
 
-/// Why a lookup gave no answer.
+/// Why a lookup failed.
 enum LookUpError {
     Refused(PartitionError),
-    /// A segment left the log meanwhile, or is just being replaced by a cleaned one: to be tried again.
+    /// A segment was deleted or is being replaced by a compacted one. The lookup must be retried.
     SegmentReplaced(SegmentKey),
 }
 
@@ -42,7 +42,7 @@ impl From<PartitionError> for LookUpError {
 pub struct Lookups {
     context: Rc<ShardContext>,
     table: Rc<PartitionTable>,
-    /// Lookups by time inflate batches; each holds its largest record beside the window.
+    /// Limits concurrent timestamp lookups. Each decompresses batches, and holds a codec window and its largest record in memory.
     slots: Slots,
     objects: Rc<RemoteObjects>,
     remote: RemoteLookups,
@@ -168,7 +168,7 @@ impl Lookups {
             partition.replica().settled_high_watermark()
         };
         let settled = knows_end.and(latest.ok_or(PartitionError::OffsetNotAvailable));
-        // `None`: the high watermark is the only bound.
+        // `None` means that only the high watermark limits the result.
         let stable = (item.isolation == IsolationLevel::ReadCommitted && !is_debugging)
             .then(|| partition.replica().last_stable_offset());
         let found = match item.at {
@@ -223,7 +223,7 @@ impl Lookups {
             is_record && stable.is_some() && found.offset >= replica.last_stable_offset()
         };
         let found = match found {
-            // Like any answer that there is no such record, this needs the latest high watermark.
+            // The leader may report that no record matches only if it knows the latest high watermark.
             Some(found) if is_hidden(&found) => settled.map(|_| None)?,
             found => found,
         };
@@ -256,7 +256,7 @@ impl Lookups {
             .map_or(start, |pointer| pointer.end.max(start))
     }
 
-    /// The largest epoch up to the one asked for, and where it ends (KIP-101, 279).
+    /// OffsetForLeaderEpoch: returns the largest epoch at or below the requested one, and its end offset (KIP-101, KIP-279).
     pub async fn epoch_end(&self, item: EpochEndItem) -> EpochEndReply {
         let partition = self.table.led_in(item.partition, item.current_epoch)?;
         let current = partition.leader_epoch()?;
@@ -317,7 +317,7 @@ mod tests {
     use crate::test_shard::TestShard;
 
     #[test]
-    fn an_epoch_without_records_ends_where_the_one_before_does() {
+    fn an_epoch_without_records_has_the_end_offset_of_the_previous_epoch() {
         TestShard::run(async |shard| {
             let partition = shard.create("t", &[]).await;
             for epoch in 0..4 {
@@ -350,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_is_found_in_a_sealed_segment() {
+    fn a_timestamp_lookup_finds_a_record_in_a_sealed_segment() {
         TestShard::run(async |shard| {
             let partition = shard.create("t", &[]).await;
             shard.fill_segments(&partition, 1).await;

@@ -18,7 +18,7 @@ use corelog_base::model::LeaderEpoch;
 use corelog_io::executor;
 use corelog_partition::fetch_waiters::WaitsForBytes;
 
-/// Partitions of one request that are looked at before others may run, where the request is not a read.
+/// While it registers a long poll, the shard may yield to other tasks after this many partitions.
 const READ_ITEMS_PER_SLICE: usize = 1024;
 
 pub struct Polls {
@@ -45,7 +45,7 @@ impl Polls {
         })
     }
 
-    /// Tells `poll` once all its owners together have counted enough, or when a read of one of its partitions would fail, diverge or be redirected.
+    /// Registers `poll`. It wakes when all shards together have counted enough bytes, or a partition's read would fail, diverge or be redirected.
     pub fn await_data(self: &Rc<Self>, items: Vec<ReadItem>, poll: Weak<LongPoll>) {
         let mut waiter = DataWaiter::Poll(poll);
         if items.len() <= READ_ITEMS_PER_SLICE {
@@ -105,7 +105,7 @@ impl Polls {
     /// this runs on every tick. It looks at partitions only while the shard has no lease.
     pub fn report_lost_contact(&self) {
         let context = &self.context;
-        if !self.has_had_watches.get() || context.is_unrivalled() || context.holds_lease() {
+        if !self.has_had_watches.get() || context.no_election_possible() || context.holds_lease() {
             return;
         }
         for partition in self.table.all() {

@@ -20,7 +20,7 @@ const NEW_LEADER_WAIT_MAX: Duration = Duration::from_millis(100);
 /// Why a fetch gets no records, although it has no error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Detour {
-    /// The consumer's records diverge from the log, at this end of an epoch at the latest.
+    /// The consumer's records diverge from the log, at or before this epoch end offset.
     Diverged(LogEnd),
     /// The consumer should fetch from this follower.
     Redirected(NodeId),
@@ -54,8 +54,8 @@ pub fn check_position(
     {
         return Err(PartitionError::OffsetOutOfRange { offset, start, end });
     }
-    // Else a leader that is cut off would keep its consumers waiting, while its successor takes records.
-    if offset >= replica.visible_end(item.isolation).offset && !context.is_unrivalled() {
+    // Otherwise an isolated leader would keep its consumers waiting while the new leader accepts records.
+    if offset >= replica.visible_end(item.isolation).offset && !context.no_election_possible() {
         partition.check_in_contact(context)?;
     }
     if !replica.can_answer_fetch(offset, context.clock().monotonic())
@@ -83,8 +83,8 @@ pub fn is_in_no_tier(replica: &HostedReplica, item: &ReadItem, context: &ShardCo
             .is_none_or(|pointer| !(pointer.start..pointer.end).contains(&item.offset))
 }
 
-/// Whether [`await_new_leaders`] or [`confirm_rejections`] may change this reply.
-pub fn needs_second_look(reply: &ReadReply) -> bool {
+/// Whether [`await_new_leaders`] or [`verify_rejections`] may change this reply.
+pub fn needs_recheck(reply: &ReadReply) -> bool {
     is_rejection(reply) || matches!(reply, Err(PartitionError::OffsetNotAvailable))
 }
 
@@ -123,7 +123,7 @@ pub async fn await_new_leaders(
 
 /// A consumer resets its position when the leader rejects it, but the position may be valid in a successor's log. So a rejection stands only if
 /// the leader knows where the log ends.
-pub async fn confirm_rejections(
+pub async fn verify_rejections(
     context: &ShardContext,
     table: &PartitionTable,
     items: &[ReadItem],
@@ -201,7 +201,7 @@ mod tests {
     fn a_position_diverges_if_the_log_lacks_its_epoch_or_ends_that_epoch_earlier() {
         TestShard::run(async |shard| {
             let partition = shard.create("t", &[]).await;
-            // Offset 0 is of epoch 0 and offset 1 of epoch 2. The leader is in epoch 4.
+            // Offset 0 has epoch 0, and offset 1 has epoch 2. The leader is in epoch 4.
             for epoch in 0..4 {
                 if epoch % 2 == 0 {
                     shard.produce(&partition, 10).await.unwrap();

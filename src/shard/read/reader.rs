@@ -14,7 +14,7 @@ use crate::hosted::table::PartitionTable;
 use crate::read::count::{Count, counted_bytes};
 use crate::read::empty_batches::{hide, skip_to};
 use crate::read::position::{
-    await_new_leaders, check_position, confirm_rejections, needs_second_look,
+    await_new_leaders, check_position, verify_rejections, needs_recheck,
 };
 use crate::read::remote_cursors::{RemoteCursors, Supply};
 use crate::read::reply::{aborted_removal_count, detoured, done, nothing, with_records};
@@ -30,14 +30,14 @@ use corelog_storage::reading::byte_run::ByteRun;
 use corelog_storage::reading::read_steps::ReadSteps;
 use corelog_storage::reading::reader::{ReadError, read_batches};
 
-/// Steps that looking up one partition of a read counts as.
+/// The cost of looking up one partition, in the steps that limit a slice of work.
 const READ_STEPS_PER_ITEM: usize = 4;
 
-/// A read over several partitions, as far as it has got.
+/// The state of a read of several partitions.
 struct Reading {
     request: ReadRequest,
     phase: Phase,
-    /// The item to be looked at next in this phase.
+    /// The index of the next item to process in this phase.
     next: usize,
     count: Count,
     progress: ReadProgress,
@@ -45,41 +45,41 @@ struct Reading {
 
 #[derive(Clone, Copy)]
 enum Phase {
-    /// Is there enough to read at all?
+    /// Counts the available bytes, to decide whether to read at all.
     Counts,
-    /// It is not read: what there is, item by item.
-    Offers,
+    /// Reads nothing, and reports the available bytes of each partition.
+    Reports,
     Reads,
 }
 
-/// Why a reading stopped.
+/// Why `read_step` returned.
 enum Step {
     Done,
-    /// Its slice of work is used up.
+    /// The slice of work is used up, so the task must yield.
     Pause,
-    /// This partition needs more than memory gave at once.
+    /// This partition needs a disk read, or more slices of work in memory.
     Needs(Box<PendingRead>),
 }
 
-/// What a read over several partitions has put together.
+/// The replies collected so far, and the remaining limits of the response.
 struct ReadProgress {
     replies: Vec<ReadReply>,
     left_bytes: usize,
     left_pieces: usize,
-    /// The next partition may send its first batch whatever its size.
+    /// The next partition may return its first batch regardless of its size (KIP-74).
     may_exceed: bool,
-    /// Only the very next one, whether it has something or not.
+    /// Under `ReadBounds::Granted`, `may_exceed` applies only to the first partition, even if that partition has no records.
     is_granted: bool,
-    /// What is left was too little for a partition's next batch. The disk is not read to find that out for each of the others.
+    /// A partition's next batch did not fit into `left_bytes`. The remaining partitions then skip their disk reads.
     is_full: bool,
     steps: ReadSteps,
 }
 
-/// A partition's read that goes on.
+/// The unfinished read of one partition.
 struct PendingRead {
     partition: Rc<HostedPartition>,
     item: ReadItem,
-    /// Of the aborted-transaction index when the read was planned.
+    /// The removal count of the aborted-transaction index when the read was planned.
     removal_count: u64,
     wanted: Wanted,
     plan: ReadPlan,
@@ -112,7 +112,7 @@ impl Reader {
             .record_stage(FETCH, Stage::Queue, queued_ns);
         let mut reading = Reading::new(request);
         match self.read_step(&mut reading) {
-            Step::Done if !reading.progress.replies.iter().any(needs_second_look) => {
+            Step::Done if !reading.progress.replies.iter().any(needs_recheck) => {
                 let executed = self.context.clock().monotonic().since(started);
                 self.context.metrics().record_stage(
                     FETCH,
@@ -149,11 +149,11 @@ impl Reader {
             self.read_on(&mut reading, Step::Pause).await;
         }
         let mut replies = reading.progress.replies;
-        confirm_rejections(context, table, &reading.request.items, &mut replies).await;
+        verify_rejections(context, table, &reading.request.items, &mut replies).await;
         replies
     }
 
-    /// The rest of a reading that stopped for `step`.
+    /// Continues a read that returned `step`, until it is done.
     async fn read_on(&self, reading: &mut Reading, mut step: Step) {
         loop {
             match step {
@@ -169,7 +169,7 @@ impl Reader {
         }
     }
 
-    /// Goes on as far as one slice of work and memory reach.
+    /// Advances the read until it is done, uses up its slice of work, or reaches a partition that it cannot finish from memory at once.
     fn read_step(&self, reading: &mut Reading) -> Step {
         loop {
             if reading.progress.steps.is_used_up() {
@@ -179,9 +179,9 @@ impl Reader {
                 match reading.phase {
                     Phase::Counts => reading.begin(match reading.count.is_to_be_read() {
                         true => Phase::Reads,
-                        false => Phase::Offers,
+                        false => Phase::Reports,
                     }),
-                    Phase::Offers | Phase::Reads => return Step::Done,
+                    Phase::Reports | Phase::Reads => return Step::Done,
                 }
                 continue;
             };
@@ -194,7 +194,7 @@ impl Reader {
                         reading.next = reading.request.items.len();
                     }
                 }
-                Phase::Offers => reading.progress.replies.push(self.offer(&item)),
+                Phase::Reports => reading.progress.replies.push(self.report_available(&item)),
                 Phase::Reads => {
                     if let Some(pending) = self.read_from_memory(item, &mut reading.progress) {
                         return Step::Needs(pending);
@@ -230,8 +230,8 @@ impl Reader {
         count.add(ahead, item.max_bytes);
     }
 
-    /// What the partition has, unread.
-    fn offer(&self, item: &ReadItem) -> ReadReply {
+    /// Reports the bytes that the partition has available, without reading them.
+    fn report_available(&self, item: &ReadItem) -> ReadReply {
         let partition = self
             .table
             .readable(item.partition, item.current_epoch, item.client)?;
@@ -239,7 +239,7 @@ impl Reader {
         if let Some(detour) = check_position(&partition, item, &self.context)? {
             return Ok(detoured(&partition, detour));
         }
-        let offering = |unread| {
+        let reporting = |unread| {
             Ok(ReadDone {
                 unread,
                 ..done(&partition, nothing())
@@ -247,7 +247,7 @@ impl Reader {
         };
         let offset = match self.cursors.supply(&partition, item) {
             Supply::Local(offset) => offset,
-            Supply::Ready(unread) => return offering(unread),
+            Supply::Ready(unread) => return reporting(unread),
             Supply::Downloading | Supply::Failed => {
                 return self.cursors.without_records(&partition, item);
             }
@@ -264,7 +264,7 @@ impl Reader {
             // A batch may be larger than a block, and is then read whole.
             None => READ_BLOCK_BYTES.max(partition.config().max_message_bytes),
         };
-        offering(Unread {
+        reporting(Unread {
             bytes,
             first_batch_bytes: first_batch.map_or(0, |it| (it.end.0 - it.start.0) as usize),
             at_once_bytes,
@@ -272,7 +272,7 @@ impl Reader {
         })
     }
 
-    /// Answers from memory or with an error; hands back what needs more than that.
+    /// Adds the partition's reply from memory, or its error. Returns a `PendingRead` instead if the read needs the disk or more slices.
     fn read_from_memory(
         &self,
         item: ReadItem,
@@ -354,7 +354,7 @@ impl Reader {
         None
     }
 
-    /// Reads on in memory, slice after slice, or else from the disk.
+    /// Finishes the read of one partition: from memory in several slices, or from disk.
     async fn read_pending(&self, pending: PendingRead, progress: &mut ReadProgress) {
         let PendingRead {
             partition,
@@ -370,7 +370,7 @@ impl Reader {
         let end = loop {
             let place = match plan {
                 ReadPlan::Nothing => break Ok(()),
-                // What memory gave is an answer.
+                // Return the records that were found in memory, without waiting for the disk.
                 ReadPlan::Disk(_) | ReadPlan::Corrupt { .. } if !got.is_empty() => break Ok(()),
                 ReadPlan::Memory { run, .. }
                     if got.is_empty() && skip_to(&run, wanted.below).is_some() =>
@@ -410,7 +410,7 @@ impl Reader {
                     is_limited = !wanted.first_whole && wanted.max_bytes == progress.left_bytes;
                     match read_batches(read, &self.context.read_ahead_for(partition.topic())).await
                     {
-                        // After a truncation other batches may lie where this read looked.
+                        // After a truncation, the file positions that were read may hold different batches.
                         _ if partition.is_gone() => return progress.add(Err(partition.why_gone())),
                         Ok(run) if skip_to(&run, wanted.below).is_some() => {
                             wanted.offset = skip_to(&run, wanted.below).unwrap_or(wanted.offset);
@@ -441,7 +441,7 @@ impl Reader {
                             executor::yield_if_needed().await;
                             None
                         }
-                        // The segment left the log meanwhile, or is just being replaced by a cleaned one.
+                        // The segment was deleted during the read, or is being replaced by a compacted one.
                         Err(_) if self.context.files().is_retired(key) => {
                             if let Err(why) = partition.segment_replaced(key).await {
                                 return progress.add(Err(why));
@@ -473,7 +473,7 @@ impl Reader {
             Ok(()) if !partition.serves(item.client) => {
                 progress.add(Err(PartitionError::NotLeader))
             }
-            // Retention or compaction has dropped aborted transactions, of which these may be records. The consumer fetches again.
+            // Retention or compaction has dropped index entries of aborted transactions that these records may belong to. The consumer fetches again.
             Ok(())
                 if item.isolation == IsolationLevel::ReadCommitted
                     && aborted_removal_count(&partition) != removal_count =>

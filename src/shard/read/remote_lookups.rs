@@ -235,10 +235,10 @@ impl RemoteLookups {
         start: Offset,
     ) -> Option<TimestampedOffset> {
         let _slot = self.slots.take().await;
-        if let Ok(found) = search_records(batch, goal, start, self.context.inflate_bounds()).await {
+        if let Ok(found) = search_records(batch, goal, start, self.context.decompression_limits()).await {
             return found;
         }
-        let (bounds, _reservation) = self.context.reserve_large_inflate_bounds().await?;
+        let (bounds, _reservation) = self.context.reserve_large_decompression_limits().await?;
         search_records(batch, goal, start, bounds).await.ok()?
     }
 }

@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use corelog_io::oneshot::{OneshotSender, oneshot};
 
-/// A clone is the same budget.
+/// Clones share the same budget.
 #[derive(Clone)]
 pub struct DownloadBudget(Rc<Shared>);
 

@@ -19,7 +19,7 @@ pub type ObjectKey = (TopicPartition, Object);
 /// A decoded object, and the memory that it takes.
 pub type Decoded = (Rc<dyn Any>, usize);
 
-/// A clone is the same cache.
+/// Clones share the same cache.
 #[derive(Clone)]
 pub struct ObjectCache(Rc<RefCell<Contents>>);
 

@@ -26,7 +26,7 @@ pub fn first_offset(partition: &HostedPartition) -> Offset {
         .max(partition.health().readable_from())
 }
 
-/// Why a log has no batches to give.
+/// Why batches cannot be read from a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unreadable {
     /// The cause is temporary: the batches are not written yet, their segment is being replaced, or the system is out of resources.
@@ -272,7 +272,7 @@ mod tests {
             }
             shard.fill_segments(&written, 3).await;
             let cleaner = executor::spawn_local(shard.parts.cleaner.clone().run());
-            while shard.figures.counter(Counter::CleanerRuns) == 0 {
+            while shard.metrics.counter(Counter::CleanerRuns) == 0 {
                 shard.pass(1).await;
             }
             drop(cleaner);

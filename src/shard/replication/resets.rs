@@ -1,4 +1,4 @@
-//! Resets replicas to the end of a remote segment. `hosted::remote_end` says which replicas want that.
+//! Resets replicas to the end of a remote segment. `hosted::remote_end` decides which replicas need a reset.
 //!
 //! ```text
 //! download the log start offset, the epochs and the producer snapshot, without holding any lock
@@ -7,7 +7,7 @@
 //!     -> the log is reopened: a follower subscribes at its end, and a leader begins to lead
 //! ```
 //!
-//! Whatever fails is tried again in the next round.
+//! A failed reset is retried in the next round.
 
 use std::cell::RefCell;
 use std::ops::Range;
@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use rustc_hash::FxHashSet;
 
-use crate::attention::Attention;
+use crate::attention::PartitionQueue;
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::remote_end::{WantedReset, remote_log};
@@ -56,7 +56,7 @@ enum ResetError {
 
 pub struct Resets {
     context: Rc<ShardContext>,
-    queue: Rc<Attention>,
+    queue: Rc<PartitionQueue>,
     table: Rc<PartitionTable>,
     intake: Rc<Intake>,
     truncations: Rc<Truncations>,
@@ -69,7 +69,7 @@ impl Resets {
     /// `None` if the broker has no remote store.
     pub fn new(
         context: &Rc<ShardContext>,
-        queue: &Rc<Attention>,
+        queue: &Rc<PartitionQueue>,
         table: &Rc<PartitionTable>,
         intake: &Rc<Intake>,
         truncations: &Rc<Truncations>,
@@ -86,9 +86,9 @@ impl Resets {
         }))
     }
 
-    /// Runs as long as the shard does.
+    /// Runs for the lifetime of the shard.
     pub async fn run(self: Rc<Self>) {
-        executor::spawn_background(self.clone().go_rounds()).detach();
+        executor::spawn_background(self.clone().run_periodically()).detach();
         loop {
             while self.running.borrow().len() >= DOWNLOADS_AT_ONCE_MAX {
                 self.finished.wait().await;
@@ -104,12 +104,12 @@ impl Resets {
         }
     }
 
-    async fn go_rounds(self: Rc<Self>) {
+    async fn run_periodically(self: Rc<Self>) {
         loop {
             executor::sleep(ROUND).await;
             for partition in self.table.all() {
                 if partition.config().tiering.is_enabled && self.has_work(&partition) {
-                    self.queue.call(partition.id());
+                    self.queue.enqueue(partition.id());
                 }
                 executor::yield_if_needed().await;
             }
@@ -124,7 +124,7 @@ impl Resets {
     }
 
     fn wanted_reset(&self, partition: &HostedPartition) -> Option<WantedReset> {
-        let is_possible = !self.context.is_stopping() && !partition.health().is_being_cut();
+        let is_possible = !self.context.is_stopping() && !partition.health().is_truncating();
         let wanted = partition.wanted_reset(&self.context.newest_image(), self.context.me());
         wanted.filter(|_| is_possible)
     }
@@ -137,7 +137,7 @@ impl Resets {
         {
             if pointer() != Some(tried) {
                 // A later commit may have deleted the objects.
-                self.queue.call(id);
+                self.queue.enqueue(id);
             } else if partition.reset().is_first_failure() {
                 let is_leader = partition.follower().is_none();
                 tracing::warn!(topic = %partition.topic(), partition = %id.partition, is_leader, %error, "cannot load the state at the end of the remote log; retrying");

@@ -80,7 +80,7 @@ impl<'a> Acquirer<'a> {
     }
 
     async fn read_and_acquire(&mut self, holder: &Holder) -> Result<(), ShareError> {
-        // A successor may have confirmed acknowledgements that this state lacks.
+        // A newer leader may have accepted acknowledgements that this state lacks.
         self.share.partition().check_knows_end(self.context).await?;
         for read_count in 0.. {
             self.share.check_usable()?;

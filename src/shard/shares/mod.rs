@@ -4,7 +4,7 @@
 //! and the choice of records for a fetch (`acquirer`). `host` executes the commands.
 //! Must never know: the members of a group or their assignments.
 //! Runs on: the shard that leads the partition. It has no task or timer while no share group reads from it.
-//! After a crash: the coordinator has every confirmed acknowledgement. Locks are lost, so their records are delivered again.
+//! After a crash: the coordinator has every acknowledgement that was answered with success. Locks are lost, so their records are delivered again.
 
 mod acquirer;
 pub mod host;

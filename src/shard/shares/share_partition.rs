@@ -409,7 +409,7 @@ impl SharePartition {
         Some((window.version(), window.snapshot(self.leader_epoch)))
     }
 
-    /// The coordinator has confirmed the load in `round`, and has `version` if the round stored one.
+    /// Called when `round` succeeds: the coordinator has accepted the loaded state as current, and has stored `version` if there is one.
     pub fn on_succeeded(&self, round: Round, version: Option<u64>) {
         let was_awaited = self.wants_round();
         self.succeeded.set(round);

@@ -102,14 +102,14 @@ impl Fixture {
 
     async fn truncate(&mut self, to: i64) -> i64 {
         let parts = &self.shard.parts;
-        let turn = parts.hosting.turn().await;
+        let lock = parts.hosting.lock().await;
         parts
             .roles
             .resign(&self.partition, &PartitionError::NotLeader);
-        let cut = parts
+        let truncated = parts
             .truncator
-            .truncate_to(&self.partition, Offset(to), &turn);
-        let end = cut.await.unwrap();
+            .truncate_to(&self.partition, Offset(to), &lock);
+        let end = truncated.await.unwrap();
         self.partition = parts.table.get(self.partition.id()).unwrap();
         end.0
     }

@@ -263,7 +263,7 @@ impl Tiered {
     }
 
     fn count(&self, counter: Counter) -> u64 {
-        self.log.shard.figures.counter(counter)
+        self.log.shard.metrics.counter(counter)
     }
 }
 
@@ -406,7 +406,7 @@ fn consumers_share_downloads_and_prefetch_across_segments() {
                 let in_flight_bytes = tiered
                     .log
                     .shard
-                    .figures
+                    .metrics
                     .gauge(Gauge::RemoteDownloadsInFlightBytes);
                 most_in_flight_bytes = most_in_flight_bytes.max(in_flight_bytes);
                 executor::sleep(Duration::from_millis(1)).await;

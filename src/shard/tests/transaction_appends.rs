@@ -144,7 +144,7 @@ fn a_producer_does_not_expire_while_its_transaction_is_open() {
         };
         log.shard.apply(short_expiry).await;
         log.shard.pass(5).await;
-        log.shard.parts.retention.expire_everywhere().await;
+        log.shard.parts.retention.expire_all_partitions().await;
         let replica = log.partition.replica();
         let producers = replica.producers().active_producers();
         assert_eq!(producers.len(), 1);
@@ -162,7 +162,7 @@ fn write_caching_never_applies_to_transactional_batches_or_markers() {
             let replica = log.partition.replica();
             replica.log().marks().has_cached_writes()
         };
-        let written_bytes = || log.shard.figures.counter(Counter::DiskWriteBytes);
+        let written_bytes = || log.shard.metrics.counter(Counter::DiskWriteBytes);
         log.shard.produce(&log.partition, 10).await.unwrap();
         log.shard.pass(1).await;
         log.shard.produce(&log.partition, 10).await.unwrap();

@@ -22,7 +22,7 @@ enum Content {
 #[derive(Clone, Copy, Debug)]
 struct Batch {
     offset: i64,
-    /// `None`: not transactional.
+    /// `None` for a batch that is not transactional.
     producer: Option<i64>,
     content: Content,
 }
@@ -78,7 +78,7 @@ impl Model {
         });
     }
 
-    /// Checks that compaction was allowed to remove what `left` lacks, and removes it too.
+    /// Checks that compaction was allowed to remove the batches that are missing from `left`, and removes them from the model.
     fn follow_compaction(&mut self, left: &[RecordBatchHeader]) {
         let latest = |model: &Self| {
             let by_key = model

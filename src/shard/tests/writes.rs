@@ -106,7 +106,7 @@ fn roll_by_age_names_no_segment_before_the_name_of_the_last_one_is_synced() {
         });
         shard.configure(&partition, &[("retention.ms", "1")]).await;
         shard.pass(1).await;
-        shard.parts.retention.expire_everywhere().await;
+        shard.parts.retention.expire_all_partitions().await;
         shard.pass(1).await;
         assert!(partition.check_usable().is_err(), "the roll was tried");
         assert_eq!(file_count(&partition, ".log"), 1);

@@ -67,7 +67,7 @@ pub async fn commit(
     manifest.assert_invariants(attempt.previous);
     write_manifest(attempt, &manifest).await?;
     attempt
-        .persist(async || access.confirm_identity().await)
+        .persist(async || access.verify_identity().await)
         .await?;
     let kept: Vec<_> = kept.iter().map(|segment| segment.entry).collect();
     attempt.find_objects(&objects_of(&kept)).await?;

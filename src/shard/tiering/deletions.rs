@@ -115,7 +115,7 @@ async fn delete_objects(
 ) -> Result<(), StoreError> {
     let folder = Key::of_topic(access.context.image().cluster_id(), topic);
     access.await_right_to_delete().await;
-    access.confirm_identity().await?;
+    access.verify_identity().await?;
     let (mut after, mut result) = (None, Ok(()));
     loop {
         let listing = access.store.list(&folder, after.as_ref()).await?;
@@ -132,7 +132,7 @@ async fn delete_objects(
         after = listing.next;
         if after.is_none() {
             // Another store would have no objects either.
-            return result.and(access.confirm_identity().await);
+            return result.and(access.verify_identity().await);
         }
     }
 }

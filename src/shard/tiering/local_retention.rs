@@ -51,7 +51,7 @@ impl LocalRetention {
         })
     }
 
-    pub fn start_what_is_due(self: &Rc<Self>, partition: &Rc<HostedPartition>) {
+    pub fn start_due_work(self: &Rc<Self>, partition: &Rc<HostedPartition>) {
         let is_due = self.due_end(partition).is_some() || self.is_roll_due(partition);
         if !is_due || !self.running.borrow_mut().insert(partition.log_id()) {
             return;
@@ -92,7 +92,7 @@ impl LocalRetention {
             return (self.due_end(partition), Ok(()));
         }
         let _slot = self.searches.take().await;
-        if let Err(error) = self.access.confirm_identity().await {
+        if let Err(error) = self.access.verify_identity().await {
             return (None, Err(error));
         }
         let current_pointer = || {

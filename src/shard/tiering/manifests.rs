@@ -111,7 +111,7 @@ impl<'a> ManifestLoader<'a> {
         if !is_needed(&image, self.location.partition, part) {
             return Ok(false);
         }
-        self.access.confirm_identity().await?;
+        self.access.verify_identity().await?;
         self.access.put(&key, content).await?;
         Ok(true)
     }

@@ -79,9 +79,9 @@ impl Tiering {
         for partition in tiered {
             executor::yield_if_needed().await;
             self.retention.expire(&partition);
-            self.local_retention.start_what_is_due(&partition);
+            self.local_retention.start_due_work(&partition);
             if let Some(uploader) = self.uploader_of(&partition) {
-                let (lag, stall) = uploader.start_what_is_due();
+                let (lag, stall) = uploader.start_due_work();
                 partition.uploads().set_wait(stall);
                 remote_bytes += uploader
                     .log()

@@ -26,9 +26,9 @@ const GARBAGE_LISTS_MAX: usize = 4096;
 /// The objects that one task deletes at a time.
 const DELETIONS_IN_FLIGHT_MAX: usize = 16;
 
-/// The waits between attempts to confirm the store's identity. Another broker's new claim can reach the store before it reaches this
+/// The waits between attempts to verify the store's identity. Another broker's new claim can reach the store before it reaches this
 /// broker's metadata.
-const CONFIRM_WAITS_MS: [u64; 3] = [50, 250, 1_000];
+const IDENTITY_RETRY_WAITS_MS: [u64; 3] = [50, 250, 1_000];
 
 pub struct StoreAccess {
     pub context: Rc<ShardContext>,
@@ -95,8 +95,8 @@ impl StoreAccess {
     }
 
     /// Checks that the store is the cluster's right now, since a mount can disappear between two periodic checks.
-    pub async fn confirm_identity(&self) -> Result<(), StoreError> {
-        for wait_ms in CONFIRM_WAITS_MS {
+    pub async fn verify_identity(&self) -> Result<(), StoreError> {
+        for wait_ms in IDENTITY_RETRY_WAITS_MS {
             if self.store.standing().may_write() && is_own_store(&self.store, self).await? {
                 return Ok(());
             }

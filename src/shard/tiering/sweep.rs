@@ -97,7 +97,7 @@ async fn delete_garbage(
         }
         if !garbage.is_empty() && !std::mem::replace(&mut has_waited, true) {
             executor::sleep(READERS_GRACE).await;
-            access.confirm_identity().await?;
+            access.verify_identity().await?;
         }
         result = result.and(access.delete(&garbage).await);
         after = listing.next;

@@ -73,7 +73,7 @@ impl Uploader {
     }
 
     /// Starts a task if something is due. Returns the upload lag in bytes, and for how long uploads have been stalled.
-    pub fn start_what_is_due(self: &Rc<Self>) -> (u64, Duration) {
+    pub fn start_due_work(self: &Rc<Self>) -> (u64, Duration) {
         let (backlog, now) = (self.log.backlog(1), self.access.context.clock().monotonic());
         let since = self.waiting_since.get().unwrap_or(now);
         self.waiting_since

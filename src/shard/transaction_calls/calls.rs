@@ -24,7 +24,7 @@ use corelog_peer::transaction_message::{Verification, Verify};
 /// The requests for high watermarks that one caller has in flight.
 const HIGH_WATERMARKS_IN_FLIGHT_MAX: usize = 256;
 
-/// A clone sends over the same connections.
+/// Clones share the same connections.
 #[derive(Clone)]
 pub struct TransactionCalls(Rc<Routes>);
 
@@ -37,7 +37,7 @@ struct Routes {
     connection_count: Cell<u64>,
 }
 
-/// A request that is on its way.
+/// A request in flight.
 pub(super) enum Sent {
     Local(LocalCall),
     Remote(OneshotReceiver<Response>),
@@ -69,7 +69,7 @@ impl TransactionCalls {
         &self.0.context
     }
 
-    /// Completes when the request is on its way to `to`, which leads `partition`.
+    /// Completes when the request has been dispatched to `to`, which leads `partition`.
     pub(super) async fn send(
         &self,
         to: Destination,
@@ -88,7 +88,7 @@ impl TransactionCalls {
                 Sent::Failed
             };
         }
-        // The registration may still be that of an earlier start, with another number of shards.
+        // The broker's registration may be from before a restart, with a different shard count.
         let shard = context.router().owner_of(partition);
         if shard == context.router().me() {
             // A new task runs inside the call that spawns it, whose caller may hold a borrow that the command needs.
@@ -227,7 +227,7 @@ impl TransactionVerifier for TransactionCalls {
 }
 
 impl Sent {
-    /// `None`: the request may or may not have been executed.
+    /// Returns `None` if no response arrived. The request may or may not have been executed then.
     pub(super) async fn response(self) -> Option<Response> {
         match self {
             Self::Local(call) => Some(call.response().await),

@@ -31,7 +31,7 @@ pub struct LocalShards {
     execute: OnceCell<Box<dyn Fn(Command)>>,
 }
 
-/// A request that its shard has been given.
+/// A request that was dispatched to a shard of this broker.
 pub enum LocalCall {
     Verify(Call<Vec<TransactionReply>>),
     WriteMarkers {

@@ -39,7 +39,7 @@ impl TransactionHost {
         })
     }
 
-    /// This broker has begun to lead the partition. If it is one of `__transaction_state`, its ids are loaded in the background.
+    /// Called when this broker becomes the leader. For a partition of `__transaction_state`, loads the transactional ids in the background.
     pub fn on_elected(self: &Rc<Self>, partition: &Rc<HostedPartition>) {
         if partition.topic().as_str() != TRANSACTION_STATE_TOPIC {
             return;
@@ -54,7 +54,7 @@ impl TransactionHost {
         }
     }
 
-    /// This broker does not lead the partition any more, or not in the same epoch.
+    /// Called when this broker's leader epoch of the partition ends. Stops the partition's coordinator.
     pub fn on_resigned(&self, id: TopicPartition) {
         self.hosted.on_resigned(id);
     }

@@ -50,7 +50,7 @@ pub struct HostedTransactions {
 }
 
 impl HostedTransactions {
-    /// Serves at once if the log is empty, else after `load`.
+    /// The coordinator serves at once if the log is empty, and otherwise after `load`.
     pub fn start(
         context: &Rc<ShardContext>,
         intake: &Rc<Intake>,
@@ -80,13 +80,13 @@ impl HostedTransactions {
         self.tenure.context()
     }
 
-    /// Completes when the coordinator serves, or never will.
+    /// Completes when the coordinator is serving or the load is abandoned.
     pub async fn load(&self, loads: &Turns) {
         let context = self.context();
         let image = context.committed_image();
         let (now, judging) = (context.clock().monotonic(), context.judging_time());
         let replay = |header: &RecordBatchHeader, record: &Record<'_>| {
-            // WriteTxnMarkers can name this topic too.
+            // Skip control batches: a WriteTxnMarkers request can write a marker to this topic too.
             if header.attributes.is_control() {
                 return Ok(());
             }

@@ -33,20 +33,20 @@ use corelog_storage::log::LogId;
 use corelog_storage::segment::sealed_segment::SealedSegment;
 use corelog_writer::Background;
 
-/// How long a log is left alone whose compaction failed.
+/// How long the cleaner skips a log after its compaction has failed.
 const CLEANING_RETRY_MS: u64 = 10_000;
 
 /// A round that lasts longer is not keeping up, for example because each pass rewrites a large log. It stops slowing down for clients.
 const ROUND_OVERDUE_AFTER: Duration = Duration::from_secs(60);
 
-/// What the cleaner knows of a partition.
+/// The cleaner's state for one partition.
 #[derive(Default)]
 struct CleanerState {
-    /// `None` until the checkpoint was read.
+    /// The first dirty offset. `None` until the cleaner checkpoint has been read.
     first_dirty: Cell<Option<Offset>>,
-    /// After a failure: not before this.
+    /// The earliest time of the next attempt after a failure.
     retry_at: Cell<Monotonic>,
-    /// The base offset of the first dirty segment, and how old it is, where that was asked for.
+    /// The base offset of the first dirty segment, and the max timestamp of its first batch. Cached for `max.compaction.lag.ms`.
     dirty_since: Cell<Option<(Offset, TimestampMs)>>,
     expiring: Cell<Option<Expiring>>,
 }
@@ -55,7 +55,7 @@ pub struct Cleaner {
     context: Rc<ShardContext>,
     table: Rc<PartitionTable>,
     swapper: Rc<Swapper>,
-    /// Of the logs that were compacted ones at the last look.
+    /// The state of each log that could be compacted at the last check.
     states: RefCell<FxHashMap<LogId, Rc<CleanerState>>>,
     round_started: Cell<Monotonic>,
 }
@@ -75,7 +75,7 @@ impl Cleaner {
         })
     }
 
-    /// Runs as long as the shard does: a round every `log.cleaner.backoff.ms`.
+    /// Runs a round every `log.cleaner.backoff.ms`, until the shard stops.
     pub async fn run(self: Rc<Self>) {
         while !self.context.is_stopping() {
             executor::sleep(Duration::from_millis(
@@ -92,7 +92,7 @@ impl Cleaner {
         let mut has_cleaned = true;
         while std::mem::take(&mut has_cleaned) {
             for partition in self.due_logs().await {
-                // The log has changed while those before it were cleaned.
+                // Check the log again, because it may have changed while the earlier logs were cleaned.
                 if self.swapper.check_may_clean(&partition).is_ok()
                     && let Some(mut dirtiness) = self.dirtiness(&partition).await
                     && (!dirtiness.is_clean() || self.has_expired(&partition, &dirtiness))
@@ -156,7 +156,7 @@ impl Cleaner {
             .clone()
     }
 
-    /// `None` if it cannot be told now: the checkpoint does not read, or a segment is being sealed.
+    /// Returns `None` if the log has no sealed segment yet, its cleaner checkpoint cannot be read, or a segment is being sealed.
     async fn dirtiness(&self, partition: &HostedPartition) -> Option<Dirtiness> {
         let state = self.state(partition);
         if state.first_dirty.get().is_none() {
@@ -191,7 +191,7 @@ impl Cleaner {
             return None;
         }
         let active = log.active().base_offset();
-        // An offset from another time of this log is of no use.
+        // Ignore an offset beyond the active segment's base offset: it is left over from an earlier state of the log.
         let first_dirty = state.first_dirty.get().filter(|offset| *offset <= active);
         let first_dirty = first_dirty.unwrap_or(Offset::ZERO);
         partition.replication().set_compacted_end(first_dirty);
@@ -275,9 +275,9 @@ impl Cleaner {
                 tracing::info!(%topic, partition = %index, before_bytes, after_bytes, took_ms = took.as_millis() as u64, "compacted");
             }
             Err(CleaningError::Ended) => {
-                self.leave_alone(partition, self.context.config().cleaner_backoff_ms)
+                self.postpone_cleaning(partition, self.context.config().cleaner_backoff_ms)
             }
-            // Whatever it was: its files are gone with it.
+            // The partition is closed or the shard is stopping, so the error does not matter.
             Err(_) if is_gone => {}
             Err(error) => {
                 self.context.metrics().count(Counter::CleanerFailures, 1);
@@ -285,12 +285,12 @@ impl Cleaner {
                 if error.is_device_failure() {
                     partition.writer().log_dir().fail(&error);
                 }
-                self.leave_alone(partition, CLEANING_RETRY_MS);
+                self.postpone_cleaning(partition, CLEANING_RETRY_MS);
             }
         }
     }
 
-    fn leave_alone(&self, partition: &HostedPartition, ms: u64) {
+    fn postpone_cleaning(&self, partition: &HostedPartition, ms: u64) {
         let retry_at = self.context.clock().monotonic() + Duration::from_millis(ms);
         self.state(partition).retry_at.set(retry_at);
     }
@@ -301,18 +301,18 @@ impl Cleaner {
         partition: &Rc<HostedPartition>,
         dirtiness: Dirtiness,
     ) -> Result<(), CleaningError> {
-        // A start must not look for its recovery point in a segment that is replaced, so the point moves on to the active one.
+        // Move the recovery point to the active segment, so that a restart never looks for it in a replaced segment.
         partition
             .checkpoint()
             .await
             .map_err(|_| CleaningError::Ended)?;
-        let (budgets, large_bounds) = (self.context.budgets(), self.context.large_inflate_bounds());
+        let (budgets, large_bounds) = (self.context.budgets(), self.context.large_decompression_limits());
         let buffer_bytes = self
             .context
             .of_all_shards(self.context.memory().cleaner_key_bytes)
             .min(self.context.config().cleaner_dedupe_buffer_bytes);
         let mut map_bytes_max = buffer_bytes / usize::from(self.context.router().shard_count());
-        let (mut bounds, mut needs_large_bounds) = (self.context.inflate_bounds(), false);
+        let (mut bounds, mut needs_large_bounds) = (self.context.decompression_limits(), false);
         let mut first_dirty = dirtiness.first_dirty;
         let mut supervisor = async |work: Work| self.supervise(partition, work).await;
         'passes: loop {
@@ -461,13 +461,13 @@ impl Cleaner {
         partition: &Rc<HostedPartition>,
         first_dirty: Offset,
     ) -> Result<(), CleaningError> {
-        let turn = partition.directory().lock().await;
-        let turn = turn.ok_or(CleaningError::Ended)?;
+        let lock = partition.directory().lock().await;
+        let lock = lock.ok_or(CleaningError::Ended)?;
         self.swapper.check_may_clean(partition)?;
-        let written = turn
+        let written = lock
             .change(move |dir| checkpoint::write(dir, first_dirty))
             .await;
-        drop(turn);
+        drop(lock);
         self.state(partition).first_dirty.set(Some(first_dirty));
         written.map_err(CleaningError::from)
     }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use corelog_base::model::Offset;
 use corelog_io::clock::Monotonic;
 
-/// By when they are due. A broker that ends before leaves them to its next start.
+/// Ordered by due time. If the broker exits first, its next startup removes the files.
 #[derive(Debug, Default)]
 pub struct DeletedFiles {
     waiting: BTreeMap<(Monotonic, u64), DeletedSegment>,
@@ -25,14 +25,14 @@ impl DeletedFiles {
         self.next_number += 1;
     }
 
-    /// Those that are due at `now`, the longest due first.
+    /// Takes the segments that are due at `now`, the most overdue first.
     pub fn take_due(&mut self, now: Monotonic) -> Vec<DeletedSegment> {
         let later = self.waiting.split_off(&(now, u64::MAX));
         let due = std::mem::replace(&mut self.waiting, later);
         due.into_values().collect()
     }
 
-    /// Those of a directory that is renamed for its own deletion: another may have its name from now on.
+    /// Forgets the segments of a directory that was renamed for deletion, because a new partition may reuse the directory's name.
     pub fn forget(&mut self, directory: &Path) {
         self.waiting.retain(|_, it| it.directory != directory);
     }
@@ -59,7 +59,7 @@ mod tests {
     }
 
     #[test]
-    fn each_waits_for_its_own_time_in_whatever_order_they_came() {
+    fn segments_become_due_by_their_deadlines_regardless_of_insertion_order() {
         let at = |seconds| Monotonic::ZERO + Duration::from_secs(seconds);
         let mut files = DeletedFiles::default();
         files.push(at(60), segment(1));
@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn those_of_a_directory_that_is_deleted_itself_are_not_looked_for_any_more() {
+    fn the_segments_of_a_deleted_directory_are_forgotten() {
         let mut files = DeletedFiles::default();
         files.push(Monotonic::ZERO, segment(1));
         files.forget(Path::new("other"));

@@ -29,7 +29,7 @@ const RELEASE_STEP_BYTES: u64 = 128 << 10;
 
 /// Creates the reserve, or restores its size. On a full disk the reserve grows only to half of the free space, because other checkpoints and
 /// the metadata log need the rest. After an error, the next call tries again.
-pub async fn refill(log_dir: &LogDir, space: FileSystemSpace) {
+pub async fn restore(log_dir: &LogDir, space: FileSystemSpace) {
     let mut size_bytes = RESERVE_BYTES_MAX.min(space.total_bytes() / FILE_SYSTEM_DIVISOR);
     if log_dir.room() == Room::Full {
         size_bytes = size_bytes.min(space.free_bytes / 2 / RELEASE_STEP_BYTES * RELEASE_STEP_BYTES);
@@ -89,11 +89,11 @@ fn release_step(path: &Path) -> io::Result<bool> {
 
 /// Nothing is lost, because recovery would rebuild the indexes of these segments.
 async fn remove_indexes(partition: &HostedPartition, bases: Vec<Offset>) {
-    // Once the partition is gone its path may be another's.
-    let Some(turn) = partition.directory().lock().await else {
+    // Once the partition is closed, its path may belong to another partition.
+    let Some(lock) = partition.directory().lock().await else {
         return;
     };
-    let removed = turn.change(move |directory| {
+    let removed = lock.change(move |directory| {
         bases
             .iter()
             .try_for_each(|base| partition_files::remove_indexes(directory, *base))
@@ -127,7 +127,7 @@ mod tests {
             };
             let refilled_bytes = async || {
                 shard.disk.set_full(false);
-                refill(
+                restore(
                     context.log_dir(),
                     shard.parts.writers[0].check_space().await.unwrap(),
                 )
@@ -156,7 +156,7 @@ mod tests {
             };
             let now = context.clock().monotonic();
             context.log_dir().guard().set_room(Room::Full, now);
-            refill(context.log_dir(), space).await;
+            restore(context.log_dir(), space).await;
             let path = context.log_dir().path().join(RESERVE_FILE);
             assert_eq!(fs::metadata(path).unwrap().size_bytes(), 512 << 10);
         });

@@ -16,10 +16,10 @@ use corelog_peer::DiskReport;
 use corelog_storage::set_aside;
 use corelog_writer::Writer;
 
-/// How often the log directory's file system is looked at.
+/// How often the free space of the log directory's file system is measured.
 const DISK_GUARD_MS: u64 = 500;
 
-/// The set-aside files are counted, and the reserve for deletions is refilled, at one in this many measurements.
+/// Once in this many measurements, the set-aside files are counted and the reserve for deletions is restored.
 const FILE_CHECK_INTERVAL: u64 = 10;
 
 /// How long a report waits for the other shards. The disk guard is not refreshed meanwhile.
@@ -38,7 +38,7 @@ impl DiskWatch {
         }
     }
 
-    /// Runs as long as the shard does. `replica_sizes` collects the sizes of the replicas of all shards.
+    /// Runs for the lifetime of the shard. `replica_sizes` collects the sizes of the replicas of all shards.
     pub async fn run(self, replica_sizes: impl AsyncFn() -> Vec<(TopicPartition, u64)>) {
         let (healing, log_dirs) = (self.context.cluster().healing(), self.context.log_dirs());
         let reporter = LogDirReporter::new(&self.context);
@@ -74,7 +74,7 @@ impl DiskWatch {
             if round.is_multiple_of(FILE_CHECK_INTERVAL) {
                 self.count_set_aside_files().await;
                 for (index, space) in spaces {
-                    deletion_reserve::refill(log_dirs.get(index), space).await;
+                    deletion_reserve::restore(log_dirs.get(index), space).await;
                 }
                 // Deletions and cancelled moves do not wait for a save.
                 let _repeated_later = log_dirs.save().await;
@@ -130,7 +130,7 @@ mod tests {
     use corelog_writer::disk_guard::Room;
 
     #[test]
-    fn produce_is_refused_while_the_disk_is_full_and_taken_again_after() {
+    fn produce_is_refused_while_the_disk_is_full_and_accepted_again_afterwards() {
         TestShard::run(async |shard| {
             let partition = shard.create("t", &[]).await;
             let _watch = executor::spawn_local(

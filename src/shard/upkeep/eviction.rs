@@ -1,4 +1,4 @@
-//! Removes segments that the remote store has from the disk. The log start offset stays where it is.
+//! Deletes local segments that have been uploaded to the remote store. The log start offset does not change.
 //!
 //! ```text
 //! the recovery point has left the segments
@@ -110,7 +110,7 @@ impl Evictor {
         drop_unstored_prefix(partition, context, &self.retention);
         self.retention.delete_files(partition, &evicted).await;
         if has_forgotten {
-            // This removes their `.txnindex` files. If it fails, the next checkpoint does.
+            // The checkpoint removes the evicted segments' `.txnindex` files. If it fails, the next checkpoint removes them.
             drop(partition.checkpoint().await);
         }
         Ok(evicted.len())
@@ -133,8 +133,8 @@ impl Evictor {
         end: Offset,
         producers: &[u8],
     ) -> Result<Vec<Rc<SealedSegment>>, StateError> {
-        let turn = partition.directory().lock().await;
-        let turn = turn.ok_or_else(|| partition.why_gone())?;
+        let lock = partition.directory().lock().await;
+        let lock = lock.ok_or_else(|| partition.why_gone())?;
         partition.check_usable()?;
         // Tiered storage may have been switched off meanwhile.
         if self.new_local_start(partition, end) != Some(end) {
@@ -152,7 +152,7 @@ impl Evictor {
                 producers: producers.to_vec(),
             }
         };
-        let written = turn.change(move |dir| start.write(dir)).await;
+        let written = lock.change(move |dir| start.write(dir)).await;
         partition.check_usable()?;
         written?;
         Ok(partition.log_mut().evict_below(end))

@@ -26,7 +26,7 @@ impl Remover {
         })
     }
 
-    /// These segments of `directory` were renamed for their deletion.
+    /// Schedules the removal of segments in `directory` whose files were already renamed for deletion.
     pub fn remove_after(&self, delay: Duration, directory: &Path, base_offsets: Vec<Offset>) {
         let due = self.context.clock().monotonic() + delay;
         for base_offset in base_offsets {
@@ -40,12 +40,12 @@ impl Remover {
         }
     }
 
-    /// The directory goes as a whole, and another may have its name from now on.
+    /// Cancels the removals in a directory that is deleted as a whole, because a new partition may reuse its name.
     pub fn forget(&self, directory: &Path) {
         self.waiting.borrow_mut().forget(directory);
     }
 
-    /// Removes the files whose delay is over; all of them where space is short.
+    /// Removes the files whose delay has passed. If a disk is short of space, removes all its waiting files.
     pub fn remove_due(&self) {
         let mut files = self.waiting.borrow_mut();
         let log_dirs = self.context.log_dirs();
@@ -92,7 +92,7 @@ mod tests {
         TestShard::run(async |shard| {
             let partition = shard.create("t", &[("retention.bytes", "1")]).await;
             shard.fill_segments(&partition, 2).await;
-            shard.parts.retention.expire_everywhere().await;
+            shard.parts.retention.expire_all_partitions().await;
             shard.pass(1).await;
             for (room, left_count) in [(Room::Free, 1), (Room::Reserve, 0)] {
                 shard.set_room(room);

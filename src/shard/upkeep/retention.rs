@@ -34,22 +34,22 @@ use corelog_storage::segment::sealed_segment::SealedSegment;
 use corelog_writer::disk_guard::Room;
 use corelog_writer::log_dir::LogDir;
 
-/// How often what is due is looked for while the disk guard refuses produce, if `log.retention.check.interval.ms` is longer.
+/// While a disk is short of space, retention runs at least this often, even if `log.retention.check.interval.ms` is longer.
 const GUARDED_RETENTION_MS: u64 = 5_000;
 
-/// How long a deletion that finds no room for its checkpoint waits before it tries again.
+/// How long a deletion waits before it retries a checkpoint that failed for lack of space or other resources.
 const DELETION_RETRY_MS: u64 = 1_000;
 
-/// How long DeleteRecords of a replicated partition waits. After that: REQUEST_TIMED_OUT, and it may still happen.
-const START_AWAITS_CONTROLLER: Duration = Duration::from_secs(10);
+/// How long DeleteRecords on a replicated partition waits for the controller. It then gets REQUEST_TIMED_OUT, but may still take effect.
+const DELETE_RECORDS_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub struct Retention {
     context: Rc<ShardContext>,
     table: Rc<PartitionTable>,
     remover: Rc<Remover>,
-    /// The logs of which a task deletes what is due.
+    /// The logs for which a deletion task is running.
     deleting: RefCell<FxHashSet<LogId>>,
-    /// The logs whose oldest segment had a timestamp in the future at the last look.
+    /// The logs whose oldest segment had a timestamp in the future at the last retention check.
     held_by_future: RefCell<FxHashSet<LogId>>,
     is_follower_short_of_space: Cell<bool>,
 }
@@ -70,7 +70,7 @@ impl Retention {
         })
     }
 
-    /// How long after one look for what is due the next one follows.
+    /// The interval between two retention checks.
     pub fn interval(&self) -> Duration {
         let interval_ms = self.context.config().retention_check_interval_ms;
         Duration::from_millis(match self.context.log_dirs().least_room(LogDir::room) {
@@ -88,15 +88,15 @@ impl Retention {
         self.deleting.borrow().contains(&partition.log_id())
     }
 
-    /// Forgets the producers that have expired, and begins to delete what is due, in every partition.
-    pub async fn expire_everywhere(self: &Rc<Self>) {
+    /// The retention check: in every partition, forgets expired producers and starts to delete expired segments.
+    pub async fn expire_all_partitions(self: &Rc<Self>) {
         let expiry = self.context.producer_expiry();
-        let told = self.held_by_future.take();
+        let warned = self.held_by_future.take();
         let mut starts = Vec::new();
         for partition in self.table.all() {
             executor::yield_if_needed().await;
             partition.producers_mut().expire(expiry);
-            self.tell_of_future(&partition, &told);
+            self.warn_of_future_timestamp(&partition, &warned);
             if partition.config().tiering.is_enabled && self.context.store().is_none() {
                 let topic = partition.topic();
                 tracing::error!(%topic, "the topic is tiered, but this broker has no remote store: set remote.log.storage.system.enable");
@@ -170,7 +170,7 @@ impl Retention {
             offset
         };
         if partition.replication().is_replicated() {
-            return self.delete_everywhere(&partition, start).await;
+            return self.delete_on_all_replicas(&partition, start).await;
         }
         partition.log_mut().plan_start(start);
         let bases = {
@@ -190,8 +190,8 @@ impl Retention {
         Ok(start)
     }
 
-    /// Completes when the image has the start, which every copy takes from there.
-    async fn delete_everywhere(
+    /// Asks the controller to raise the log start offset. Completes when the metadata image has the new offset, which all replicas then adopt.
+    async fn delete_on_all_replicas(
         &self,
         partition: &HostedPartition,
         start: Offset,
@@ -201,7 +201,7 @@ impl Retention {
         });
         self.ask_for_start(partition, start);
         let over = partition.until(|it| start_of(it) >= start || it.leader_epoch() != epoch);
-        executor::timeout(START_AWAITS_CONTROLLER, over)
+        executor::timeout(DELETE_RECORDS_TIMEOUT, over)
             .await
             .map_err(|_| PartitionError::TimedOut)??;
         Some(start_of(partition))
@@ -253,10 +253,10 @@ impl Retention {
 
     fn ask_for_start(&self, partition: &HostedPartition, start: Offset) {
         partition.replication().want_start(start);
-        self.context.reviews().call(partition.id());
+        self.context.reviews().enqueue(partition.id());
     }
 
-    /// The image says that a replicated log starts here. A follower goes no further than it knows its log to be the leader's.
+    /// Adopts the log start offset from the metadata. A follower stops at its high watermark, because later records may differ from the leader's.
     pub fn follow_start(self: &Rc<Self>, partition: &Rc<HostedPartition>, start: Offset) {
         let mut replica = partition.replica_mut();
         let start = start.min(if replica.leader().is_ok() {
@@ -309,7 +309,7 @@ impl Retention {
         }
     }
 
-    /// Takes the segments that are due out of the log and deletes their files, in the background; one such task for each partition.
+    /// Removes the expired segments from the log and deletes their files, in a background task. Each partition has at most one such task.
     fn delete_due_segments(self: &Rc<Self>, partition: &Rc<HostedPartition>) {
         if self.is_deleting(partition) || !self.has_due(partition) {
             return;
@@ -317,7 +317,7 @@ impl Retention {
         self.deleting.borrow_mut().insert(partition.log_id());
         let (retention, partition) = (self.clone(), partition.clone());
         executor::spawn_background(async move {
-            // DeleteRecords may make more due meanwhile.
+            // DeleteRecords may raise the log start offset again meanwhile.
             while retention.has_due(&partition) && retention.delete_due(&partition).await {}
             retention.deleting.borrow_mut().remove(&partition.log_id());
             partition.changes().notify();
@@ -358,7 +358,7 @@ impl Retention {
         DueSegments::of(replica.log(), rules, below, self.context.judging_time())
     }
 
-    /// One round; false where it came to nothing, so that the next look tries again.
+    /// Runs one round of deletion. Returns false if it deleted nothing; the next retention check then tries again.
     async fn delete_due(&self, partition: &Rc<HostedPartition>) -> bool {
         let is_roll_due = || self.due(partition).is_active_due() || self.is_roll_overdue(partition);
         partition.writer().roll_if(is_roll_due).await;
@@ -373,13 +373,13 @@ impl Retention {
         self.count_deleted(due.reasons(), &dropped);
         self.delete_files(partition, &dropped).await;
         if has_forgotten {
-            // This removes their `.txnindex` files. If it fails, the next checkpoint does.
+            // The checkpoint removes the deleted segments' `.txnindex` files. If it fails, the next checkpoint removes them.
             drop(partition.checkpoint().await);
         }
         true
     }
 
-    /// Completes when the planned start would survive a crash; false where it never will. `bases` are the segments that lie below it.
+    /// Checkpoints the planned log start offset, and retries during a shortage. Returns whether it succeeded. `bases` are the segments below it.
     async fn store_start(&self, partition: &Rc<HostedPartition>, bases: &[Offset]) -> bool {
         loop {
             match deletion_reserve::checkpoint(partition, bases.to_vec()).await {
@@ -414,15 +414,15 @@ impl Retention {
         } else {
             tracing::info!(%topic, partition = %index, segments = dropped.len(), log_start = %start, "deleting old segments");
         }
-        let Some(turn) = partition.directory().lock().await else {
+        let Some(lock) = partition.directory().lock().await else {
             return;
         };
 
         let bases = bases_of(dropped);
-        let renamed = turn.change(move |directory| {
+        let renamed = lock.change(move |directory| {
             bases.iter().try_for_each(|base| {
                 match partition_files::rename_deleted(directory, *base) {
-                    // A longer name may need a block of the directory's, and on a full disk there is none: so without the delay.
+                    // The longer file name may need a new directory block, which a full disk lacks. Remove the files at once instead.
                     Err(error) if error.is_disk_full() => {
                         partition_files::remove_segment(directory, *base)
                     }
@@ -431,11 +431,11 @@ impl Retention {
             })
         });
         let renamed = renamed.await;
-        drop(turn);
+        drop(lock);
         if let Err(error) = renamed {
             tracing::warn!(%error, "cannot delete old segments; retrying at the next start");
         }
-        // The disk may have too little for a segment while the guard sees room.
+        // The disk may lack the space for a new segment although the disk guard still reports free space.
         let delay = match partition.writer().status().is_out_of_space {
             true => Duration::ZERO,
             false => Duration::from_millis(partition.config().file_delete_delay_ms),
@@ -460,12 +460,12 @@ impl Retention {
         }
     }
 
-    /// Says once that a timestamp in the future keeps a log from being deleted by age.
-    fn tell_of_future(&self, partition: &HostedPartition, told: &FxHashSet<LogId>) {
+    /// Warns once if a timestamp in the future blocks time-based retention of the log.
+    fn warn_of_future_timestamp(&self, partition: &HostedPartition, warned: &FxHashSet<LogId>) {
         let has_limit = topic_rules(partition).ms.is_some();
         let newest = oldest_newest(partition.replica().log());
         let is_future = has_limit && newest > self.context.clock().now();
-        if is_future && !told.contains(&partition.log_id()) {
+        if is_future && !warned.contains(&partition.log_id()) {
             let (topic, index) = (partition.topic(), partition.id().partition);
             tracing::warn!(%topic, partition = %index, timestamp = %newest, "the oldest segment has a timestamp in the future; time-based retention deletes \
                  nothing until retention.ms after that timestamp");
@@ -476,7 +476,7 @@ impl Retention {
     }
 }
 
-/// Kafka's rule: without the policy `delete` nothing goes by age or size.
+/// The topic's retention limits. As in Kafka, they apply only if `cleanup.policy` includes `delete`.
 pub(crate) fn topic_rules(partition: &HostedPartition) -> RetentionRules {
     let config = partition.config();
     let deletes = config.cleanup_policy.delete;
@@ -503,18 +503,18 @@ mod tests {
     }
 
     #[test]
-    fn a_new_start_is_shown_only_when_it_is_stored() {
+    fn a_new_log_start_offset_is_visible_only_after_it_is_checkpointed() {
         TestShard::run(async |shard| {
             let partition = shard.create("t", &[("retention.bytes", "1")]).await;
             shard.fill_segments(&partition, 3).await;
-            let turn = partition.directory().lock().await;
-            shard.parts.retention.expire_everywhere().await;
+            let lock = partition.directory().lock().await;
+            shard.parts.retention.expire_all_partitions().await;
             shard.pass(5).await;
             assert_eq!(
                 (start(&partition), file_count(&partition, ".log")),
                 (Offset(0), 3)
             );
-            drop(turn);
+            drop(lock);
             shard.pass(5).await;
             assert_eq!(
                 (start(&partition), file_count(&partition, ".log")),
@@ -525,13 +525,13 @@ mod tests {
     }
 
     #[test]
-    fn a_log_that_has_expired_as_a_whole_continues_at_its_end() {
+    fn a_fully_expired_log_continues_at_its_log_end_offset() {
         TestShard::run(async |shard| {
             let partition = shard.create("t", &[("retention.ms", "10000")]).await;
             shard.produce(&partition, 10).await.unwrap();
             for expected in [0, 1] {
                 shard.pass(6).await;
-                shard.parts.retention.expire_everywhere().await;
+                shard.parts.retention.expire_all_partitions().await;
                 shard.pass(1).await;
                 assert_eq!(start(&partition), Offset(expected));
             }
@@ -545,7 +545,7 @@ mod tests {
             let partition = shard.create("t", &[]).await;
             shard.produce(&partition, 10).await.unwrap();
             shard.add_silent_follower(&partition).await;
-            let _unconfirmed = shard.produce(&partition, 10);
+            let _unacknowledged = shard.produce(&partition, 10);
             let delete = |before| shard.parts.retention.delete_before(partition.id(), before);
             assert!(delete(DeleteBefore::Offset(Offset(2))).await.is_err());
             assert_eq!(

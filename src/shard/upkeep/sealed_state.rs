@@ -110,9 +110,9 @@ pub(super) async fn producers_at(
         state.transactions_mut().on_recovered(offset);
         state.transactions_mut().aborted_mut().forget_below(offset);
         let snapshot = RollSnapshot::take(&state, offset, partition.replica().log().epochs());
-        let turn = partition.directory().lock().await;
-        let turn = turn.ok_or_else(|| partition.why_gone())?;
-        if let Err(error) = turn.change(move |dir| snapshot.write(dir)).await {
+        let lock = partition.directory().lock().await;
+        let lock = lock.ok_or_else(|| partition.why_gone())?;
+        if let Err(error) = lock.change(move |dir| snapshot.write(dir)).await {
             tracing::debug!(%error, "cannot store a rebuilt producer snapshot");
         }
     }

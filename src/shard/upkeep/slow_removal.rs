@@ -19,19 +19,19 @@ enum Step {
     Truncated {
         freed_bytes: u64,
     },
-    /// The file's removal frees the rest.
+    /// The file needs no further truncation. Removing it frees the rest.
     Last {
         freed_bytes: u64,
     },
 }
 
-/// Truncates a file that is about to be removed, until little is left of it. A reader then finds the file's end, and looks for the records
-/// elsewhere. Does nothing if the file is small, missing or has a second name. Stops when space is short, so that the rest goes at once.
+/// Truncates a file step by step before its removal. A concurrent reader hits the end of the file, and looks for the records elsewhere. Does
+/// nothing if the file is small, missing or hard-linked. Stops when disk space is short, so that the removal frees the rest at once.
 pub(super) async fn shrink(path: PathBuf, context: &ShardContext) -> io::Result<()> {
     let log_dir = context.log_dirs().containing(&path);
     while log_dir.room() == Room::Free {
         let file = path.clone();
-        let step = blocking::run(move || cut(&file)).await?;
+        let step = blocking::run(move || truncate_step(&file)).await?;
         let (Step::Truncated { freed_bytes } | Step::Last { freed_bytes }) = step;
         context.disk().pace(Background::Deletion, freed_bytes).await;
         if matches!(step, Step::Last { .. }) {
@@ -41,7 +41,7 @@ pub(super) async fn shrink(path: PathBuf, context: &ShardContext) -> io::Result<
     Ok(())
 }
 
-/// The same for each file of a directory that is about to be removed.
+/// Calls `shrink` for each file of a directory that is about to be removed.
 async fn shrink_all(directory: PathBuf, context: &ShardContext) -> io::Result<()> {
     let list = move || -> io::Result<Vec<PathBuf>> {
         let entries = fs::read_dir(&directory)?;
@@ -53,10 +53,10 @@ async fn shrink_all(directory: PathBuf, context: &ShardContext) -> io::Result<()
     Ok(())
 }
 
-/// Removes a directory that is no partition's any more, with all that is in it. What cannot be removed stays until the next start.
+/// Recursively removes a directory that no longer belongs to a partition. Files that cannot be removed stay until the next startup.
 pub async fn remove_directory(path: PathBuf, context: &ShardContext) {
     if context.log_dirs().containing(&path).failure().is_some() {
-        // Its new name may not be synced. Back under its old name and without its id, it would pass for the next topic's.
+        // The rename may not be synced. If a power loss restored the old name without the topic id file, a recreated topic would adopt it.
         return;
     }
     let shown = path.display().to_string();
@@ -68,14 +68,14 @@ pub async fn remove_directory(path: PathBuf, context: &ShardContext) {
     }
 }
 
-fn cut(path: &Path) -> io::Result<Step> {
+fn truncate_step(path: &Path) -> io::Result<Step> {
     let nothing = Step::Last { freed_bytes: 0 };
     let file = match File::options().write(true).open(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(nothing),
         opened => opened?,
     };
     let metadata = file.metadata()?;
-    // The file's other name still needs the bytes.
+    // Never truncate a hard-linked file: its other name still needs the bytes.
     if !metadata.is_file() || metadata.link_count() != 1 {
         return Ok(nothing);
     }
@@ -135,7 +135,7 @@ mod tests {
             .set_len(3 * REMOVAL_STEP_BYTES)
             .unwrap();
         std::fs::hard_link(&kept, &deleted).unwrap();
-        assert_eq!(cut(&deleted).unwrap(), Step::Last { freed_bytes: 0 });
+        assert_eq!(truncate_step(&deleted).unwrap(), Step::Last { freed_bytes: 0 });
         assert_eq!(size(&kept), 3 * REMOVAL_STEP_BYTES);
     }
 }

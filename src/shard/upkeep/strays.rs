@@ -16,16 +16,16 @@ use corelog_metadata::MetadataImage;
 use corelog_storage::directory::partition_dir::{Removal, RemovedDirName};
 use corelog_storage::directory::partition_directory::Identity;
 
-/// How long a stray directory waits that could not be looked into.
+/// How long to wait before checking a stray directory again after an I/O error.
 const STRAY_RETRY_MS: u64 = 10_000;
 
-/// Stray directories that the line about them names; of the others it says how many there are.
+/// The most stray directories that the log message names. It only counts the others.
 const STRAYS_NAMED_MAX: usize = 8;
 
-/// Those that wait for their removal. A broker that ends before leaves them to its next start.
+/// The stray directories that wait for removal. If the broker exits first, its next startup finds them again.
 #[derive(Debug, Default)]
 struct StrayDirectories {
-    /// In the order in which they are due.
+    /// Ordered by due time.
     waiting: Vec<(Monotonic, PathBuf)>,
 }
 
@@ -55,12 +55,12 @@ impl Strays {
         })
     }
 
-    /// Has stray directories removed when their time has come.
+    /// Schedules the removal of stray directories after `file.delete.delay.ms`.
     pub fn remove_later(&self, paths: Vec<PathBuf>) {
         if paths.is_empty() {
             return;
         }
-        // They have no topic whose setting would count: the default of all topics does.
+        // A stray directory has no topic, so the broker's default delay applies.
         let defaults = self.context.config().topic_config(&Overrides::default());
         let delay_ms = defaults.map_or(u64::MAX, |defaults| defaults.file_delete_delay_ms);
         let due = self.context.clock().monotonic() + Duration::from_millis(delay_ms);
@@ -81,7 +81,7 @@ impl Strays {
         executor::spawn_background(async move {
             for path in due {
                 let (stray, image) = (path.clone(), image.clone());
-                match blocking::run(move || is_of_no_topic(&stray, &image)).await {
+                match blocking::run(move || belongs_to_no_topic(&stray, &image)).await {
                     Ok(true) => slow_removal::remove_directory(path, &strays.context).await,
                     Ok(false) => {
                         tracing::warn!(path = %path.display(), "keeping a stray directory: it may hold records of an existing topic");
@@ -98,8 +98,9 @@ impl Strays {
     }
 }
 
-/// Whether nobody can miss it: it is a removed replica's, its id is that of no topic, or it has none. Directories that somebody confused still have theirs.
-fn is_of_no_topic(stray: &Path, image: &MetadataImage) -> Result<bool, FileError> {
+/// Whether the directory is safe to remove: it is a removed replica's, or its topic id is missing or belongs to no topic. A directory that
+/// an operator has mixed up still has its topic id, and is kept.
+fn belongs_to_no_topic(stray: &Path, image: &MetadataImage) -> Result<bool, FileError> {
     let name = stray.file_name().map(|name| name.to_string_lossy());
     let Some(name) = name.and_then(|name| RemovedDirName::parse(&name)) else {
         return Ok(false);
@@ -116,7 +117,7 @@ fn is_of_no_topic(stray: &Path, image: &MetadataImage) -> Result<bool, FileError
     })
 }
 
-/// One line for all of them: the operator is told what goes, and when.
+/// Logs one message that tells the operator which stray directories will be removed, and when.
 pub fn tell_of_strays(strays: &[PathBuf]) {
     let name = |path: &Path| {
         path.file_name()
@@ -148,7 +149,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_goes_when_it_is_due() {
+    fn each_stray_directory_is_removed_when_it_is_due() {
         let at = |seconds| Monotonic::ZERO + Duration::from_secs(seconds);
         let mut strays = StrayDirectories::default();
         for (due, path) in [(60, "c"), (5, "a"), (5, "b")] {

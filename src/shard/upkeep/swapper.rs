@@ -55,27 +55,27 @@ impl Swapper {
         may.then_some(()).ok_or(CleaningError::Ended)
     }
 
-    /// Puts a cleaned segment in the place of its group: on disk, then for whoever reads from here on.
+    /// Replaces the segments of `group` with the cleaned segment: first on disk, and then in the log that readers see.
     pub async fn replace(
         &self,
         partition: &Rc<HostedPartition>,
         group: &SegmentGroup,
         cleaned: CleanedSegment,
     ) -> Result<(), CleaningError> {
-        let turn = partition.directory().lock().await;
-        let turn = turn.ok_or(CleaningError::Ended)?;
-        // Retention may have been faster.
+        let lock = partition.directory().lock().await;
+        let lock = lock.ok_or(CleaningError::Ended)?;
+        // Retention may have deleted some of the segments meanwhile.
         let has_begun =
             self.check_may_clean(partition).is_ok() && partition.log_mut().begin_swap(group);
         if !has_begun {
-            drop(turn);
+            drop(lock);
             self.discard(partition, group).await;
             return Err(CleaningError::Ended);
         }
         let index_tail = cleaned.index_tail();
         let active = partition.replica().log().active().base_offset();
         let is_last = group.next_offset() == active;
-        let stored = turn.change(move |dir| {
+        let stored = lock.change(move |dir| {
             // Recovery takes a gap in the last file for damage, and a roll may have failed to create the active segment's file.
             if is_last {
                 partition_files::create_if_missing(dir, active)?;
@@ -84,28 +84,28 @@ impl Swapper {
             index_tail.write_with_suffix(dir, CLEANED_SUFFIX)
         });
         if let Err(error) = stored.await {
-            // Before the clean-up, during which another sync of the directory could report success.
+            // Take the log directory offline before the clean-up, during which another sync of the directory could wrongly report success.
             if error.is_of_a_broken_disk() && !partition.is_gone() {
                 partition.writer().log_dir().fail(&error);
             }
-            self.give_up_swap(partition, group, turn).await;
+            self.give_up_swap(partition, group, lock).await;
             return Err(error.into());
         }
-        let swap = Arc::new(Swap::new(turn.path(), &group.base_offsets()));
+        let swap = Arc::new(Swap::new(lock.path(), &group.base_offsets()));
         let mut taken = 0;
-        // This leaves the old files alone, so on a full disk they just stay.
+        // These steps do not touch the old files, so the swap can still be abandoned on a full disk.
         let decided = self
-            .swap(partition, &turn, &swap, &mut taken, Swap::DECIDING_STEPS)
+            .swap(partition, &lock, &swap, &mut taken, Swap::DECIDING_STEPS)
             .await;
         if let Err(error) = decided {
             if error.shortage().is_some() && Swap::is_undecided(taken) {
-                self.give_up_swap(partition, group, turn).await;
+                self.give_up_swap(partition, group, lock).await;
             } else {
                 partition.writer().fail(&error);
             }
             return Err(error.into());
         }
-        // From here on nobody opens the old files any more; who wants to read them waits for the cleaned one.
+        // From here on, the old files cannot be opened. Their readers wait for the cleaned segment.
         let log = partition.log_id();
         for segment in group.segments() {
             self.context
@@ -115,8 +115,8 @@ impl Swapper {
             segment.retire().await;
         }
         let replaced = group.base_offsets();
-        let linked = turn.change(move |directory| {
-            // Without the second name its space is freed at once, which is all.
+        let linked = lock.change(move |directory| {
+            // The hard link lets the old file be removed gradually. If linking fails, the swap just frees the space at once.
             let is_linked = |base_offset: &Offset| {
                 matches!(
                     partition_files::link_deleted(directory, *base_offset),
@@ -128,26 +128,26 @@ impl Swapper {
         let linked = linked.await;
         let step_count = swap.steps().len();
         if let Err(error) = self
-            .swap(partition, &turn, &swap, &mut taken, step_count)
+            .swap(partition, &lock, &swap, &mut taken, step_count)
             .await
         {
             if error.shortage().is_some() && self.context.is_stopping() {
-                // The next start takes the steps that are left.
+                // The next startup completes the swap.
                 return Err(CleaningError::Ended);
             }
-            // How far it came is only known to the next start.
+            // Only the next startup can find out how far the swap got.
             partition.writer().fail(&error);
             return Err(error.into());
         }
         self.remover
-            .remove_after(Duration::ZERO, turn.path(), linked);
+            .remove_after(Duration::ZERO, lock.path(), linked);
         let removed_bytes = group.size_bytes().saturating_sub(cleaned.size.0);
         partition.writer().on_removed(removed_bytes);
         partition.log_mut().end_swap(group, Some(cleaned));
         partition.changes().notify();
-        drop(turn);
+        drop(lock);
         if !partition.writer().status().is_active {
-            // Nobody puts it to rest again.
+            // The partition is already idle, so the writer will not release this memory.
             partition.log_mut().release_memory();
         }
         for segment in group.segments() {
@@ -157,19 +157,19 @@ impl Swapper {
         Ok(())
     }
 
-    /// Takes the steps of the swap `until` so many are taken, and waits for descriptors where one needs them and there are none.
+    /// Runs the steps of the swap until `taken` reaches `until`. Retries a step that fails for lack of file descriptors or other resources.
     async fn swap(
         &self,
         partition: &HostedPartition,
-        turn: &DirectoryLock,
+        lock: &DirectoryLock,
         swap: &Arc<Swap>,
         taken: &mut usize,
         until: usize,
     ) -> Result<(), FileError> {
-        let mut is_told = false;
+        let mut has_warned = false;
         loop {
             let (steps, mut taken_now) = (swap.clone(), *taken);
-            let run = turn.change(move |_| {
+            let run = lock.change(move |_| {
                 let result = steps.run_on(&mut taken_now, until);
                 (taken_now, result)
             });
@@ -184,11 +184,11 @@ impl Swapper {
             };
             match result {
                 Err(error) if may_pass && !self.context.is_stopping() && !partition.is_gone() => {
-                    if !is_told {
+                    if !has_warned {
                         tracing::warn!(%error, "cannot replace old segments with compacted ones yet");
-                        is_told = true;
+                        has_warned = true;
                     }
-                    // Those who wait for this turn's end are told, since it may take long.
+                    // Reject the parked batches, which may be waiting for the directory lock, because the shortage may last long.
                     let why = PartitionError::Shortage(Arc::new(error.into()));
                     self.replies.refuse_parked(partition, &why);
                     self.context.metrics().count(Counter::ShortageRetries, 1);
@@ -199,32 +199,32 @@ impl Swapper {
         }
     }
 
-    /// The old files stay, and what was cleaned goes.
+    /// Abandons the swap: keeps the old segments and removes the cleaned one.
     async fn give_up_swap(
         &self,
         partition: &Rc<HostedPartition>,
         group: &SegmentGroup,
-        turn: DirectoryLock,
+        lock: DirectoryLock,
     ) {
         partition.log_mut().end_swap(group, None);
-        drop(turn);
+        drop(lock);
         self.discard(partition, group).await;
     }
 
-    /// Removes what was cleaned of a group and is not to take its place.
+    /// Removes the cleaned segment of `group` without swapping it in.
     pub async fn discard(&self, partition: &Rc<HostedPartition>, group: &SegmentGroup) {
         self.context
             .files()
             .close(group.cleaned_key(partition.log_id()));
-        let Some(turn) = partition.directory().lock().await else {
+        let Some(lock) = partition.directory().lock().await else {
             return;
         };
         let base_offset = group.base_offset();
-        let removed = turn.change(move |directory| swap::remove_cleaned(directory, base_offset));
+        let removed = lock.change(move |directory| swap::remove_cleaned(directory, base_offset));
         if let Err(error) = removed.await {
             tracing::warn!(%error, "cannot remove unused compaction output; it remains until the next start");
         }
-        drop(turn);
+        drop(lock);
     }
 }
 
@@ -248,7 +248,7 @@ mod tests {
             shard
                 .pass(shard.parts.context.config().cleaner_backoff_ms / 1_000)
                 .await;
-            while shard.figures.counter(Counter::CleanerRuns) == 0 {
+            while shard.metrics.counter(Counter::CleanerRuns) == 0 {
                 partition.leave_cache(&shard.parts.context);
                 assert!(
                     shard

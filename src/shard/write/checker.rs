@@ -25,14 +25,14 @@ use corelog_io::slots::{Slot, Slots};
 use corelog_partition::checked_batch::CheckedBatch;
 use corelog_partition::leader::Acks;
 
-/// The first step of such a check, in bytes of a CRC or bytes that are inflated: less than a millisecond with the slowest codec.
+/// The size of the first step of a slow validation, in bytes checksummed or decompressed. It takes under 1 ms with the slowest codec.
 const CHECK_FIRST_STEP_BYTES: usize = 256 * 1024;
 
-/// The largest batch that the broker writes for itself, which is what the metadata of one group, or the commits of one turn, may take. A
-/// larger group's member is refused with GROUP_MAX_SIZE_REACHED; commits beyond it go into the next batch.
+/// The largest batch that the broker itself writes. It limits the metadata of one group, and the commits of one event-loop iteration. A member
+/// that would make its group larger gets GROUP_MAX_SIZE_REACHED. Further commits go into the next batch.
 const OWN_BATCH_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// What is asked of a batch that the broker wrote: nothing but that it is one.
+/// The validation rules for a batch that the broker itself wrote. The topic's size and timestamp limits do not apply.
 const OWN_BATCHES: ValidationRules = ValidationRules {
     batch_bytes_max: OWN_BATCH_BYTES_MAX,
     timestamp_type: TimestampType::CreateTime,
@@ -53,12 +53,12 @@ impl Checker {
         Self {
             context: context.clone(),
             slots: Slots::new(SLOW_CHECKS_PER_SHARD_MAX),
-            growth: GrowthBudget::new(context.inflate_bounds().window_bytes_max),
+            growth: GrowthBudget::new(context.decompression_limits().window_bytes_max),
         }
     }
 
-    /// Why the partition takes no batch at present, whatever the batch is.
-    pub fn check_takes(
+    /// Fails if the partition currently accepts no batches from `source`, regardless of their content.
+    pub fn check_accepts_batches(
         &self,
         partition: &HostedPartition,
         source: BatchSource,
@@ -77,8 +77,8 @@ impl Checker {
         }
     }
 
-    /// Whether a batch that waits for `acks` could be confirmed.
-    pub fn check_copies(
+    /// Fails if too few replicas are in sync or reachable to acknowledge a batch with these `acks`.
+    pub fn check_enough_replicas(
         &self,
         partition: &HostedPartition,
         acks: Acks,
@@ -105,7 +105,7 @@ impl Checker {
         }
     }
 
-    /// `None`: the check costs more than `at_once_bytes`, from which its cost is taken otherwise.
+    /// Validates the batch without yielding, and subtracts the cost from `at_once_bytes`. Returns `None` if the batch needs `check_in_steps`.
     pub fn check_at_once(
         &self,
         partition: &HostedPartition,
@@ -129,7 +129,7 @@ impl Checker {
         .map_err(PartitionError::InvalidBatch)
     }
 
-    /// The batch to store, if it passed and may be appended now, with the memory that recompression has added to it.
+    /// Validates the batch in steps, and recompresses it if needed. Returns the batch to append, and the memory that recompression has added.
     pub async fn check_in_steps(
         &self,
         partition: &HostedPartition,
@@ -137,7 +137,7 @@ impl Checker {
         source: BatchSource,
     ) -> Result<(CheckedBatch, Option<Growth>), PartitionError> {
         if source == BatchSource::Marker {
-            self.check_takes(partition, source)?;
+            self.check_accepts_batches(partition, source)?;
             return Ok((
                 CheckedBatch::of(ValidBatch::of_marker(&records), records),
                 None,
@@ -155,13 +155,13 @@ impl Checker {
             self.validate(partition, &records, source, rules, bounds, slot)
                 .await
         };
-        let mut validated = validate(self.context.inflate_bounds(), None).await;
+        let mut validated = validate(self.context.decompression_limits(), None).await;
         if let Err(PartitionError::InvalidBatch(InvalidBatch::InflatingTakesTooMuch { .. })) =
             validated
         {
             // The slot first, so that no task holds the broker's only large window while it waits for a slot.
             let slot = self.slots.take().await;
-            if let Some((bounds, _reservation)) = self.context.reserve_large_inflate_bounds().await
+            if let Some((bounds, _reservation)) = self.context.reserve_large_decompression_limits().await
             {
                 validated = validate(bounds, Some(slot)).await;
             }
@@ -175,7 +175,7 @@ impl Checker {
             plain_bytes: plain_bytes.expect("all records were validated"),
             target,
             batch_bytes_max: rules.batch_bytes_max,
-            bounds: self.context.inflate_bounds(),
+            bounds: self.context.decompression_limits(),
         };
         self.recompress(partition, &records, plan).await
     }
@@ -194,12 +194,12 @@ impl Checker {
             Some(self.slots.take().await)
         };
         executor::yield_if_needed().await;
-        self.check_takes(partition, BatchSource::Producer)?;
+        self.check_accepts_batches(partition, BatchSource::Producer)?;
         let mut recompression =
             Recompression::begin(plan, records).map_err(PartitionError::InvalidBatch)?;
         while !recompression.step().map_err(PartitionError::InvalidBatch)? {
             executor::yield_if_needed().await;
-            self.check_takes(partition, BatchSource::Producer)?;
+            self.check_accepts_batches(partition, BatchSource::Producer)?;
         }
         let (batch, bytes) = recompression
             .finish()
@@ -229,9 +229,9 @@ impl Checker {
             let mut step_bytes = CHECK_FIRST_STEP_BYTES;
             loop {
                 executor::yield_if_needed().await;
-                self.check_takes(partition, source)?;
+                self.check_accepts_batches(partition, source)?;
                 if source == BatchSource::Broker && partition.leader_epoch() != Ok(epoch) {
-                    // The coordinator that wrote it has resigned.
+                    // The coordinator that wrote the batch has resigned.
                     return Err(PartitionError::NotLeader);
                 }
                 let passed = validation
@@ -248,14 +248,14 @@ impl Checker {
                     break;
                 }
             }
-            // What waits for a slot holds nothing meanwhile: it begins anew.
+            // Free the validation's memory during the wait for a slot. The validation then starts again.
             drop(validation);
             slot = Some(self.slots.take().await);
         }
     }
 }
 
-/// `None`: the batch is stored as it was sent. As in Kafka, a difference in level alone causes no recompression.
+/// The codec to recompress to, or `None` to store the batch as sent. As in Kafka, a difference in level alone causes no recompression.
 fn recompression_for(
     config: &TopicConfig,
     source: BatchSource,
@@ -312,7 +312,7 @@ mod tests {
     use corelog_writer::disk_guard::Room;
 
     #[test]
-    fn a_topics_limits_and_the_first_mark_of_the_disk_hold_for_producers_only() {
+    fn topic_limits_and_the_disk_high_watermark_apply_only_to_producers() {
         TestShard::run(async |shard| {
             let partition = shard.create("t", &[("max.message.bytes", "1000")]).await;
             let checker = Checker::new(&shard.parts.context);
@@ -324,7 +324,7 @@ mod tests {
             shard.set_room(Room::Reserve);
             assert!(
                 checker
-                    .check_takes(&partition, BatchSource::Producer)
+                    .check_accepts_batches(&partition, BatchSource::Producer)
                     .is_err()
             );
             assert!(check(BatchSource::Broker).await.is_ok());

@@ -100,7 +100,7 @@ mod tests {
     use corelog_io::{atomic_file, fs};
     use corelog_storage::high_watermarks::HIGH_WATERMARKS_FILE;
 
-    /// It has two replicas, and the leader acknowledges alone.
+    /// Creates a partition with two replicas, of which only the leader is in the ISR.
     async fn replicated(shard: &TestShard, name: &str) -> Rc<HostedPartition> {
         let partition = shard.create(name, &[("min.insync.replicas", "1")]).await;
         shard
@@ -152,7 +152,7 @@ mod tests {
                 let _running = executor::timeout(Duration::from_secs(5), saver.run()).await;
                 shard = shard.restart_after_kill().await;
                 assert_eq!(high_watermark(&shard, &partition), 3, "{name}");
-                // The entry outlasts a life in which the high watermark does not move.
+                // The entry survives a run of the broker in which the high watermark does not move.
                 append(&shard, &reopened(&shard, &partition), 1, 10).await;
                 save(&shard).await;
                 shard = shard.restart_after_kill().await;
@@ -168,11 +168,11 @@ mod tests {
             append(&shard, &partition, 3, 10).await;
             shard.add_silent_follower(&partition).await;
             save(&shard).await;
-            let (parts, turn) = (&shard.parts, shard.parts.hosting.turn().await);
+            let (parts, lock) = (&shard.parts, shard.parts.hosting.lock().await);
             parts.roles.resign(&partition, &PartitionError::NotLeader);
-            let truncated = parts.truncator.truncate_to(&partition, Offset(1), &turn);
+            let truncated = parts.truncator.truncate_to(&partition, Offset(1), &lock);
             truncated.await.unwrap();
-            drop(turn);
+            drop(lock);
             let partition = reopened(&shard, &partition);
             shard.elect(&partition, Some(TestShard::NODE)).await;
             let mut shard = shard;

@@ -39,8 +39,8 @@ use corelog_writer::{AppendPriority, Appended, WaitingAppend, WaitingAppends, Wr
 mod tests;
 mod transactions;
 
-/// What the checks of one produce request's batches cost at once, in bytes of a CRC: less than a millisecond. What costs more, or cannot be
-/// known before, as with compressed batches, is checked in steps; the batches of its partition that come after it wait for it.
+/// The most bytes of one produce request that are validated without yielding. Their CRC takes under 1 ms. A batch beyond this limit, or of
+/// unknown cost such as a compressed batch, is validated in steps. Later batches of its partition wait for it.
 const CHECKED_AT_ONCE_BYTES_MAX: usize = 4 * 1024 * 1024;
 
 /// How long a batch of a coordinator waits for followers (Kafka's `offsets.commit.timeout.ms`).
@@ -138,8 +138,8 @@ impl Intake {
         }
     }
 
-    /// Appends a batch that the broker itself wrote, if its partition can take one; what a topic asks of its producers does not hold
-    /// for it. A shard that stops still appends what it has begun.
+    /// Appends a batch that the broker itself wrote, if the partition accepts writes. The topic's limits for producers do not apply. A stopping
+    /// shard still accepts such batches, so that it can finish its work.
     pub fn append_own(
         self: &Rc<Self>,
         partition: &Rc<HostedPartition>,
@@ -149,7 +149,7 @@ impl Intake {
         let (reply, call) = self.context.router().open_call();
 
         let token = self.own_token(ReplySlot::of_one(reply));
-        self.append_of_broker(
+        self.append_broker_batch(
             partition,
             records,
             BatchSource::Broker,
@@ -163,7 +163,7 @@ impl Intake {
         AppendToken::new(slot, Acks::All, deadline, &self.context)
     }
 
-    fn append_of_broker(
+    fn append_broker_batch(
         self: &Rc<Self>,
         partition: &Rc<HostedPartition>,
         records: Bytes,
@@ -176,8 +176,8 @@ impl Intake {
         let token = token.with_cost(unanswered.add(true, records.len()));
         match self
             .checker
-            .check_takes(partition, source)
-            .and_then(|()| self.checker.check_copies(partition, Acks::All))
+            .check_accepts_batches(partition, source)
+            .and_then(|()| self.checker.check_enough_replicas(partition, Acks::All))
         {
             Err(why) => self.replies.refuse(token, why),
             Ok(()) if !has_memory => self.replies.refuse(token, PartitionError::TimedOut),
@@ -193,20 +193,20 @@ impl Intake {
         }
     }
 
-    /// Appends what continues a follower's log, now or when there is room. Where there will be none, the copy has a setback.
+    /// Appends replicated batches to a follower's log, now or once it has room. If that fails, the follower drops them and backs off.
     pub fn append_copied(self: &Rc<Self>, partition: &Rc<HostedPartition>, run: CopiedRun) {
         self.producer_memory.enforce();
         partition.writer().set_paced(run.makes_way);
-        partition.parked().push_copied(run);
-        // It may use the reserve, so that of equally full disks the leader's refuses first.
-        if let Err(why) = self.checker.check_takes(partition, BatchSource::Broker) {
+        partition.parked().push_replicated(run);
+        // A follower may use the disk reserve. So if all disks are equally full, the leader rejects writes first.
+        if let Err(why) = self.checker.check_accepts_batches(partition, BatchSource::Broker) {
             return self.replies.refuse_parked(partition, &why);
         }
-        self.append_waiting_copies(partition);
+        self.append_parked_runs(partition);
         self.make_room(partition);
     }
 
-    fn append_waiting_copies(&self, partition: &Rc<HostedPartition>) {
+    fn append_parked_runs(&self, partition: &Rc<HostedPartition>) {
         partition.parked().append_copied(|run| {
             if partition.writer().status().is_rolling
                 || !partition.writer().has_memory(AppendPriority::Normal)
@@ -237,22 +237,22 @@ impl Intake {
         outcome
     }
 
-    /// The partition, if it takes a producer's batch at present.
+    /// Returns the partition if it currently accepts a producer's batch.
     fn admit(&self, id: TopicPartition, acks: Acks) -> Result<Rc<HostedPartition>, PartitionError> {
         if self.context.is_stopping() {
             return Err(PartitionError::Stopping);
         }
         let partition = self.table.led(id)?;
         self.checker
-            .check_takes(&partition, BatchSource::Producer)?;
+            .check_accepts_batches(&partition, BatchSource::Producer)?;
         if let Some(why) = partition.writer().status().shortage {
             return Err(PartitionError::Shortage(why));
         }
-        self.checker.check_copies(&partition, acks)?;
+        self.checker.check_enough_replicas(&partition, acks)?;
         Ok(partition)
     }
 
-    /// Checks and appends at once, or parks. `at_once_bytes`: what checks may still cost before the request gives way to others.
+    /// Validates and appends the batch at once, or parks it. `at_once_bytes` is the request's remaining budget for validation without yielding.
     fn append_unchecked(
         self: &Rc<Self>,
         partition: &Rc<HostedPartition>,
@@ -405,7 +405,7 @@ impl Intake {
             }
         };
         partition.writer().set_paced(false);
-        // A single replica acknowledges what consumers can read. A leader that may have a successor acknowledges what the whole ISR has.
+        // With a single replica, an ack waits until consumers can read the batch. A leader that may be replaced waits for the whole ISR.
         let acks = if !partition.replication().allows_leader_acks()
             || may_be_replaced && !Planted::LoneAckWithoutLease.is_here()
         {
@@ -443,7 +443,7 @@ impl Intake {
         });
     }
 
-    /// A successor may have the batches that seem to be missing here, and producers treat a gap in their sequence as fatal.
+    /// Rejects an out-of-order batch only after a leader check: a newer leader may have the missing batches, and this error is fatal to producers.
     fn refuse_if_leader(
         &self,
         partition: &Rc<HostedPartition>,
@@ -458,7 +458,7 @@ impl Intake {
         .detach();
     }
 
-    /// Has the batches checked that wait for it, if nobody does yet. What takes no longer than a step is appended within this call.
+    /// Starts the task that validates the parked batches, unless it is running. A batch that needs only one step is appended within this call.
     fn check_parked(self: &Rc<Self>, partition: &Rc<HostedPartition>) {
         if !partition.parked().begin_check() {
             return;
@@ -483,7 +483,7 @@ impl Intake {
                         intake
                             .replies
                             .refuse_unread(partition.id(), token, why.clone());
-                        // It passes: what came later must not be appended before this one is sent again.
+                        // The producer will retry this batch, so later batches must not be appended ahead of it.
                         if matches!(why, PartitionError::NoRoom(_)) {
                             intake.replies.refuse_parked(&partition, &why);
                         }
@@ -528,7 +528,7 @@ impl WaitingAppends for ParkedAppends {
                 break;
             }
         }
-        intake.append_waiting_copies(partition);
+        intake.append_parked_runs(partition);
         intake.check_parked(partition);
     }
 
@@ -538,7 +538,7 @@ impl WaitingAppends for ParkedAppends {
     }
 }
 
-/// Does not wait for followers, so that a stalled one cannot hold up the recompression of other topics.
+/// Releases `growth` once the log is locally durable up to `end`. Waiting for a stalled follower would block recompression for other topics.
 fn release_when_written(growth: Growth, partition: Rc<HostedPartition>, end: Offset) {
     executor::spawn_local(async move {
         let is_written =

@@ -1,4 +1,4 @@
-//! The way of a batch from the produce command into the log. `corelog_writer` then makes it durable. In reading order:
+//! The path of a batch from the produce command into the log. `corelog_writer` then makes it durable. In reading order:
 //!
 //! ```text
 //! intake                keeps a partition's batches in order, and appends them

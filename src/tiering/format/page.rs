@@ -121,7 +121,7 @@ impl SegmentEntry {
     }
 }
 
-/// What a manifest knows of a page. After retention has dropped the page's first segments, the entry covers only the rest.
+/// A manifest's entry for a page. After retention has dropped the page's first segments, the entry covers only the rest.
 ///
 /// ```text
 ///  0    20     60                  64

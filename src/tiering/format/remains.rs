@@ -41,7 +41,7 @@ impl Remains {
     }
 
     /// Whether the damaged object had the checksum of `manifest`.
-    pub fn confirm(&self, manifest: &Manifest) -> bool {
+    pub fn matches_checksum(&self, manifest: &Manifest) -> bool {
         crc_of(&manifest.encode()) == self.crc
     }
 }

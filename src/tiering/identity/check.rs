@@ -79,27 +79,27 @@ impl IdentityCheck {
         if image.has_remote_pointers() {
             self.store.expect_objects();
         }
-        let mut confirmed = None;
-        let mut result = self.check(broker, &mut confirmed).await;
+        let mut verified = None;
+        let mut result = self.check(broker, &mut verified).await;
         let token = result
             .as_ref()
             .err()
             .and_then(|obstacle| obstacle.takeover_token(&broker.image()));
-        let asked = broker.takeover_token().filter(|_| confirmed.is_none());
+        let asked = broker.takeover_token().filter(|_| verified.is_none());
         let is_accepted = asked == token || asked == self.takeover;
         self.takeover = asked.filter(|_| is_accepted);
         if self.takeover.is_some() {
             self.store.standing().set_access(Access::Read);
             result = self.take_over(broker).await.and(Err(Obstacle::Undecided));
         }
-        self.publish(broker, started, confirmed, result);
+        self.publish(broker, started, verified, result);
     }
 
     fn publish(
         &mut self,
         broker: &impl Broker,
         started: Monotonic,
-        confirmed: Option<Access>,
+        verified: Option<Access>,
         result: Result<(), Obstacle>,
     ) {
         let standing = self.store.standing();
@@ -125,21 +125,21 @@ impl IdentityCheck {
                     self.due_at = started + self.interval;
                 }
                 // One failed request does not abort the uploads in flight. Each commit checks the identity again.
-                if confirmed.is_none() && (is_lasting || !matches!(obstacle, Obstacle::Store(_))) {
+                if verified.is_none() && (is_lasting || !matches!(obstacle, Obstacle::Store(_))) {
                     standing.set_access(Access::Read);
                 }
             }
         }
-        if let Some(access) = confirmed {
+        if let Some(access) = verified {
             standing.set_access(access);
         }
     }
 
-    /// Sets `confirmed` if the broker may use the store, even if the upkeep of the claims then fails.
+    /// Sets `verified` if the broker may use the store, even if the upkeep of the claims then fails.
     async fn check(
         &mut self,
         broker: &impl Broker,
-        confirmed: &mut Option<Access>,
+        verified: &mut Option<Access>,
     ) -> Result<(), Obstacle> {
         let (image, started) = (broker.image(), broker.now());
         let (cluster, identity) = (image.cluster_id(), image.store_identity());
@@ -180,7 +180,7 @@ impl IdentityCheck {
         let has_objects = audited?;
         self.is_audited = proof.is_some();
         if image.level() < ClusterLevel::StoreIdentity {
-            *confirmed = Some(Access::Delete);
+            *verified = Some(Access::Delete);
             return Ok(());
         }
         let Some((identity, proof)) = identity.zip(proof) else {
@@ -188,7 +188,7 @@ impl IdentityCheck {
             // A store that is full at the upgrade takes no vote until something is deleted.
             let is_trusted =
                 identity.is_none() && (has_objects || self.store.standing().may_delete());
-            *confirmed =
+            *verified =
                 (is_trusted && matches!(vote, Err(Obstacle::Store(_)))).then_some(Access::Delete);
             self.claimant.claim(broker, &image, vote?, &markers).await?;
             return Err(Obstacle::Undecided);
@@ -197,7 +197,7 @@ impl IdentityCheck {
             .claimant
             .maintain(broker, &image, proof, &markers)
             .await;
-        let access = *confirmed.insert(self.claimant.access(started));
+        let access = *verified.insert(self.claimant.access(started));
         if access == Access::Read {
             return written.and(Err(Obstacle::Undecided));
         }

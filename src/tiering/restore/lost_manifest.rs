@@ -71,7 +71,7 @@ impl LostManifest {
             let (manifest, pages) = objects
                 .fill(head, remains.head.end(), inventory.clone(), Gaps::Keep)
                 .await?;
-            if remains.is_head_intact || remains.confirm(&manifest) {
+            if remains.is_head_intact || remains.matches_checksum(&manifest) {
                 return Ok(Replacement {
                     manifest,
                     pages,

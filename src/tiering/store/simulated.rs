@@ -108,9 +108,9 @@ struct Sent {
 }
 
 /// A request on its way to the store. If it is dropped, it lands late.
-struct Travelling(SimulatedStore, Option<Sent>);
+struct InFlightRequest(SimulatedStore, Option<Sent>);
 
-impl Drop for Travelling {
+impl Drop for InFlightRequest {
     fn drop(&mut self) {
         let Some(mut sent) = self.1.take() else {
             return;
@@ -213,7 +213,7 @@ impl SimulatedStore {
             return Err(Failure::Denied(format!("simulated lack of {missing:?}")));
         }
         let at = Clock::system().now();
-        let mut travelling = Travelling(self.clone(), Some(Sent { key, request, at }));
+        let mut travelling = InFlightRequest(self.clone(), Some(Sent { key, request, at }));
         pause(outward).await;
         let Some(sent) = travelling.1.take_if(|_| fate != Fate::Late) else {
             return failure("broken connection");

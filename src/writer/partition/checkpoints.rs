@@ -83,7 +83,7 @@ impl Checkpoints {
         InFlight(self)
     }
 
-    /// The number of a snapshot that is taken now.
+    /// Counts a new snapshot, and returns its number.
     pub fn on_taken(&self) -> u64 {
         self.taken.set(self.taken.get() + 1);
         self.taken.get()
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_removed_does_not_count_as_read_by_a_recovery() {
+    fn removed_bytes_are_subtracted_from_the_checkpointed_size() {
         let checkpoints = Checkpoints::new(checkpointed(0));
         checkpoints.on_removed(30);
         assert_eq!(checkpoints.last().size_bytes, 70);

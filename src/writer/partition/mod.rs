@@ -272,7 +272,7 @@ impl OpenPartition {
             || self.replica().high_watermark().offset > self.checkpoints.last().high_watermark
     }
 
-    /// How much a recovery would read.
+    /// The bytes that a recovery would have to scan.
     pub fn uncheckpointed_bytes(&self) -> u64 {
         let size_bytes = self.replica().log().size_bytes();
         size_bytes.saturating_sub(self.checkpoints.last().size_bytes)

@@ -9,19 +9,19 @@ use corelog_io::clock::Monotonic;
 pub enum ListKind {
     /// The partition has bytes to write.
     Dirty,
-    /// Its newest bytes wait for a journal block or for write-back memory.
+    /// The partition's newest bytes wait for a journal block or for write-back memory.
     Unjournaled,
     /// Its newest bytes wait to be acknowledged from memory.
     Uncached,
     /// Its newest bytes wait for room in the ack buffer or for write-back memory.
     Unbuffered,
-    /// It has entries in the part of the journal that is not being freed yet.
+    /// The partition has entries in the part of the journal that is not being freed yet.
     Journaled,
-    /// It holds write-back memory.
+    /// The partition holds write-back memory.
     Gathering,
-    /// Its next background write waits for the disk scheduler.
+    /// The partition's next background write waits for the disk scheduler.
     Backlogged,
-    /// The next round of fdatasyncs covers it.
+    /// The partition is in the next round of fdatasyncs.
     WantsSync,
 }
 
@@ -32,9 +32,9 @@ pub enum Deadline {
     WriteBack,
     /// When its bytes that are only in the ack buffer will be written.
     BufferFlush,
-    /// When `flush.ms` expires for its written bytes that no fdatasync covers.
+    /// When `flush.ms` expires for the partition's written but unsynced bytes.
     Sync,
-    /// When it will next be checked for idleness, if it had recent appends.
+    /// When a partition with recent appends is next checked for idleness.
     IdleCheck,
 }
 

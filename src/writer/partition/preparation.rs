@@ -54,7 +54,7 @@ impl Preparation {
         assert!(self.is_running.replace(false), "only a running task ends");
     }
 
-    /// Whether the next segment's file is being named after the log's end. Nothing may be appended meanwhile.
+    /// Whether a roll is giving the next segment's file its name, which is the log end offset. Nothing may be appended meanwhile.
     pub fn is_rolling(&self) -> bool {
         self.is_rolling.get()
     }

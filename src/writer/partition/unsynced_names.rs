@@ -22,7 +22,7 @@ impl UnsyncedNames {
         self.created.get() > self.synced.get()
     }
 
-    /// What a sync covers that begins now.
+    /// Identifies the directory entries that a sync starting now would cover.
     pub fn mark(&self) -> NamesMark {
         NamesMark(self.created.get())
     }
@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_sync_covers_what_was_made_before_it_began_once_it_has_ended() {
+    fn a_completed_sync_covers_only_the_files_created_before_it_began() {
         let names = UnsyncedNames::default();
         assert!(!names.needs_sync());
         names.on_created();

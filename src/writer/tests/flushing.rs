@@ -123,7 +123,7 @@ fn write_caching_acknowledges_without_a_write_and_writes_within_flush_ms() {
         assert_eq!(test.metrics.counter(Counter::DiskWriteBytes), before);
         for (wait_s, expected) in [(3, 0), (1, 2)] {
             test.pass(wait_s).await;
-            test.writer.caching.write_what_is_due();
+            test.writer.caching.write_due_partitions();
             test.pass(1).await;
             assert_eq!(in_segment(&partition), expected);
         }

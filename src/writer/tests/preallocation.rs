@@ -16,7 +16,7 @@ use corelog_io::{executor, fs};
 const MIB: u64 = 1 << 20;
 const LARGE_SEGMENTS: (&str, &str) = ("segment.bytes", "1073741824");
 
-/// By the lengths of its files.
+/// The partition's preallocated but unused bytes, computed from the lengths of its files.
 fn unused_bytes(partition: &OpenPartition) -> u64 {
     let paths = fs::read_dir(partition.directory().path()).unwrap();
     let file_bytes: u64 = paths

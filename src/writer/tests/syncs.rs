@@ -12,7 +12,7 @@ fn synced(partition: &OpenPartition) -> i64 {
 }
 
 #[test]
-fn a_round_takes_what_is_due_or_half_due_and_leaves_the_rest() {
+fn a_round_syncs_only_the_partitions_that_are_due_or_half_due() {
     TestWriter::run(async |test| {
         let mut partitions = Vec::new();
         for flush_ms in ["10000", "15000", "60000"] {
@@ -22,7 +22,7 @@ fn a_round_takes_what_is_due_or_half_due_and_leaves_the_rest() {
         }
         for (wait_s, expected) in [(8, [0, 0, 0]), (2, [1, 1, 0])] {
             test.pass(wait_s).await;
-            test.writer.syncer.sync_what_is_due();
+            test.writer.syncer.sync_due_partitions();
             test.pass(1).await;
             assert!(
                 partitions
@@ -74,14 +74,14 @@ fn an_early_sync_flushes_the_device_without_syncing_a_segment() {
 }
 
 #[test]
-fn a_shorter_flush_ms_holds_for_what_is_written_already() {
+fn a_shorter_flush_ms_also_applies_to_bytes_already_written() {
     TestWriter::run(async |test| {
         let partition = test.open("t", &[("flush.ms", "9223372036854775807")]);
         test.produce(&partition, 100).await.unwrap();
         partition
             .writer
             .set_config(test.topic_config(&[("flush.ms", "0")]));
-        test.writer.syncer.sync_what_is_due();
+        test.writer.syncer.sync_due_partitions();
         partition
             .until(|partition| synced(partition) == 1)
             .await

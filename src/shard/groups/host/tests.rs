@@ -36,7 +36,7 @@ fn ask(
     async { replies.await.unwrap().remove(0) }
 }
 
-/// The offsets topic, beside a topic `t`.
+/// Creates topic `t` and the offsets topic, and returns the partition of the offsets topic.
 async fn create_topics(shard: &TestShard) -> Rc<HostedPartition> {
     shard.create("t", &[]).await;
     shard.create(OFFSETS_TOPIC, &[]).await
@@ -46,7 +46,7 @@ fn commit(shard: &TestShard, offset: i64) -> GroupRequest {
     GroupRequest::Commit(commit_request(shard, offset))
 }
 
-/// Of group `g`, for the current topic `t`.
+/// An offset commit of group `g` for the current topic `t`.
 fn commit_request(shard: &TestShard, offset: i64) -> CommitRequest {
     let offset = OffsetToCommit {
         topic: TopicName::new("t").unwrap(),
@@ -88,7 +88,7 @@ fn join() -> GroupRequest {
     })
 }
 
-/// What the group has committed, after a second for the load.
+/// Waits a second for the load, and returns the group's committed offset.
 async fn committed(
     shard: &TestShard,
     offsets: &HostedPartition,
@@ -136,7 +136,7 @@ fn a_coordinator_resigns_with_its_leader_and_the_next_one_loads_its_groups() {
 }
 
 #[test]
-fn a_new_coordinator_waits_until_what_the_old_one_appended_is_confirmed() {
+fn a_new_coordinator_waits_until_the_old_coordinators_writes_are_committed() {
     TestShard::run(async |shard| {
         let offsets = create_topics(&shard).await;
         shard.add_silent_follower(&offsets).await;
@@ -175,19 +175,19 @@ fn a_topic_that_is_deleted_during_a_load_loses_its_offsets() {
 }
 
 #[test]
-fn a_load_skips_and_counts_a_record_that_does_not_read() {
+fn a_load_skips_and_counts_an_unreadable_record() {
     TestShard::run(async |shard| {
         let offsets = create_topics(&shard).await;
         shard.produce(&offsets, 10).await.unwrap();
         ask(&shard, &offsets, commit(&shard, 7)).await.unwrap();
         shard.elect(&offsets, Some(TestShard::NODE)).await;
         assert_eq!(committed(&shard, &offsets).await, Ok(Some(7)));
-        assert_eq!(shard.figures.counter(Counter::GroupRecordsSkipped), 1);
+        assert_eq!(shard.metrics.counter(Counter::GroupRecordsSkipped), 1);
     });
 }
 
 #[test]
-fn a_stop_confirms_the_commits_that_were_taken() {
+fn a_stop_acknowledges_the_accepted_offset_commits() {
     TestShard::run(async |shard| {
         let offsets = create_topics(&shard).await;
         let committing = ask(&shard, &offsets, commit(&shard, 7));
@@ -197,7 +197,7 @@ fn a_stop_confirms_the_commits_that_were_taken() {
 }
 
 #[test]
-fn a_stop_gives_up_a_commit_that_is_never_confirmed() {
+fn a_stop_fails_an_offset_commit_that_is_never_replicated() {
     TestShard::run(async |shard| {
         let offsets = create_topics(&shard).await;
         shard.add_silent_follower(&offsets).await;
@@ -211,7 +211,7 @@ fn a_stop_gives_up_a_commit_that_is_never_confirmed() {
 }
 
 #[test]
-fn a_load_skips_nothing_that_an_absent_copy_has_and_keeps_no_other_load_waiting() {
+fn a_load_skips_no_record_that_an_offline_replica_has_and_blocks_no_other_load() {
     for keeps_length in [true, false] {
         TestShard::run(async move |shard| {
             let offsets = create_topics(&shard).await;
@@ -251,7 +251,7 @@ fn fail_pending_acks(shard: &TestShard, offsets: &HostedPartition, why: &Partiti
 }
 
 /// Sends a request whose batch is appended and then fails with `why`.
-async fn ask_in_vain(
+async fn send_failing_request(
     shard: &TestShard,
     offsets: &HostedPartition,
     request: GroupRequest,
@@ -290,7 +290,7 @@ fn a_failed_write_that_is_in_the_log_takes_effect_with_the_high_watermark() {
             for (request, after) in [(commit(&shard, 7), Some(7)), (delete, None)] {
                 ask(&shard, &offsets, commit(&shard, 1000)).await.unwrap();
                 shard.add_silent_follower(&offsets).await;
-                ask_in_vain(&shard, &offsets, request, &why).await;
+                send_failing_request(&shard, &offsets, request, &why).await;
                 assert_eq!(committed(&shard, &offsets).await, Ok(Some(1000)));
                 remove_silent_follower(&shard, &offsets).await;
                 shard.pass(1).await;
@@ -311,7 +311,7 @@ fn a_timed_out_commit_does_not_overwrite_a_later_one() {
     TestShard::run(async |shard| {
         let offsets = create_topics(&shard).await;
         shard.add_silent_follower(&offsets).await;
-        ask_in_vain(
+        send_failing_request(
             &shard,
             &offsets,
             commit(&shard, 7),
@@ -336,7 +336,7 @@ fn nothing_is_appended_while_too_many_timed_out_writes_wait() {
             large.offsets[0].metadata = "x".repeat(4_000);
             large.offsets = vec![large.offsets[0].clone(); 140];
             let request = GroupRequest::Commit(large);
-            ask_in_vain(&shard, &offsets, request, &PartitionError::TimedOut).await;
+            send_failing_request(&shard, &offsets, request, &PartitionError::TimedOut).await;
         }
         assert_eq!(
             ask(&shard, &offsets, commit(&shard, 7)).await,
@@ -349,7 +349,7 @@ fn nothing_is_appended_while_too_many_timed_out_writes_wait() {
     });
 }
 
-/// The node's controller has applied `records` on top of the shard's newest image; the shard has not heard of them.
+/// Applies `records` on the node's controller, on top of the shard's newest image. The shard does not receive them.
 fn apply_on_controller(shard: &TestShard, records: &[MetadataRecord]) {
     let context = &shard.parts.context;
     context.cluster().show(ClusterView {
@@ -437,7 +437,7 @@ fn an_offset_stored_without_a_topic_id_belongs_to_the_topic_at_the_election() {
 }
 
 #[test]
-fn a_commit_for_a_topic_that_was_deleted_on_its_way_is_retried() {
+fn a_commit_is_retried_if_its_topic_is_deleted_while_it_is_in_flight() {
     TestShard::run(async |shard| {
         let offsets = shard.create(OFFSETS_TOPIC, &[]).await;
         let old = shard.create("t", &[]).await;

@@ -110,7 +110,7 @@ impl HostedGroups {
         &self,
         work: impl FnOnce() -> R + Send + 'static,
     ) -> Result<(R, Duration), GroupError> {
-        let _turn = self.computations.take().await;
+        let _lock = self.computations.take().await;
         self.check_running()?;
         let started = self.context.clock().monotonic();
         let result = blocking::run(work).await;

@@ -50,7 +50,7 @@ impl HostedGroups {
         Ok(VerifiedProducer { id, epoch, guard })
     }
 
-    /// A load would miss a marker that is appended meanwhile, so until it ends the transaction coordinator gets an error and retries.
+    /// Rejects the marker during a load, which would miss it. The transaction coordinator then retries.
     pub fn write_marker(self: &Rc<Self>, item: MarkerItem, slot: ReplySlot<AppendReply>) {
         if self.is_loading() || self.tenure.has_resigned() || self.context.is_stopping() {
             return self

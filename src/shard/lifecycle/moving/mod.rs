@@ -1,4 +1,4 @@
-//! Moves a replica to another log directory of this broker. The right column says what a start does after a crash at that step.
+//! Moves a replica to another log directory of this broker. The right column says what a restart does after a crash at that step.
 //!
 //! ```text
 //! the table has the target                                           begins the move again

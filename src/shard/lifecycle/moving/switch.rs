@@ -11,7 +11,7 @@ use super::error::MoveError;
 use crate::command::PartitionError;
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
-use crate::hosted::table::{Occasion, PartitionTable};
+use crate::hosted::table::{OpenReason, PartitionTable};
 use crate::lifecycle::deleter::{repeat_or_fail, set_all_aside};
 use crate::lifecycle::hosting::Hosting;
 use crate::lifecycle::roles::Roles;
@@ -48,7 +48,7 @@ impl Switcher {
             partition.switch().end();
             return Ok(false);
         }
-        let turn = self.hosting.turn().await;
+        let lock = self.hosting.lock().await;
         // Without a role, the replica has no more appends, and its high watermark stays.
         let is_synced = copy.check().is_ok() && partition.checkpoint().await.is_ok();
         if !is_synced || copy.check().is_err() {
@@ -58,7 +58,7 @@ impl Switcher {
             }
             return copy.check().map(|()| false);
         }
-        self.close_and_reopen(copy, &turn).await.map(|()| true)
+        self.close_and_reopen(copy, &lock).await.map(|()| true)
     }
 
     /// Returns whether the replica has given up its role.
@@ -101,16 +101,16 @@ impl Switcher {
         partition.switch().is_suspended()
     }
 
-    async fn close_and_reopen(&self, copy: &mut ReplicaCopy, turn: &Turn) -> Result<(), MoveError> {
+    async fn close_and_reopen(&self, copy: &mut ReplicaCopy, lock: &Turn) -> Result<(), MoveError> {
         let partition = copy.partition.clone();
         let id = partition.id();
-        let occasion = Occasion::Truncation {
+        let open_reason = OpenReason::Truncation {
             start: partition.replica().log().start(),
             damage: partition.health().damage(),
         };
         store_high_watermark(&partition, partition.writer().log_dir());
         self.table
-            .set_pending(id, occasion, PartitionError::NotLeader);
+            .set_pending(id, open_reason, PartitionError::NotLeader);
         self.hosting.close(&partition, &PartitionError::NotLeader);
         let closed = partition.writer().close().await;
         let revoked = if Planted::MovedReplicaNotRevoked.is_here() {
@@ -122,7 +122,7 @@ impl Switcher {
             Ok(()) => self.commit(copy).await,
             Err(offline) => Err(MoveError::Failed(offline.to_string())),
         };
-        self.hosting.reopen(id, occasion, turn).await;
+        self.hosting.reopen(id, open_reason, lock).await;
         // Otherwise the source stays until a start has opened the replica.
         let is_intact = |reopened: Rc<HostedPartition>| {
             reopened.replica().log().end().offset == partition.replica().log().end().offset

@@ -13,7 +13,7 @@ use corelog_io::clock::Monotonic;
 const LEADER: NodeId = NodeId(2);
 const SUBSCRIPTION: u64 = 7;
 
-/// An in-sync follower in epoch 2. Offset 0 is of epoch 0 and is committed. Offsets 1 and 2 are of epoch 1 and are not committed.
+/// Creates an in-sync follower in epoch 2. Offset 0 has epoch 0 and is committed. Offsets 1 and 2 have epoch 1 and are not committed.
 async fn follower(shard: &TestShard) -> Rc<HostedPartition> {
     let partition = shard.create("t", &[]).await;
     shard.produce(&partition, 10).await.unwrap();
@@ -197,10 +197,10 @@ fn a_truncation_wakes_the_readers_and_hides_the_log_until_the_leader_accepts_it(
         parts
             .polls
             .await_data(vec![item(&partition, 1)], Arc::downgrade(&poll));
-        let turn = parts.hosting.turn().await;
+        let lock = parts.hosting.lock().await;
         parts
             .truncator
-            .truncate_to(&partition, Offset(1), &turn)
+            .truncate_to(&partition, Offset(1), &lock)
             .await
             .unwrap();
         shard.pass(1).await;

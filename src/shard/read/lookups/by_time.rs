@@ -19,8 +19,8 @@ use corelog_storage::reading::reader::{
     FoundByTime, ReadError, TimestampedOffset, find_by_time, read_batches,
 };
 
-/// Batches whose header promises a later time than any record of theirs that reads, which a question for the newest record meets before it is
-/// answered with none.
+/// A batch is misleading if its header's max timestamp is later than that of all its readable records. A MAX_TIMESTAMP lookup that meets more
+/// than this many such batches returns no record.
 const MISLEADING_BATCHES_MAX: usize = 8;
 
 impl Lookups {
@@ -130,15 +130,15 @@ impl Lookups {
         timestamp: TimestampMs,
         from: Offset,
     ) -> Result<FoundByTime, LookUpError> {
-        // Each holds a codec's window and its largest record while others have their turn.
+        // Limit concurrent lookups: each holds a codec window and its largest record in memory while it yields to other tasks.
         let _slot = self.slots.take().await;
-        let bounds = self.context.inflate_bounds();
+        let bounds = self.context.decompression_limits();
         let found = self
             .first_within(bounds, partition, timestamp, from)
             .await?;
         // A batch that was passed over may only have needed a larger window.
         if !found.misleading.is_empty()
-            && let Some((bounds, _reservation)) = self.context.reserve_large_inflate_bounds().await
+            && let Some((bounds, _reservation)) = self.context.reserve_large_decompression_limits().await
         {
             return self.first_within(bounds, partition, timestamp, from).await;
         }
@@ -178,7 +178,7 @@ impl Lookups {
         partition: &HostedPartition,
         from: Offset,
     ) -> Result<Option<TimestampedOffset>, LookUpError> {
-        // The log's largest is the answer as long as it is not one that was deleted, or is not confirmed yet.
+        // The log's max timestamp is the answer, unless its record is deleted or not committed yet.
         let of_log = partition.replica().log().max_timestamp();
         if of_log == TimestampMs::NONE {
             return Ok(None);
@@ -191,10 +191,10 @@ impl Lookups {
                 break;
             }
             let slot = self.slots.take().await;
-            let large = self.context.reserve_large_inflate_bounds().await;
+            let large = self.context.reserve_large_decompression_limits().await;
             let bounds = large
                 .as_ref()
-                .map_or(self.context.inflate_bounds(), |(bounds, _)| *bounds);
+                .map_or(self.context.decompression_limits(), |(bounds, _)| *bounds);
             let (segments, start, below) = {
                 let replica = partition.replica();
                 let (log, end) = (replica.log(), replica.confirmed_end());
@@ -221,7 +221,7 @@ impl Lookups {
             found = self.first_at(partition, newest, from).await?;
             found.misleading.retain(|it| !misleading.contains(it));
             if found.misleading.is_empty() {
-                // If there is none now, the log's start has moved past it meanwhile.
+                // If no record was found, the log start offset has passed the newest record meanwhile.
                 break;
             }
         }

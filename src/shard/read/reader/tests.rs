@@ -6,12 +6,12 @@ use corelog_storage::reading::retired_files::Retired;
 use futures_lite::future;
 
 #[test]
-fn what_is_not_confirmed_is_in_range_and_not_shown() {
+fn uncommitted_records_are_in_range_but_not_returned() {
     TestShard::run(async |shard| {
         let partition = shard.create("t", &[]).await;
         shard.produce(&partition, 10).await.unwrap();
         shard.add_silent_follower(&partition).await;
-        let _unconfirmed = shard.produce(&partition, 10);
+        let _unacknowledged = shard.produce(&partition, 10);
         shard.pass(1).await;
         assert_eq!(shard.offsets(&partition, 0).await.unwrap(), [0]);
         assert!(shard.offsets(&partition, 2).await.unwrap().is_empty());
@@ -23,12 +23,12 @@ fn what_is_not_confirmed_is_in_range_and_not_shown() {
 }
 
 #[test]
-fn a_read_takes_no_turn_and_sleeps_on_a_retired_segment_until_it_is_told() {
+fn a_read_takes_no_directory_lock_and_waits_on_a_retired_segment_until_it_is_woken() {
     TestShard::run(async |shard| {
         let partition = shard.create("t", &[]).await;
         shard.fill_segments(&partition, 6).await;
         let key = SegmentKey::appended(partition.log_id(), Offset(0));
-        let _turn = partition.directory().lock().await;
+        let _lock = partition.directory().lock().await;
         assert_eq!(shard.offsets(&partition, 1).await.unwrap(), [1, 2, 3, 4, 5]);
         shard
             .parts

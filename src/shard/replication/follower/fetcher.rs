@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_lite::future;
 use rustc_hash::FxHashMap;
 
-use crate::attention::Attention;
+use crate::attention::PartitionQueue;
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::replies::Replies;
@@ -40,17 +40,17 @@ const RECONNECT_PAUSE_MAX: Duration = Duration::from_millis(250);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LeaderShard {
     node: NodeId,
-    life: BrokerEpoch,
+    broker_epoch: BrokerEpoch,
     shard: ShardId,
 }
 
-/// What all fetchers of a shard share.
+/// The state that all fetchers of a shard share.
 pub struct FetcherParts {
     table: Rc<PartitionTable>,
     replies: Rc<Replies>,
     intake: Rc<Intake>,
     truncations: Rc<Truncations>,
-    /// Numbers the subscriptions.
+    /// The counter from which each subscription gets its number.
     ticket_count: Cell<u64>,
 }
 
@@ -62,7 +62,7 @@ pub struct ReplicaFetcher {
     /// connection.
     members: RefCell<FxHashMap<TopicPartition, Option<Subscription>>>,
     /// The work queue of the send task: partitions that may have something to report.
-    due: Rc<Attention>,
+    due: Rc<PartitionQueue>,
     reports: RefCell<Reports>,
     held_acks: HeldAcks,
 }
@@ -91,7 +91,7 @@ impl LeaderShard {
         let broker = image.nodes().broker(partition.follower()?.leader())?;
         Some(Self {
             node: broker.node,
-            life: broker.epoch,
+            broker_epoch: broker.epoch,
             shard: placement::owner_of(partition.id(), broker.shard_count.max(1)),
         })
     }
@@ -156,9 +156,9 @@ impl ReplicaFetcher {
         let served_count = self.context.disk().served_count();
         self.reports.borrow_mut().on_connected(served_count);
         self.on_heartbeat();
-        let LeaderShard { node, life, .. } = self.leader;
+        let LeaderShard { node, broker_epoch, .. } = self.leader;
         let disconnects = self.context.cluster().disconnects();
-        disconnects.on_connected(node, life);
+        disconnects.on_connected(node, broker_epoch);
         let end = flow
             .run(
                 |inflow| self.clone().receive(inflow),
@@ -173,7 +173,7 @@ impl ReplicaFetcher {
             .keys()
             .any(|id| self.member(*id).is_some())
         {
-            disconnects.on_disconnected(node, life, self.context.clock().monotonic());
+            disconnects.on_disconnected(node, broker_epoch, self.context.clock().monotonic());
         }
         end
     }
@@ -183,7 +183,7 @@ impl ReplicaFetcher {
             let (ticket, end) = self.held_acks.next_paid(self.context.disk()).await;
             self.with(ticket, |subscription| {
                 subscription.on_throttle_paid(end);
-                self.due.call(ticket.partition);
+                self.due.enqueue(ticket.partition);
             });
         }
     }
@@ -214,8 +214,8 @@ impl ReplicaFetcher {
     fn on_heartbeat(&self) {
         for (id, subscription) in self.members.borrow().iter() {
             let current = subscription.as_ref().filter(|found| found.is_current());
-            if current.is_none_or(|current| current.has_upkeep_news(&self.context)) {
-                self.due.call(*id);
+            if current.is_none_or(|current| current.has_upkeep_to_report(&self.context)) {
+                self.due.enqueue(*id);
             }
         }
         self.reports.borrow_mut().on_heartbeat();
@@ -264,18 +264,18 @@ impl ReplicaFetcher {
             .collect()
     }
 
-    /// What the next report says about this partition, if anything.
+    /// The partition's item for the next report to the leader, if it has one.
     fn next_item(&self, id: TopicPartition) -> Option<(Ticket, FromFollower)> {
         let mut members = self.members.borrow_mut();
         let member = members.get_mut(&id)?;
         if let Some(outdated) = member.take_if(|subscription| !subscription.is_current()) {
-            self.due.call(id);
+            self.due.enqueue(id);
             return Some((outdated.end(&self.parts.replies), FromFollower::Cancel));
         }
         if let Some(subscription) = member {
             let item = subscription.take_item(&self.context)?;
-            if subscription.has_upkeep_news(&self.context) {
-                self.due.call(id);
+            if subscription.has_upkeep_to_report(&self.context) {
+                self.due.enqueue(id);
             }
             return Some((subscription.ticket(), item));
         }
@@ -299,8 +299,8 @@ impl ReplicaFetcher {
             let replica = partition.replica();
             let (end, offset) = (replica.log_end(), replica.high_watermark());
             if offset < end.offset {
-                let cut = Cut::Diverged(LogEnd { offset, ..end });
-                self.parts.truncations.obey(&partition, cut);
+                let truncation = Cut::Diverged(LogEnd { offset, ..end });
+                self.parts.truncations.on_leader_request(&partition, truncation);
                 return None;
             }
         }
@@ -316,7 +316,7 @@ impl ReplicaFetcher {
             let delivery = inbox.delivery().await?;
             for &(ticket, item) in &delivery {
                 match item {
-                    FromLeader::Cut(cut) => self.take_cut(ticket, cut),
+                    FromLeader::Cut(truncation) => self.on_truncation(ticket, truncation),
                     FromLeader::Batches {
                         size_bytes,
                         run_bytes,
@@ -356,7 +356,7 @@ impl ReplicaFetcher {
         }
     }
 
-    fn take_cut(&self, ticket: Ticket, cut: Cut) {
+    fn on_truncation(&self, ticket: Ticket, truncation: Cut) {
         if let Some(partition) = self.with(ticket, |subscription| subscription.partition().clone())
         {
             let ended = self.members.borrow_mut().insert(ticket.partition, None);
@@ -364,7 +364,7 @@ impl ReplicaFetcher {
                 .flatten()
                 .expect("the subscription was just found")
                 .end(&self.parts.replies);
-            self.parts.truncations.obey(&partition, cut);
+            self.parts.truncations.on_leader_request(&partition, truncation);
         }
     }
 
@@ -403,13 +403,13 @@ impl ReplicaFetcher {
             .append_copied(subscription.partition(), run);
     }
 
-    /// The setback ends the subscription. The partition subscribes again after a back-off.
+    /// Logs invalid batches from the leader and ends the subscription. The partition subscribes again after a back-off.
     fn reject(&self, partition: &HostedPartition, why: &BadRun) {
         let (topic, id) = (partition.topic(), partition.id());
         tracing::error!(%topic, partition = %id.partition, leader = %self.leader.node, %why, "rejected batches from the leader");
         let now = self.context.clock().monotonic();
-        partition.health().on_setback(false, now);
-        self.due.call(id);
+        partition.health().on_replication_failure(false, now);
+        self.due.enqueue(id);
     }
 
     /// Calls `work` on the ticket's subscription. Does nothing if that subscription has ended.
@@ -508,7 +508,7 @@ mod tests {
             let meet_full_disk = || {
                 partition
                     .health()
-                    .on_setback(true, parts.context.clock().monotonic())
+                    .on_replication_failure(true, parts.context.clock().monotonic())
             };
 
             shard.set_room(Room::Full);

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use crate::attention::Attention;
+use crate::attention::PartitionQueue;
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::replies::Replies;
@@ -17,7 +17,7 @@ use corelog_io::executor;
 
 pub struct ReplicaFetchers {
     context: Rc<ShardContext>,
-    new_roles: Rc<Attention>,
+    new_roles: Rc<PartitionQueue>,
     table: Rc<PartitionTable>,
     parts: Rc<FetcherParts>,
     follower_connections: Rc<FollowerConnections>,
@@ -27,7 +27,7 @@ pub struct ReplicaFetchers {
 impl ReplicaFetchers {
     pub fn new(
         context: &Rc<ShardContext>,
-        new_roles: &Rc<Attention>,
+        new_roles: &Rc<PartitionQueue>,
         table: &Rc<PartitionTable>,
         replies: &Rc<Replies>,
         intake: &Rc<Intake>,
@@ -44,7 +44,7 @@ impl ReplicaFetchers {
         })
     }
 
-    /// Passes each partition whose role has changed to the connections that replicate it. Runs as long as the shard does.
+    /// Passes each partition whose role has changed to the connections that replicate it. Runs for the lifetime of the shard.
     pub async fn run(self: Rc<Self>) {
         loop {
             let id = self.new_roles.next().await;

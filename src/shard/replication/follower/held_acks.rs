@@ -11,7 +11,7 @@ use corelog_writer::{DiskScheduler, ThrottleDebt};
 
 #[derive(Default)]
 pub struct HeldAcks {
-    /// In the order in which the throttle pays for them.
+    /// The held runs, in the order in which the throttle releases them.
     runs: RefCell<VecDeque<(Ticket, Offset, ThrottleDebt)>>,
     added: Signal,
 }

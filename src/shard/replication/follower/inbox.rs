@@ -137,13 +137,13 @@ impl Inbox {
             })));
         }
         let (ticket, mut run) = match begun {
-            Some(_) if item.is_whole() => return Err(out_of_turn()),
+            Some(_) if item.is_whole() => return Err(out_of_order()),
             Some(begun) => begun,
-            None if self.begun.is_some() && !item.is_whole() => return Err(out_of_turn()),
+            None if self.begun.is_some() && !item.is_whole() => return Err(out_of_order()),
             None => (item.ticket, PartialRun::new(check, end, item.run_bytes)),
         };
         if ticket != item.ticket || item.size_bytes > run.missing_bytes() {
-            return Err(out_of_turn());
+            return Err(out_of_order());
         }
         self.announced.pop_front();
         run.receive(
@@ -188,7 +188,7 @@ impl Inbox {
     }
 }
 
-fn out_of_turn() -> StreamEnd {
+fn out_of_order() -> StreamEnd {
     Refusal::body("batches that do not continue the current run").into()
 }
 

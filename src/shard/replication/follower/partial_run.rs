@@ -9,7 +9,7 @@ use corelog_peer::{Inflow, StreamEnd};
 use corelog_storage::copied_run::CopiedRun;
 
 /// The chunk size for paced catch-up. Each chunk is one disk write, and a live batch may have to wait for that write.
-const MAKING_WAY_CHUNK_BYTES: usize = 256 * 1024;
+const PACED_CHUNK_BYTES: usize = 256 * 1024;
 
 pub struct PartialRun {
     check: RunCheck,
@@ -53,7 +53,7 @@ impl PartialRun {
         self.missing_bytes -= self.head.len() - from;
 
         let chunk_bytes = if makes_way {
-            MAKING_WAY_CHUNK_BYTES
+            PACED_CHUNK_BYTES
         } else {
             CHUNK_BYTES_MAX
         };

@@ -20,7 +20,7 @@ pub struct Subscription {
     state: ReceiveState,
     leader: LeaderProcess,
     /// The partition's health at the time of the subscription. A change ends the subscription.
-    setback_count: u64,
+    failure_count: u64,
     damaged_at: Option<Offset>,
     starts_over: bool,
     /// What the leader knows. `None` until the leader has accepted the subscription, because it ignores earlier reports.
@@ -94,12 +94,12 @@ fn may_miss_tombstone_or_marker(
     context: &ShardContext,
 ) -> bool {
     let (replica, image) = (partition.replica(), context.newest_image());
-    let copied_in = partition.replication().copied_in();
+    let last_subscribed_epoch = partition.replication().last_subscribed_epoch();
     let has_open_transaction = replica.producers().transactions().open_transactions().len() > 0;
-    let has_earlier_records = copied_in.is_none()
+    let has_earlier_records = last_subscribed_epoch.is_none()
         && replica.log().base() < replica.log().end().offset
         && !Planted::RestoredReplicaContinues.is_here();
-    (has_earlier_records || has_open_transaction && copied_in != Some(epoch))
+    (has_earlier_records || has_open_transaction && last_subscribed_epoch != Some(epoch))
         && image.partition(partition.id()).is_some_and(|state| {
             replica.log().end().offset < state.bounds.compacted_end()
                 && !state.counts_on(context.me(), Loss::Everything)
@@ -120,12 +120,12 @@ impl Subscription {
         let damaged_at = partition.health().damage().map(|damage| damage.from);
         let starts_over = may_miss_tombstone_or_marker(&partition, role.epoch(), context);
         if damaged_at.is_none() && !starts_over {
-            partition.replication().set_copied_in(role.epoch());
+            partition.replication().set_last_subscribed_epoch(role.epoch());
         }
         Self {
             state: ReceiveState::new(ticket, end),
             leader: process_of(role.leader(), context),
-            setback_count: partition.health().setback_count(),
+            failure_count: partition.health().failure_count(),
             damaged_at,
             starts_over,
             reported: None,
@@ -148,7 +148,7 @@ impl Subscription {
         self.partition
             .follower()
             .is_some_and(|role| role.epoch() == self.ticket().leader_epoch)
-            && health.setback_count() == self.setback_count
+            && health.failure_count() == self.failure_count
             && health.damage().map(|damage| damage.from) == self.damaged_at
             && self.partition.check_usable().is_ok()
     }
@@ -195,7 +195,7 @@ impl Subscription {
         self.state.received().offset > high_watermark
     }
 
-    /// Takes the leader's high watermark, and wakes the consumers that waited for it.
+    /// Adopts the leader's high watermark, and wakes the consumers that waited for it.
     pub fn hear_leader(&mut self, high_watermark: Offset, replies: &Replies) {
         self.reported.get_or_insert_default();
         self.partition
@@ -208,8 +208,8 @@ impl Subscription {
         self.partition.changes().notify();
     }
 
-    /// Whether the leader is to be told how far the log is compacted or evicted.
-    pub fn has_upkeep_news(&self, context: &ShardContext) -> bool {
+    /// Whether the follower has a new compacted or evicted end offset to report to the leader.
+    pub fn has_upkeep_to_report(&self, context: &ShardContext) -> bool {
         self.reported
             .is_some_and(|reported| reported != self.upkeep(context))
             && context.newest_image().level() >= ClusterLevel::DiskFaults
@@ -230,7 +230,7 @@ impl Subscription {
         if let Some(durable) = self.take_acknowledgement(context) {
             return Some(FromFollower::Acknowledge(durable));
         }
-        self.has_upkeep_news(context).then(|| {
+        self.has_upkeep_to_report(context).then(|| {
             let upkeep = self.upkeep(context);
             self.reported = Some(upkeep);
             FromFollower::Compacted(upkeep.compacted_end)
@@ -255,7 +255,7 @@ impl Subscription {
     /// Ends the subscription. Waiting consumers are woken, because no more records will arrive for them.
     pub fn end(self, replies: &Replies) -> Ticket {
         // The leader's window no longer covers the parked runs. The next subscription receives them again.
-        self.partition.parked().drop_copied();
+        self.partition.parked().drop_replicated();
         let mut replica = self.partition.replica_mut();
         let waiters = replica.on_unsubscribed(self.ticket().number);
         waiters.iter().for_each(|waiter| replies.wake(waiter));

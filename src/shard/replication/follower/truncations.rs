@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-use crate::attention::Attention;
+use crate::attention::PartitionQueue;
 use crate::context::ShardContext;
 use crate::hosted::health::Damage;
 use crate::hosted::partition::HostedPartition;
@@ -23,17 +23,17 @@ use corelog_storage::local_start::LocalStart;
 use corelog_storage::recovery::truncation::{Removed, TruncationError};
 
 /// The maximum number of concurrent truncations. A failover may cause many truncations, and each waits for about a dozen syncs.
-const CUTS_AT_ONCE_MAX: usize = 64;
+const TRUNCATIONS_AT_ONCE_MAX: usize = 64;
 
 pub struct Truncations {
     context: Rc<ShardContext>,
-    resets: Rc<Attention>,
+    resets: Rc<PartitionQueue>,
     table: Rc<PartitionTable>,
     hosting: Rc<Hosting>,
     truncator: Rc<Truncator>,
     /// The queued truncations, at most one per partition.
     waiting: RefCell<VecDeque<Order>>,
-    came: Signal,
+    added: Signal,
 }
 
 struct Order {
@@ -65,7 +65,7 @@ enum Left {
 impl Truncations {
     pub fn new(
         context: &Rc<ShardContext>,
-        resets: &Rc<Attention>,
+        resets: &Rc<PartitionQueue>,
         table: &Rc<PartitionTable>,
         hosting: &Rc<Hosting>,
         truncator: &Rc<Truncator>,
@@ -77,16 +77,16 @@ impl Truncations {
             hosting: hosting.clone(),
             truncator: truncator.clone(),
             waiting: RefCell::default(),
-            came: Signal::new(),
+            added: Signal::new(),
         })
     }
 
-    pub fn obey(&self, partition: &Rc<HostedPartition>, cut: Cut) {
+    pub fn on_leader_request(&self, partition: &Rc<HostedPartition>, truncation: Cut) {
         let replica = partition.replica();
         let log = replica.log();
         self.order(
             partition,
-            match cut {
+            match truncation {
                 Cut::Diverged(common) => {
                     let end = replica.log_end();
                     let to =
@@ -126,11 +126,11 @@ impl Truncations {
     fn request_reset(&self, partition: &HostedPartition, local_start: Offset) {
         if let Some(role) = partition.follower() {
             let now = self.context.clock().monotonic();
-            partition.health().on_setback(false, now);
+            partition.health().on_replication_failure(false, now);
             partition
                 .reset()
                 .on_leader_evicted(role.epoch(), local_start);
-            self.resets.call(partition.id());
+            self.resets.enqueue(partition.id());
         }
     }
 
@@ -141,7 +141,7 @@ impl Truncations {
             tracing::info!(topic = %partition.topic(), partition = %partition.id().partition, local_start = %from, "replica lacks the log's first records; copying the log again");
             partition.reset().request_recopy();
             partition.health().on_damage(Damage { from, found_in });
-            self.context.reviews().call(partition.id());
+            self.context.reviews().enqueue(partition.id());
         }
     }
 
@@ -150,7 +150,7 @@ impl Truncations {
         &self,
         partition: &Rc<HostedPartition>,
         offset: Offset,
-        turn: &Turn,
+        lock: &Turn,
     ) -> Result<Offset, NotTruncated> {
         let (id, image) = (partition.id(), self.context.newest_image());
         let log_start = image
@@ -165,7 +165,7 @@ impl Truncations {
             Removed::SetAside
         };
         let start = LocalStart::without_state(id, log_start..offset);
-        self.truncator.reset(partition, start, removed, turn).await
+        self.truncator.reset(partition, start, removed, lock).await
     }
 
     /// The offsets that a repair may delete because of damage at `offset`: the damaged segment and all later segments. In a compacted log
@@ -199,10 +199,10 @@ impl Truncations {
     /// Replaces the log of a replica that does not lead with `start`.
     pub fn reset(&self, partition: &Rc<HostedPartition>, start: LocalStart, evicted: Removed) {
         if let Some(epoch) = self.newest_epoch(partition) {
-            // The setback ends the subscription.
+            // Recording a failure ends the subscription.
             let now = self.context.clock().monotonic();
-            partition.health().on_setback(false, now);
-            partition.streams().call();
+            partition.health().on_replication_failure(false, now);
+            partition.streams().notify();
             self.push(partition, epoch, Left::Reset(Box::new(start), evicted));
         }
     }
@@ -213,42 +213,42 @@ impl Truncations {
     }
 
     fn push(&self, partition: &Rc<HostedPartition>, epoch: LeaderEpoch, left: Left) {
-        partition.parked().drop_copied();
-        partition.health().set_being_cut(true);
+        partition.parked().drop_replicated();
+        partition.health().set_truncating(true);
         self.waiting.borrow_mut().push_back(Order {
             partition: partition.clone(),
             epoch,
             left,
         });
-        self.came.raise();
+        self.added.raise();
     }
 
-    /// Runs as long as the shard does.
+    /// Runs for the lifetime of the shard.
     pub async fn run(self: Rc<Self>) {
         loop {
             while self.waiting.borrow().is_empty() {
-                self.came.wait().await;
+                self.added.wait().await;
             }
-            let turn = Rc::new(self.hosting.turn().await);
+            let lock = Rc::new(self.hosting.lock().await);
             let orders =
-                std::iter::from_fn(|| self.waiting.borrow_mut().pop_front()).take(CUTS_AT_ONCE_MAX);
-            let cuts: Vec<_> = orders
-                .map(|it| executor::spawn_local(self.clone().cut(it, turn.clone())))
+                std::iter::from_fn(|| self.waiting.borrow_mut().pop_front()).take(TRUNCATIONS_AT_ONCE_MAX);
+            let tasks: Vec<_> = orders
+                .map(|it| executor::spawn_local(self.clone().execute(it, lock.clone())))
                 .collect();
-            for cut in cuts {
-                cut.await;
+            for task in tasks {
+                task.await;
             }
         }
     }
 
-    async fn cut(
+    async fn execute(
         self: Rc<Self>,
         Order {
             partition,
             epoch,
             left,
         }: Order,
-        turn: Rc<Turn>,
+        lock: Rc<Turn>,
     ) {
         let is_reset = matches!(left, Left::Reset(..));
         let is_wanted = || {
@@ -261,41 +261,41 @@ impl Truncations {
             }
         };
         if is_wanted() {
-            let cut = match left {
-                Left::Below(to) => self.truncator.truncate_to(&partition, to, &turn).await,
+            let result = match left {
+                Left::Below(to) => self.truncator.truncate_to(&partition, to, &lock).await,
                 Left::BelowDamage { to, verified_from } => {
                     self.truncator
-                        .truncate_within(&partition, to, Some(verified_from), &turn)
+                        .truncate_within(&partition, to, Some(verified_from), &lock)
                         .await
                 }
                 Left::BelowSetAside(to) => {
-                    self.truncator.set_aside_from(&partition, to, &turn).await
+                    self.truncator.set_aside_from(&partition, to, &lock).await
                 }
-                Left::NothingAt(at) => self.truncator.start_over(&partition, at, &turn).await,
-                Left::Evicted => self.truncator.remove_local_records(&partition, &turn).await,
+                Left::NothingAt(at) => self.truncator.start_over(&partition, at, &lock).await,
+                Left::Evicted => self.truncator.remove_local_records(&partition, &lock).await,
                 Left::Reset(start, evicted) => {
                     self.truncator
-                        .reset(&partition, *start, evicted, &turn)
+                        .reset(&partition, *start, evicted, &lock)
                         .await
                 }
-                Left::NothingBelow(offset) => self.skip_to(&partition, offset, &turn).await,
+                Left::NothingBelow(offset) => self.skip_to(&partition, offset, &lock).await,
             };
             let is_open_anew = self
                 .table
                 .get(partition.id())
                 .filter(|_| partition.is_gone());
             let open = is_open_anew.or_else(|| is_wanted().then(|| partition.clone()));
-            if let (Some(open), Err(why)) = (open, cut) {
-                self.on_failed_cut(&open, &why);
+            if let (Some(open), Err(why)) = (open, result) {
+                self.on_failed_truncation(&open, &why);
             }
         }
-        partition.health().set_being_cut(false);
-        partition.streams().call();
+        partition.health().set_truncating(false);
+        partition.streams().notify();
     }
 
-    fn on_failed_cut(&self, open: &HostedPartition, why: &NotTruncated) {
+    fn on_failed_truncation(&self, open: &HostedPartition, why: &NotTruncated) {
         open.health()
-            .on_setback(false, self.context.clock().monotonic());
+            .on_replication_failure(false, self.context.clock().monotonic());
         let damaged_from = match why {
             NotTruncated::Refused(_) | NotTruncated::Failed(TruncationError::File(_)) => return,
             NotTruncated::Failed(TruncationError::Damaged { from, .. }) => *from,

@@ -14,7 +14,7 @@ use corelog_metadata::{Nodes, Partition, Petition, Wish};
 pub struct AlterPartitionQueue {
     context: Rc<ShardContext>,
     wanted: RefCell<BTreeMap<TopicPartition, Petition>>,
-    came: Signal,
+    added: Signal,
 }
 
 impl AlterPartitionQueue {
@@ -22,7 +22,7 @@ impl AlterPartitionQueue {
         Rc::new(Self {
             context: context.clone(),
             wanted: RefCell::default(),
-            came: Signal::new(),
+            added: Signal::new(),
         })
     }
 
@@ -47,16 +47,16 @@ impl AlterPartitionQueue {
                         wish,
                     },
                 );
-                self.came.raise();
+                self.added.raise();
             }
             None => drop(self.wanted.borrow_mut().remove(&partition)),
         }
     }
 
-    /// Runs as long as the shard does.
+    /// Runs for the lifetime of the shard.
     pub async fn run(self: Rc<Self>) {
         loop {
-            self.came.wait().await;
+            self.added.wait().await;
             let petitions: Vec<_> = self.wanted.take().into_values().collect();
             if !petitions.is_empty() {
                 let _gone = self

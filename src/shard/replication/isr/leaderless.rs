@@ -13,11 +13,11 @@ use corelog_metadata::{MetadataImage, Nodes, Partition, Wish};
 
 /// How long an unclean election waits for replicas that do not report their log end, for example because their disk has failed. After the
 /// same time, the broker logs a warning for the operator.
-pub(super) const OTHERS_AWAITED: Duration = Duration::from_secs(2);
+pub(super) const REPLICA_REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub struct LeaderlessPartitions {
     me: NodeId,
-    /// When each partition was first seen without a leader. The value becomes `None` after `OTHERS_AWAITED`.
+    /// When each partition was first seen without a leader. The value becomes `None` after `REPLICA_REPORT_TIMEOUT`.
     since: RefCell<FxHashMap<TopicPartition, Option<Monotonic>>>,
 }
 
@@ -29,7 +29,7 @@ impl LeaderlessPartitions {
         }
     }
 
-    pub fn wish(
+    pub fn requested_change(
         &self,
         partition: &HostedPartition,
         state: &Partition,
@@ -65,7 +65,7 @@ impl LeaderlessPartitions {
         let mut all = self.since.borrow_mut();
         let since = all.entry(partition.id()).or_insert(Some(now));
         if since
-            .take_if(|it| now.since(*it) >= OTHERS_AWAITED)
+            .take_if(|it| now.since(*it) >= REPLICA_REPORT_TIMEOUT)
             .is_some()
         {
             let ids = |nodes: &[NodeId]| nodes.iter().map(|it| it.0).collect::<Vec<_>>();

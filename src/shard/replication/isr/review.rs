@@ -61,19 +61,19 @@ impl IsrReview {
         &self.transfers
     }
 
-    /// Runs as long as the shard does.
+    /// Runs for the lifetime of the shard.
     pub async fn run(self: Rc<Self>) {
         executor::spawn_local(self.alter_partition.clone().run()).detach();
         // Start the periodic check only on first demand, so that a shard without replicated partitions never wakes for it.
         self.context.reviews().wait().await;
-        executor::spawn_local(self.clone().go_rounds()).detach();
+        executor::spawn_local(self.clone().run_periodically()).detach();
         loop {
-            self.look_at(self.context.reviews().next().await);
+            self.review(self.context.reviews().next().await);
             executor::yield_if_needed().await;
         }
     }
 
-    async fn go_rounds(self: Rc<Self>) {
+    async fn run_periodically(self: Rc<Self>) {
         loop {
             executor::sleep(ROUND).await;
 
@@ -91,7 +91,7 @@ impl IsrReview {
                 .map(|it| it.id())
                 .chain(self.table.pending().into_iter().map(|(id, _)| id))
             {
-                self.look_at(id);
+                self.review(id);
                 executor::yield_if_needed().await;
             }
             self.publish_gauges(&replicated);
@@ -99,7 +99,7 @@ impl IsrReview {
         }
     }
 
-    fn look_at(&self, id: TopicPartition) {
+    fn review(&self, id: TopicPartition) {
         let image = self.context.newest_image();
         let Some(state) = image
             .partition(id)
@@ -110,7 +110,7 @@ impl IsrReview {
         };
         let (nodes, me) = (image.nodes(), self.context.me());
         let is_dispensable = state.can_do_without(me, nodes);
-        let (wish, loss) = match self.table.get(id) {
+        let (requested_change, loss) = match self.table.get(id) {
             Some(partition) => {
                 self.retention.follow_start(&partition, state.log_start);
                 // While the first segments are missing, the local log start offset is above the one in the metadata. Keep that damage on
@@ -120,15 +120,15 @@ impl IsrReview {
                     let local_start = partition.replica().log().local_start();
                     partition.health().forget_damage_below(local_start);
                 }
-                let wish = match state.leader {
-                    None => self.leaderless.wish(
+                let requested_change = match state.leader {
+                    None => self.leaderless.requested_change(
                         &partition,
                         state,
                         nodes,
                         self.context.clock().monotonic(),
                     ),
                     Some(_) if state.has_unverified_leader() => {
-                        self.unverified.wish(&partition, state, &self.context)
+                        self.unverified.requested_change(&partition, state, &self.context)
                     }
                     Some(leader) if leader == me => self.lead(&partition, state, nodes),
                     Some(_) => None,
@@ -139,7 +139,7 @@ impl IsrReview {
                     .loss(&partition, state)
                     .filter(|_| !is_compared)
                     .filter(|_| is_dispensable && self.transfers.may_withdraw(&partition));
-                (wish, loss)
+                (requested_change, loss)
             }
             None => match self.table.loss_of_pending(id) {
                 loss if !state.counts_on(me, loss) => (None, None),
@@ -149,7 +149,7 @@ impl IsrReview {
         };
         let withdrawal = loss.map(Wish::Withdraw);
         self.alter_partition
-            .set(id, state, nodes, withdrawal.or(wish));
+            .set(id, state, nodes, withdrawal.or(requested_change));
     }
 
     /// The loss for which this replica must withdraw, if the controller or the leader still relies on the replica but should not.
@@ -162,7 +162,7 @@ impl IsrReview {
         }
         let is_usable = partition.check_usable().is_ok();
         if !is_usable {
-            partition.streams().call();
+            partition.streams().notify();
         }
         let is_stuck = !is_usable
             || partition.health().is_full(self.context.clock().monotonic())
@@ -220,7 +220,7 @@ impl IsrReview {
             .filter(|it| *it > state.log_start)
             .or(is_unrecorded.then_some(state.log_start));
         let has_compacted = has_bounds && compacted_end > state.bounds.compacted_end();
-        let transfer = self.transfers.wish(partition, state);
+        let transfer = self.transfers.requested_change(partition, state);
         let is_steady = change.is_none()
             && partition
                 .replica()

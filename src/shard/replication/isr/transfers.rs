@@ -35,12 +35,12 @@ const DRAIN_MAX: Duration = Duration::from_millis(50);
 /// How long a leader waits for its successor to have the whole log. It then remains leader, unless its broker is shutting down.
 const SUCCESSOR_WAIT_MAX: Duration = Duration::from_secs(1);
 
-/// How long a short or removed leader serves after its election. A failed transfer starts a new leader epoch, so without this pause a
-/// slow successor would hold back producers all the time.
+/// A leader that lacks the log's first records or is being removed serves this long before it transfers leadership. A failed transfer starts
+/// a new leader epoch, so without this pause a slow successor would hold back producers all the time.
 const TRANSFER_PAUSE: Duration = Duration::from_secs(1);
 
 /// How long a controlled shutdown waits for its leadership transfers.
-const LEAVE_MAX: Duration = Duration::from_secs(3);
+const CONTROLLED_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub struct LeadershipTransfers {
     context: Rc<ShardContext>,
@@ -48,7 +48,7 @@ pub struct LeadershipTransfers {
     follower_connections: Rc<FollowerConnections>,
     /// A round-robin counter that spreads the partitions of a full disk over the followers.
     shed_count: Cell<usize>,
-    is_leaving: Cell<bool>,
+    is_shutting_down: Cell<bool>,
     balanced_at: Cell<Monotonic>,
 }
 
@@ -63,15 +63,15 @@ impl LeadershipTransfers {
             table: table.clone(),
             follower_connections: follower_connections.clone(),
             shed_count: Cell::new(0),
-            is_leaving: Cell::new(false),
+            is_shutting_down: Cell::new(false),
             balanced_at: Cell::new(context.clock().monotonic()),
         })
     }
 
     /// Transfers leadership for a controlled shutdown. Completes when every partition with a successor has moved and the remaining
-    /// partitions have replicated all accepted batches, or after `LEAVE_MAX`.
-    pub async fn leave(self: &Rc<Self>) {
-        self.is_leaving.set(true);
+    /// partitions have replicated all accepted batches, or after `CONTROLLED_SHUTDOWN_TIMEOUT`.
+    pub async fn transfer_all_for_shutdown(self: &Rc<Self>) {
+        self.is_shutting_down.set(true);
         let image = self.context.newest_image();
         let mut given_counts: BTreeMap<NodeId, usize> = BTreeMap::new();
         let mut led = Vec::new();
@@ -110,15 +110,15 @@ impl LeadershipTransfers {
                         .await,
                 );
             }
-            let _late = executor::timeout(SUCCESSOR_WAIT_MAX, self.drain_the_rest()).await;
+            let _late = executor::timeout(SUCCESSOR_WAIT_MAX, self.drain_remaining_partitions()).await;
         };
-        let _late = executor::timeout(LEAVE_MAX, all_done).await;
+        let _late = executor::timeout(CONTROLLED_SHUTDOWN_TIMEOUT, all_done).await;
     }
 
     /// Waits until the whole ISR has the full log of every partition that this broker still leads. The broker may have become leader again
     /// during its shutdown, for example through a transfer from another stopping broker. When this broker is fenced, any in-sync replica
     /// may take over such a partition.
-    async fn drain_the_rest(self: &Rc<Self>) {
+    async fn drain_remaining_partitions(self: &Rc<Self>) {
         let is_done = |it: &HostedPartition| {
             it.leader_epoch().is_err() || it.check_usable().is_err() || it.is_drained()
         };
@@ -162,13 +162,13 @@ impl LeadershipTransfers {
 
     /// Starts a leadership transfer if one is needed. Returns the request that the leader sends to the controller to complete or decline
     /// it.
-    pub fn wish(
+    pub fn requested_change(
         self: &Rc<Self>,
         partition: &Rc<HostedPartition>,
         state: &Partition,
     ) -> Option<Wish> {
         let has_begun = partition.replica().leader().ok()?.hand_over().is_some();
-        if self.is_leaving.get() {
+        if self.is_shutting_down.get() {
             self.begin(partition, state.successor);
         } else if let Some(successor) = state.successor {
             let is_short = partition.has_more_than(successor, &self.context.newest_image());
@@ -186,13 +186,13 @@ impl LeadershipTransfers {
         let replica = partition.replica();
         let leader = replica.leader().ok()?;
         let hand_over = leader.hand_over()?;
-        let (to, is_leaving) = (hand_over.to?, self.is_leaving.get());
+        let (to, is_shutting_down) = (hand_over.to?, self.is_shutting_down.get());
         let has_drained = partition.is_drained()
             || self.context.clock().monotonic().since(hand_over.since) >= DRAIN_MAX;
         let successor = match self.ready_successor(partition) {
             Some(ready) if has_drained => ready,
             _ if !self.is_time(partition) => return None,
-            _ if is_leaving => leader.followers().foremost(to).map_or(to, |(node, _)| node),
+            _ if is_shutting_down => leader.followers().foremost(to).map_or(to, |(node, _)| node),
             _ => self.context.me(),
         };
         Some(Wish::HandOver(successor))
@@ -298,10 +298,10 @@ impl LeadershipTransfers {
         let leader = replica.leader().ok()?;
         let to = leader.hand_over()?.to?;
         let (node, durable) = leader.followers().foremost(to)?;
-        if node == to && !self.is_leaving.get() && self.lacks_room(partition, to) {
+        if node == to && !self.is_shutting_down.get() && self.lacks_room(partition, to) {
             return None;
         }
-        let will_do = node == to || to == self.context.me() || self.is_leaving.get();
+        let will_do = node == to || to == self.context.me() || self.is_shutting_down.get();
         (will_do && durable == replica.log().end().offset).then_some(node)
     }
 
@@ -336,7 +336,7 @@ impl LeadershipTransfers {
                 let is_ready = |it: &_| this.ready_successor(it).is_some();
                 drop(partition.until(|it| is_over(it) || is_ready(it)).await);
             }
-            this.context.reviews().call(partition.id());
+            this.context.reviews().enqueue(partition.id());
         })
         .detach();
     }
@@ -362,7 +362,7 @@ mod tests {
         shard
             .change_partition(&partition, |it| it.isr.extend([2, 3].map(NodeId)))
             .await;
-        let _unconfirmed = shard.append(&partition, batch(10));
+        let _unacknowledged = shard.append(&partition, batch(10));
         shard.pass(1).await;
         for node in [2, 3] {
             report(shard, &partition, node, Offset((node == complete).into()));
@@ -384,10 +384,10 @@ mod tests {
     }
 
     #[test]
-    fn a_follower_that_stalls_holds_up_only_a_hand_over_that_needs_it() {
+    fn a_stalled_follower_delays_only_a_leadership_transfer_that_needs_it() {
         TestShard::run(async |shard| {
             let context = &shard.parts.context;
-            for (name, to, complete, is_leaving, successors) in [
+            for (name, to, complete, is_shutting_down, successors) in [
                 ("moves", 2, 2, false, [None, Some(2), Some(2)]),
                 ("stays", 2, 3, false, [None, None, Some(1)]),
                 ("stops", 2, 3, true, [None, Some(3), Some(3)]),
@@ -399,7 +399,7 @@ mod tests {
                     &shard.parts.table,
                     &shard.parts.follower_connections,
                 );
-                transfers.is_leaving.set(is_leaving);
+                transfers.is_shutting_down.set(is_shutting_down);
                 transfers.begin(&partition, Some(NodeId(to)));
                 let image = context.newest_image();
                 let state = image.partition(partition.id()).unwrap();
@@ -408,15 +408,15 @@ mod tests {
                     .zip(successors)
                 {
                     executor::sleep(time).await;
-                    let wish = successor.map(NodeId).map(Wish::HandOver);
-                    assert_eq!(transfers.wish(&partition, state), wish, "{name}");
+                    let requested_change = successor.map(NodeId).map(Wish::HandOver);
+                    assert_eq!(transfers.requested_change(&partition, state), requested_change, "{name}");
                 }
             }
         });
     }
 
     #[test]
-    fn a_broker_that_stops_and_is_made_leader_anew_waits_for_all_its_followers() {
+    fn a_stopping_broker_that_becomes_leader_again_waits_for_all_its_followers() {
         TestShard::run(async |shard| {
             let partition = led(&shard, "t", 2).await;
             let transfers = LeadershipTransfers::new(
@@ -424,7 +424,7 @@ mod tests {
                 &shard.parts.table,
                 &shard.parts.follower_connections,
             );
-            let mut left = pin!(transfers.leave());
+            let mut left = pin!(transfers.transfer_all_for_shutdown());
             assert!(executor::timeout(DRAIN_MAX, &mut left).await.is_err());
             shard.elect(&partition, Some(TestShard::NODE)).await;
             report(&shard, &partition, 2, Offset(1));

@@ -8,7 +8,7 @@ use rustc_hash::FxHashMap;
 
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
-use crate::replication::isr::leaderless::OTHERS_AWAITED;
+use crate::replication::isr::leaderless::REPLICA_REPORT_TIMEOUT;
 use corelog_base::metrics::Gauge;
 use corelog_base::model::TopicPartition;
 use corelog_io::clock::Monotonic;
@@ -27,7 +27,7 @@ struct Wait {
 }
 
 impl UnverifiedLeaders {
-    pub fn wish(
+    pub fn requested_change(
         &self,
         partition: &HostedPartition,
         state: &Partition,
@@ -74,7 +74,7 @@ impl UnverifiedLeaders {
         let mut timeout =
             Duration::from_millis(context.config().replication.unclean_recovery_timeout_ms);
         if partition.config().unclean_leader_election {
-            timeout = timeout.min(OTHERS_AWAITED);
+            timeout = timeout.min(REPLICA_REPORT_TIMEOUT);
         }
         let (now, mut waits) = (context.clock().monotonic(), self.waits.borrow_mut());
         let wait = waits.entry(partition.id()).or_insert(Wait {
@@ -82,7 +82,7 @@ impl UnverifiedLeaders {
             is_logged: false,
         });
         let waited = now.since(wait.since);
-        if waited >= timeout.min(OTHERS_AWAITED) && !std::mem::replace(&mut wait.is_logged, true) {
+        if waited >= timeout.min(REPLICA_REPORT_TIMEOUT) && !std::mem::replace(&mut wait.is_logged, true) {
             let awaited = Vec::from_iter(state.awaited_replicas().iter().map(|node| node.0));
             tracing::warn!(
                 topic = %partition.topic(), partition = %partition.id().partition, ?awaited, timeout_ms = timeout.as_millis() as u64,

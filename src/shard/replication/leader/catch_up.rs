@@ -8,7 +8,7 @@ use std::rc::Rc;
 use futures_lite::future;
 use rustc_hash::FxHashSet;
 
-use crate::attention::Attention;
+use crate::attention::PartitionQueue;
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::remote_end::remote_log_with;
@@ -30,8 +30,8 @@ pub struct CatchUp {
     table: Rc<PartitionTable>,
     subscriptions: Rc<Subscriptions>,
     repairs: RepairRequests,
-    backlog: Attention,
-    throttled: Attention,
+    backlog: PartitionQueue,
+    throttled: PartitionQueue,
     /// Partitions that could not be read. They are queued again at the next heartbeat.
     retries: RefCell<FxHashSet<TopicPartition>>,
     is_stopped: Cell<bool>,
@@ -50,8 +50,8 @@ impl CatchUp {
             table: table.clone(),
             subscriptions: subscriptions.clone(),
             repairs: RepairRequests::default(),
-            backlog: Attention::default(),
-            throttled: Attention::default(),
+            backlog: PartitionQueue::default(),
+            throttled: PartitionQueue::default(),
             retries: RefCell::default(),
             is_stopped: Cell::new(false),
             stopped: Signal::new(),
@@ -74,13 +74,13 @@ impl CatchUp {
 
     /// Queues a partition whose subscription has moved to `lane`.
     pub fn add(&self, id: TopicPartition, lane: Lane) {
-        self.queue(lane).call(id);
+        self.queue(lane).enqueue(id);
     }
 
     /// Call this when the window or the outbox may have room again.
     pub fn on_room(&self) {
-        self.backlog.wake_if_called();
-        self.throttled.wake_if_called();
+        self.backlog.wake_if_not_empty();
+        self.throttled.wake_if_not_empty();
     }
 
     pub fn on_heartbeat(&self) {
@@ -91,7 +91,7 @@ impl CatchUp {
             match lane {
                 Some(Lane::Live) => {}
                 Some(lane) => self.add(id, lane),
-                None if self.repairs.has(id) => self.backlog.call(id),
+                None if self.repairs.has(id) => self.backlog.enqueue(id),
                 None => {}
             }
         }
@@ -101,7 +101,7 @@ impl CatchUp {
         self.repairs.ask(ticket, span);
         // Requests for unknown partitions wait for a heartbeat. Otherwise they would pile up in the queue while catch-up is stalled.
         match self.table.get(ticket.partition) {
-            Some(_) => self.backlog.call(ticket.partition),
+            Some(_) => self.backlog.enqueue(ticket.partition),
             None => self.retry_later(ticket.partition),
         }
     }
@@ -114,7 +114,7 @@ impl CatchUp {
         self.repairs.count()
     }
 
-    fn queue(&self, lane: Lane) -> &Attention {
+    fn queue(&self, lane: Lane) -> &PartitionQueue {
         match lane {
             Lane::Backlog => &self.backlog,
             Lane::Throttled => &self.throttled,
@@ -149,8 +149,8 @@ impl CatchUp {
     async fn check_repair(&self, id: TopicPartition) -> Result<(), Unreadable> {
         let partition = self.table.get(id).ok_or(Unreadable::Retry)?;
         match self.repairs.check(&self.context, &partition).await? {
-            Checked::InPart => self.backlog.call(id),
-            Checked::Wholly(ticket, cut) => self.subscriptions.send_cut(ticket, cut),
+            Checked::InPart => self.backlog.enqueue(id),
+            Checked::Wholly(ticket, truncation) => self.subscriptions.send_truncation(ticket, truncation),
         }
         Ok(())
     }
@@ -185,7 +185,7 @@ impl CatchUp {
         let run = match in_memory {
             Some(run) => run,
             None if from < base => {
-                self.subscriptions.send_cut(ticket, Cut::StartOver(base));
+                self.subscriptions.send_truncation(ticket, Cut::StartOver(base));
                 return Ok(());
             }
             None => {
@@ -216,7 +216,7 @@ impl CatchUp {
         self.subscriptions.with(id, |subscription, sender| {
             if is_unchanged(subscription) {
                 subscription.send_run(run, &self.context, sender);
-                self.subscriptions.due().call(id);
+                self.subscriptions.due().enqueue(id);
             }
         });
         Ok(())
@@ -235,7 +235,7 @@ impl CatchUp {
                 remote_log_with(&self.context.newest_image(), ticket.partition, from)
         {
             self.subscriptions
-                .send_cut(ticket, Cut::Evicted(pointer.end));
+                .send_truncation(ticket, Cut::Evicted(pointer.end));
         }
     }
 

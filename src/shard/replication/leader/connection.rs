@@ -84,7 +84,7 @@ impl FollowerConnection {
             && subscriptions.room() == Room::Free
             && let Some(ticket) = subscriptions.with(id, |subscription, _| subscription.ticket())
         {
-            subscriptions.send_cut(ticket, Cut::Recopy);
+            subscriptions.send_truncation(ticket, Cut::Recopy);
         }
     }
 
@@ -186,7 +186,7 @@ impl FollowerConnection {
 
     fn send_live(&self, id: TopicPartition) {
         match self.subscriptions.send_live(id) {
-            LiveStep::Sent => self.subscriptions.due().call(id),
+            LiveStep::Sent => self.subscriptions.due().enqueue(id),
             LiveStep::CatchUp(lane) => self.catch_up.add(id, lane),
             LiveStep::HighWatermarkDue if self.has_consumers.get() => {
                 self.subscriptions.send_high_watermark(id);

@@ -43,7 +43,7 @@ impl KnownCommits {
                     && partition.leader_epoch() == epoch
                     && partition.replica().lacks_commit(high_watermark)
             };
-            let _turn = commits.lookups.take().await;
+            let _lock = commits.lookups.take().await;
             if is_news()
                 && let Some(mark) =
                     backlog::mark_of(&commits.context, &partition, high_watermark).await

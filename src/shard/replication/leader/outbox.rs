@@ -93,8 +93,8 @@ impl Outbox {
         }
     }
 
-    pub fn push_cut(&mut self, ticket: Ticket, cut: Cut) {
-        self.push_live(ticket, Item::Cut(cut));
+    pub fn push_truncation(&mut self, ticket: Ticket, truncation: Cut) {
+        self.push_live(ticket, Item::Cut(truncation));
     }
 
     pub fn take(&mut self, backlog: Pace) -> Message {
@@ -166,7 +166,7 @@ impl Item {
 
     fn take(&mut self, size_bytes: usize, makes_way: bool, batches: &mut Vec<Bytes>) -> FromLeader {
         match *self {
-            Self::Cut(cut) => FromLeader::Cut(cut),
+            Self::Cut(truncation) => FromLeader::Cut(truncation),
             Self::Batches {
                 ref mut unsent,
                 run_bytes,
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn a_live_batch_waits_for_one_part_of_a_backlog_and_does_not_shut_it_out() {
+    fn a_live_batch_waits_for_one_part_of_a_backlog_and_does_not_starve_the_backlog() {
         let mut outbox = Outbox::default();
         push(&mut outbox, 1, Lane::Backlog, 51);
         assert_eq!(take(&mut outbox), [(1, 8, 51)]);
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_keeps_its_order_whichever_lane_comes_first() {
+    fn a_partition_keeps_its_order_across_the_live_and_backlog_queues() {
         let mut outbox = Outbox::default();
         push(&mut outbox, 1, Lane::Backlog, 25);
         push(&mut outbox, 2, Lane::Backlog, 5);

@@ -56,15 +56,15 @@ impl Sender {
         self.outbox.push_batches(ticket, lane, run, high_watermark);
     }
 
-    pub fn push_cut(&mut self, ticket: Ticket, cut: Cut) {
-        self.outbox.push_cut(ticket, cut);
+    pub fn push_truncation(&mut self, ticket: Ticket, truncation: Cut) {
+        self.outbox.push_truncation(ticket, truncation);
     }
 
     pub fn request_probe(&mut self, ticket: Ticket, round: ProbeRound) {
         self.probes.request(ticket, round);
     }
 
-    /// Takes the window and the receipts of a report.
+    /// Applies the flow-control window and the receipts in a follower's report.
     pub fn on_report(&mut self, report: &Report, now: Monotonic) {
         self.window.grant(report.window_bytes as usize);
         let catch_up_count = self.probes.on_receipts(report.receipt_count as usize);

@@ -38,7 +38,7 @@ pub struct Run {
 pub enum LiveStep {
     /// A run was queued, and more batches may follow it.
     Sent,
-    /// The catch-up task of this lane must send the next batches.
+    /// The catch-up task of this priority class must send the next batches.
     CatchUp(Lane),
     /// The follower has been sent every batch, but not the latest high watermark.
     HighWatermarkDue,
@@ -140,7 +140,7 @@ impl Subscription {
         Some(Run { bytes, end })
     }
 
-    /// Queues `run` in the current lane. Afterwards `send_live` chooses the lane again.
+    /// Queues `run` in the current priority class. Afterwards `send_live` chooses the class again.
     pub fn send_run(&mut self, run: Run, context: &ShardContext, sender: &mut Sender) {
         let log_end = self.partition.replica().log().end().offset;
         self.state.on_run_sent(run.end, run.bytes.len(), log_end);
@@ -171,7 +171,7 @@ impl Subscription {
         self.change_followers(|followers| {
             followers.on_report(self.follower, self.id, durable, own, now);
             if !followers.is_in_sync(self.follower) {
-                context.reviews().call(self.ticket.partition);
+                context.reviews().enqueue(self.ticket.partition);
             }
         });
         replies.advance(&self.partition);

@@ -13,7 +13,7 @@ use std::rc::Rc;
 
 use rustc_hash::FxHashMap;
 
-use crate::attention::Attention;
+use crate::attention::PartitionQueue;
 use crate::context::ShardContext;
 use crate::hosted::local_starts::FollowerStart;
 use crate::hosted::partition::{HostedPartition, HostedReplica};
@@ -44,7 +44,7 @@ pub struct Subscriptions {
     pending: RefCell<FxHashMap<TopicPartition, (Ticket, Position)>>,
     active: RefCell<FxHashMap<TopicPartition, Subscription>>,
     sender: RefCell<Sender>,
-    due: Rc<Attention>,
+    due: Rc<PartitionQueue>,
     known_commits: Rc<KnownCommits>,
 }
 
@@ -86,7 +86,7 @@ impl Subscriptions {
     }
 
     /// The work queue of the send task: partitions that may have something to send.
-    pub fn due(&self) -> &Attention {
+    pub fn due(&self) -> &PartitionQueue {
         &self.due
     }
 
@@ -153,13 +153,13 @@ impl Subscriptions {
             Verdict::LeaderLacks(from) => {
                 partition.report_damage(from.max(start), &self.context);
             }
-            Verdict::Cut(cut) => self.send_cut(ticket, cut),
+            Verdict::Cut(truncation) => self.send_truncation(ticket, truncation),
             Verdict::Prefix if frees_space => {
                 let kept = LogEnd {
                     offset: start,
                     ..position.end
                 };
-                self.send_cut(ticket, Cut::Diverged(kept));
+                self.send_truncation(ticket, Cut::Diverged(kept));
             }
             Verdict::Prefix => {
                 self.known_commits
@@ -223,30 +223,30 @@ impl Subscriptions {
     }
 
     /// Ends the subscription, and tells the follower to truncate its log.
-    pub fn send_cut(&self, ticket: Ticket, mut cut: Cut) {
+    pub fn send_truncation(&self, ticket: Ticket, mut truncation: Cut) {
         if let Some(partition) = self.table.get(ticket.partition)
             && partition.has_evicted()
         {
-            cut = self.allow_for_eviction(&partition, cut);
+            truncation = self.allow_for_eviction(&partition, truncation);
         }
         self.cancel(ticket.partition);
-        self.sender().push_cut(ticket, cut);
+        self.sender().push_truncation(ticket, truncation);
         self.due.wake();
     }
 
-    /// A follower that obeyed `cut` could take the records that this leader has evicted for deleted ones, or expect to get them back.
-    fn allow_for_eviction(&self, partition: &HostedPartition, cut: Cut) -> Cut {
+    /// A follower that obeyed `truncation` could take the records that this leader has evicted for deleted ones, or expect to get them back.
+    fn allow_for_eviction(&self, partition: &HostedPartition, truncation: Cut) -> Cut {
         let are_all_upgraded = self.context.newest_image().level() >= ClusterLevel::StoreIdentity;
-        let local_start = match cut {
+        let local_start = match truncation {
             Cut::StartOver(local_start) => local_start,
             Cut::Refill(from) if are_all_upgraded && from < partition.evicted_end() => {
                 partition.evicted_end()
             }
-            _ => return cut,
+            _ => return truncation,
         };
         let starts = partition.replication().local_starts();
         if !are_all_upgraded {
-            // The follower cannot be told to set its records aside, and can continue only once the log starts here.
+            // The leader cannot ask this follower to set its records aside, so the follower can continue only once the log starts here.
             starts.set(self.follower.node, FollowerStart::Reported(local_start));
         } else {
             starts.set(self.follower.node, FollowerStart::Detached);

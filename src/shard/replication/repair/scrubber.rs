@@ -18,7 +18,7 @@ use corelog_storage::log::LogId;
 use corelog_writer::Background;
 
 /// The pause when no log can be read, because each log is either not open or damaged at the next offset to scan.
-const ALL_PUT_OFF_FOR: Duration = Duration::from_millis(250);
+const ALL_POSTPONED_PAUSE: Duration = Duration::from_millis(250);
 
 pub struct Scrubber {
     context: Rc<ShardContext>,
@@ -63,7 +63,7 @@ impl Scrubber {
     /// Reads one block of each log in round-robin order, so that small logs do not wait for large logs.
     pub async fn run(mut self) {
         let is_enabled = self.context.config().disk_rates.scrubbing > 0.0;
-        let mut put_off_count = 0;
+        let mut postponed_count = 0;
         while is_enabled
             && !self.context.is_stopping()
             && let Some(mut unread) = self.logs.pop_front()
@@ -74,19 +74,19 @@ impl Scrubber {
             }
             match read_bytes {
                 Some(bytes) => {
-                    put_off_count = 0;
+                    postponed_count = 0;
                     self.context
                         .disk()
                         .pace(Background::Scrubbing, bytes as u64)
                         .await;
                 }
-                None if put_off_count < self.logs.len() => {
-                    put_off_count += 1;
+                None if postponed_count < self.logs.len() => {
+                    postponed_count += 1;
                     executor::yield_if_needed().await;
                 }
                 None => {
-                    put_off_count = 0;
-                    executor::sleep(ALL_PUT_OFF_FOR).await;
+                    postponed_count = 0;
+                    executor::sleep(ALL_POSTPONED_PAUSE).await;
                 }
             }
         }
@@ -123,13 +123,13 @@ impl Scrubber {
 mod tests {
     use super::*;
     use crate::command::PartitionError;
-    use crate::hosted::table::Occasion;
+    use crate::hosted::table::OpenReason;
     use crate::test_shard::TestShard;
     use corelog_base::model::NodeId;
     use corelog_io::fs;
 
     #[test]
-    fn a_log_that_the_start_could_not_open_is_read_when_it_is_open() {
+    fn a_log_that_failed_to_open_at_startup_is_scanned_once_it_opens() {
         TestShard::run(async |shard| {
             let written = shard.create("t", &[]).await;
             shard.fill_segments(&written, 3).await;
@@ -141,7 +141,7 @@ mod tests {
                 .await;
             fs::remove_file(partition.replica().log().segment_path(Offset(1))).unwrap();
 
-            table.set_pending(id, Occasion::Start, PartitionError::NotLeader);
+            table.set_pending(id, OpenReason::Start, PartitionError::NotLeader);
             let scrubber = Scrubber::new(context, table);
             table.insert(partition.clone());
             executor::spawn_local(scrubber.run()).detach();

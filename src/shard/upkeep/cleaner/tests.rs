@@ -19,7 +19,7 @@ fn a_round_cleans_every_dirty_log_once_and_no_other() {
         }
         shard.parts.cleaner.round().await;
         shard.parts.cleaner.round().await;
-        assert_eq!(shard.figures.counter(Counter::CleanerRuns), 2);
+        assert_eq!(shard.metrics.counter(Counter::CleanerRuns), 2);
         assert_eq!(shard.offsets(&partitions[0], 0).await.unwrap(), [1, 2]);
         assert_eq!(shard.offsets(&partitions[2], 0).await.unwrap(), [0, 1, 2]);
         shard.delete(&partitions[0]).await;
@@ -40,7 +40,7 @@ fn a_cleaning_that_finds_no_room_leaves_the_log_whole_and_is_tried_later() {
         assert_eq!(shard.offsets(&partition, 0).await.unwrap(), [0, 1, 2]);
         shard.pass(20).await;
         shard.parts.cleaner.round().await;
-        assert_eq!(shard.figures.counter(Counter::CleanerRuns), 1);
+        assert_eq!(shard.metrics.counter(Counter::CleanerRuns), 1);
     });
 }
 
@@ -79,7 +79,7 @@ fn an_idle_log_loses_its_tombstones_in_one_extra_pass_also_after_a_restart() {
             assert_eq!(shard.offsets(&partition, 0).await.unwrap(), expected);
             shard.pass(6).await;
         }
-        assert_eq!(shard.figures.counter(Counter::CleanerRuns), 1);
+        assert_eq!(shard.metrics.counter(Counter::CleanerRuns), 1);
     });
 }
 
@@ -133,7 +133,7 @@ fn a_cleaning_that_a_policy_change_interrupts_has_marked_the_log_as_compacted() 
             .unwrap();
         shard.configure(&partition, &[]).await;
         round.await;
-        assert_eq!(shard.figures.counter(Counter::CleanerRuns), 0);
+        assert_eq!(shard.metrics.counter(Counter::CleanerRuns), 0);
         let stored = checkpoint::read(partition.directory().path()).unwrap();
         assert_eq!(stored, Some(Ok(Offset::ZERO)));
     });

@@ -22,7 +22,7 @@ fn batches_keep_their_order_through_long_checks_and_waits_for_room() {
         {
             assert_eq!(ack.await.unwrap(), Offset(offset));
         }
-        assert_eq!(shard.figures.gauge(Gauge::AcksWaiting), 0);
+        assert_eq!(shard.metrics.gauge(Gauge::AcksWaiting), 0);
     });
 }
 
@@ -92,7 +92,7 @@ fn recompressed_batches_keep_their_order_and_their_retries_are_recognised() {
         let partition = shard
             .create("t", &[("compression.type", "uncompressed")])
             .await;
-        // Together they grow by more than the shard's budget.
+        // Together, the recompressed batches grow by more than the shard's budget.
         let send = |sequence: i32| {
             let builder = builder([900_000, 10][sequence as usize % 2])
                 .codec([Codec::Lz4, Codec::None, Codec::Zstd][sequence as usize % 3])
@@ -104,7 +104,7 @@ fn recompressed_batches_keep_their_order_and_their_retries_are_recognised() {
             assert_eq!(ack.await.unwrap(), Offset(sequence.into()));
         }
         assert!(partition.replica().log().size_bytes() > 16 * 900_000);
-        assert_eq!(shard.figures.counter(Counter::BatchesRecompressed), 23);
+        assert_eq!(shard.metrics.counter(Counter::BatchesRecompressed), 23);
     });
 }
 

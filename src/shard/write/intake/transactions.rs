@@ -68,7 +68,7 @@ impl Verifications {
         }
     }
 
-    /// For a verified batch of a producer that is unknown to its partition.
+    /// For a producer that is unknown to the partition: fails if this batch would overtake an earlier batch that was rejected.
     fn check_no_gap(
         &self,
         key: ProducerKey,
@@ -125,7 +125,7 @@ impl Intake {
         Ok(guard)
     }
 
-    /// Takes a batch of a produce request that has a transactional id.
+    /// Handles a batch of a produce request that has a transactional id.
     pub(super) fn append_in_transaction(
         self: &Rc<Self>,
         partition: &Rc<HostedPartition>,
@@ -259,7 +259,7 @@ impl Intake {
             .own_token(ReplySlot::of_one(reply))
             .with_receipt(receipt)
             .with_transaction(TransactionalAppend::Own(guard));
-        self.append_of_broker(partition, records, BatchSource::Broker, token);
+        self.append_broker_batch(partition, records, BatchSource::Broker, token);
         call
     }
 
@@ -309,7 +309,7 @@ impl Intake {
         };
         let records = marker::encode(&marker, self.context.clock().now()).into();
         let token = token.with_transaction(TransactionalAppend::Marker(item.flow));
-        self.append_of_broker(partition, records, BatchSource::Marker, token);
+        self.append_broker_batch(partition, records, BatchSource::Marker, token);
     }
 }
 
@@ -321,7 +321,7 @@ fn is_transactional_data(header: &RecordBatchHeader) -> bool {
         && header.producer_epoch.0 >= 0
 }
 
-/// The guard as of now. If it has `verified_at`, it holds only once the coordinator has agreed.
+/// Builds a guard from the partition's current state. A guard with `verified_at` is valid only after the coordinator's verification.
 fn guard_for(
     partition: &HostedPartition,
     id: ProducerId,

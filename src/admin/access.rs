@@ -18,7 +18,7 @@ use corelog_http::host_check::HostCheck;
 use corelog_http::login::{CHALLENGE, LoginError, Logins};
 use corelog_metadata::authorizer::{Operation, Resource};
 
-/// What a listener that other machines can reach lacks.
+/// The warning for a listener that other machines can reach, if it lacks TLS or a login.
 pub(super) fn exposure(has_tls: bool, needs_login: bool) -> Option<&'static str> {
     match (has_tls, needs_login) {
         (true, true) => None,

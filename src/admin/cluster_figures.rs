@@ -11,12 +11,12 @@ use prometheus_client::metrics::gauge::ConstGauge;
 use corelog_controller::{ClusterView, ClusterWatch, HealingState};
 use corelog_metadata::{BrokerFault, Member, Seat};
 
-/// A name, its help, and how it is read.
-type Figure<Read> = (&'static str, &'static str, Read);
+/// A metric's name, its help text, and the function that reads its value.
+type MetricDefinition<Read> = (&'static str, &'static str, Read);
 type OfCluster = fn(&ClusterView) -> f64;
 type OfNode = fn(&ClusterView, &Member) -> Option<u64>;
 
-const OF_CLUSTER: &[Figure<OfCluster>] = &[
+const OF_CLUSTER: &[MetricDefinition<OfCluster>] = &[
     (
         "corelog_controller_id",
         "Id of the active controller as seen by this node, or -1 if there is none",
@@ -65,7 +65,7 @@ const OF_CLUSTER: &[Figure<OfCluster>] = &[
     ),
 ];
 
-const OF_NODES: &[Figure<OfNode>] = &[
+const OF_NODES: &[MetricDefinition<OfNode>] = &[
     ("corelog_node_voter", "1 if the node is a voter", |_, it| {
         Some((it.seat == Seat::Voter).into())
     }),
@@ -97,9 +97,9 @@ const OF_NODES: &[Figure<OfNode>] = &[
 ];
 
 #[derive(Debug)]
-pub(super) struct ClusterFigures(pub ClusterWatch);
+pub(super) struct ClusterCollector(pub ClusterWatch);
 
-impl ClusterFigures {
+impl ClusterCollector {
     fn encode_disk(&self, view: &ClusterView, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
         let health = self.0.disk_health();
         let (name, help) = (
@@ -120,7 +120,7 @@ impl ClusterFigures {
     }
 }
 
-impl Collector for ClusterFigures {
+impl Collector for ClusterCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let help = "Connections, frames and messages refused by the peer listener";
         let mut family =

@@ -6,13 +6,13 @@ use std::time::Duration;
 use super::log_dirs;
 use corelog_base::metrics::{Counter, Gauge, LogDirStatus, MetricsRegistry};
 
-/// How far back the growth looks.
+/// The period over which growth is measured.
 const WINDOW: Duration = Duration::from_secs(300);
 
-/// Ticks of a shard from which on it has added up its partitions at least once.
+/// After this many ticks, a shard has summed the sizes of its partitions at least once.
 const TICKS_UNTIL_KNOWN: u64 = 2;
 
-/// What the logs and the disks have grown by over the last minutes.
+/// The growth of the logs and of the disk usage over the last minutes.
 #[derive(Debug, Default)]
 pub(super) struct DiskGrowth {
     /// Bytes appended less bytes deleted.
@@ -44,7 +44,7 @@ impl DiskGrowth {
         }
     }
 
-    /// Of all logs.
+    /// The growth rate of all logs together.
     pub(super) fn bytes_per_second(&self) -> f64 {
         self.logs.bytes_per_second()
     }
@@ -79,7 +79,7 @@ impl Samples {
         }
     }
 
-    /// Negative where more is deleted than appended; 0 until there are two samples.
+    /// Negative if more is deleted than appended. 0 until there are two samples.
     fn bytes_per_second(&self) -> f64 {
         let (Some(first), Some(last)) = (self.0.front(), self.0.back()) else {
             return 0.0;
@@ -105,7 +105,7 @@ mod tests {
         let mut growth = DiskGrowth::default();
         growth.sample(Duration::from_secs(0), &registry);
         metrics.count(Counter::Ticks, TICKS_UNTIL_KNOWN);
-        // What was there at the start has not grown.
+        // The bytes that exist at the start do not count as growth.
         for second in 1..1_000_u64 {
             let bytes = 1_000_000 + if second < 500 { second * 10 } else { 5_000 };
             metrics.set_gauge(Gauge::DiskBytes, bytes);

@@ -50,12 +50,12 @@ pub(super) fn is_requested(query: &str) -> bool {
 fn check_now(view: &ClusterView) -> Result<(), Lag> {
     let (node, leader) = (view.node, controller(view).ok_or(Lag::NoController)?);
     let is_following = leader == node || view.progress(node).is_some_and(|own| own.is_following);
-    let is_seated = match view.image.nodes().member(node).map(|member| member.seat) {
+    let has_quorum_role = match view.image.nodes().member(node).map(|member| member.seat) {
         Some(Seat::Voter) => is_following,
         Some(Seat::Observer) => true,
         Some(Seat::Learner) | None => false,
     };
-    if !is_seated {
+    if !has_quorum_role {
         return Err(Lag::Quorum);
     }
     let topics = view.image.topics();

@@ -5,21 +5,21 @@ use std::time::Duration;
 use corelog_base::metrics::{Counter, MetricsRegistry};
 use corelog_base::model::ShardId;
 
-/// How often the figures are looked at.
+/// How often the tick counters are sampled.
 pub(super) const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A shard ticks every few milliseconds. After this many looks without a tick it is stuck.
-const LOOKS_WITHOUT_TICK_MAX: u32 = 10;
+/// A shard ticks every few milliseconds. After this many samples without a tick, it counts as stuck.
+const SAMPLES_WITHOUT_TICK_MAX: u32 = 10;
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Seen {
     ticks: u64,
-    looks_without_tick: u32,
+    samples_without_tick: u32,
 }
 
-/// Whether every shard that has begun to tick still does.
+/// Tracks whether every shard that has started ticking is still ticking.
 ///
-/// It counts looks and not seconds: a process that was stopped as a whole, or a machine that slept, has no stuck shard.
+/// It counts samples rather than seconds, so that pausing the whole process or suspending the machine does not make a shard look stuck.
 #[derive(Debug, Default)]
 pub(super) struct Liveness {
     shards: Vec<Seen>,
@@ -31,8 +31,8 @@ impl Liveness {
         for (seen, shard) in self.shards.iter_mut().zip(metrics.shards()) {
             let ticks = shard.counter(Counter::Ticks);
             let stands_still = ticks == seen.ticks && ticks > 0;
-            seen.looks_without_tick = if stands_still {
-                seen.looks_without_tick + 1
+            seen.samples_without_tick = if stands_still {
+                seen.samples_without_tick + 1
             } else {
                 0
             };
@@ -40,9 +40,9 @@ impl Liveness {
         }
     }
 
-    /// The first shard that has stood still for too long.
+    /// The first shard that has not ticked for too long.
     pub(super) fn stuck_shard(&self) -> Option<ShardId> {
-        let stuck = |seen: &Seen| seen.looks_without_tick >= LOOKS_WITHOUT_TICK_MAX;
+        let stuck = |seen: &Seen| seen.samples_without_tick >= SAMPLES_WITHOUT_TICK_MAX;
         (0..)
             .map(ShardId)
             .zip(&self.shards)
@@ -61,7 +61,7 @@ mod tests {
         let [_never, always, once] = [0, 1, 2].map(|shard| registry.shard(ShardId(shard)));
         let mut liveness = Liveness::default();
         once.count(Counter::Ticks, 1);
-        for _ in 0..=LOOKS_WITHOUT_TICK_MAX {
+        for _ in 0..=SAMPLES_WITHOUT_TICK_MAX {
             assert_eq!(liveness.stuck_shard(), None);
             always.count(Counter::Ticks, 1);
             liveness.sample(&registry);

@@ -13,13 +13,13 @@ use prometheus_client::metrics::gauge::ConstGauge;
 
 use super::disk_growth::DiskGrowth;
 use super::log_dirs::{self, Devices};
-use super::process::ProcessFigures;
+use super::process::ProcessMetrics;
 use super::shard_series::{ShardSeries, ShardView};
 use corelog_base::metrics::{LOG_LINES_DROPPED, LOG_LINES_SUPPRESSED, MetricsRegistry};
 
-/// Turns the figures of all shards into Prometheus' families on each scrape; it keeps none itself.
+/// Encodes the metrics of all shards as Prometheus metric families on each scrape. It stores no values itself.
 #[derive(Debug)]
-pub(super) struct Figures {
+pub(super) struct ShardCollector {
     pub(super) metrics: MetricsRegistry,
     pub(super) view: ShardView,
     pub(super) started: SystemTime,
@@ -27,7 +27,7 @@ pub(super) struct Figures {
     pub(super) devices: Devices,
 }
 
-impl Collector for Figures {
+impl Collector for ShardCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         self.encode_process(&mut encoder)?;
         encode_log_lines(&mut encoder)?;
@@ -57,9 +57,9 @@ fn encode_log_lines(encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
     Ok(())
 }
 
-impl Figures {
+impl ShardCollector {
     fn encode_process(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
-        let process = ProcessFigures::read();
+        let process = ProcessMetrics::read();
         let started = self
             .started
             .duration_since(SystemTime::UNIX_EPOCH)
@@ -216,7 +216,7 @@ mod tests {
 
     fn page_of(metrics: &MetricsRegistry, view: ShardView) -> String {
         let mut registry = Registry::default();
-        registry.register_collector(Box::new(Figures {
+        registry.register_collector(Box::new(ShardCollector {
             metrics: metrics.clone(),
             view,
             started: SystemTime::now(),
@@ -352,7 +352,7 @@ mod tests {
     }
 
     #[test]
-    fn every_family_stands_once_with_help_and_type() {
+    fn every_family_appears_once_with_help_and_type() {
         let page = page(&MetricsRegistry::new(3));
         let mut helped: Vec<&str> = page
             .lines()

@@ -7,7 +7,7 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 
 use corelog_io::descriptors::{self, OpenDescriptors};
 
-/// What `/proc` is read through: opened once and kept, since the figures matter most when there is no descriptor left to open it with.
+/// The `/proc` handles. They stay open, because these metrics matter most when the process has run out of file descriptors.
 static SOURCES: OnceLock<Mutex<Sources>> = OnceLock::new();
 
 #[derive(Debug, Default)]
@@ -16,21 +16,21 @@ struct Sources {
     stat: Option<File>,
 }
 
-/// More than the line of `/proc/PID/stat` ever takes.
+/// An upper bound on the length of `/proc/PID/stat`.
 const STAT_BYTES_MAX: usize = 4096;
 
-/// What the kernel says of this process, under the names that Prometheus client libraries agree on.
+/// The process metrics from the kernel, under the standard names of the Prometheus client libraries.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(super) struct ProcessFigures {
+pub(super) struct ProcessMetrics {
     pub(super) cpu_seconds: f64,
     pub(super) resident_memory_bytes: u64,
     pub(super) open_fds: u64,
-    /// The limit of these.
+    /// The limit on open file descriptors.
     pub(super) max_fds: u64,
 }
 
-impl ProcessFigures {
-    /// Where `/proc` cannot be read the figures are 0: a page with the rest is worth more than none.
+impl ProcessMetrics {
+    /// A value that cannot be read from `/proc` is 0, so that the scrape still returns the other metrics.
     pub(super) fn read() -> Self {
         let sources = SOURCES.get_or_init(|| Mutex::new(Sources::open()));
         let sources = sources.lock().unwrap_or_else(PoisonError::into_inner);
@@ -56,20 +56,20 @@ impl Sources {
     }
 }
 
-/// The kernel makes the line anew for each read from its start.
+/// The kernel regenerates the line for each read at offset 0.
 fn read_stat(file: &File) -> io::Result<String> {
     let mut line = [0; STAT_BYTES_MAX];
     let length = file.read_at(&mut line, 0)?;
     Ok(String::from_utf8_lossy(&line[..length]).into_owned())
 }
 
-/// Reads `/proc/PID/stat` (proc(5)): fields are counted behind the command's closing parenthesis, because the command may
-/// hold spaces and parentheses itself.
+/// Parses `/proc/PID/stat` (proc(5)). Fields are counted from the parenthesis that closes the command name, because the name may itself
+/// contain spaces and parentheses.
 pub(super) fn parse_stat(
     stat: &str,
     ticks_per_second: u64,
     page_bytes: u64,
-) -> Option<ProcessFigures> {
+) -> Option<ProcessMetrics> {
     const UTIME: usize = 14;
     const STIME: usize = 15;
     const RSS_PAGES: usize = 24;
@@ -81,7 +81,7 @@ pub(super) fn parse_stat(
             .parse::<u64>()
             .ok()
     };
-    Some(ProcessFigures {
+    Some(ProcessMetrics {
         cpu_seconds: (field(UTIME)? + field(STIME)?) as f64 / ticks_per_second as f64,
         resident_memory_bytes: field(RSS_PAGES)? * page_bytes,
         open_fds: 0,
@@ -96,21 +96,21 @@ mod tests {
     #[test]
     fn a_command_with_spaces_and_parentheses_does_not_shift_the_fields() {
         let stat = "42 (a) b (c) S 1 2 3 4 5 6 7 8 9 10 150 50 13 14 15 16 17 18 19 20 300 22";
-        let figures = parse_stat(stat, 100, 4096).unwrap();
-        assert_eq!(figures.cpu_seconds, 2.0);
-        assert_eq!(figures.resident_memory_bytes, 300 * 4096);
+        let metrics = parse_stat(stat, 100, 4096).unwrap();
+        assert_eq!(metrics.cpu_seconds, 2.0);
+        assert_eq!(metrics.resident_memory_bytes, 300 * 4096);
         assert_eq!(parse_stat("42 (x) S 1", 100, 4096), None);
         assert_eq!(parse_stat("", 100, 4096), None);
     }
 
     #[test]
     fn this_process_has_memory_and_open_files() {
-        let figures = ProcessFigures::read();
-        assert!(figures.max_fds > figures.open_fds, "{figures:?}");
-        assert!(ProcessFigures::read().cpu_seconds >= figures.cpu_seconds);
+        let metrics = ProcessMetrics::read();
+        assert!(metrics.max_fds > metrics.open_fds, "{metrics:?}");
+        assert!(ProcessMetrics::read().cpu_seconds >= metrics.cpu_seconds);
         assert!(
-            figures.resident_memory_bytes > 0 && figures.open_fds > 0,
-            "{figures:?}"
+            metrics.resident_memory_bytes > 0 && metrics.open_fds > 0,
+            "{metrics:?}"
         );
     }
 }

@@ -3,20 +3,20 @@
 use std::fmt;
 use std::sync::{Mutex, PoisonError};
 
-/// How far the process is. It goes down this list and never back up.
+/// The lifecycle phase of the process. Phases only advance, in the order listed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Phase {
     Starting,
-    /// It waits for a controller, and to be registered.
+    /// The node is waiting for a controller and for its registration.
     Joining,
     /// Logs are being opened and, after an unclean stop, checked.
     Recovering {
         partitions_done: usize,
         partitions_all: usize,
     },
-    /// Clients are served.
+    /// The broker is serving clients.
     Ready,
-    /// No new connections; what was accepted is finished and flushed.
+    /// The broker accepts no new connections, and is completing and flushing the requests in flight.
     Draining,
 }
 
@@ -40,7 +40,7 @@ impl fmt::Display for Phase {
     }
 }
 
-/// Whether clients may be sent here. The broker writes it, `/readyz` tells it.
+/// The current phase, which says whether clients may be routed to this node. The broker sets it, and `/readyz` reports it.
 #[derive(Debug)]
 pub struct Readiness(Mutex<Phase>);
 
@@ -51,8 +51,7 @@ impl Default for Readiness {
 }
 
 impl Readiness {
-    /// Goes on to `phase`. An earlier phase than the present one is ignored: a late report of recovery must not make a
-    /// draining broker look alive.
+    /// Advances to `phase`. An earlier phase is ignored, so that a late recovery report cannot move a draining broker back.
     pub fn advance(&self, phase: Phase) {
         let mut now = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         *now = phase.max(*now);

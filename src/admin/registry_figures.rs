@@ -13,22 +13,22 @@ use corelog_registry::{BackupMetrics, Figure, FigureKind, Registry};
 
 pub(super) type BackupSlot = Arc<OnceLock<BackupMetrics>>;
 
-pub(super) struct RegistryFigures {
+pub(super) struct RegistryCollector {
     pub registry: Option<Arc<Registry>>,
     pub backup: BackupSlot,
 }
 
-impl fmt::Debug for RegistryFigures {
+impl fmt::Debug for RegistryCollector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("RegistryFigures")
     }
 }
 
-impl Collector for RegistryFigures {
+impl Collector for RegistryCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let figures = match &self.registry {
             Some(registry) => registry.figures(),
-            None => Vec::from_iter(self.backup.get().map(BackupMetrics::figure)),
+            None => Vec::from_iter(self.backup.get().map(BackupMetrics::metric_value)),
         };
         for Figure {
             name,

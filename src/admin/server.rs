@@ -19,20 +19,20 @@ use tokio::time::MissedTickBehavior;
 
 use super::access::{self, Access};
 use super::can_stop;
-use super::cluster_figures::ClusterFigures;
+use super::cluster_figures::ClusterCollector;
 use super::console::{self, Console, Node};
 use super::disk_growth::DiskGrowth;
 use super::in_sync::{self, InSync};
 use super::liveness::{Liveness, SAMPLE_INTERVAL};
 use super::log_dirs::Devices;
-use super::metrics_page::Figures;
+use super::metrics_page::ShardCollector;
 use super::node_metrics::NodeMetrics;
-use super::process::ProcessFigures;
+use super::process::ProcessMetrics;
 use super::readiness::{Phase, Readiness};
-use super::registry_figures::{BackupSlot, RegistryFigures};
+use super::registry_figures::{BackupSlot, RegistryCollector};
 use super::series::Series;
 use super::shard_series::ShardView;
-use super::tls_figures::TlsFigures;
+use super::tls_figures::TlsCollector;
 use super::viewer::Viewer;
 use corelog_base::config::{ADMIN_TLS_NAME, BrokerConfig, HostPort};
 use corelog_base::metrics::MetricsRegistry;
@@ -63,7 +63,7 @@ pub struct AdminServer {
     schema_backup: BackupSlot,
 }
 
-/// What the pages are made from.
+/// The state that the HTTP handlers share.
 struct Pages {
     metrics: MetricsRegistry,
     readiness: Arc<Readiness>,
@@ -169,8 +169,8 @@ impl AdminServer {
             .enable_time()
             .build()
             .map_err(AdminError::Thread)?;
-        // Opens what figures of the process are read through, as long as there are descriptors.
-        let _first = ProcessFigures::read();
+        // Open the `/proc` handles for the process metrics while file descriptors are still available.
+        let _first = ProcessMetrics::read();
         let schema_backup = BackupSlot::default();
         let pages = Arc::new(Pages::new(
             metrics,
@@ -186,10 +186,10 @@ impl AdminServer {
         let (stop, stopped) = oneshot::channel();
         let serve = async move {
             let listener = LimitedListener::new(TcpListener::from_std(listener)?, tls, limits);
-            tokio::spawn(sample_figures(pages.clone()));
+            tokio::spawn(sample_metrics(pages.clone()));
             tokio::spawn(console.clone().record_history());
             let stopped = async {
-                // An error means that the handle is gone, which is what it is for.
+                // An error means that the `AdminServer` was dropped, which is the signal to stop.
                 let _ = stopped.await;
                 Ok(())
             };
@@ -219,7 +219,7 @@ impl AdminServer {
         self.schema_backup.get_or_init(|| metrics);
     }
 
-    /// Where it really listens: the port is known here if 0 was asked for.
+    /// The bound address, with the real port if port 0 was configured.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
@@ -256,7 +256,7 @@ impl Pages {
                 "Requests to the admin listener that were refused for a failed login or a missing ACL",
                 access.refusals.clone(),
             );
-            registry.register_collector(Box::new(Figures {
+            registry.register_collector(Box::new(ShardCollector {
                 metrics: metrics.clone(),
                 view,
                 started,
@@ -264,10 +264,10 @@ impl Pages {
                 devices: Devices::read(&config),
             }));
             registry.register_collector(Box::new(node.clone()));
-            registry.register_collector(Box::new(ClusterFigures(cluster.clone())));
-            registry.register_collector(Box::new(TlsFigures(cluster.clone())));
+            registry.register_collector(Box::new(ClusterCollector(cluster.clone())));
+            registry.register_collector(Box::new(TlsCollector(cluster.clone())));
             registry.register_collector(series.collector());
-registry.register_collector(Box::new(RegistryFigures { registry: schemas.clone(), backup: schema_backup.clone() }));
+registry.register_collector(Box::new(RegistryCollector { registry: schemas.clone(), backup: schema_backup.clone() }));
             registry
         });
         Self {
@@ -331,7 +331,7 @@ async fn metrics(State(pages): State<Arc<Pages>>, uri: Uri) -> impl IntoResponse
             [(header::CONTENT_TYPE, prometheus_text::CONTENT_TYPE)],
             page,
         ),
-        // The encoder is strict about names and label sets; a mistake there must be seen, not served in halves.
+        // The encoder rejects invalid names and label sets. Fail the scrape, so that a partial page does not hide the bug.
         Err(error) => {
             let message = format!("cannot encode the metrics: {error}\n");
             (
@@ -343,7 +343,7 @@ async fn metrics(State(pages): State<Arc<Pages>>, uri: Uri) -> impl IntoResponse
     }
 }
 
-/// A panic in any shard ends the process, so what is left to find out is whether one is stuck.
+/// A panic in any shard exits the process, so this only has to check for a stuck shard.
 async fn healthz(State(pages): State<Arc<Pages>>) -> (StatusCode, String) {
     match lock(&pages.liveness).stuck_shard() {
         None => (StatusCode::OK, "ok\n".to_owned()),
@@ -396,7 +396,7 @@ async fn can_stop(
     (status, headers, body)
 }
 
-async fn sample_figures(pages: Arc<Pages>) {
+async fn sample_metrics(pages: Arc<Pages>) {
     let mut ticks = tokio::time::interval(SAMPLE_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
     loop {
@@ -564,7 +564,7 @@ mod tests {
         slow.write_all(b"GET /healthz HT").unwrap();
         assert!(request(&server, "GET /healthz").ends_with("ok\n"));
         let mut rest = Vec::new();
-        // Closed: by an end or by a reset, as the kernel likes; but it ends.
+        // The read ends with EOF or with a reset, depending on the kernel. Both mean that the server closed the connection.
         let _ = slow.read_to_end(&mut rest);
         assert!(!rest.ends_with(b"ok\n"));
     }

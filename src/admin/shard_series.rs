@@ -16,7 +16,7 @@ use corelog_base::metrics::{
     Stage,
 };
 
-/// The buckets of every latency: powers of two of a nanosecond, 16 us to 69 s, where the counts are exact.
+/// The bucket bounds of every latency histogram: powers of two in nanoseconds, from 16 us to 69 s. The counts at these bounds are exact.
 const OCTAVE_FIRST: u32 = 14;
 const OCTAVE_LAST: u32 = 36;
 
@@ -232,8 +232,8 @@ impl<'a> ShardSeries<'a> {
         ];
         for (name, help, read) in counters {
             let mut family = encoder.encode_descriptor(name, help, None, MetricType::Counter)?;
-            for (labels, figures) in &apis {
-                let count = figures.iter().map(|api| read(api)).sum();
+            for (labels, api_metrics) in &apis {
+                let count = api_metrics.iter().map(|api| read(api)).sum();
                 write_counter(family.encode_family(labels)?, count)?;
             }
         }
@@ -242,9 +242,9 @@ impl<'a> ShardSeries<'a> {
             "Error codes in produce, fetch, offset and group responses, counting every occurrence";
         let mut family =
             encoder.encode_descriptor("corelog_request_errors", help, None, MetricType::Counter)?;
-        for (labels, figures) in &apis {
+        for (labels, api_metrics) in &apis {
             let mut by_code = BTreeMap::<i16, u64>::new();
-            for (code, count) in figures.iter().flat_map(|api| api.errors()) {
+            for (code, count) in api_metrics.iter().flat_map(|api| api.errors()) {
                 *by_code.entry(code).or_default() += count;
             }
             for (code, count) in by_code {
@@ -261,9 +261,9 @@ impl<'a> ShardSeries<'a> {
         let help = format!("Request duration by stage. {}", stages.join(". "));
         let name = "corelog_request_duration_seconds";
         let mut family = encoder.encode_descriptor(name, &help, None, MetricType::Histogram)?;
-        for (labels, figures) in &apis {
+        for (labels, api_metrics) in &apis {
             for &stage in Stage::ALL {
-                let histograms = || figures.iter().map(|api| api.stage(stage));
+                let histograms = || api_metrics.iter().map(|api| api.stage(stage));
                 // An API without, say, a disk stage would fill the page with zeros.
                 if stage == Stage::Total || histograms().any(|histogram| histogram.count() > 0) {
                     let labels = with_label(labels, "stage", stage.name());
@@ -282,8 +282,8 @@ impl<'a> ShardSeries<'a> {
             for (key, api) in shards.iter().flat_map(|shard| shard.apis()) {
                 by_key.entry(key).or_default().push(api);
             }
-            for (key, figures) in by_key {
-                apis.push((with_label(labels, "api", &api_name(key)), figures));
+            for (key, api_metrics) in by_key {
+                apis.push((with_label(labels, "api", &api_name(key)), api_metrics));
             }
         }
         apis

@@ -27,9 +27,9 @@ const GAUGES: [(&str, &str, ReadGauge); 2] = [
 ];
 
 #[derive(Debug)]
-pub(super) struct TlsFigures(pub ClusterWatch);
+pub(super) struct TlsCollector(pub ClusterWatch);
 
-impl Collector for TlsFigures {
+impl Collector for TlsCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         for (name, help, read) in GAUGES {
             let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;

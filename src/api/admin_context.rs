@@ -9,11 +9,11 @@ use corelog_controller::ControllerClient;
 use corelog_metadata::MetadataImage;
 use corelog_tiering::Store;
 
-/// What the admin APIs see and ask: the metadata as this shard has it, and the controller. A trait, so that they are tested
-/// against a controller without shards.
+/// Gives the admin APIs access to this shard's metadata and to the controller. This is a trait so that tests can run the handlers against
+/// a controller without shards.
 pub trait AdminContext: Gate {
-    /// The newest image that the shard has received. Its new partitions answer NOT_LEADER_OR_FOLLOWER until they are open.
-    /// While the disk hangs, this is the image that the active controller has relayed.
+    /// The newest metadata image that the shard has received. New partitions return NOT_LEADER_OR_FOLLOWER until they are open.
+    /// While this node's disk hangs, the active controller relays the image.
     fn image(&self) -> Arc<MetadataImage>;
 
     /// The brokers that are unfenced in the image and have probably just died.
@@ -23,7 +23,7 @@ pub trait AdminContext: Gate {
 
     fn config(&self) -> Arc<BrokerConfig>;
 
-    /// The name of the listener that the client came by.
+    /// The name of the listener that the client connected to.
     fn listener(&self) -> &str;
 
     fn controller(&self) -> &ControllerClient;

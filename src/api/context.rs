@@ -17,13 +17,13 @@ use corelog_shard::runtime::Shard;
 use super::admin_context::AdminContext;
 use corelog_controller::ControllerClient;
 
-/// One for each connection; cheap to clone.
+/// Each connection has its own context. Cloning is cheap.
 #[derive(Clone)]
 pub struct ApiContext {
     pub shard: Rc<Shard>,
     pub controller: ControllerClient,
     pub cluster: ClusterWatch,
-    /// The name of the listener that this connection came in by.
+    /// The name of the listener that accepted this connection.
     pub listener: Rc<str>,
     /// The client's address.
     pub client_host: IpAddr,

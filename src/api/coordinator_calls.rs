@@ -6,7 +6,7 @@ use crate::owners::ByOwner;
 use corelog_shard::call::ReplyTo;
 use corelog_shard::command::{Command, CoordinatorItem};
 
-/// The request once for each partition of `topic` that this broker leads.
+/// Clones `request` for each partition of `topic` that this broker leads.
 pub fn items_of_all<R: Clone>(
     context: &ApiContext,
     topic: &str,
@@ -26,8 +26,8 @@ pub fn items_of_all<R: Clone>(
 
 type CommandOf<R, A, E> = fn(Vec<CoordinatorItem<R>>, ReplyTo<Vec<Result<A, E>>>) -> Command;
 
-/// Asks now. An item is `None` if the internal topic does not exist, and gets the error `absent`. The client then looks for the
-/// coordinator, which creates the topic.
+/// Sends the items immediately, without waiting for the future to be polled. An item is `None` if the internal topic does not exist, and
+/// then fails with `absent`. The client reacts with FindCoordinator, which creates the topic.
 pub fn ask_items<R, A, E: Copy>(
     context: &ApiContext,
     items: Vec<Option<CoordinatorItem<R>>>,

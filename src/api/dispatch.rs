@@ -36,17 +36,17 @@ use crate::transactions::{
 };
 use corelog_base::protocol::request::Request;
 
-/// A request that has taken its place in the order of effects.
+/// A dispatched request. Its order relative to the connection's later requests is fixed.
 pub struct Dispatch {
     pub reply: PendingReply,
-    /// The connection's next request must not start before this one is completed.
+    /// The connection must not dispatch its next request until this request has completed.
     pub is_exclusive: bool,
-    /// The request's bytes count as in flight until it is answered. Not those of one that may wait for other clients: of these it keeps
-    /// nothing, and they would keep others from being read.
+    /// Whether the request's bytes count as in flight until the response is ready. False for a request that may wait for other clients: its
+    /// handler keeps none of the bytes, and counting them could stop the broker from reading those clients' requests.
     pub holds_bytes: bool,
 }
 
-/// The codec refused a body that the walk over its shape let through, or the gate has no rule for it. The connection is closed.
+/// The codec rejected a body that passed the bounds check, or the API has no authorization rule. The broker closes the connection.
 #[derive(Debug, thiserror::Error)]
 #[error("{key:?} version {version}: {reason}")]
 pub struct DecodeError {
@@ -55,7 +55,7 @@ pub struct DecodeError {
     reason: String,
 }
 
-/// What decides how large the reply to such a request is.
+/// Classifies an API by what determines the size of its response.
 pub fn reply_size(key: ApiKey) -> ReplySize {
     match key {
         ApiKey::Fetch | ApiKey::ShareFetch => ReplySize::OfGrant,
@@ -78,12 +78,14 @@ pub fn reply_size(key: ApiKey) -> ReplySize {
         | ApiKey::ShareGroupDescribe
         | ApiKey::DescribeShareGroupOffsets
         | ApiKey::OffsetFetch => ReplySize::OfState,
-        // Joining brings the members' data to the leader, but must not wait for one another: two members may share a connection.
+        // This includes JoinGroup, although the leader's response carries all members' metadata. Two members may share a connection, so one
+        // JoinGroup must not wait for another.
         _ => ReplySize::OfRequest,
     }
 }
 
-/// The most that such a request collects from the shards before it builds its reply. `None` if the estimate of its reply covers that.
+/// The most bytes that a request of this API collects from the shards before it builds its response. `None` if the bytes reserved for
+/// the response already cover that amount.
 #[doc(hidden)]
 pub fn collected_bytes(context: &ApiContext, key: ApiKey) -> Option<usize> {
     let bytes = match key {
@@ -102,7 +104,7 @@ pub fn collected_bytes(context: &ApiContext, key: ApiKey) -> Option<usize> {
     (bytes > REPLY_GRANT_BYTES_MIN).then_some(bytes)
 }
 
-/// Authorizes the request, decodes the body and hands it to its API. A fetch takes its place in `replies` itself.
+/// Authorizes the request, decodes the body and calls the API's handler. The fetch handlers reserve their own bytes in `replies`.
 pub fn dispatch(
     context: &ApiContext,
     replies: &ReplyBudget,
@@ -264,7 +266,7 @@ pub fn dispatch(
     }
 }
 
-/// What answers an ApiVersions request of a version that is not served.
+/// Builds the response to an ApiVersions request of an unsupported version.
 pub fn unsupported_api_versions(correlation_id: i32) -> (RequestId, Dispatch) {
     let reply = corelog_base::protocol::api_versions::unsupported(correlation_id);
     let reply = reply.map(|bytes| Reply {
@@ -301,7 +303,7 @@ impl Body {
         })
     }
 
-    /// For an API that is answered as a whole, by a future that starts when the requests before it are answered.
+    /// Dispatches to an async handler that returns the whole response. The handler starts once all earlier requests have completed.
     fn answer<Q, R, F>(
         self,
         context: &ApiContext,

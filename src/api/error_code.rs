@@ -19,7 +19,7 @@ use corelog_shard::share_command::{AcknowledgeError, ShareError};
 use corelog_shard::share_sessions::SessionError;
 use corelog_shard::verification::VerifyRefusal;
 
-/// The controller is stopping with this broker; a client looks for another controller and tries again.
+/// The controller is stopping together with this broker. This code makes the client find another controller and retry.
 pub const CONTROLLER_GONE: ResponseError = ResponseError::NotController;
 
 pub fn of_create_topic(error: &CreateTopicError) -> ResponseError {
@@ -27,12 +27,12 @@ pub fn of_create_topic(error: &CreateTopicError) -> ResponseError {
         CreateTopicError::Name(_) | CreateTopicError::Collides { .. } => {
             ResponseError::InvalidTopicException
         }
-        // Kafka's answer, whoever asks.
+        // Kafka returns this code to every client, regardless of its ACLs.
         CreateTopicError::ClusterMetadata => ResponseError::TopicAuthorizationFailed,
         CreateTopicError::Exists(_) => ResponseError::TopicAlreadyExists,
         CreateTopicError::Twice(_) => ResponseError::InvalidRequest,
         CreateTopicError::Layout(error) => of_layout(error),
-        // A change of settings answers this one with INVALID_REQUEST.
+        // The AlterConfigs APIs return INVALID_REQUEST for the same error.
         CreateTopicError::Config(ConfigError::NoValue(_)) => ResponseError::InvalidConfig,
         CreateTopicError::Config(error) => of_config(error),
         CreateTopicError::NotStored(error) => of_not_stored(error),
@@ -40,7 +40,7 @@ pub fn of_create_topic(error: &CreateTopicError) -> ResponseError {
     }
 }
 
-/// TOPIC_DELETION_DISABLED is known from version 3 on.
+/// Clients know TOPIC_DELETION_DISABLED from version 3 on.
 pub fn of_delete_topic(error: &DeleteTopicError, version: i16) -> ResponseError {
     match error {
         DeleteTopicError::UnknownName(_) => ResponseError::UnknownTopicOrPartition,
@@ -77,7 +77,7 @@ pub fn of_alter_config(error: &AlterConfigError) -> ResponseError {
     }
 }
 
-/// Producers take this code, and hardly another one, for a reason to ask again; Kafka too gives it when it has no ids.
+/// COORDINATOR_LOAD_IN_PROGRESS is one of the few codes that make producers retry. Kafka also returns it when it has no producer ids left.
 pub fn of_producer_id(error: &ProducerIdError) -> ResponseError {
     match error {
         ProducerIdError::NotStored(_) | ProducerIdError::Exhausted => {
@@ -200,7 +200,7 @@ fn of_not_stored(error: &NotStored) -> ResponseError {
     }
 }
 
-/// Both are stored all the same: who asks again is told that the topic exists, or is gone.
+/// In both cases the change is committed, so a retry finds that the topic already exists or is already deleted.
 fn of_not_followed(error: &NotFollowed) -> ResponseError {
     match error {
         NotFollowed::Unopened { .. } => ResponseError::KafkaStorageError,
@@ -208,16 +208,16 @@ fn of_not_followed(error: &NotFollowed) -> ResponseError {
     }
 }
 
-/// Before this version of Produce a client reads KAFKA_STORAGE_ERROR as fatal.
+/// Before this version of Produce, clients treat KAFKA_STORAGE_ERROR as fatal.
 const STORAGE_ERROR_FROM_PRODUCE: i16 = 4;
 
-/// From this version of Produce on a client knows TRANSACTION_ABORTABLE.
+/// The first version of Produce whose clients know TRANSACTION_ABORTABLE.
 const ABORTABLE_FROM_PRODUCE: i16 = 11;
 
 /// Before this version of Produce a client does not retry after CONCURRENT_TRANSACTIONS.
 const CONCURRENT_FROM_PRODUCE: i16 = 12;
 
-/// What a producer is told.
+/// The error code for a partition in a Produce response of this version.
 pub fn of_append(error: &PartitionError, version: i16) -> ResponseError {
     match of_partition(error) {
         ResponseError::KafkaStorageError if version < STORAGE_ERROR_FROM_PRODUCE => {
@@ -341,7 +341,7 @@ pub fn of_transaction(error: TransactionError) -> ResponseError {
     }
 }
 
-/// The records of the batch that a refusal is about; none where it is about the whole.
+/// The indexes of the records that caused the batch to be rejected. Empty if the error concerns the whole batch.
 pub fn record_indexes(error: &PartitionError) -> &[i32] {
     match error {
         PartitionError::InvalidBatch(InvalidBatch::NullKeys { indexes }) => indexes,
@@ -404,7 +404,7 @@ fn of_unverified(refusal: VerifyRefusal) -> ResponseError {
         VerifyRefusal::Fenced => ResponseError::InvalidProducerEpoch,
         VerifyRefusal::WrongProducerId => ResponseError::InvalidProducerIdMapping,
         VerifyRefusal::Concurrent => ResponseError::ConcurrentTransactions,
-        // Producers do not expect a coordinator's errors from Produce, and they retry after this one.
+        // Producers do not expect coordinator errors from Produce, and they retry after NOT_ENOUGH_REPLICAS.
         VerifyRefusal::CoordinatorUnavailable => ResponseError::NotEnoughReplicas,
         VerifyRefusal::TooManyPartitions => ResponseError::PolicyViolation,
     }

@@ -11,7 +11,7 @@ use corelog_base::model::internal_topic::{OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC
 use corelog_controller::{ControllerCommand, CreateTopicError, NewTopic, NewTopicLayout};
 use corelog_metadata::Topic;
 
-/// The internal topic `name` as the broker creates it.
+/// The partition count, replication factor and configs with which the broker creates the internal topic `name`.
 pub fn as_created(name: &str, config: &BrokerConfig) -> NewTopic {
     let (groups, transactions) = (&config.groups, &config.transactions);
     let mut settings = vec![
@@ -47,7 +47,7 @@ pub fn as_created(name: &str, config: &BrokerConfig) -> NewTopic {
     }
 }
 
-/// Completes when the topic is there and every shard has followed.
+/// Creates the topic if it is missing. Completes when the topic exists and every shard has applied its creation.
 pub async fn ensure(context: &impl AdminContext, name: &str) -> Result<Arc<Topic>, ResponseError> {
     if let Some(topic) = context.image().topic(name) {
         return Ok(topic.clone());
@@ -61,8 +61,8 @@ pub async fn ensure(context: &impl AdminContext, name: &str) -> Result<Arc<Topic
     match context.controller().ask(command).await {
         Ok(mut results) => match results.remove(0) {
             Ok(topic) => Ok(topic),
-            // Somebody else was faster, or partitions of it are not open yet, which say so themselves; the client asks again where this
-            // shard has not followed yet.
+            // Another request created the topic first, or some partitions are not open yet and will return their own errors. If this shard has
+            // not applied the creation yet, the client retries.
             Err(CreateTopicError::Exists(_) | CreateTopicError::NotFollowed(_)) => context
                 .image()
                 .topic(name)

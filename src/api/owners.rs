@@ -14,7 +14,7 @@ use corelog_base::model::{ShardId, TopicPartition};
 use corelog_shard::call::Call;
 use corelog_shard::router::Router;
 
-/// The items of a request, by owner. Within an owner they keep the request's order.
+/// The items of a request, grouped by owning shard. Each group keeps the request's order.
 pub struct ByOwner<T> {
     groups: Vec<(ShardId, Vec<usize>, Vec<T>)>,
 }
@@ -26,7 +26,7 @@ impl<T> Default for ByOwner<T> {
 }
 
 impl<T> ByOwner<T> {
-    /// `index` is the item's place in the request.
+    /// `index` is the item's position in the request.
     pub fn push(&mut self, router: &Router, partition: TopicPartition, index: usize, item: T) {
         let owner = router.owner_of(partition);
         match self.groups.iter_mut().find(|(shard, ..)| *shard == owner) {
@@ -49,7 +49,7 @@ impl<T> ByOwner<T> {
         }
     }
 
-    /// Asks every owner now; the answers are collected by the result.
+    /// Sends each shard its items immediately. Use the returned value to collect the results.
     pub fn ask<R>(self, mut ask: impl FnMut(ShardId, Vec<T>) -> Call<Vec<R>>) -> Asked<R> {
         let calls = self
             .groups
@@ -66,7 +66,7 @@ pub struct Asked<R> {
 }
 
 impl<R> Asked<R> {
-    /// Completes when every owner has answered; puts each answer at its item's place in `answers`.
+    /// Waits for all shards, and stores each result in `answers` at its item's index.
     pub async fn collect_into(self, answers: &mut [Option<R>]) {
         for (indexes, call) in self.calls {
             let replies = call.await;
@@ -78,11 +78,11 @@ impl<R> Asked<R> {
     }
 }
 
-/// A request of one question for each partition, some of which are refused before anybody is asked.
+/// Collects one query per partition of a request. A partition that is rejected here is not sent to any shard.
 pub struct Questions<T> {
     by_owner: ByOwner<T>,
     asked_count: usize,
-    /// In the request's order; `None` is asked.
+    /// One entry per partition, in request order. `None` means that the query goes to the owning shard.
     refusals: Vec<Option<ResponseError>>,
 }
 
@@ -97,7 +97,7 @@ impl<T> Default for Questions<T> {
 }
 
 impl<T> Questions<T> {
-    /// The next partition of the request: `question` makes what its owner is asked, if the partition exists and it agrees.
+    /// Adds the next partition of the request. If the partition exists, `question` builds the query for its shard or returns an error.
     pub fn add(
         &mut self,
         context: &ApiContext,
@@ -140,7 +140,7 @@ impl<T> Questions<T> {
         }
     }
 
-    /// Asks every owner now.
+    /// Sends the queries to the owning shards immediately.
     pub fn ask<R>(
         self,
         ask: impl FnMut(ShardId, Vec<T>) -> Call<Vec<Result<R, PartitionError>>>,
@@ -160,7 +160,7 @@ pub struct Answers<R> {
 }
 
 impl<R> Answers<R> {
-    /// Completes when every owner has answered: one result for each partition, in the request's order.
+    /// Waits for all shards, and returns one result per partition in request order.
     pub async fn collect(self) -> impl Iterator<Item = Result<R, ResponseError>> {
         let mut answers: Vec<_> = (0..self.asked_count).map(|_| None).collect();
         self.asked.collect_into(&mut answers).await;

@@ -10,16 +10,16 @@ use crate::reply_budget::HeldReply;
 use corelog_base::protocol::request::Request;
 use corelog_base::protocol::response::{self, ResponseError};
 
-/// The encoded response to one request, length prefix first; its pieces are sent one behind the other. Empty for a request that asks
-/// for no response (produce with acks=0).
+/// The encoded response to one request, starting with the length prefix. The pieces are sent in order. There are no pieces if the request
+/// expects no response (Produce with acks=0).
 #[derive(Debug, Default)]
 pub struct Reply {
     pub pieces: Vec<Bytes>,
-    /// Error codes in it, for the metrics.
+    /// The error codes in the response, for the metrics.
     pub error_codes: Vec<i16>,
-    /// The connection is to be closed after it: how a producer that asked for no answers learns that one failed.
+    /// Close the connection after this reply. That is how a producer with acks=0 learns that a request failed.
     pub closes: bool,
-    /// What it counts as until it is sent, where the handler has counted it.
+    /// The response's reservation in the reply budget, if the handler made one. It is released once the response is sent.
     pub held: Option<HeldReply>,
 }
 
@@ -47,7 +47,7 @@ impl Reply {
     }
 }
 
-/// What of a request its response repeats.
+/// The fields of a request header that are needed to encode the response.
 #[derive(Clone, Copy, Debug)]
 pub struct RequestId {
     pub key: kafka_protocol::messages::ApiKey,

@@ -7,8 +7,8 @@
 //! for each other. The size of any other response is known only when it is built. If that size depends on the broker's state rather than on
 //! the request, an estimate is reserved until then, and a connection may have only one such request in flight.
 //!
-//! Such a response can be far larger than its estimate. While one of those keeps the shard over its limit, no other is built. What requests
-//! collect from other shards before they build their responses has a separate limit of the same size.
+//! Such a response can be far larger than its estimate. While an oversized response keeps the shard over its limit, no further response of
+//! that kind is built. The data that requests collect from other shards before building their responses has a separate limit of the same size.
 //!
 //! A connection may hold at most as many bytes as remain free on the shard. So `n` greedy connections each hold `1 / (n + 1)` of the
 //! shard's budget, and the same amount remains for all others. It takes hundreds of greedy connections to make the others wait.
@@ -20,28 +20,28 @@ use std::rc::Rc;
 use corelog_base::model::limits::{REPLY_BYTES_PER_CONNECTION_MAX, REPLY_BYTES_PER_SHARD_MAX};
 use corelog_io::event::Event;
 
-/// What a fetch counts as at the least while it reads. Also the estimate for another response whose size is unknown until it is built.
+/// The smallest reservation for a fetch that is reading. Also the estimate for any other response whose size is unknown until it is built.
 pub const REPLY_GRANT_BYTES_MIN: usize = 1024 * 1024;
 
-/// A grant leaves the other connections of the shard this many times as much.
-const GRANTS_OF_WHAT_IS_LEFT: usize = 4;
+/// While the shard has other responses pending, a fetch is granted at most the shard's free bytes divided by this number.
+const GRANT_DIVISOR: usize = 4;
 
-/// What decides how large a reply is.
+/// Classifies responses by the source of their size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReplySize {
-    /// The request: a few bytes for each thing that it names.
+    /// The size depends on the request: a few bytes for each item that the request names.
     OfRequest,
-    /// What the broker holds, such as all topics or all offsets of a group.
+    /// The size depends on the broker's state, such as all topics or all offsets of a group.
     OfState,
-    /// The grant that the request gets when it is dispatched.
+    /// The size is limited by the bytes granted to the fetch when it is dispatched.
     OfGrant,
 }
 
-/// The replies of all connections of a shard.
+/// The memory budget that the responses of all connections on a shard share.
 #[derive(Clone, Debug)]
 pub struct ShardReplies {
     account: Rc<Account>,
-    /// What the requests with a [`Collection`] may collect.
+    /// The bytes reserved by the requests that hold a [`Collection`].
     collected: Rc<Account>,
     /// Unsent `OfState` replies that exceed their estimate.
     oversized_count: Rc<Cell<usize>>,
@@ -55,7 +55,7 @@ impl Default for ShardReplies {
     }
 }
 
-/// One connection's replies. A clone is the same budget.
+/// The memory budget for one connection's responses. Clones share the budget.
 #[derive(Clone, Debug)]
 pub struct ReplyBudget {
     own: Rc<Account>,
@@ -66,8 +66,8 @@ pub struct ReplyBudget {
 #[derive(Debug, Default)]
 struct Account {
     bytes: Cell<usize>,
-    /// A request whose reply is `OfState` is under way.
-    makes_reply_of_state: Cell<bool>,
+    /// A request with an `OfState` response is in flight.
+    has_state_reply_in_flight: Cell<bool>,
     released: Event,
 }
 
@@ -94,7 +94,7 @@ impl ShardReplies {
         self.account.bytes.get()
     }
 
-    /// Whether connections wait for others to take their replies, or would.
+    /// Whether the budget has no room for another grant until some client reads its responses.
     pub fn is_full(&self) -> bool {
         self.used_bytes() > 0 && self.free_bytes() < REPLY_GRANT_BYTES_MIN
     }
@@ -105,7 +105,7 @@ impl ShardReplies {
 }
 
 impl ReplyBudget {
-    /// Bytes of this connection's replies.
+    /// The bytes reserved for this connection's responses.
     pub fn used_bytes(&self) -> usize {
         self.own.bytes.get()
     }
@@ -121,12 +121,12 @@ impl ReplyBudget {
         self.polls_ended.wait()
     }
 
-    /// What to wait for before a request with such a reply may be dispatched; look again then. `None`: nothing.
+    /// Returns `None` if a request with this kind of response may be dispatched. Otherwise, await the returned future and call this again.
     pub fn lack(&self, size: ReplySize) -> Option<impl Future<Output = ()> + use<>> {
         let (own_bytes, shard) = (self.used_bytes(), &self.shard);
         let is_own_lack = match size {
             ReplySize::OfRequest => own_bytes >= shard.connection_bytes_max,
-            ReplySize::OfState if self.own.makes_reply_of_state.get() => true,
+            ReplySize::OfState if self.own.has_state_reply_in_flight.get() => true,
             ReplySize::OfState | ReplySize::OfGrant => {
                 own_bytes > 0 && own_bytes + REPLY_GRANT_BYTES_MIN > shard.connection_bytes_max
             }
@@ -135,7 +135,7 @@ impl ReplyBudget {
             return Some(self.own.released.wait());
         }
         let is_shard_lack = match size {
-            // Others' replies do not keep a request from being served whose own is small.
+            // A request with a small response never waits for the responses of other connections.
             ReplySize::OfRequest => false,
             ReplySize::OfState | ReplySize::OfGrant => {
                 shard.is_full()
@@ -161,7 +161,7 @@ impl ReplyBudget {
         Collection { account, bytes }
     }
 
-    /// The place of the reply to a request that is being dispatched.
+    /// Creates the reservation for the response to a request that is being dispatched.
     pub fn hold(&self, size: ReplySize) -> HeldReply {
         let mut held = HeldReply {
             budget: self.clone(),
@@ -170,7 +170,7 @@ impl ReplyBudget {
             is_of_state: size == ReplySize::OfState,
         };
         if held.is_of_state {
-            self.own.makes_reply_of_state.set(true);
+            self.own.has_state_reply_in_flight.set(true);
             held.count(REPLY_GRANT_BYTES_MIN);
         }
         held
@@ -192,7 +192,7 @@ impl Drop for Collection {
     }
 }
 
-/// Counts until it is dropped, which is after the reply was sent.
+/// A response's reservation in the budget. The connection drops it after sending the response, which releases the bytes.
 #[derive(Debug)]
 pub struct HeldReply {
     budget: ReplyBudget,
@@ -202,11 +202,11 @@ pub struct HeldReply {
 }
 
 impl HeldReply {
-    /// How much of `asked_bytes` may be read. `None`: nothing now, since other connections of the shard have not taken their
-    /// replies. What was granted before is given back first.
+    /// Releases the previous grant, and returns how many of `asked_bytes` the fetch may read. Returns `None` if unsent responses fill the
+    /// shard's budget.
     ///
-    /// The connection's own bound is looked at when the request is dispatched. The first of its requests must be answered
-    /// whatever those after it hold, since nothing of them is sent before.
+    /// The connection's own limit can block a request only at dispatch. Responses leave in order, so the oldest request must be able to
+    /// complete no matter how many bytes the later requests hold.
     pub fn grant(&mut self, asked_bytes: usize) -> Option<usize> {
         self.count(0);
         let ReplyBudget { own, shard, .. } = &self.budget;
@@ -214,9 +214,9 @@ impl HeldReply {
             return None;
         }
         let share_bytes = match shard.used_bytes() {
-            // Alone as well, since its client may be slow: whoever comes meanwhile has the other half.
+            // Even the only fetch gets just half: its client may read slowly, and requests that arrive meanwhile need the other half.
             0 => shard.shard_bytes_max / 2,
-            _ => shard.free_bytes() / GRANTS_OF_WHAT_IS_LEFT,
+            _ => shard.free_bytes() / GRANT_DIVISOR,
         };
         let own_bytes = match own.bytes.get() {
             0 => share_bytes,
@@ -225,12 +225,12 @@ impl HeldReply {
                 .min(shard.free_bytes().saturating_sub(used) / 2),
         };
         let granted_bytes = asked_bytes.min(own_bytes.max(REPLY_GRANT_BYTES_MIN));
-        // The first batch comes whole, however little was asked for.
+        // A fetch returns its first batch whole, however few bytes it requested.
         self.count(granted_bytes.max(REPLY_GRANT_BYTES_MIN));
         Some(granted_bytes)
     }
 
-    /// What to wait for before the reply may be built; look again then. `None`: nothing.
+    /// Returns `None` if the response may be built. Otherwise, await the returned future and call this again.
     #[doc(hidden)]
     pub fn lack_to_build(&self) -> Option<impl Future<Output = ()> + use<>> {
         let shard = &self.budget.shard;
@@ -241,10 +241,10 @@ impl HeldReply {
         must_wait.then(|| shard.account.released.wait())
     }
 
-    /// What the reply really takes, now that this is known.
+    /// Replaces the reserved bytes with `bytes`, typically the real size of the built response.
     pub fn settle(&mut self, bytes: usize) {
         if std::mem::take(&mut self.is_of_state) {
-            self.budget.own.makes_reply_of_state.set(false);
+            self.budget.own.has_state_reply_in_flight.set(false);
             self.budget.own.released.notify();
             self.is_oversized = bytes > REPLY_GRANT_BYTES_MIN;
             let oversized_count = &self.budget.shard.oversized_count;
@@ -289,7 +289,7 @@ mod tests {
         budget.lack(size).is_none()
     }
 
-    /// A fetch of 50 MiB that has brought all that it was granted; `None` where it is not dispatched.
+    /// Simulates a 50 MiB fetch that fills its whole grant. Returns `None` if the budget does not admit the fetch.
     fn fetch(budget: &ReplyBudget) -> Option<HeldReply> {
         budget.lack(ReplySize::OfGrant).is_none().then(|| {
             let mut held = budget.hold(ReplySize::OfGrant);
@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn pipelined_fetches_of_one_connection_stay_within_its_bound_but_for_a_first_that_is_larger() {
+    fn pipelined_fetches_stay_within_the_connection_limit_except_for_a_larger_first_fetch() {
         let shard = shard();
         let budget = shard.connection();
         let large = fetch(&budget).expect("one alone");
@@ -363,7 +363,7 @@ mod tests {
     }
 
     #[test]
-    fn at_the_bound_of_the_shard_requests_with_small_replies_are_served_and_others_wait() {
+    fn at_the_shard_limit_only_requests_with_small_replies_are_dispatched() {
         let shard = shard();
         let (greedy, other) = (shard.connection(), shard.connection());
         let mut held = greedy.hold(ReplySize::OfGrant);
@@ -405,7 +405,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_poll_that_waits_holds_nothing_and_is_granted_anew_whatever_follows_it() {
+    fn a_waiting_long_poll_reserves_nothing_and_gets_a_new_grant_despite_later_requests() {
         let shard = shard();
         let budget = shard.connection();
         let mut first = budget.hold(ReplySize::OfGrant);
@@ -415,7 +415,7 @@ mod tests {
         assert!(!is_admitted(&budget, ReplySize::OfGrant));
         let mut other = shard.connection().hold(ReplySize::OfGrant);
         other.settle(16 * MIB);
-        // The shard is full, and the poll is to be answered with nothing.
+        // The shard's budget is full, so the long poll must return no records.
         assert_eq!(first.grant(50 * MIB), None);
         drop(other);
         drop(_later);

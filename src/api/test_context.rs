@@ -107,7 +107,7 @@ pub fn run<T>(future: impl Future<Output = T>) -> T {
     futures_lite::future::block_on(future)
 }
 
-/// The response as a client of that version reads it.
+/// Encodes and decodes the response, to show what a client of that version receives.
 pub fn read_back<R: Encodable + Decodable>(response: &R, version: i16) -> R {
     let mut bytes = BytesMut::new();
     response

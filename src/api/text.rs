@@ -7,7 +7,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use corelog_metadata::Topic;
 
-/// Text as the codec wants it.
+/// Converts `text` to the codec's string type.
 pub fn text(text: impl Display) -> StrBytes {
     StrBytes::from_string(text.to_string())
 }
@@ -16,8 +16,8 @@ pub fn name_of(topic: &Topic) -> WireTopicName {
     WireTopicName(text(&topic.name))
 }
 
-/// The message beside an error code. It is cut where it quotes much, since a string of the older encodings has at most 32,767
-/// bytes.
+/// Builds an `error_message` field. Long messages are truncated, because they may quote the request and a string in a non-flexible version
+/// holds at most 32,767 bytes.
 pub fn message(error: impl Display) -> Option<StrBytes> {
     const CHARACTERS_MAX: usize = 1000;
     let mut message = error.to_string();

@@ -1,7 +1,8 @@
 //! Enforces the produce and fetch quotas on one connection (KIP-13, KIP-219).
 //!
-//! A request that exceeds the quota is answered at once, with the throttle time. The connection is then muted for that time, so a client
-//! that ignores the throttle time keeps its rate too. A connection that has not yet used a budget first waits for that budget's debt.
+//! A request that exceeds the quota is answered at once, with the throttle time. The connection is then muted for that time, so the quota
+//! also holds for a client that ignores the throttle time. Connections with the same quota entity share a *budget*, and its *debt* is the
+//! time until their rate is back within the quota. A connection that has not yet used a budget first waits for that budget's debt.
 
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
@@ -22,7 +23,8 @@ use corelog_shard::runtime::Shard;
 /// With a larger debt the connection is closed, and the request has no effect.
 const HOLD_MAX: Duration = Duration::from_secs(30);
 
-/// One fetch response for each connection of a budget costs at most this time together, so that no consumer pauses until it times out.
+/// Fetch responses are sized so that one response to every connection of a budget adds at most this much throttle time in total.
+/// Otherwise a consumer could be muted until it times out.
 const FETCH_ROUND_MAX: Duration = Duration::from_secs(10);
 
 /// How often a muted connection checks whether its quota has changed or the broker is stopping.
@@ -41,7 +43,7 @@ pub struct Throttle {
     muted_until: Cell<Option<Monotonic>>,
 }
 
-/// The result of the lookup for the latest request's client id.
+/// The quotas that apply to the client id of the latest request.
 struct Limits {
     quotas: Arc<ClientQuotas>,
     client_id: String,
@@ -90,7 +92,7 @@ impl Throttle {
     /// Completes when the connection may dispatch `request`, and charges it if it is a produce request.
     ///
     /// A waiting request holds memory that all clients share. If the shard `is_crowded`, only a fetch waits. Other requests run at
-    /// once, and the connection pays for them before its next read.
+    /// once, and the connection waits out their throttle time before its next read.
     pub async fn admit(
         &self,
         shard: &Shard,
@@ -129,7 +131,7 @@ impl Throttle {
         if may_wait {
             self.unmuted(shard, user).await;
         }
-        // A limit that has changed during the wait is unused again.
+        // If the quota changed during the wait, `look_up` replaced the limit with an unused one, and the old debt no longer applies.
         let is_unchanged = self.with_limit(direction, |limit| limit.is_used) == Some(true);
         if direction == Direction::Produce && is_unchanged && !debt.is_zero() {
             shard.metrics().count(Counter::ProduceThrottles, 1);

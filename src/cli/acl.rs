@@ -15,7 +15,7 @@ use corelog_metadata::authorizer::{HostPattern, InvalidHost};
 use super::cluster_arguments::ClusterArguments;
 use super::exit::{CliError, Outcome};
 use super::table::{Align, Table};
-use super::{print, tell, to_json};
+use super::{print, print_notice, to_json};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum AclCommand {
@@ -193,7 +193,7 @@ fn role_operations(
         .collect()
 }
 
-/// A name selects only the pattern of exactly that name, so that removing the ACLs of one topic leaves those that it shares with others.
+/// A name selects only the pattern with exactly that name, so removing one topic's ACLs leaves the prefixed and wildcard ACLs in place.
 fn remove(selection: &Selection, is_confirmed: bool) -> Result<Outcome, CliError> {
     if selection.principal.is_empty() && selection.resources().is_empty() {
         return Err(CliError::Usage(
@@ -204,7 +204,7 @@ fn remove(selection: &Selection, is_confirmed: bool) -> Result<Outcome, CliError
     let literal = PatternFilter::Only(PatternType::Literal);
     if !is_confirmed {
         let acls = selection.find(&mut cluster, literal)?;
-        tell("this is a dry run; add --yes to remove these ACLs");
+        print_notice("this is a dry run; add --yes to remove these ACLs");
         return show(&acls, selection.json);
     }
     let mut removed = Vec::new();
@@ -250,7 +250,7 @@ impl Selection {
             .or(self.deny.then_some(Permission::Deny))
     }
 
-    /// One filter for each combination of the given values. `for_names` compares the names unless they are prefixes.
+    /// Builds one filter for each combination of the given values. `for_names` is the pattern filter, unless `--prefixed` is given.
     fn filters(&self, for_names: PatternFilter) -> Vec<AclFilter> {
         let resources = self.resources();
         let pattern = if self.prefixed {

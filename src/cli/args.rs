@@ -20,7 +20,7 @@ use super::topic::TopicCommand;
 use super::transaction::TransactionCommand;
 use super::user::UserCommand;
 
-/// Where a broker keeps its data if nothing else is said (`log.dirs`).
+/// The list of exit codes at the end of `--help`.
 const EXIT_CODES: &str = "Exit codes:
   0    success; for a broker, a clean shutdown with everything flushed
   1    failure: the broker could not start or hit an error, or the cluster rejected the request or is unreachable
@@ -216,7 +216,7 @@ pub(super) enum LogFormatArgument {
 }
 
 impl BrokerArguments {
-    /// What `--set` says, with the flags that are only another way to say it.
+    /// The `--set` assignments, followed by those of the flags that are shorthand for a config.
     pub(super) fn assignments(&self) -> Vec<String> {
         let format = self
             .log_format

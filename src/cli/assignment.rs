@@ -1,6 +1,6 @@
 //! Parses `NAME=VALUE` arguments.
 
-/// A setting with the value it is to have, `NAME=VALUE`.
+/// Parses `NAME=VALUE`. The value may be empty or contain `=`.
 pub(super) fn parse_assignment(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((name, value)) if !name.trim().is_empty() => {

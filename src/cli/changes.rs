@@ -10,7 +10,7 @@ use super::escape::printable;
 use super::exit::{CliError, Outcome};
 use super::remote_deletion::RemoteDeletion;
 
-/// What became of each thing that was to be changed. One that is refused does not keep the others from being tried.
+/// The result for each item that a command tried to change. A rejected item does not stop the command from trying the others.
 #[derive(Debug, Default)]
 pub(super) struct Changes {
     done: Vec<Change>,
@@ -47,7 +47,7 @@ impl Changes {
         self.refused.push(error);
     }
 
-    /// Prints what was done; the rest is the error.
+    /// Prints the successful changes, and returns the rejected ones as the error.
     pub(super) fn finish(self, json: bool) -> Result<Outcome, CliError> {
         if json {
             super::print(&super::to_json(&self.done))?;

@@ -210,7 +210,7 @@ fn text(described: DescribedCluster) -> String {
         .map(|it| (it, Align::Left)),
     );
     for node in nodes {
-        let seat = match node.voter {
+        let quorum_role = match node.voter {
             _ if controller == Some(node.id) => "controller",
             true => "voter",
             false => "observer",
@@ -221,7 +221,7 @@ fn text(described: DescribedCluster) -> String {
             .map(|_| if node.fenced { "fenced" } else { "serving" });
         let cells = [
             Some(node.id.to_string()),
-            Some(seat.into()),
+            Some(quorum_role.into()),
             state.map(Into::into),
             node.image_version.map(|it| it.to_string()),
             node.rack,

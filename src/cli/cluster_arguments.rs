@@ -17,13 +17,13 @@ use corelog_client::security::{
 use corelog_client::wait::Wait;
 use corelog_metadata::health::ConnectionFlags;
 
-use super::tell;
+use super::print_notice;
 use super::time::parse_timeout;
 
 const BOOTSTRAP_DEFAULT: &str = "127.0.0.1:9092";
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
 
-/// Enough for a broker that is alive, and soon told of one that is not.
+/// Long enough for a running broker, and short enough to report an unreachable broker quickly.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Which cluster, and how long to wait for it.
@@ -78,7 +78,7 @@ impl ClusterArguments {
         }
     }
 
-    /// The next connection tries the following bootstrap server first.
+    /// Makes the next connection try the next bootstrap server first.
     pub(super) fn prefer_next_broker(&mut self) {
         self.skipped_count += 1;
     }
@@ -123,7 +123,7 @@ impl ClusterArguments {
         let servers = properties.remove("bootstrap.servers");
         let file = self.security.command_config.as_deref();
         if let Some(warning) = file.and_then(|file| unused_warning(file, &properties)) {
-            tell(&warning);
+            print_notice(&warning);
         }
         let security = Security::from_properties(&properties)?;
         let brokers = if self.bootstrap.is_empty() {
@@ -159,6 +159,6 @@ impl ClusterArguments {
             .map_err(|error| SecurityFailure::from(error).at(""))?;
         let first = self.skipped_count % brokers.len();
         brokers.rotate_left(first);
-        Cluster::connect_secured(&brokers, options, security, Wait::new(self.timeout(), tell))
+        Cluster::connect_secured(&brokers, options, security, Wait::new(self.timeout(), print_notice))
     }
 }

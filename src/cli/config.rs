@@ -106,7 +106,7 @@ impl ResourceArguments {
     }
 }
 
-/// What `--set` and `--unset` ask for. A broker accepts the deletion of any name, so a misspelt name is refused here.
+/// Converts `--set` and `--unset` to config changes. A broker accepts the deletion of any name, so a misspelt name is rejected here.
 pub(super) fn changes_of(
     kind: ResourceKind,
     set: &[(String, String)],
@@ -182,7 +182,7 @@ fn alter(arguments: &AlterArguments) -> Result<Outcome, CliError> {
     changes.finish(arguments.json)
 }
 
-/// A setting with its value, as `corelog config describe --json` prints it.
+/// A config and its value, as `corelog config describe --json` prints it.
 #[derive(Debug, Serialize)]
 struct Described {
     name: String,
@@ -208,7 +208,7 @@ fn describe(arguments: &DescribeArguments) -> Result<Outcome, CliError> {
     let mut cluster = arguments.cluster.connect()?;
     let entries = match arguments.resource.subject() {
         Subject::Resource(resource) => {
-            // A broker says the settings of any topic name, also of one that does not exist.
+            // DescribeConfigs can succeed for a topic that does not exist, so look up the topic first.
             if let Resource::Topic(name) = &resource {
                 cluster.topic(name)?;
             }
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_are_told_with_their_source_and_no_secret() {
+    fn configs_are_shown_with_their_source_and_without_secrets() {
         let setting = |name: &str, value: Option<&str>, sensitive| Described {
             name: name.to_owned(),
             value: value.map(str::to_owned),

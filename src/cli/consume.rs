@@ -25,7 +25,7 @@ use corelog_client::wait::Wait;
 use super::cluster_arguments::ClusterArguments;
 use super::exit::{CliError, Outcome};
 use super::signals::on_first_signal;
-use super::tell;
+use super::print_notice;
 use super::time::{parse_time, parse_timeout};
 use decoding::DecodeArguments;
 use end::Until;
@@ -36,7 +36,7 @@ use session::{Bounds, Session, Timeouts};
 use share::ShareSession;
 use start::Start;
 
-/// Without `--timeout`, how long the cluster may be unavailable: as long as a group keeps a silent member.
+/// How long the cluster may be unavailable if `--timeout` is not given. This equals the group's session timeout.
 const OUTAGE_DEFAULT: Duration = Duration::from_secs(45);
 
 /// A healthy group needs 3 s to form (`group.initial.rebalance.delay.ms`, or one heartbeat interval), however short `--timeout` is.
@@ -213,7 +213,7 @@ fn check_range(arguments: &ConsumeArguments) -> Result<(), CliError> {
     Ok(())
 }
 
-/// Those that were named, or all; each topic and partition exists.
+/// The partitions given with `--partition`, or else all partitions. Fails if a topic or partition does not exist.
 fn partitions(
     cluster: &mut Cluster,
     arguments: &ConsumeArguments,
@@ -249,7 +249,7 @@ fn stop_on_signal(wait: Wait) -> Result<(), CliError> {
         wait.interrupt();
         thread::sleep(STOP_TIMEOUT);
         // stderr may be the same full pipe.
-        thread::spawn(|| tell("stopped while blocked on writing to stdout"));
+        thread::spawn(|| print_notice("stopped while blocked on writing to stdout"));
         thread::sleep(Duration::from_millis(100));
         signal_hook::low_level::exit(128 + signal);
     })

@@ -14,11 +14,11 @@ use super::log_files::LogFilesError;
 
 pub(super) const USAGE_CODE: u8 = 2;
 
-/// How a command ended that did what it was asked. The codes are documented in `corelog --help`.
+/// The result of a command that ran to completion. `corelog --help` documents the exit codes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
     Done,
-    /// It did its work, and what it looked at has a fault.
+    /// The command ran, and found a problem in the cluster or files that it checked.
     FoundFault,
 }
 
@@ -31,7 +31,7 @@ impl From<Outcome> for ExitCode {
     }
 }
 
-/// Why a command could not do what it was asked.
+/// Why a command failed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum CliError {
     #[error(transparent)]

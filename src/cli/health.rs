@@ -10,7 +10,7 @@ use serde::Serialize;
 use super::cluster_arguments::ClusterArguments;
 use super::escape::printable;
 use super::exit::{CliError, Outcome};
-use super::{print, tell, to_json};
+use super::{print, print_notice, to_json};
 use corelog_base::model::{NodeId, counted};
 use corelog_client::cluster::{Cluster, Topics};
 use corelog_metadata::health::detailed::{
@@ -165,7 +165,7 @@ fn wait(arguments: &HealthArguments) -> Result<Report, CliError> {
             return Ok(result?);
         }
         if is_late {
-            tell(&format!("gave up waiting after {} s", limit.as_secs_f64()));
+            print_notice(&format!("gave up waiting after {} s", limit.as_secs_f64()));
             return Ok(result?);
         }
         let reason = match &result {
@@ -177,7 +177,7 @@ fn wait(arguments: &HealthArguments) -> Result<Report, CliError> {
             Err(error) => error.to_string(),
         };
         if reason != reported && Instant::now() >= report_at {
-            tell(&format!("waiting: {reason}"));
+            print_notice(&format!("waiting: {reason}"));
             (reported, report_at) = (reason, Instant::now() + REPORT_INTERVAL);
         }
         sleep(POLL_INTERVAL);
@@ -204,14 +204,14 @@ impl Report {
         };
         let brokers = match brokers {
             Ok(metadata) => metadata.brokers,
-            Err(error) => return tell(&format!("cannot check the remote store: {error}")),
+            Err(error) => return print_notice(&format!("cannot check the remote store: {error}")),
         };
         let (mut faults, mut is_store_in_use) = (Vec::new(), false);
         for broker in brokers {
             match cluster.store_fault(&broker) {
                 Ok(None) => is_store_in_use = true,
                 Ok(Some(fault)) => faults.push((broker.node, fault)),
-                Err(error) => tell(&format!(
+                Err(error) => print_notice(&format!(
                     "cannot check the remote store of broker {}: {error}",
                     broker.node
                 )),
@@ -232,7 +232,7 @@ impl Report {
             return;
         };
         let brokers = cluster.uploading_brokers(state).unwrap_or_else(|error| {
-            tell(&format!("cannot check for stalled uploads: {error}"));
+            print_notice(&format!("cannot check for stalled uploads: {error}"));
             Vec::new()
         });
         let mut stalled = StalledUploads::new();
@@ -244,7 +244,7 @@ impl Report {
                         Some(((id.topic, id.partition), (node, tiers.upload_stall?)))
                     }))
                 }
-                Err(error) => tell(&format!(
+                Err(error) => print_notice(&format!(
                     "cannot check the uploads of broker {node}: {error}"
                 )),
             }

@@ -8,20 +8,20 @@ use corelog_base::config::{
     BROKER_SETTINGS, GROUP_SETTINGS, Setting, TOPIC_SETTINGS, Unit, Update,
 };
 
-/// One setting, as `corelog config --json` prints it.
+/// One config, as `corelog config --json` prints it.
 #[derive(Debug, Serialize)]
 struct Listed {
     name: &'static str,
     scope: &'static str,
     #[serde(rename = "type")]
     value_type: &'static str,
-    /// `null`: unset; the doc says what holds then.
+    /// `null` if the config has no default. `doc` then describes the behaviour.
     default: Option<&'static str>,
-    /// `null`: it counts nothing.
+    /// `null` if the value has no unit.
     unit: Option<&'static str>,
-    /// Whether it can be changed while the broker runs.
+    /// Whether the config can be changed while the broker runs.
     online: bool,
-    /// The broker settings that supply a value where this one is unset, in the order in which they are asked.
+    /// The broker configs that supply the value if this config is unset, in order of precedence.
     synonyms: Vec<&'static str>,
     doc: &'static str,
 }

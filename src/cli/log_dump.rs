@@ -30,9 +30,9 @@ const SHOWN_BYTES_MAX: usize = 80;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct DumpOptions {
-    /// One JSON document a line.
+    /// Print one JSON document per line.
     pub json: bool,
-    /// Also each record of each batch.
+    /// Also print the records of each batch.
     pub records: bool,
 }
 
@@ -77,7 +77,7 @@ struct BatchLine<'a> {
     is_control: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     marker: Option<MarkerLine>,
-    /// From when on compaction may drop its tombstones.
+    /// The time from which compaction may drop the batch's tombstones.
     #[serde(skip_serializing_if = "Option::is_none")]
     delete_horizon: Option<i64>,
     crc: u32,
@@ -86,7 +86,7 @@ struct BatchLine<'a> {
     only_in_journal: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     records: Option<Vec<RecordLine>>,
-    /// Why not all records can be read.
+    /// The error that stopped the reading of the batch's records.
     #[serde(skip_serializing_if = "Option::is_none")]
     records_problem: Option<String>,
 }
@@ -115,7 +115,7 @@ struct RecordLine {
     headers: Vec<(Bytes, Option<Bytes>)>,
 }
 
-/// Bytes as text where they are text, else as hex digits.
+/// A key or value: as text if it is text, and otherwise as hex digits.
 #[derive(Serialize)]
 #[serde(rename_all = "snake_case")]
 enum Bytes {
@@ -123,7 +123,7 @@ enum Bytes {
     Hex(String),
 }
 
-/// What stands where no batch is.
+/// A position in a segment that holds no batch: either damage or preallocated space.
 #[derive(Serialize)]
 struct NoBatchLine<'a> {
     path: &'a str,
@@ -146,8 +146,8 @@ struct TimeEntryLine<'a> {
     offset: i64,
 }
 
-/// Shows the segments at `path`, or the one index file there; false if something in them is no batch, or a damaged one, or if
-/// the journal has lost records.
+/// Prints the segments at `path`, or the index file that it names. Returns false if a file has a damaged batch or bytes that are not a
+/// batch, or if the journal has lost records.
 pub(super) fn dump(
     path: &Path,
     options: DumpOptions,
@@ -324,7 +324,7 @@ impl<Out: Write> Dump<'_, Out> {
         Ok(())
     }
 
-    /// A file's name above what is in it; each line of JSON has it.
+    /// Prints a file's name as a heading. JSON output needs no heading, because each line has the path.
     fn title(&mut self, path: &str) -> Result<(), DumpError> {
         if self.options.json {
             Ok(())
@@ -349,7 +349,7 @@ impl<Out: Write> Dump<'_, Out> {
     }
 }
 
-/// Where a segment ends is not asked here.
+/// The largest possible segment end, so that the index is not checked against the size of its segment.
 const ANY_END: SegmentEnd = SegmentEnd {
     position: FilePosition(u64::MAX),
     offset: Offset(i64::MAX),
@@ -464,7 +464,7 @@ impl<'a> BatchLine<'a> {
     }
 }
 
-/// Reads as many records as can be read; what stopped it, if something did.
+/// Reads records until the end of the batch or the first error, and returns that error.
 fn read_records(batch: &[u8], records: &mut Vec<RecordLine>) -> Option<String> {
     let mut reader = match RecordReader::new(batch, InflateBounds::WIDEST) {
         Ok(reader) => reader,
@@ -530,7 +530,7 @@ impl Bytes {
         }
     }
 
-    /// In one line, with its end left out where it is long.
+    /// Formats the bytes on one line, truncated to `SHOWN_BYTES_MAX`.
     fn text(&self) -> String {
         let (open, content, close) = match self {
             Self::Text(text) => ("\"", text.escape_debug().to_string(), "\""),

@@ -10,12 +10,12 @@ use corelog_storage::journal::guard::META_PROPERTIES;
 use corelog_storage::journal::stored::JournalError;
 use corelog_storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
 
-/// What a path on the command line names.
+/// The files that a path on the command line refers to.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum LogFiles {
-    /// The directories of partitions: one, or all of a data directory, by name.
+    /// One partition directory, or all partition directories of a data directory, sorted by name.
     Partitions(Vec<PathBuf>),
-    /// One file of a segment, and the partition's directory that it lies in.
+    /// One file of a segment, and its partition directory.
     Segment { dir: PathBuf, name: SegmentFileName },
 }
 
@@ -72,7 +72,7 @@ impl LogFiles {
             }
         }
         partitions.sort();
-        // A broker's data may have no partition yet, and a partition no segment.
+        // An empty result can be valid: a data directory may have no partitions yet, and a partition no segments.
         let name = dir.file_name().and_then(|name| name.to_str());
         let is_ours = name.and_then(PartitionDirName::parse).is_some()
             || name.and_then(FutureDirName::parse).is_some()

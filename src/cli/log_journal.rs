@@ -14,7 +14,7 @@ use corelog_storage::journal::stored::JournalLoss;
 
 pub(super) struct LogJournal {
     view: JournalView,
-    /// If the path names one partition.
+    /// Set if the path names a single partition.
     only: Option<(TopicPartition, PathBuf)>,
 }
 
@@ -48,7 +48,7 @@ impl LogJournal {
         )
     }
 
-    /// The losses that can affect what the path names.
+    /// The journal losses that can affect the partitions under the path.
     pub(super) fn losses(&self) -> impl Iterator<Item = &JournalLoss> {
         self.view.losses().iter().filter(|loss| {
             self.only.as_ref().is_none_or(|(partition, _)| {
@@ -59,7 +59,7 @@ impl LogJournal {
     }
 }
 
-/// A path that ends in the directory's name, also for `.` or the empty path. A partition's name may be a link, which is kept.
+/// Returns a path that ends in the directory's name, even for `.` or the empty path. A partition directory that is a symlink keeps its name.
 fn named(dir: &Path) -> Result<PathBuf, FileError> {
     let dir = Path::new(".").join(dir);
     if name_of(&dir).is_some() {

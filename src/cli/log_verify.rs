@@ -18,13 +18,13 @@ use super::log_journal::LogJournal;
 
 const DAMAGED: &str = "the file is damaged";
 
-/// What `corelog log verify` found, over everything that it was pointed at.
+/// The totals and problems of one `corelog log verify` run.
 #[derive(Debug, Default, Serialize)]
 pub(super) struct VerifyReport {
     partitions: u64,
     segments: u64,
     batches: u64,
-    /// Of those, the batches that are only in the journal.
+    /// How many of `batches` are only in the journal.
     journal_batches: u64,
     records: u64,
     bytes: u64,
@@ -98,7 +98,7 @@ impl VerifyReport {
         self.problems.is_empty()
     }
 
-    /// The problems, a line each, and what was read.
+    /// Formats one line per problem, and then the totals.
     pub(super) fn text(&self) -> String {
         let mut text = String::new();
         for ReportedProblem {

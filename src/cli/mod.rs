@@ -58,7 +58,7 @@ use log_dump::{DumpError, DumpOptions};
 
 use corelog_client::time;
 
-/// The whole program: reads the arguments, does what they say, and tells errors on stderr.
+/// The program's entry point: parses the arguments, runs the subcommand, and prints any error to stderr.
 pub fn main() -> ExitCode {
     let arguments = match Arguments::try_parse() {
         Ok(arguments) => arguments,
@@ -167,7 +167,7 @@ fn run_log(command: LogCommand) -> Result<Outcome, CliError> {
                 declaration.to_string()
             })?;
             for warning in &declaration.warnings {
-                tell(&format!("warning: {warning}"));
+                print_notice(&format!("warning: {warning}"));
             }
             true
         }
@@ -179,7 +179,7 @@ fn run_log(command: LogCommand) -> Result<Outcome, CliError> {
     })
 }
 
-/// Writes a result to stdout. A reader that has seen enough (`| head`) is no error.
+/// Writes a result to stdout. A closed pipe, as with `| head`, is not an error.
 fn print(text: &str) -> Result<(), CliError> {
     match writeln!(io::stdout(), "{}", printable_lines(text)) {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(CliError::Output(error)),
@@ -187,13 +187,13 @@ fn print(text: &str) -> Result<(), CliError> {
     }
 }
 
-/// Says on stderr what happens while a command goes on.
-fn tell(what: &str) {
-    // There is nobody left to tell if stderr is closed.
+/// Prints a progress message or a warning to stderr.
+fn print_notice(what: &str) {
+    // A failure to write to stderr cannot be reported anywhere.
     let _ = writeln!(io::stderr(), "corelog: {}", printable(what));
 }
 
-/// Prints what was asked about, one after the other for people, as one document for scripts.
+/// Prints the items one after another as text, or together as one JSON document.
 fn print_described<T: serde::Serialize + std::fmt::Display>(
     described: &[T],
     as_json: bool,

@@ -12,7 +12,7 @@ use super::exit::CliError;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct PartitionChoice {
     topic: String,
-    /// None: all.
+    /// `None` selects all partitions.
     partitions: Option<Vec<i32>>,
 }
 
@@ -42,7 +42,7 @@ impl FromStr for PartitionChoice {
 }
 
 impl PartitionChoice {
-    /// The partitions of topics that exist, each once.
+    /// Returns the chosen partitions without duplicates. The topics must exist.
     pub(super) fn resolve(
         choices: &[Self],
         cluster: &mut Cluster,

@@ -26,13 +26,13 @@ use super::assignment::parse_assignment;
 use super::cluster_arguments::ClusterArguments;
 use super::exit::{CliError, Outcome};
 use super::time::parse_duration;
-use super::{print, tell, to_json};
+use super::{print, print_notice, to_json};
 use batches::Batches;
 use encoding::EncodeArguments;
 use input::{InputFormat, Parser};
 use lines::{Framing, LineFormat, Lines};
 
-/// How long a record waits for others to go with, unless its batch is full before.
+/// How long a batch that is not full waits for more records, like `linger.ms`.
 const LINGER: Duration = Duration::from_millis(5);
 
 const DELIVERY_TIMEOUT_DEFAULT: Duration = Duration::from_secs(120);
@@ -128,12 +128,12 @@ impl From<CodecArgument> for Codec {
     }
 }
 
-/// What was sent, as `corelog produce --json` prints it.
+/// The summary that `corelog produce --json` prints.
 #[derive(Debug, Serialize)]
 struct Produced {
     topic: String,
     records: u64,
-    /// False with acks 0: nobody said that they arrived.
+    /// Whether the brokers acknowledged the records. False with acks=0.
     confirmed: bool,
 }
 
@@ -172,7 +172,7 @@ pub(super) fn run(arguments: &ProduceArguments) -> Result<Outcome, CliError> {
         }
         None => {
             if io::stdin().is_terminal() {
-                tell("reading lines from the terminal; press Ctrl-D to finish");
+                print_notice("reading lines from the terminal; press Ctrl-D to finish");
             }
             Lines::read(io::BufReader::new(io::stdin()), framing)
         }
@@ -202,7 +202,7 @@ pub(super) fn run(arguments: &ProduceArguments) -> Result<Outcome, CliError> {
     );
     let led = topic.partitions.iter().filter(|it| it.leader.is_some());
     batches.prefer(led.map(|it| it.index).collect());
-    let mut confirmed = 0;
+    let mut acked_count = 0;
     let sent = send_all(
         &mut cluster,
         &delivery,
@@ -210,11 +210,11 @@ pub(super) fn run(arguments: &ProduceArguments) -> Result<Outcome, CliError> {
         &mut Parser::new(input_format, format).with_encoding(encoding),
         arguments.repartition,
         &mut batches,
-        &mut confirmed,
+        &mut acked_count,
     );
     let produced = Produced {
         topic: arguments.topic.clone(),
-        records: confirmed,
+        records: acked_count,
         confirmed: !matches!(arguments.acks, AcksArgument::None),
     };
     print(&if arguments.json {
@@ -225,7 +225,7 @@ pub(super) fn run(arguments: &ProduceArguments) -> Result<Outcome, CliError> {
     sent.map(|()| Outcome::Done)
 }
 
-/// `None`: the first line decides.
+/// Returns `None` if the format is to be detected from the first line.
 fn input_format(arguments: &ProduceArguments) -> Result<Option<InputFormat>, CliError> {
     let has_text_flag =
         arguments.raw || arguments.key_separator.is_some() || arguments.null_marker.is_some();
@@ -238,7 +238,7 @@ fn input_format(arguments: &ProduceArguments) -> Result<Option<InputFormat>, Cli
     }
 }
 
-/// The topic, which is created only where that was asked for: a name with a typing error would make another one.
+/// Looks up the topic. A missing topic is created only with `--create`, so that a typo does not create a new topic.
 fn topic(cluster: &mut Cluster, arguments: &ProduceArguments) -> Result<TopicMetadata, CliError> {
     let name = &arguments.topic;
     let found = cluster.topic(name);
@@ -265,7 +265,7 @@ fn topic(cluster: &mut Cluster, arguments: &ProduceArguments) -> Result<TopicMet
     }
 }
 
-/// `confirmed` counts the records of which the cluster said that it has them, also where the end is an error.
+/// Counts the acknowledged records in `acked_count`, which is also valid after an error.
 fn send_all(
     cluster: &mut Cluster,
     delivery: &Delivery,
@@ -273,7 +273,7 @@ fn send_all(
     parser: &mut Parser,
     repartition: bool,
     batches: &mut Batches,
-    confirmed: &mut u64,
+    acked_count: &mut u64,
 ) -> Result<(), CliError> {
     loop {
         let line = match batches.oldest() {
@@ -290,7 +290,7 @@ fn send_all(
                 Ok(Some(mut record)) => {
                     record.partition.take_if(|_| repartition);
                     if batches.must_precede(&record) {
-                        send(cluster, delivery, batches, confirmed)?;
+                        send(cluster, delivery, batches, acked_count)?;
                     }
                     batches.push(&record)
                 }
@@ -300,9 +300,9 @@ fn send_all(
                 failed = Some(CliError::Input(format!("line {line_number} {reason}")));
             }
         }
-        // What came before a line that is wrong is sent.
+        // Send the records that precede an invalid line before reporting the error.
         if is_end || failed.is_some() || batches.are_due(LINGER) {
-            send(cluster, delivery, batches, confirmed)?;
+            send(cluster, delivery, batches, acked_count)?;
         }
         match failed {
             Some(error) => return Err(error),
@@ -316,22 +316,22 @@ fn send(
     cluster: &mut Cluster,
     delivery: &Delivery,
     batches: &mut Batches,
-    confirmed: &mut u64,
+    acked_count: &mut u64,
 ) -> Result<(), CliError> {
     let (counts, batches) = batches.take();
-    let mut is_told = false;
+    let mut is_reported = false;
     cluster.produce(
         delivery,
         batches,
-        |at, _| *confirmed += counts[at],
+        |at, _| *acked_count += counts[at],
         |error| {
-            is_told = true;
+            is_reported = true;
             let limit_s = delivery.timeout.as_secs_f64();
-            tell(&format!("{error}; retrying for up to {limit_s} s"));
+            print_notice(&format!("{error}; retrying for up to {limit_s} s"));
         },
     )?;
-    if is_told {
-        tell("the cluster is reachable again");
+    if is_reported {
+        print_notice("the cluster is reachable again");
     }
     Ok(())
 }

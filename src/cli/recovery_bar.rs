@@ -11,7 +11,7 @@ use super::logging;
 use corelog_broker::Progress;
 use corelog_storage::recovery::recover::Recovered;
 
-/// Shown only once recovery has taken this long: a start after a clean stop should be quiet.
+/// Progress is shown only once recovery has taken this long, so that a start after a clean shutdown is quiet.
 const SHOWN_AFTER: Duration = Duration::from_millis(500);
 
 const REDRAW_INTERVAL: Duration = Duration::from_millis(100);
@@ -20,8 +20,8 @@ const BAR_COLUMNS: usize = 16;
 /// Moves the terminal's cursor to the start of the line and erases the line.
 const ERASE_LINE: &str = "\r\x1b[2K";
 
-/// Cut logs that the summary names.
-const CUTS_SHOWN_MAX: usize = 3;
+/// The most truncated logs that the summary names.
+const TRUNCATIONS_SHOWN_MAX: usize = 3;
 
 #[derive(Default)]
 pub(super) struct RecoveryBar {
@@ -30,18 +30,18 @@ pub(super) struct RecoveryBar {
     found: Found,
 }
 
-/// What was found over all partitions; each of them is told at the level debug.
+/// The recovery totals over all partitions. Each partition's own result is logged at debug level.
 #[derive(Default)]
 struct Found {
     scanned_bytes: AtomicU64,
-    /// Logs whose end was not whole, as a kill or a power cut leaves it, and the bytes there.
-    cut_logs: AtomicU64,
-    cut_bytes: AtomicU64,
-    /// The first of these, up to `CUTS_SHOWN_MAX`.
-    cuts_shown: Mutex<Vec<String>>,
-    /// Segments whose indexes were made anew.
+    /// The number of logs truncated because a kill or power failure left an incomplete tail, and the bytes dropped from them.
+    truncated_logs: AtomicU64,
+    truncated_bytes: AtomicU64,
+    /// The file and position of the first truncations, up to `TRUNCATIONS_SHOWN_MAX`.
+    truncations_shown: Mutex<Vec<String>>,
+    /// The number of segments whose indexes were rebuilt.
     rebuilt_indexes: AtomicU64,
-    /// Logs without a checkpoint that could be believed.
+    /// The number of logs that were scanned in full because they had no trustworthy checkpoint.
     whole_logs: AtomicU64,
 }
 
@@ -49,15 +49,15 @@ impl Found {
     fn add(&self, recovered: &Recovered) {
         let add = |to: &AtomicU64, count: u64| to.fetch_add(count, Ordering::Relaxed);
         add(&self.scanned_bytes, recovered.bytes_scanned);
-        add(&self.cut_logs, u64::from(!recovered.cuts.is_empty()));
-        let cut_bytes = recovered.cuts.iter().map(|cut| cut.dropped_bytes);
-        add(&self.cut_bytes, cut_bytes.sum());
+        add(&self.truncated_logs, u64::from(!recovered.cuts.is_empty()));
+        let dropped_bytes = recovered.cuts.iter().map(|cut| cut.dropped_bytes);
+        add(&self.truncated_bytes, dropped_bytes.sum());
         if let Some(cut) = recovered.cuts.first() {
             let mut shown = self
-                .cuts_shown
+                .truncations_shown
                 .lock()
                 .expect("no thread panics while holding the lock");
-            if shown.len() < CUTS_SHOWN_MAX {
+            if shown.len() < TRUNCATIONS_SHOWN_MAX {
                 shown.push(format!("{} at {}", cut.path.display(), cut.position));
             }
         }
@@ -65,11 +65,11 @@ impl Found {
         add(&self.whole_logs, u64::from(recovered.distrust.is_some()));
     }
 
-    fn tell(&self, partition_count: usize, took: Duration) {
+    fn log_summary(&self, partition_count: usize, took: Duration) {
         let of = |count: &AtomicU64| count.load(Ordering::Relaxed);
         let elapsed_ms = took.as_millis() as u64;
         let scanned_bytes = of(&self.scanned_bytes);
-        let damage = of(&self.cut_logs) + of(&self.rebuilt_indexes) + of(&self.whole_logs);
+        let damage = of(&self.truncated_logs) + of(&self.rebuilt_indexes) + of(&self.whole_logs);
         if damage == 0 {
             tracing::info!(
                 partitions = partition_count,
@@ -79,15 +79,15 @@ impl Found {
             );
         } else {
             let cuts = self
-                .cuts_shown
+                .truncations_shown
                 .lock()
                 .expect("no thread panics while holding the lock");
             tracing::warn!(
                 partitions = partition_count,
                 scanned_bytes,
                 elapsed_ms,
-                cut_logs = of(&self.cut_logs),
-                cut_bytes = of(&self.cut_bytes),
+                cut_logs = of(&self.truncated_logs),
+                cut_bytes = of(&self.truncated_bytes),
                 cuts = %cuts.join(", "),
                 rebuilt_indexes = of(&self.rebuilt_indexes),
                 logs_read_whole = of(&self.whole_logs),
@@ -131,7 +131,7 @@ impl Progress for RecoveryBar {
             logging::print(ERASE_LINE.as_bytes());
         }
         if let Some(started) = self.started.get() {
-            self.found.tell(open_count, started.elapsed());
+            self.found.log_summary(open_count, started.elapsed());
         }
     }
 }

@@ -71,7 +71,7 @@ impl RegistryFlag {
         timeout: Duration,
     ) -> Result<Registry, ClientError> {
         let security = flags
-            .load_and_warn(super::tell)
+            .load_and_warn(super::print_notice)
             .map_err(|error| SecurityFailure::from(error).at(""))?;
         Ok(self.open(&security, timeout))
     }

@@ -13,7 +13,7 @@ use corelog_broker::Broker;
 use corelog_io::net;
 use corelog_metadata::health::shell_word;
 
-/// Runs a broker until it was asked to stop and has done so.
+/// Runs a broker, and returns once it has shut down.
 pub(super) fn run(arguments: BrokerArguments) -> Result<Outcome, CliError> {
     logging::start_writer().map_err(CliError::Logging)?;
     let Loaded {
@@ -41,7 +41,7 @@ pub(super) fn run(arguments: BrokerArguments) -> Result<Outcome, CliError> {
     let asked = started.clone();
     signals::on_stop_signal(move || match asked.get() {
         Some(broker) => broker.stop(),
-        // A start may wait for its cluster without end, and may be cut off anywhere.
+        // The broker is still starting. Startup can wait for the cluster forever and is safe to interrupt at any point, so exit at once.
         None => {
             logging::finish(None);
             std::process::exit(0)
@@ -106,7 +106,7 @@ pub(super) fn load(
     Ok(loaded)
 }
 
-/// Refuses only what cannot work; what could be better is logged with its remedy.
+/// Runs the preflight checks. A failed check stops the start, and a warning is only logged with its fix.
 fn check_machine(config: &BrokerConfig) -> Result<(), CliError> {
     let report = preflight::run(&config.log_dir, config);
     for finding in report.with_status(Status::Warn) {

@@ -11,8 +11,8 @@ use signal_hook::iterator::Signals;
 
 const STOP_SIGNALS: [i32; 2] = [SIGTERM, SIGINT];
 
-/// Calls `stop` on a thread of its own at the first SIGTERM or SIGINT. A second one ends the process at once, from within the
-/// signal handler, so that nothing that hangs can hold it up.
+/// Calls `stop` on a separate thread at the first SIGTERM or SIGINT. A second signal exits the process from within the signal handler, so
+/// a hung thread cannot delay the exit.
 pub(super) fn on_stop_signal(stop: impl FnOnce() + Send + 'static) -> io::Result<()> {
     on_first_signal(|signal| {
         let name = if signal == SIGTERM {
@@ -29,7 +29,7 @@ pub(super) fn on_stop_signal(stop: impl FnOnce() + Send + 'static) -> io::Result
 pub(super) fn on_first_signal(stop: impl FnOnce(i32) + Send + 'static) -> io::Result<()> {
     let asked_before = Arc::new(AtomicBool::new(false));
     for signal in STOP_SIGNALS {
-        // In this order: the first signal finds the flag down and then raises it.
+        // The order matters: the first signal must check the flag before it sets the flag.
         flag::register_conditional_shutdown(signal, 128 + signal, asked_before.clone())?;
         flag::register(signal, asked_before.clone())?;
     }
@@ -57,7 +57,7 @@ mod tests {
     /// Set in the process that the test below starts.
     const CHILD: &str = "CORELOG_TEST_STOP_HANGS";
 
-    /// Not a test of its own: the process that the test below sends signals to. Its stop hangs.
+    /// Not a real test: this is the child process that the test below sends signals to. Its shutdown hangs.
     #[test]
     fn a_process_whose_stop_hangs() {
         if std::env::var_os(CHILD).is_none() {
@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_signal_asks_and_the_second_ends_the_process_whatever_hangs() {
+    fn the_first_signal_starts_a_shutdown_and_the_second_exits_even_if_it_hangs() {
         let mut child = Command::new(std::env::current_exe().unwrap())
             .args(["--nocapture", "a_process_whose_stop_hangs"])
             .env(CHILD, "1")

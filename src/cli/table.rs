@@ -10,17 +10,17 @@ const BETWEEN_COLUMNS: &str = "  ";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Align {
-    /// Words.
+    /// For text.
     Left,
-    /// Numbers.
+    /// For numbers.
     Right,
 }
 
-/// Lines for people: columns as wide as their widest cell.
+/// A text table. Each column is as wide as its widest cell.
 #[derive(Clone, Debug)]
 pub(super) struct Table {
     columns: Vec<Align>,
-    /// The titles first.
+    /// The first row holds the column titles.
     rows: Vec<Vec<String>>,
 }
 
@@ -32,7 +32,7 @@ impl Table {
         }
     }
 
-    /// Adds a line, a cell for each column.
+    /// Adds a row, which must have one cell per column.
     pub(super) fn push<const N: usize>(&mut self, cells: [String; N]) {
         assert_eq!(N, self.columns.len(), "a cell for each column");
         self.rows

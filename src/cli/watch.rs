@@ -11,7 +11,7 @@ use serde::Serialize;
 use super::cluster_arguments::ClusterArguments;
 use super::escape::{printable_json, printable_lines};
 use super::exit::{CliError, Outcome};
-use super::tell;
+use super::print_notice;
 use corelog_client::cluster::Cluster;
 use corelog_client::error::ClientError;
 
@@ -38,7 +38,7 @@ pub(super) fn watch<T: Serialize + Display>(
             },
             Err(error) if ClientError::is_final(&error) => return Err(error.into()),
             Err(error) => {
-                tell(&format!("{error}; trying again"));
+                print_notice(&format!("{error}; trying again"));
                 cluster.wait().restart(target.timeout(), Duration::ZERO);
                 // If no broker answers, the next query reports that.
                 let _ = cluster.reconnect();

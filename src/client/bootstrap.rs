@@ -1,9 +1,9 @@
 //! Adds the default port to a bootstrap server address that has none.
 
-/// Where a Kafka broker listens if nobody says otherwise.
+/// Kafka's default port.
 const DEFAULT_PORT: u16 = 9092;
 
-/// `host:port` of `HOST`, `HOST:PORT`, an IPv6 address or `[address]:port`; without a port it is 9092.
+/// Normalizes `HOST`, `HOST:PORT`, an IPv6 address or `[address]:port` to `host:port`. The default port is 9092.
 pub fn with_default_port(address: &str) -> String {
     let address = address.trim();
     let has_port = match address.rsplit_once(':') {
@@ -26,7 +26,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_broker_without_a_port_is_at_kafkas() {
+    fn an_address_without_a_port_gets_kafkas_default_port() {
         for (given, meant) in [
             ("broker-1", "broker-1:9092"),
             ("10.0.0.7", "10.0.0.7:9092"),

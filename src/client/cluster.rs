@@ -17,7 +17,7 @@ use super::metadata::{
 use super::security::Security;
 use super::wait::{POLL_INTERVAL, Wait};
 
-/// How long the client rests before it asks again.
+/// The backoff between retries.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Which topics a Metadata request names.
@@ -28,14 +28,14 @@ pub enum Topics<'a> {
     Named(&'a [String]),
 }
 
-/// Connections to the brokers that were needed so far, and what is known of who leads what. What is known is forgotten when a broker says
-/// that it does not hold any more.
+/// A client for one cluster. It connects to brokers on demand, and caches the addresses of leaders, coordinators and the controller. The
+/// cache is cleared when a broker's error shows that it is stale.
 pub struct Cluster {
     options: ClientOptions,
     security: Security,
-    /// The broker that answered first; it is asked what any broker can answer.
+    /// The first broker that responded. It gets the requests that any broker can handle.
     contact: String,
-    /// Where brokers were named or met, for when the contact answers no more.
+    /// All bootstrap and discovered broker addresses, for use when `contact` stops responding.
     known: BTreeSet<String>,
     connections: BTreeMap<String, Connection>,
     leaders: BTreeMap<TopicPartition, String>,
@@ -46,7 +46,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Connects to the first of the addresses, `host:port` each, at which a broker answers.
+    /// Connects to the first `host:port` in `addresses` at which a broker responds.
     pub fn connect(addresses: &[String], options: ClientOptions) -> Result<Self, ClientError> {
         Self::connect_supervised(addresses, options, Wait::default())
     }
@@ -84,7 +84,7 @@ impl Cluster {
         })
     }
 
-    /// Begins anew with the first of all known brokers that answers.
+    /// Reconnects to the first known broker that responds, and makes it the contact broker.
     pub fn reconnect(&mut self) -> Result<(), ClientError> {
         let known: Vec<String> = self.known.iter().cloned().collect();
         let (contact, connection) =
@@ -121,7 +121,7 @@ impl Cluster {
         self.wait.clone().step(ClientError::is_final, || work(self))
     }
 
-    /// The connection to a broker, made if it is not there.
+    /// Returns the connection to a broker, and opens it if needed.
     pub(super) fn at(&mut self, address: &str) -> Result<&mut Connection, ClientError> {
         if !self.connections.contains_key(address) {
             let connection =
@@ -134,7 +134,7 @@ impl Cluster {
             .expect("the connection was found or opened above"))
     }
 
-    /// Asks the broker at `address`. A connection that broke is closed, so that the next question opens another.
+    /// Runs `question` on the connection to `address`. A broken connection is closed, so that the next request opens a new connection.
     pub(super) fn ask<T>(
         &mut self,
         address: &str,
@@ -158,8 +158,8 @@ impl Cluster {
         answer
     }
 
-    /// Closes a connection on which an answer may still come that nobody waits for.
-    pub(super) fn hang_up(&mut self, address: &str) {
+    /// Closes a connection that may still receive the response to an abandoned request.
+    pub(super) fn disconnect(&mut self, address: &str) {
         self.connections.remove(address);
     }
 
@@ -167,7 +167,7 @@ impl Cluster {
         self.contact.clone()
     }
 
-    /// Asks again while the cluster says that it will be able to answer, until the time for a response is over.
+    /// Retries `question` after transient errors, until the response timeout expires.
     pub(super) fn until_ready<T>(
         &mut self,
         mut question: impl FnMut(&mut Self) -> Result<T, ClientError>,
@@ -188,14 +188,14 @@ impl Cluster {
         })
     }
 
-    /// What is known of leaders, coordinators and the controller is asked for again.
+    /// Clears the cached leaders, coordinators and controller, so that they are looked up again.
     pub fn forget_routes(&mut self) {
         self.leaders.clear();
         self.coordinators.clear();
         self.controller = None;
     }
 
-    /// Creates nothing, whatever `auto.create.topics.enable` says.
+    /// Requests metadata. Never auto-creates a topic, regardless of `auto.create.topics.enable`.
     pub fn metadata(&mut self, topics: Topics<'_>) -> Result<ClusterMetadata, ClientError> {
         let topics = match topics {
             Topics::None => Some(Vec::new()),
@@ -221,7 +221,7 @@ impl Cluster {
         Ok(self.metadata(Topics::None)?.brokers)
     }
 
-    /// A topic that exists. Remembers who leads its partitions.
+    /// Returns a topic's metadata and caches its partition leaders. Fails if the topic does not exist.
     pub fn topic(&mut self, name: &str) -> Result<TopicMetadata, ClientError> {
         self.until_ready(|cluster| cluster.topic_now(name))
     }
@@ -295,7 +295,7 @@ impl Cluster {
         })
     }
 
-    /// The partitions by the address of their leader.
+    /// Groups the partitions by the address of their leader.
     pub(super) fn by_leader<'a>(
         &mut self,
         partitions: impl IntoIterator<Item = &'a TopicPartition>,
@@ -307,7 +307,7 @@ impl Cluster {
         Ok(leaders)
     }
 
-    /// The address of the broker that changes topics.
+    /// The address of the controller, or of the contact broker if the controller is unreachable.
     pub(super) fn controller(&mut self) -> Result<String, ClientError> {
         if let Some(address) = &self.controller {
             return Ok(address.clone());
@@ -316,7 +316,7 @@ impl Cluster {
         let address = metadata
             .controller
             .and_then(|node| metadata.address_of(node))
-            // One that has just died is named until the next one is elected; any broker passes a change on.
+            // Metadata names a dead controller until the next election. Any broker forwards admin requests, so fall back to the contact.
             .filter(|address| self.at(address).is_ok())
             .map_or_else(|| self.contact(), str::to_owned);
         self.controller = Some(address.clone());
@@ -370,7 +370,7 @@ fn first_that_answers(
 ) -> Result<(String, Connection), ClientError> {
     let mut errors = Vec::new();
     for (index, address) in addresses.iter().enumerate() {
-        // A silent broker must leave time for the addresses after it.
+        // Divide the remaining time, so that an unresponsive broker leaves time for the later addresses.
         let untried = u32::try_from(addresses.len() - index).unwrap_or(u32::MAX);
         let share = wait
             .remaining()
@@ -388,7 +388,7 @@ fn first_that_answers(
             break;
         }
     }
-    // A failure of TLS or of the login says more than the brokers that are down, and is not retried.
+    // A TLS or login failure is more informative than the errors of brokers that are down, and is not retried.
     if let Some(index) = errors
         .iter()
         .position(|error| error.security_failure().is_some())

@@ -43,7 +43,7 @@ impl Cluster {
         let brokers = described.nodes.iter().filter(|node| node.client.is_some());
         let topics = self.metadata(Topics::All)?.topics;
         let moves = match controller.map(|_| self.list_reassignments()) {
-            // A release without reassignments answers during a rolling upgrade.
+            // During a rolling upgrade, the broker may run a release that does not support reassignments.
             None | Some(Err(ClientError::Version { .. })) => BTreeMap::new(),
             Some(moves) => moves?,
         };

@@ -17,7 +17,7 @@ use super::cluster::Cluster;
 use super::error::{ClientError, ErrorCode};
 use super::metadata::text;
 
-/// Whose settings they are.
+/// The resource that a config belongs to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Resource {
     Topic(String),
@@ -87,7 +87,7 @@ const GROUP_TYPE_ID: i8 = 32;
 /// Kafka's number for the source of a config that is set on a group.
 const GROUP_SOURCE: i8 = 8;
 
-/// Where a value comes from, under the name of Kafka's ConfigSource.
+/// The origin of a config value, like Kafka's ConfigSource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConfigSource {
     Topic,
@@ -129,7 +129,7 @@ impl ConfigSource {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConfigEntry {
     pub name: String,
-    /// None: unset, or kept secret.
+    /// `None` if the config is unset or sensitive.
     pub value: Option<String>,
     pub source: ConfigSource,
     pub is_read_only: bool,
@@ -148,7 +148,7 @@ impl ConfigEntry {
     }
 }
 
-/// One setting that is given a value, or its default back.
+/// Sets one config, or resets it to its default.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ConfigChange {
     Set { name: String, value: String },
@@ -181,7 +181,7 @@ pub type TopicConfigs = BTreeMap<String, Result<Vec<ConfigEntry>, ErrorCode>>;
 const TOPICS_PER_REQUEST_MAX: usize = 500;
 
 impl Cluster {
-    /// All settings of a resource, by name.
+    /// All configs of a resource, sorted by name.
     pub fn describe_configs(
         &mut self,
         resource: &Resource,
@@ -277,7 +277,7 @@ impl Cluster {
         Ok(found)
     }
 
-    /// Carries out all changes or none.
+    /// Applies all changes or none.
     pub fn alter_configs(
         &mut self,
         resource: &Resource,
@@ -362,7 +362,7 @@ impl Cluster {
         })
     }
 
-    /// Returns, for each resource, those of the configs `names` that are set on that resource itself. Leaves out deleted topics.
+    /// Returns the configs in `names` that are set directly on each resource, rather than inherited. Skips deleted topics.
     pub fn own_configs(
         &mut self,
         resources: &[Resource],
@@ -452,7 +452,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// A broker's own settings are known to itself alone.
+    /// The broker to send the request to. Only a broker itself knows its own configs.
     fn broker_for(&mut self, target: &Target) -> Result<String, ClientError> {
         match target.node {
             None => Ok(self.contact()),

@@ -24,31 +24,31 @@ pub use nonblocking::NonblockingConnection;
 use socket::{connect, drain, fill};
 use stream::Stream;
 
-/// What a client believes of the size of a response. The greeting of another protocol reads as one of a gigabyte; more is an error.
+/// The largest response that the client accepts. The greeting of another protocol typically parses as a size of about a gigabyte.
 const RESPONSE_BYTES_MAX: usize = 512 * 1024 * 1024;
 
-/// Structs, strings and unknown tagged fields in one response that a client decodes: those of a million partitions. More is an error.
+/// The most structs, strings and unknown tagged fields that the client decodes in one response. This is enough for a million partitions.
 const RESPONSE_ELEMENTS_MAX: usize = 4_000_000;
 
-/// Who the client is and how long it waits.
+/// The client id and the timeouts.
 #[derive(Clone, Copy, Debug)]
 pub struct ClientOptions {
-    /// What brokers see in their logs and quotas.
+    /// The `client.id`, which brokers use in their logs and quotas.
     pub client_id: &'static str,
-    /// How long a broker may take to accept a connection, so that a wrong address is told soon.
+    /// The timeout for the TCP connection. Keep it short, so that a wrong address is reported quickly.
     pub connect_timeout: Duration,
-    /// How long it may take to say what it serves: one that accepts and stays silent is told soon too.
+    /// The timeout for the ApiVersions response, so that a peer that accepts the connection and stays silent is also reported quickly.
     pub greeting_timeout: Duration,
-    /// How long it may take to answer a request that does not wait by design.
+    /// The timeout for a response, not counting any wait that the request itself asks for.
     pub response_timeout: Duration,
 }
 
-/// What a broker serves, by API key.
+/// The version range that a broker supports for each API key.
 #[derive(Clone, Debug, Default)]
 pub struct ServedVersions(HashMap<i16, (i16, i16)>);
 
 impl ServedVersions {
-    /// The highest version that both sides speak.
+    /// Returns the highest version that both the client and the broker support.
     pub fn choose(
         &self,
         address: &str,
@@ -73,9 +73,9 @@ impl ServedVersions {
 pub struct Connection {
     stream: Stream,
     security: Security,
-    /// From then on, a request is preceded by a new login.
+    /// After this time, the connection re-authenticates before its next request.
     login_due_at: Option<Instant>,
-    /// Responses that arrived during a new login, without their size.
+    /// Responses that arrived during re-authentication, without their size prefix.
     early_responses: VecDeque<Vec<u8>>,
     address: String,
     options: ClientOptions,
@@ -85,7 +85,7 @@ pub struct Connection {
     wait: Wait,
 }
 
-/// Bytes over a socket, since they were asked for last.
+/// The bytes sent and received on a connection since the last `take_traffic`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Traffic {
     pub sent_bytes: u64,
@@ -100,7 +100,7 @@ pub struct Sent {
 }
 
 impl Connection {
-    /// Connects and asks what the broker serves.
+    /// Connects and negotiates API versions.
     pub fn open(address: &str, options: &ClientOptions) -> Result<Self, ClientError> {
         Self::open_secured(address, options, &Security::default())
     }
@@ -174,7 +174,7 @@ impl Connection {
             .map_err(|source| self.io("set-up", source))
     }
 
-    /// From now on a response may take so long.
+    /// Sets the timeout for later responses.
     pub fn set_response_timeout(&mut self, timeout: Duration) -> Result<(), ClientError> {
         self.options.response_timeout = timeout;
         self.set_timeout(timeout)
@@ -188,18 +188,18 @@ impl Connection {
         &self.versions
     }
 
-    /// What went over it since the last call.
+    /// Returns the traffic since the last call, and resets the counters.
     pub fn take_traffic(&mut self) -> Traffic {
         std::mem::take(&mut self.traffic)
     }
 
-    /// Sends `request` in the highest version that both sides speak and waits for its response.
+    /// Sends `request` in the highest version that both sides support, and waits for its response.
     pub fn call<R: Request>(&mut self, request: &R) -> Result<R::Response, ClientError> {
         let sent = self.send(request)?;
         self.receive_response::<R>(sent)
     }
 
-    /// The same in a version of this range: for who measures, and so asks every broker in the same way.
+    /// Like `call`, with the version limited to `min..=max`. A benchmark uses this to send the same request to every broker.
     pub fn call_between<R: Request>(
         &mut self,
         request: &R,
@@ -213,7 +213,7 @@ impl Connection {
         self.receive_response::<R>(sent)
     }
 
-    /// The same for a request that waits by design, for up to `wait`, before it is answered.
+    /// Like `call`, for a request that the broker may hold for up to `wait`. The timeout is extended by `wait`.
     pub fn call_that_waits<R: Request>(
         &mut self,
         request: &R,
@@ -250,7 +250,7 @@ impl Connection {
         Ok(response)
     }
 
-    /// Sends `request` without waiting, in the highest version that both sides speak.
+    /// Sends `request` in the highest version that both sides support, without waiting for the response.
     pub fn send<R: Request>(&mut self, request: &R) -> Result<Sent, ClientError> {
         let api = spoken(api_of::<R>());
         let version = self
@@ -349,7 +349,7 @@ impl Connection {
         }
     }
 
-    /// Sends `request` in a version that the caller answers for, without waiting, and returns what its response is known by.
+    /// Sends `request` in exactly `version`, which the caller must have checked. Does not wait, and returns a handle for reading the response.
     pub fn send_version<R: Request>(
         &mut self,
         request: &R,
@@ -449,7 +449,7 @@ impl Connection {
         Ok(size_bytes)
     }
 
-    /// Says of an error while reading what it means for the request that waits.
+    /// Converts a read error into an error that describes the unanswered request.
     fn unanswered(&self, api: ApiKey, waited: Duration, error: ClientError) -> ClientError {
         let ClientError::Io { source, .. } = &error else {
             return error;
@@ -518,7 +518,7 @@ impl Sent {
     }
 }
 
-/// The size of a frame, or why it cannot be one.
+/// Parses and validates a frame's size prefix.
 pub fn frame_size(prefix: [u8; 4]) -> Result<usize, String> {
     let size = i32::from_be_bytes(prefix);
     match usize::try_from(size) {

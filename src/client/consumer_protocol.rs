@@ -10,7 +10,7 @@
 
 use super::metadata::TopicPartition;
 
-/// The protocol type of groups whose members consume.
+/// The protocol type of consumer groups.
 pub const PROTOCOL_TYPE: &str = "consumer";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -31,7 +31,7 @@ pub fn decode_subscription(bytes: &[u8]) -> Result<Vec<String>, CutShort> {
     let mut rest = bytes;
     take::<2>(&mut rest)?;
     let count = take_count(&mut rest)?;
-    // Nothing is set aside for a count that came from elsewhere.
+    // Do not preallocate, because the count is untrusted.
     let mut topics = Vec::new();
     for _ in 0..count {
         topics.push(take_text(&mut rest)?);
@@ -39,7 +39,7 @@ pub fn decode_subscription(bytes: &[u8]) -> Result<Vec<String>, CutShort> {
     Ok(topics)
 }
 
-/// `partitions` in their order by topic.
+/// `partitions` must be sorted by topic.
 pub fn encode_assignment(partitions: &[TopicPartition]) -> Vec<u8> {
     let assignment = Assignment {
         partitions: partitions.to_vec(),
@@ -48,7 +48,7 @@ pub fn encode_assignment(partitions: &[TopicPartition]) -> Vec<u8> {
     assignment.encode()
 }
 
-/// An empty text is an assignment of nothing, as a coordinator hands it to a member that the leader left out.
+/// Empty bytes decode as an empty assignment. A coordinator sends them to a member that the group leader left out.
 pub fn decode_assignment(bytes: &[u8]) -> Result<Vec<TopicPartition>, CutShort> {
     Assignment::decode(bytes).map(|assignment| assignment.partitions)
 }
@@ -126,7 +126,7 @@ fn take<const N: usize>(rest: &mut &[u8]) -> Result<[u8; N], CutShort> {
     Ok(*taken)
 }
 
-/// Null counts as none.
+/// Reads an array length. A null array has length 0.
 fn take_count(rest: &mut &[u8]) -> Result<i32, CutShort> {
     Ok(i32::from_be_bytes(take(rest)?).max(0))
 }
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn another_codec_reads_what_is_written_and_its_later_versions_are_read() {
+    fn the_encoding_matches_another_codec_and_later_versions_can_be_decoded() {
         let topics = ["a".to_owned(), "b".to_owned()];
         let bytes = encode_subscription(&topics);
         let read = ConsumerProtocolSubscription::decode(&mut &bytes[2..], 0).unwrap();
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_blob_that_is_cut_or_lies_about_its_counts_is_an_error_and_an_empty_one_assigns_nothing() {
+    fn truncated_bytes_or_wrong_counts_are_an_error_and_empty_bytes_assign_nothing() {
         let bytes = encode_assignment(&assigned());
         let user_data = 4;
         for cut in 1..bytes.len() - user_data {

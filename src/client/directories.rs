@@ -28,7 +28,7 @@ pub struct Directory {
     pub is_offline: bool,
     /// False until [`mark_cordoned`] has been called.
     pub is_cordoned: bool,
-    /// Of its file system. `None` if the broker does not report it.
+    /// The space of the directory's file system. `None` if the broker does not report it.
     pub space: Option<DiskSpace>,
     /// Equal for the directories of one broker that share a file system. Kafka does not report it.
     pub file_system: Option<u64>,

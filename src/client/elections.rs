@@ -8,7 +8,7 @@ use super::cluster::Cluster;
 use super::error::ClientError;
 use super::metadata::{TopicPartition, by_topic, topic_name};
 
-/// With its number on the wire (KIP-460).
+/// The discriminants are the wire values of KIP-460.
 #[derive(Clone, Copy, Debug)]
 pub enum ElectionType {
     Preferred = 0,
@@ -16,7 +16,7 @@ pub enum ElectionType {
 }
 
 impl Cluster {
-    /// Of one partition of a topic, or of all partitions. For each that needed a new leader: its name, or why it has none.
+    /// Elects leaders for the partition in `only`, or for all partitions. Returns the name or the error of each partition that needed an election.
     pub fn elect_leaders(
         &mut self,
         election: ElectionType,

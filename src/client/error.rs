@@ -76,7 +76,7 @@ pub enum ClientError {
 }
 
 impl ClientError {
-    /// The code with which the cluster refused; none if it is not the cluster that said no.
+    /// The Kafka error code, if the error came from a broker's response.
     pub fn code(&self) -> Option<ErrorCode> {
         match self {
             Self::Refused { code, .. } => Some(*code),
@@ -92,7 +92,7 @@ impl ClientError {
         }
     }
 
-    /// Whether the same request may be answered in a moment: a leader or a coordinator is being found.
+    /// Whether a retry may succeed shortly, for example after a leader election or a coordinator change.
     pub fn is_transient(&self) -> bool {
         self.code().is_some_and(|code| {
             code.is_retriable()
@@ -102,7 +102,7 @@ impl ClientError {
         })
     }
 
-    /// Whether a broker does not answer, or has stopped answering, as one that is restarted. Whether it did what it was asked is open.
+    /// Whether a broker is unreachable or has stopped responding, as during a restart. The request may or may not have taken effect.
     pub fn is_outage(&self) -> bool {
         self.security_failure().is_none()
             && matches!(
@@ -115,14 +115,14 @@ impl ClientError {
             )
     }
 
-    /// Whether asking again would not help.
+    /// Whether a retry would not help.
     pub fn is_final(&self) -> bool {
         !self.is_outage()
             && !self.is_transient()
             && self.code() != Some(ErrorCode::REBALANCE_IN_PROGRESS)
     }
 
-    /// Whether the connection is of no use any more.
+    /// Whether the connection is unusable after this error.
     pub fn breaks_connection(&self) -> bool {
         match self {
             Self::Connect { .. }
@@ -153,7 +153,7 @@ fn connect_prefix(address: &str, failure: Option<&SecurityFailure>) -> String {
     }
 }
 
-/// A Kafka error code, shown under Kafka's name for it.
+/// A Kafka error code. It displays as Kafka's name for the code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ErrorCode(pub i16);
 
@@ -202,14 +202,14 @@ impl ErrorCode {
         )
     }
 
-    /// Whether an idempotent producer sends the batch again. A sequence gap is among them: it is what the
-    /// batches behind a failed one get.
+    /// Whether an idempotent producer resends the batch. This includes OUT_OF_ORDER_SEQUENCE_NUMBER, which the batches after a failed batch
+    /// receive.
     pub fn is_retriable(self) -> bool {
         self == Self::OUT_OF_ORDER_SEQUENCE_NUMBER
             || ResponseError::try_from_code(self.0).is_some_and(|error| error.is_retriable())
     }
 
-    /// What the code means, for where the broker gave no message of its own.
+    /// A description of the code, for responses that have no error message.
     pub fn explanation(self) -> Option<&'static str> {
         Some(match self.0 {
             -1 => "the broker had an unexpected error; see its log",
@@ -280,7 +280,7 @@ impl std::fmt::Display for ErrorCode {
             Some(ResponseError::Unknown(code)) => return write!(f, "error code {code}"),
             Some(error) => format!("{error:?}"),
         };
-        // The crate has the names in CamelCase; Kafka's own are in capitals.
+        // The codec's names are in CamelCase, and Kafka's are in SCREAMING_SNAKE_CASE.
         for (index, letter) in name.chars().enumerate() {
             if letter.is_ascii_uppercase() && index > 0 {
                 f.write_str("_")?;

@@ -19,36 +19,35 @@ use super::error::{ClientError, ErrorCode};
 use super::isolation::{TransactionFilter, wire_code};
 use super::metadata::{Broker, TopicPartition, topic_name};
 
-/// How much one broker may send at once, and of one partition. A batch that is larger comes alone.
+/// The `max_bytes` of a fetch and of each partition in it. A broker still returns a first batch that exceeds them.
 pub(super) const RESPONSE_BYTES: i32 = 8 * 1024 * 1024;
 const PARTITION_BYTES: i32 = 1024 * 1024;
 
-/// How long the client rests after a partition had no leader.
+/// The backoff after a partition had no leader.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// What a broker sent of one partition.
+/// One partition of a fetch response.
 #[derive(Clone, Debug)]
 pub struct Fetched {
     pub at: TopicPartition,
-    /// What was asked for: the batch that holds it may begin before.
+    /// The fetch offset. The first batch may start before this offset.
     pub from: Offset,
     pub high_watermark: Offset,
-    /// Record batches, the last possibly cut off.
+    /// The record batches. The last batch may be truncated.
     records: Bytes,
     filter: TransactionFilter,
 }
 
 impl Cluster {
-    /// Asks the leaders for records from these offsets on; each waits up to `wait` while it has none. An answer may be full before it comes
-    /// to the last partition, so they are asked as they stand in `in_turn`. A partition whose leader is being found has no part in the
-    /// answer.
+    /// Fetches from the leaders at `positions`. Each leader waits up to `wait` for records. A response may fill up before its last partition,
+    /// so the caller sets the order of the partitions with `fetch_order`. The result omits a partition whose leader is changing.
     pub fn fetch(
         &mut self,
         positions: &BTreeMap<TopicPartition, Offset>,
-        in_turn: &[TopicPartition],
+        fetch_order: &[TopicPartition],
         wait: Duration,
     ) -> Result<Vec<Fetched>, ClientError> {
-        let (fetched, delay) = self.fetch_with_delay(positions, in_turn, wait)?;
+        let (fetched, delay) = self.fetch_with_delay(positions, fetch_order, wait)?;
         if delay.is_some() {
             sleep(RETRY_INTERVAL);
         }
@@ -59,10 +58,10 @@ impl Cluster {
     pub fn fetch_with_delay(
         &mut self,
         positions: &BTreeMap<TopicPartition, Offset>,
-        in_turn: &[TopicPartition],
+        fetch_order: &[TopicPartition],
         wait: Duration,
     ) -> Result<(Vec<Fetched>, Option<ClientError>), ClientError> {
-        self.fetch_limited(positions, in_turn, wait, PARTITION_BYTES)
+        self.fetch_limited(positions, fetch_order, wait, PARTITION_BYTES)
     }
 
     /// Fetches up to `max_bytes` of one partition, or one larger batch, without waiting. `None`: the partition's leader is changing.
@@ -82,11 +81,11 @@ impl Cluster {
     fn fetch_limited(
         &mut self,
         positions: &BTreeMap<TopicPartition, Offset>,
-        in_turn: &[TopicPartition],
+        fetch_order: &[TopicPartition],
         wait: Duration,
         partition_bytes: i32,
     ) -> Result<(Vec<Fetched>, Option<ClientError>), ClientError> {
-        let leaders = self.until_ready(|cluster| cluster.by_leader(in_turn))?;
+        let leaders = self.until_ready(|cluster| cluster.by_leader(fetch_order))?;
         let mut sent = Vec::new();
         for (leader, partitions) in &leaders {
             let request = request(positions, partitions, wait, partition_bytes)
@@ -94,7 +93,7 @@ impl Cluster {
             match self.ask(leader, |broker| broker.send(&request)) {
                 Ok(request) => sent.push((leader, request)),
                 Err(error) => {
-                    sent.iter().for_each(|(leader, _)| self.hang_up(leader));
+                    sent.iter().for_each(|(leader, _)| self.disconnect(leader));
                     return Err(error);
                 }
             }
@@ -102,7 +101,7 @@ impl Cluster {
         let mut fetched = Vec::new();
         let mut failed = None;
         let mut delay = None;
-        // All are read, also behind one that failed: an answer left on a connection would be taken for the next one.
+        // Read every response, even after an error. An unread response would be mistaken for the next request's response.
         for (leader, sent) in sent {
             let answer = self.ask(leader, |broker| {
                 broker.receive_response::<FetchRequest>(sent)
@@ -225,7 +224,7 @@ impl Fetched {
         })
     }
 
-    /// The average over the whole batches. `None`: they have no record.
+    /// The average record size over the complete batches. `None` if they have no records.
     pub fn bytes_per_record(&self) -> Option<f64> {
         let (mut size_bytes, mut record_count) = (0, 0);
         while let Ok(Some(batch)) = whole_batch(&self.records[size_bytes..]) {
@@ -236,7 +235,7 @@ impl Fetched {
     }
 }
 
-/// Whether the offset that was asked for is not there any more, or not yet.
+/// Whether the fetch offset is before the log start offset or after the end of the log.
 pub fn is_out_of_range(error: &ClientError) -> bool {
     error.code() == Some(ErrorCode::OFFSET_OUT_OF_RANGE)
 }
@@ -254,7 +253,7 @@ fn request(
             .with_fetch_offset(from.0)
             .with_partition_max_bytes(partition_bytes)
     };
-    // A topic stands once for each of its partitions where those of another come in between.
+    // Keep the caller's order. A topic is listed several times if its partitions are not adjacent.
     let topics = partitions
         .chunk_by(|a, b| a.topic == b.topic)
         .map(|of_topic| {
@@ -277,8 +276,8 @@ fn request(
 }
 
 impl Fetched {
-    /// Hands out the records from the offset that was asked for on, until `each` breaks off, and returns the offset to go on with. Markers
-    /// are skipped, and under `read_committed` so are aborted records.
+    /// Calls `each` for every record from the fetch offset on, until it returns `Break`. Returns the next offset to fetch. Skips transaction
+    /// markers, and under `read_committed` also aborted records.
     pub fn records(
         &self,
         mut each: impl FnMut(&Record<'_>, TimestampType) -> ControlFlow<()>,
@@ -324,7 +323,7 @@ impl Fetched {
     }
 }
 
-/// The batch at the front of `bytes`; none: they end within it.
+/// Returns the first batch in `bytes`, or `None` if that batch is incomplete.
 fn whole_batch(bytes: &[u8]) -> Result<Option<&[u8]>, String> {
     if bytes.len() < RECORD_BATCH_HEADER_BYTES {
         return Ok(None);
@@ -370,7 +369,7 @@ mod tests {
     }
 
     #[test]
-    fn records_before_the_wanted_offset_and_a_cut_off_batch_are_left_out() {
+    fn records_before_the_fetch_offset_and_a_truncated_batch_are_skipped() {
         for codec in Codec::ALL {
             let mut bytes = batch(10, codec, &["a", "b", "c"]);
             let cut = batch(13, codec, &["d", "e"]);
@@ -381,24 +380,24 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_that_breaks_off_goes_on_behind_its_last_record() {
+    fn a_reader_that_stops_early_resumes_after_its_last_record() {
         let fetched = fetched(0, batch(0, Codec::None, &["a", "b", "c"]));
         let next = fetched.records(|_, _| ControlFlow::Break(()));
         assert_eq!(next.unwrap(), Offset(1));
     }
 
     #[test]
-    fn partitions_are_asked_in_the_order_of_their_turns() {
-        let in_turn = [("a", 1), ("b", 0), ("b", 1), ("a", 0)]
+    fn the_request_lists_partitions_in_the_given_order() {
+        let fetch_order = [("a", 1), ("b", 0), ("b", 1), ("a", 0)]
             .map(|(topic, partition)| TopicPartition::new(topic, partition));
-        let positions = in_turn.iter().map(|at| (at.clone(), Offset(7))).collect();
-        let partitions: Vec<&TopicPartition> = in_turn.iter().collect();
+        let positions = fetch_order.iter().map(|at| (at.clone(), Offset(7))).collect();
+        let partitions: Vec<&TopicPartition> = fetch_order.iter().collect();
         let request = request(&positions, &partitions, Duration::ZERO, PARTITION_BYTES);
         let asked = request.topics.iter().flat_map(|topic| {
             let parts = topic.partitions.iter();
             parts.map(|part| TopicPartition::new(&topic.topic, part.partition))
         });
-        assert_eq!(asked.collect::<Vec<_>>(), in_turn);
+        assert_eq!(asked.collect::<Vec<_>>(), fetch_order);
         assert_eq!(request.topics.len(), 3);
     }
 
@@ -412,7 +411,7 @@ mod tests {
     }
 
     #[test]
-    fn records_behind_removed_offsets_go_on_at_the_batchs_end() {
+    fn reading_resumes_at_the_end_of_a_batch_whose_last_offsets_were_removed() {
         let mut bytes = batch(0, Codec::None, &["a"]);
         bytes[23..27].copy_from_slice(&9i32.to_be_bytes());
         corelog_base::record::encode::seal(&mut bytes);

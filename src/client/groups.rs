@@ -31,21 +31,21 @@ use super::error::{ClientError, ErrorCode};
 use super::metadata::{Broker, TopicPartition, by_topic, text, topic_name};
 use super::response_shapes::spoken;
 
-/// The state of a group that is not there (DescribeGroups up to version 5).
+/// The state that DescribeGroups up to version 5 reports for a group that does not exist.
 const STATE_DEAD: &str = "Dead";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListedGroup {
     pub group: String,
-    /// Kafka's name for it; empty where the broker is too old to tell.
+    /// Kafka's name for the state. Empty if the broker is too old to report it.
     pub state: String,
-    /// Kafka's name for how its members agree (`classic`, `consumer`); empty where the broker is too old to tell.
+    /// Kafka's name for the group type, such as `classic` or `consumer`. Empty if the broker is too old to report it.
     pub group_type: String,
-    /// `consumer` where its members consume.
+    /// `consumer` for a consumer group.
     pub protocol_type: String,
 }
 
-/// How the members of a group agree on who has what, with Kafka's names.
+/// The rebalance protocol of a group, with Kafka's names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum GroupType {
     Classic,
@@ -68,7 +68,7 @@ pub struct Group {
     pub state: String,
     pub group_type: GroupType,
     pub protocol_type: String,
-    /// How partitions are assigned; empty while there is no generation.
+    /// The partition assignor. Empty while the group has no generation.
     pub assignor: String,
     pub members: Vec<GroupMember>,
 }
@@ -82,7 +82,7 @@ pub struct GroupMember {
     pub assigned: Vec<TopicPartition>,
 }
 
-/// What an offset is committed with on behalf of: a member in its generation, or nobody, which an empty group allows.
+/// The member id and generation with which offsets are committed. An empty group also accepts commits from a non-member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Committer {
     pub member_id: String,
@@ -90,7 +90,7 @@ pub struct Committer {
 }
 
 impl Committer {
-    /// Who is not a member.
+    /// A committer that is not a member of the group, such as an admin tool.
     pub fn outsider() -> Self {
         Self {
             member_id: String::new(),
@@ -99,7 +99,7 @@ impl Committer {
     }
 }
 
-/// What became of one committed offset that was to be forgotten.
+/// The result of deleting one partition's committed offset.
 pub type DeletedOffset = (TopicPartition, Result<(), ClientError>);
 
 pub(super) fn group_id(group: &str) -> GroupId {
@@ -111,7 +111,7 @@ pub(super) fn about(group: &str) -> String {
 }
 
 impl Cluster {
-    /// The groups of all brokers, by name.
+    /// The groups of all brokers, sorted by name.
     pub fn groups(&mut self) -> Result<Vec<ListedGroup>, ClientError> {
         let mut groups = BTreeMap::new();
         for broker in self.brokers()? {
@@ -144,7 +144,7 @@ impl Cluster {
         })
     }
 
-    /// Asks the group's coordinator, and again while it is being found or loads the group.
+    /// Runs `question` on the group's coordinator, and retries while the coordinator is unavailable or loading.
     pub(super) fn ask_coordinator<T>(
         &mut self,
         group: &str,
@@ -156,7 +156,7 @@ impl Cluster {
         })
     }
 
-    /// A group that is not there is refused with GROUP_ID_NOT_FOUND, whatever the version.
+    /// Describes a group. An unknown group fails with GROUP_ID_NOT_FOUND in every API version.
     pub fn group(&mut self, group: &str) -> Result<Group, ClientError> {
         Ok(self.group_with_blockers(group)?.0)
     }
@@ -170,7 +170,7 @@ impl Cluster {
         let request = DescribeGroupsRequest::default().with_groups(vec![group_id(group)]);
         let classic = self.ask_coordinator(group, |broker| {
             let response = broker.call(&request)?;
-            let described = the_one(broker, &response.groups, ApiKey::DescribeGroups)?;
+            let described = only_element(broker, &response.groups, ApiKey::DescribeGroups)?;
             let code = match &*described.group_state {
                 STATE_DEAD if described.error_code == 0 => ErrorCode::GROUP_ID_NOT_FOUND.0,
                 _ => described.error_code,
@@ -202,12 +202,12 @@ impl Cluster {
         })
     }
 
-    /// A group of the protocol of KIP-848, which DescribeGroups does not find.
+    /// Describes a group that uses the KIP-848 protocol, which DescribeGroups does not find.
     fn new_group(&mut self, group: &str) -> Result<(Group, BTreeSet<String>), ClientError> {
         let request = ConsumerGroupDescribeRequest::default().with_group_ids(vec![group_id(group)]);
         self.ask_coordinator(group, |broker| {
             let response = broker.call(&request)?;
-            let described = the_one(broker, &response.groups, ApiKey::ConsumerGroupDescribe)?;
+            let described = only_element(broker, &response.groups, ApiKey::ConsumerGroupDescribe)?;
             let message = described.error_message.as_deref();
             let code = described.error_code;
             broker.refuse_error(ApiKey::ConsumerGroupDescribe, &about(group), code, message)?;
@@ -221,12 +221,12 @@ impl Cluster {
         let request = DeleteGroupsRequest::default().with_groups_names(vec![group_id(group)]);
         self.ask_coordinator(group, |broker| {
             let response = broker.call(&request)?;
-            let result = the_one(broker, &response.results, ApiKey::DeleteGroups)?;
+            let result = only_element(broker, &response.results, ApiKey::DeleteGroups)?;
             broker.refuse_error(ApiKey::DeleteGroups, &about(group), result.error_code, None)
         })
     }
 
-    /// All that the group has committed.
+    /// All committed offsets of the group.
     pub fn committed(
         &mut self,
         group: &str,
@@ -234,7 +234,7 @@ impl Cluster {
         self.fetch_offsets(group, None)
     }
 
-    /// What the group has committed for `partitions`. With `read_committed` it waits for their pending offsets, and for no others.
+    /// The group's committed offsets for `partitions`. With `read_committed`, waits for pending transactional offsets of only these partitions.
     pub fn committed_for(
         &mut self,
         group: &str,
@@ -321,7 +321,7 @@ impl Cluster {
         })
     }
 
-    /// Forgets what the group has committed for these partitions. Each is answered for by itself.
+    /// Deletes the group's committed offsets for these partitions, and returns one result per partition.
     pub fn delete_offsets(
         &mut self,
         group: &str,
@@ -372,8 +372,8 @@ fn blockers<'a>(
     blocking.map(|(id, _)| id.to_owned()).collect()
 }
 
-/// The only element of an answer about one group.
-pub(super) fn the_one<'a, T>(
+/// Returns the only element of a response about one group.
+pub(super) fn only_element<'a, T>(
     broker: &Connection,
     elements: &'a [T],
     api: ApiKey,
@@ -395,7 +395,7 @@ impl Group {
             instance_id: member.group_instance_id.as_ref().map(|id| id.to_string()),
             client_id: member.client_id.to_string(),
             host: member.client_host.to_string(),
-            // What cannot be read, or is of another protocol, is shown as nothing.
+            // An assignment that cannot be decoded, or that belongs to another protocol type, is shown as empty.
             assigned: match consumes {
                 true => decode_assignment(&member.member_assignment).unwrap_or_default(),
                 false => Vec::new(),

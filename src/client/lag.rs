@@ -23,7 +23,7 @@ pub struct GroupLag {
     pub group_type: &'static str,
     pub protocol_type: String,
     pub assignor: String,
-    /// Over all partitions whose lag is known.
+    /// The sum over all partitions whose lag is known.
     pub lag: i64,
     pub members: Vec<MemberLag>,
     pub partitions: Vec<PartitionLag>,

@@ -29,13 +29,13 @@ pub struct DiskSpace {
     pub usable_bytes: u64,
 }
 
-/// What a replica of a topic with remote storage reports about both tiers.
+/// The state of the local and remote tiers, as a replica of a topic with remote storage reports it.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Tiers {
     pub local_bytes: u64,
     pub remote_bytes: u64,
-    /// Of sealed segments that are not in the store yet.
+    /// The size of the sealed segments that are not in the remote store yet.
     pub upload_lag_bytes: u64,
     pub local_start: Offset,
     /// Only a leader reports a stall.

@@ -14,26 +14,26 @@ use super::range_assignor::{Subscriber, assign};
 
 const ASSIGNOR: &str = "range";
 
-/// How long the coordinator waits for a sign of life. Kafka's default for consumers.
+/// How long the coordinator waits for a heartbeat. This is Kafka's default for consumers.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(45);
 
-/// How long it waits for the others to join. Kafka's default for consumers is five minutes, since theirs may handle records meanwhile.
+/// How long the coordinator waits for members to rejoin. Kafka's default is five minutes, because its consumers may be processing records.
 pub const REBALANCE_TIMEOUT: Duration = Duration::from_secs(60);
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
 
-/// Between two attempts to join a group that rebalances again before this one had its part.
+/// The backoff before rejoining a group that started another rebalance before this member received its assignment.
 const REJOIN_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Whether what the member was given still holds.
+/// Whether the member's assignment is still valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Standing {
     Holds,
-    /// The group is rebalancing, or has gone on without this member: what is handled is to be committed, and then it joins again.
+    /// The group is rebalancing or has removed this member. The caller should commit the processed records and then rejoin.
     MustRejoin,
 }
 
-/// A member of a group with the partitions that it was given in this generation.
+/// A group member and its assignment in the current generation.
 pub struct Membership {
     member: GroupMember,
     assigned: Vec<TopicPartition>,
@@ -41,7 +41,7 @@ pub struct Membership {
 }
 
 impl Membership {
-    /// Joins, and returns when the group has given it its part.
+    /// Joins the group, and returns once the member has its assignment.
     pub fn join(
         cluster: &mut Cluster,
         group: &str,
@@ -76,7 +76,7 @@ impl Membership {
         &self.assigned
     }
 
-    /// Takes part in a rebalance. What was given before is given up, so it is to be committed before.
+    /// Takes part in a rebalance. This revokes the current assignment, so commit its offsets first.
     pub fn rejoin(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
         self.assigned.clear();
         cluster.step(|cluster| {
@@ -119,7 +119,7 @@ impl Membership {
         Ok(own.partitions)
     }
 
-    /// Tells the coordinator, when it is time, that this member lives, and hears whether its part still holds.
+    /// Sends a heartbeat if one is due, and returns whether the assignment is still valid.
     pub fn heartbeat(&mut self, cluster: &mut Cluster) -> Result<Standing, ClientError> {
         if Instant::now() < self.heartbeat_at {
             return Ok(Standing::Holds);
@@ -136,7 +136,7 @@ impl Membership {
         Ok(standing)
     }
 
-    /// Commits what is handled. MustRejoin: it may not have been taken, since the group has moved on.
+    /// Commits offsets. `MustRejoin` means that the group has rebalanced, and the commit may have been rejected.
     pub fn commit(
         &mut self,
         cluster: &mut Cluster,
@@ -160,7 +160,7 @@ impl Membership {
         }
     }
 
-    /// Gives up its part at once, in place of leaving the others to wait for the session to time out.
+    /// Leaves the group, so that the other members need not wait for the session timeout.
     pub fn leave(mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
         if self.member.identity().is_none() {
             return Ok(());

@@ -14,7 +14,7 @@ use corelog_base::model::NodeId;
 
 use super::error::ErrorCode;
 
-/// A partition as clients name it: by the topic's name.
+/// A partition, identified by topic name and partition number.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TopicPartition {
     pub topic: String,
@@ -48,7 +48,7 @@ pub struct TopicMetadata {
     pub id: Uuid,
     pub is_internal: bool,
     pub error: ErrorCode,
-    /// By their numbers.
+    /// Sorted by partition number.
     pub partitions: Vec<PartitionMetadata>,
 }
 
@@ -64,7 +64,7 @@ pub struct PartitionMetadata {
 pub struct ClusterMetadata {
     pub controller: Option<NodeId>,
     pub brokers: Vec<Broker>,
-    /// By name.
+    /// Sorted by name.
     pub topics: Vec<TopicMetadata>,
 }
 
@@ -78,13 +78,13 @@ impl ClusterMetadata {
 }
 
 impl TopicMetadata {
-    /// The most copies that one of its partitions has.
+    /// The replication factor: the largest replica count of any partition.
     pub fn replication(&self) -> usize {
-        let copies = self
+        let replica_counts = self
             .partitions
             .iter()
             .map(|partition| partition.replicas.len());
-        copies.max().unwrap_or(0)
+        replica_counts.max().unwrap_or(0)
     }
 
     pub fn partition_indexes(&self) -> impl Iterator<Item = TopicPartition> {
@@ -153,7 +153,7 @@ impl From<&MetadataResponse> for ClusterMetadata {
     }
 }
 
-/// As it can be connected to; a numeric IPv6 host gets its brackets.
+/// Formats an address to connect to, with brackets around an IPv6 address.
 pub(super) fn host_and_port(host: &str, port: i32) -> String {
     match host.contains(':') && !host.starts_with('[') {
         true => format!("[{host}]:{port}"),
@@ -169,7 +169,7 @@ pub(super) fn topic_name(name: &str) -> TopicName {
     TopicName(text(name))
 }
 
-/// The same partitions by topic, as requests list them.
+/// Groups partitions by topic, as requests list them.
 pub(super) fn by_topic<'a, T>(
     partitions: impl IntoIterator<Item = (&'a TopicPartition, T)>,
 ) -> BTreeMap<&'a str, Vec<(i32, T)>> {

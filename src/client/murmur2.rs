@@ -20,7 +20,7 @@ pub fn murmur2(bytes: &[u8]) -> u32 {
     hash ^ hash >> 15
 }
 
-/// Where Kafka's default partitioner puts a record with this key.
+/// The partition that Kafka's default partitioner chooses for this key.
 pub fn partition_of(key: &[u8], partitions: usize) -> usize {
     (murmur2(key) & 0x7fff_ffff) as usize % partitions
 }

@@ -24,7 +24,7 @@ use corelog_metadata::health::NodeFault;
 #[doc(hidden)]
 pub const HEARD_AT_JITTER_MS_MAX: i64 = 700;
 
-/// As the broker that was asked knows it.
+/// The cluster, as seen by the broker that responded.
 #[derive(Debug, Default, Serialize)]
 pub struct DescribedCluster {
     pub cluster_id: String,
@@ -39,10 +39,10 @@ pub struct DescribedNode {
     pub id: i32,
     pub voter: bool,
     pub directory_id: Option<String>,
-    /// The last entry of the metadata log that it has.
+    /// The index of the last metadata log entry that the node has.
     pub image_version: Option<i64>,
     pub peer: Option<String>,
-    /// `None`: it is no broker.
+    /// The address for clients. `None` if the node is not a broker.
     pub client: Option<String>,
     pub rack: Option<String>,
     pub fenced: bool,
@@ -115,7 +115,7 @@ impl Cluster {
         Ok(described)
     }
 
-    /// The node has joined already; its directory and its listeners are those that the cluster knows.
+    /// Makes `node` a voter. The node must have joined already, because the request uses the directory id and listeners that the cluster reports.
     pub fn add_voter(&mut self, node: NodeId) -> Result<(), ClientError> {
         self.until_ready(|cluster| {
             let (contact, quorum) = (cluster.contact(), cluster.quorum()?);
@@ -213,7 +213,7 @@ impl Cluster {
     }
 }
 
-/// Nil for a node that is not known: the cluster then says so.
+/// The node's directory id. Returns the nil UUID for an unknown node, and leaves it to the cluster to reject the request.
 fn directory_of(quorum: &DescribeQuorumResponse, node: NodeId) -> Uuid {
     let logs = quorum.topics.iter().flat_map(|it| &it.partitions);
     let mut replicas = logs.flat_map(|it| it.current_voters.iter().chain(&it.observers));

@@ -14,24 +14,24 @@ use super::error::ClientError;
 use super::isolation::wire_code;
 use super::metadata::{Broker, TopicPartition, by_topic, topic_name};
 
-/// Which offset of each partition is asked for.
+/// The offset to look up in each partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OffsetAt {
-    /// Of the first record that is still there.
+    /// The log start offset.
     Earliest,
-    /// Behind the last record that consumers see: the high watermark, or under `read_committed` the last stable offset.
+    /// The offset after the last visible record: the high watermark, or under `read_committed` the last stable offset.
     Latest,
-    /// Of the first record whose timestamp is not before this one.
+    /// The offset of the first record with this timestamp or a later timestamp.
     Time(TimestampMs),
 }
 
 impl OffsetAt {
-    /// As ListOffsets says it.
+    /// The value of the `timestamp` field in ListOffsets.
     fn timestamp(self) -> i64 {
         match self {
             Self::Latest => -1,
             Self::Earliest => -2,
-            // Negative ones mean other things.
+            // Negative timestamps have special meanings in ListOffsets.
             Self::Time(time) => time.0.max(0),
         }
     }
@@ -49,7 +49,7 @@ pub struct TierOffsets {
 }
 
 impl Cluster {
-    /// Each partition's offset; None: no record is as young as that.
+    /// Looks up each partition's offset. The offset is `None` if no record is at or after the requested time.
     pub fn offsets(
         &mut self,
         partitions: &[TopicPartition],

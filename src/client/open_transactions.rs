@@ -28,10 +28,10 @@ pub struct OpenTransaction {
     pub partition: TopicPartition,
     pub producer_id: ProducerId,
     pub producer_epoch: ProducerEpoch,
-    /// Of the producer's last marker in this partition.
+    /// The coordinator epoch of the producer's last marker in this partition.
     pub coordinator_epoch: CoordinatorEpoch,
     pub first_offset: Offset,
-    /// Of the producer's last batch in this partition.
+    /// The timestamp of the producer's last batch in this partition.
     pub last_timestamp: TimestampMs,
 }
 
@@ -91,7 +91,7 @@ impl Cluster {
         Ok(suspects)
     }
 
-    /// The transactions of a coordinator without a leader are in no list, and would seem to hang.
+    /// Fails if a partition of `__transaction_state` has no leader. No broker would list its transactions, so they would seem to hang.
     fn check_coordinators_online(&mut self) -> Result<(), ClientError> {
         let metadata = self.metadata(Topics::Named(&[STATE_TOPIC.to_owned()]))?;
         let refused = |about, code| ClientError::Refused {

@@ -5,18 +5,18 @@ use std::time::{Duration, Instant};
 use super::cluster::Cluster;
 use super::error::ClientError;
 
-/// How long the client rests before it asks again.
+/// The backoff between retries.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// What passes sooner is not told, unless no broker answers: leaders and coordinators are found in a moment.
-const TELL_AFTER: Duration = Duration::from_secs(1);
+/// A transient error is reported only after this long, because leader and coordinator changes are brief. A dead broker is reported at once.
+const REPORT_AFTER: Duration = Duration::from_secs(1);
 
-/// Borne for so long from its first error on; an answer ends it.
+/// Tracks one outage, which starts at the first error and ends at the next success. Retries stop once the outage has lasted for `limit`.
 #[derive(Debug)]
 pub struct Outage {
     limit: Duration,
     since: Option<Instant>,
-    is_told: bool,
+    is_reported: bool,
 }
 
 impl Outage {
@@ -24,7 +24,7 @@ impl Outage {
         Self {
             limit,
             since: None,
-            is_told: false,
+            is_reported: false,
         }
     }
 
@@ -32,13 +32,13 @@ impl Outage {
         self.limit
     }
 
-    /// Rests after `error` and looks for a broker that answers, so that the same may be asked again. Gives the error back where it will not
-    /// pass by itself, and where the time is over. `tell` is called once in each outage.
+    /// Prepares a retry after `error`: backs off, and then reconnects or clears the cached routes. Returns the error if it is not retriable or
+    /// the time limit has passed. Calls `report` at most once per outage.
     pub fn bear(
         &mut self,
         cluster: &mut Cluster,
         error: ClientError,
-        tell: impl FnOnce(&ClientError),
+        report: impl FnOnce(&ClientError),
     ) -> Result<(), ClientError> {
         let is_outage = error.is_outage();
         if !is_outage && !error.is_transient() {
@@ -48,15 +48,15 @@ impl Outage {
         if lasted >= self.limit || cluster.wait().is_over() {
             return Err(error);
         }
-        if !self.is_told && (is_outage || lasted >= TELL_AFTER) {
-            self.is_told = true;
-            tell(&error);
+        if !self.is_reported && (is_outage || lasted >= REPORT_AFTER) {
+            self.is_reported = true;
+            report(&error);
         }
         if !cluster.wait().back_off(&error, RETRY_INTERVAL) {
             return Err(error);
         }
         match is_outage {
-            // Where still nobody answers, the next question finds that out.
+            // If no broker responds yet, the next request fails and reports that.
             true => drop(cluster.reconnect()),
             false => cluster.forget_routes(),
         }
@@ -66,9 +66,9 @@ impl Outage {
         Ok(())
     }
 
-    /// There was an answer. True: it ends an outage that was told.
+    /// Call this after a successful request. Returns true if it ends an outage that was reported.
     pub fn end(&mut self) -> bool {
         self.since = None;
-        std::mem::take(&mut self.is_told)
+        std::mem::take(&mut self.is_reported)
     }
 }

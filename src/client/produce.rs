@@ -18,17 +18,17 @@ use super::error::{ClientError, ErrorCode};
 use super::metadata::{TopicPartition, by_topic, topic_name};
 use super::outage::Outage;
 
-/// Kafka's clients name it also where there is no transaction to time out.
+/// The transaction timeout that Kafka's clients send in InitProducerId for a producer without transactions.
 const NO_TRANSACTIONS_MS: i32 = i32::MAX;
 
-/// What a broker confirms.
+/// The producer's `acks` setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Acks {
-    /// Nothing.
+    /// `acks=0`: the broker sends no response.
     None,
-    /// That the leader has it.
+    /// `acks=1`: the leader has the batch.
     Leader,
-    /// That every replica in sync has it.
+    /// `acks=all`: every in-sync replica has the batch.
     All,
 }
 
@@ -46,17 +46,17 @@ impl Acks {
 #[derive(Clone, Copy, Debug)]
 pub struct Delivery {
     pub acks: Acks,
-    /// Whether each batch has the id and the sequence of a producer, so that a broker which has it already does not write it again.
+    /// Whether each batch carries a producer id and a sequence number, so that brokers discard duplicates.
     pub is_idempotent: bool,
-    /// For how long a batch is sent again while the cluster does not take it.
+    /// How long a failed batch is retried, like `delivery.timeout.ms`.
     pub timeout: Duration,
 }
 
 impl Delivery {
-    /// Lets through what can be tried again without a record being written twice.
+    /// Returns `Ok(error)` if the delivery settings allow resending the batch after this error, and `Err(error)` otherwise.
     fn retriable(&self, error: ClientError) -> Result<ClientError, ClientError> {
         let is_open = match error.code() {
-            // Sent again it would still be out of order.
+            // A resent batch would still be out of order.
             Some(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER) => return Err(error),
             Some(code) => code.leaves_open_whether_written(),
             None => !matches!(
@@ -64,7 +64,7 @@ impl Delivery {
                 ClientError::Connect { .. } | ClientError::NoBroker { .. }
             ),
         };
-        // Without acks nobody says what was written, so what was cut off is sent again.
+        // With acks=0 the client never learns what was written, so it resends an interrupted batch at the risk of duplicates.
         let may_repeat = self.is_idempotent || self.acks == Acks::None;
         match !is_open || may_repeat {
             true => Ok(error),
@@ -73,11 +73,11 @@ impl Delivery {
     }
 }
 
-/// What became of one partition's batch; the offset is that of its first record, where the broker says it.
+/// The result of each partition's batch, with its base offset if the broker reported that offset.
 type Answers = Vec<(TopicPartition, Result<Option<Offset>, ClientError>)>;
 
 impl Cluster {
-    /// An id for a producer. None: the cluster is too old to know producers.
+    /// Gets a producer id and epoch. Returns `None` if the cluster is too old to support InitProducerId.
     pub fn producer_id(&mut self) -> Result<Option<(ProducerId, ProducerEpoch)>, ClientError> {
         let request = InitProducerIdRequest::default()
             .with_transactional_id(None)
@@ -100,17 +100,17 @@ impl Cluster {
         }
     }
 
-    /// Sends a batch to each partition and tells of each that is confirmed, with the offset of its first record. What the cluster does not take
-    /// at the moment, or no broker answers, is sent again until the delivery's time is over; but a batch that may have been written is only
-    /// where that does not double it. `tell` is called once in each outage.
+    /// Sends one batch to each partition, and calls `on_ack` with the base offset of each acknowledged batch. Retries transient errors and
+    /// outages until the delivery timeout. A batch that may already be written is resent only with idempotence or acks=0. Calls `report` at most
+    /// once per outage.
     pub fn produce(
         &mut self,
         delivery: &Delivery,
         batches: BTreeMap<TopicPartition, Bytes>,
-        confirmed: impl FnMut(&TopicPartition, Option<Offset>),
-        tell: impl FnMut(&ClientError),
+        on_ack: impl FnMut(&TopicPartition, Option<Offset>),
+        report: impl FnMut(&ClientError),
     ) -> Result<(), ClientError> {
-        self.step(|cluster| cluster.deliver(delivery, batches, confirmed, tell))
+        self.step(|cluster| cluster.deliver(delivery, batches, on_ack, report))
     }
 
     /// Appends the batch with `acks=all`, only if the partition's log ends at `end`. Otherwise Corelog answers OFFSET_OUT_OF_RANGE.
@@ -146,8 +146,8 @@ impl Cluster {
         &mut self,
         delivery: &Delivery,
         mut batches: BTreeMap<TopicPartition, Bytes>,
-        mut confirmed: impl FnMut(&TopicPartition, Option<Offset>),
-        mut tell: impl FnMut(&ClientError),
+        mut on_ack: impl FnMut(&TopicPartition, Option<Offset>),
+        mut report: impl FnMut(&ClientError),
     ) -> Result<(), ClientError> {
         let mut outage = Outage::new(delivery.timeout);
         while !batches.is_empty() {
@@ -157,24 +157,24 @@ impl Cluster {
                 match answer {
                     Ok(base_offset) => {
                         batches.remove(&at);
-                        confirmed(&at, base_offset);
+                        on_ack(&at, base_offset);
                     }
                     Err(error) => errors.push(error),
                 }
             }
-            // Only now: what is confirmed beside an error that ends it is told all the same.
+            // Handle the errors last, so that every acknowledged batch is reported even if another batch fails permanently.
             let mut delayed = None;
             for error in errors {
                 delayed = Some(delivery.retriable(error)?);
             }
             if let Some(error) = delayed {
-                outage.bear(self, error, &mut tell)?;
+                outage.bear(self, error, &mut report)?;
             }
         }
         Ok(())
     }
 
-    /// What the leaders answered, and the error that kept the others from being asked.
+    /// Sends each batch once. Returns the leaders' results, and any error that prevented sending the remaining batches.
     fn produce_once(
         &mut self,
         acks: Acks,
@@ -251,7 +251,7 @@ fn send(
             let about = format!("records for {at}");
             let refused = broker.refuse_error(ApiKey::Produce, &about, part.error_code, message);
             let answer = match ErrorCode(part.error_code) {
-                // It has been there for so long that the broker does not know where.
+                // The batch is already in the log, but too old for the broker to remember its offset.
                 ErrorCode::DUPLICATE_SEQUENCE_NUMBER => Ok(None),
                 _ => refused.map(|()| Some(Offset(part.base_offset))),
             };
@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn what_may_have_been_written_is_sent_again_only_where_that_does_not_double_it() {
+    fn a_batch_that_may_be_written_is_resent_only_if_duplicates_are_prevented_or_accepted() {
         let may_repeat = |acks, is_idempotent, error| {
             let timeout = Duration::ZERO;
             let delivery = Delivery {

@@ -5,16 +5,16 @@ use std::collections::BTreeMap;
 
 use super::metadata::TopicPartition;
 
-/// A member of the group with the topics that it wants.
+/// A group member and its subscribed topics.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Subscriber {
     pub member_id: String,
-    /// A static member keeps its place by this name over restarts.
+    /// The `group.instance.id` of a static member, which keeps its position in the order across restarts.
     pub instance_id: Option<String>,
     pub topics: Vec<String>,
 }
 
-/// Each member with its partitions, in the order of their topics; members that get none included.
+/// Returns each member's partitions, sorted by topic. Members that get no partitions are included.
 pub fn assign(
     subscribers: &[Subscriber],
     partition_counts: &BTreeMap<String, i32>,
@@ -28,7 +28,7 @@ pub fn assign(
             .iter()
             .filter(|subscriber| subscriber.topics.contains(topic))
             .collect();
-        // Static members first, each kind by its name, as Kafka's assignor orders them.
+        // Like Kafka's assignor, order the static members first by instance id, and then the others by member id.
         members.sort_by_key(|member| {
             let name = member.instance_id.as_ref().unwrap_or(&member.member_id);
             (member.instance_id.is_none(), name.clone())
@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_members_get_one_more_where_it_does_not_come_out_even() {
+    fn the_first_members_get_one_more_partition_if_the_split_is_uneven() {
         let subscribers = [
             subscriber("b", None, &["t", "u"]),
             subscriber("a", None, &["t", "u"]),

@@ -489,7 +489,7 @@ const OFFSET_DELETE: &[Field] = &[
     ),
 ];
 
-/// In the order of the keys.
+/// The APIs that the client supports, sorted by API key.
 pub const SPOKEN: &[SpokenApi] = &[
     api(ApiKey::Produce, (3, 12), 9, PRODUCE),
     api(ApiKey::Fetch, (4, 12), 12, FETCH),
@@ -589,7 +589,7 @@ pub const SPOKEN: &[SpokenApi] = &[
     share_groups::DELETE_OFFSETS,
 ];
 
-/// The row of an API. Panics if the client does not speak it: what it sends stands in the table.
+/// Looks up an API in the table. Panics if it is missing, because every request that the client sends must be listed there.
 pub fn spoken(key: ApiKey) -> &'static SpokenApi {
     SPOKEN
         .iter()

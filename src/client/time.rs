@@ -32,7 +32,7 @@ pub fn now() -> TimestampMs {
     TimestampMs(Timestamp::now().as_millisecond())
 }
 
-/// A moment: ISO 8601 (UTC where no zone is given), milliseconds since 1970, or how long ago.
+/// Parses a point in time: ISO 8601 (UTC if no zone is given), milliseconds since 1970, or an age such as `2h`.
 pub fn parse_time(text: &str) -> Result<TimestampMs, String> {
     parse_time_at(text, Timestamp::now())
 }
@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_moment_is_iso_milliseconds_or_how_long_ago() {
+    fn a_time_is_iso_8601_epoch_milliseconds_or_an_age() {
         let now = Timestamp::from_millisecond(1_000_000_000_000).unwrap();
         let at = |text| parse_time_at(text, now).map(|time| time.0);
         assert_eq!(at("2001-09-09T01:46:40Z"), Ok(1_000_000_000_000));

@@ -14,13 +14,13 @@ use super::error::ClientError;
 use super::metadata::{text, topic_name};
 use corelog_base::protocol::own_tags::RESTORED_MANIFESTS;
 
-/// A topic as it is to be made.
+/// The parameters of a topic to create.
 #[derive(Clone, Debug, Default)]
 pub struct NewTopic {
     pub name: String,
-    /// None: as many as the broker gives (`num.partitions`).
+    /// `None` uses the broker's `num.partitions`.
     pub partitions: Option<i32>,
-    /// None: as many as the broker gives (`default.replication.factor`).
+    /// `None` uses the broker's `default.replication.factor`.
     pub replication: Option<i16>,
     pub settings: Vec<(String, String)>,
 }
@@ -85,7 +85,7 @@ impl Cluster {
         })
     }
 
-    /// Makes it a topic of `partitions` partitions, which must be more than it has.
+    /// Increases the topic's partition count to `partitions`, which must exceed the current count.
     pub fn grow_topic(&mut self, name: &str, partitions: i32) -> Result<(), ClientError> {
         let wanted = CreatePartitionsTopic::default()
             .with_name(topic_name(name))
@@ -125,7 +125,7 @@ impl Cluster {
         })
     }
 
-    /// What the broker may take to carry out a change.
+    /// The `timeout_ms` for admin requests: how long the broker may take to apply the change.
     pub(super) fn change_timeout_ms(&self) -> i32 {
         i32::try_from(self.options().response_timeout.as_millis()).unwrap_or(i32::MAX)
     }

@@ -17,7 +17,7 @@ use super::error::ClientError;
 use corelog_base::model::ScramMechanism;
 use corelog_sasl::scram;
 
-/// What a cluster reveals about one credential.
+/// The part of a SCRAM credential that DescribeUserScramCredentials returns.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct UserCredential {

@@ -94,7 +94,7 @@ impl Wait {
             .is_some_and(|state| state.interrupted_at.is_some())
     }
 
-    /// Runs `work` as a step, or as part of the step that is running. `is_final` says whether an error is the cluster's last word.
+    /// Runs `work` as a step, or as part of the running step. `is_final` says whether an error is a definite answer that no retry would change.
     pub fn step<T, E>(
         &self,
         is_final: impl FnOnce(&E) -> bool,
@@ -140,7 +140,7 @@ impl Wait {
             return false;
         }
         self.with_clock(|clock| {
-            // The first error says more than an earlier report could, so it does not wait for the next interval.
+            // Report the first error without waiting for the next interval, because it is more informative than the earlier reports.
             if clock.last_error.replace(error.to_string()).is_none() {
                 clock.report_at = clock.since + FIRST_REPORT_AFTER;
             }
@@ -231,7 +231,7 @@ mod tests {
         let retry = || {
             while wait.back_off(&error, Duration::from_millis(1)) {
                 retries += 1;
-                // An inner step that succeeds is no progress of the outer one.
+                // A successful inner step does not restart the outer step's clock.
                 wait.step(|_: &()| true, || Ok(()))?;
             }
             Err::<(), ()>(())

@@ -38,13 +38,13 @@ pub(crate) struct Metrics {
 pub struct BackupMetrics(pub(crate) Arc<Metrics>);
 
 impl BackupMetrics {
-    pub fn figure(&self) -> Figure {
-        self.0.backup_figure()
+    pub fn metric_value(&self) -> Figure {
+        self.0.backup_metric()
     }
 }
 
 impl Metrics {
-    fn backup_figure(&self) -> Figure {
+    fn backup_metric(&self) -> Figure {
         Figure {
             name: "backup_failing",
             help: "1 if this broker's last attempt to back up _schemas to the remote store failed",
@@ -110,7 +110,7 @@ impl Metrics {
                 "0 if this node's last attempt to read _schemas failed",
                 self.is_following.load(Relaxed).into(),
             ),
-            self.backup_figure(),
+            self.backup_metric(),
             gauge("schemas", "Schema ids in use", schema_count),
             gauge(
                 "versions",

@@ -26,7 +26,7 @@ pub(crate) struct Finding {
 
 #[derive(Debug)]
 pub(crate) struct Findings {
-    /// What messages call the schema that must read the other's data.
+    /// The name that messages use for the schema that must read the other schema's data.
     pub(crate) reader: &'static str,
     pub(crate) writer: &'static str,
     found: Vec<Finding>,
@@ -37,7 +37,7 @@ pub(crate) struct Findings {
     depth: usize,
 }
 
-/// What [`Findings::end_trial`] restores.
+/// The state that [`Findings::end_trial`] restores.
 pub(crate) struct Trial {
     found_count: usize,
     full_at: usize,

@@ -46,7 +46,7 @@ impl fmt::Display for Format {
 /// A registered schema that another schema uses, as in the REST API and in `_schemas`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Reference {
-    /// What the referring schema calls it: an Avro type name, a Protobuf import path or a `$ref` URL.
+    /// The name that the referring schema uses: an Avro type name, a Protobuf import path or a `$ref` URL.
     pub name: String,
     pub subject: String,
     pub version: i32,
@@ -86,7 +86,7 @@ impl Schema {
     }
 
     /// Follows the references of `source` with `look_up`, within the [`limits`]. It parses nothing, so it is safe in the broker.
-    /// Of the references with one name, the schema's own wins, and otherwise the first. That also ends cycles.
+    /// If several references have the same name, the schema's own reference wins, and otherwise the first. That rule also ends cycles.
     pub fn resolve<E: From<SchemaError>>(
         format: Format,
         source: Source,
@@ -174,7 +174,7 @@ impl Printed {
     }
 }
 
-/// Who has asked for normalization.
+/// Whether a schema is normalized, and at whose request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Normalization {
     Off,
@@ -184,17 +184,17 @@ pub enum Normalization {
     ByClient,
 }
 
-/// What decides whether two schemas are the same.
+/// The data that is compared to decide whether two schemas are the same.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
     pub printed: Printed,
     /// `None` if it is the printed text.
     pub(crate) content: Option<String>,
-    /// Of the nested Protobuf messages.
+    /// The indexes of the nested Protobuf messages.
     pub message_indexes: Vec<usize>,
     /// The text has a `map<>` before a nested message, and does not say which indexes its writers use.
     pub has_unknown_indexes: bool,
-    /// Those of the served descriptor, if they are not `message_indexes`.
+    /// The message indexes of the descriptor that the registry returns, if they differ from `message_indexes`.
     pub(crate) descriptor_indexes: Option<Vec<usize>>,
 }
 

@@ -10,10 +10,10 @@ use tokio::sync::{Semaphore, oneshot};
 use super::lock;
 use crate::worker::spawn_low_priority;
 
-/// A younger result is returned without new work.
+/// A result younger than this is returned without running the work again.
 const FRESH_FOR: Duration = Duration::from_secs(10);
 
-/// An older result is never returned.
+/// A result older than this is never returned.
 const USABLE_FOR: Duration = Duration::from_secs(60);
 
 /// At this limit the oldest result is dropped.
@@ -97,7 +97,7 @@ impl<T: Send + Sync + 'static> Cached<T> {
     }
 }
 
-/// Returns the result that had to go.
+/// Stores `result`, and returns the entry that it replaced or evicted.
 fn store<T>(results: &mut VecDeque<(String, T)>, key: String, result: T) -> Option<(String, T)> {
     let same_key = results.iter().position(|(stored, _)| *stored == key);
     let leaving = same_key.or((results.len() == KEYS_MAX).then_some(0));

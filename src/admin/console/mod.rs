@@ -34,7 +34,7 @@ use records::Records;
 pub(super) use routes::routes;
 use survey::Surveys;
 
-/// What the console reads of its own node.
+/// The state of the local node that the console reads.
 pub(super) struct Node {
     pub(super) metrics: MetricsRegistry,
     pub(super) readiness: Arc<Readiness>,

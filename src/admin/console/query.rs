@@ -1,4 +1,4 @@
-//! Parses the query string of a page, builds links from it, and cuts lists into pages.
+//! Parses the query string of a page, builds links from it, and paginates lists.
 
 use std::collections::BTreeMap;
 
@@ -18,9 +18,9 @@ pub(super) struct Query {
 /// One page of a list.
 #[derive(Debug, Serialize)]
 pub(super) struct Paged<T> {
-    /// The rows of all pages.
+    /// The number of rows on all pages.
     pub(super) total: usize,
-    /// From 1.
+    /// The page number, starting at 1.
     pub(super) page: usize,
     pub(super) page_count: usize,
     pub(super) rows: Vec<T>,

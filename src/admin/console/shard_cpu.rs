@@ -4,7 +4,7 @@ use std::fs;
 
 use crate::process::parse_stat;
 
-/// By shard, including the shard's threads for blocking calls, which inherit its name. 0 where `/proc` cannot be read.
+/// Each shard's CPU seconds, including its threads for blocking calls, which inherit its name. 0 if `/proc` cannot be read.
 pub(super) fn seconds(shard_count: usize) -> Vec<f64> {
     let mut seconds = vec![0.0; shard_count];
     let ticks_per_second = rustix::param::clock_ticks_per_second();

@@ -36,7 +36,7 @@ fn id(topic: u128, index: i32) -> TopicPartition {
     }
 }
 
-/// Of a shard with one replica of 100 bytes, which leads if it has a high watermark.
+/// The sample of a shard with one replica of 100 bytes. The replica is the leader if it has a high watermark.
 fn hosting(partition: TopicPartition, high_watermark: Option<i64>) -> ShardSample {
     let traffic = Traffic {
         bytes_in: 100,

@@ -14,7 +14,7 @@ use corelog_base::config::KAFKA_METADATA_LEVEL;
 use corelog_base::protocol::api_versions;
 use corelog_metadata::{ClusterLevel, MetadataImage};
 
-/// From this version on a client says what it is.
+/// The first version in which the client sends its software name and version.
 const CLIENT_NAMED_FROM: i16 = 3;
 
 /// Clients before this version cannot parse a supported feature whose lowest level is 0 (KAFKA-17011).
@@ -121,7 +121,7 @@ fn with_features(mut response: ApiVersionsResponse, image: &MetadataImage) -> Ap
     response.with_finalized_features_epoch(image.version().0 as i64)
 }
 
-/// KIP-511: letters, digits, '-' and '.', the last two not at an end.
+/// KIP-511 allows letters, digits, '-' and '.'. The first and last characters must be letters or digits.
 fn is_software_name(name: &str) -> bool {
     let bytes = name.as_bytes();
     let is_inner = |byte: &u8| byte.is_ascii_alphanumeric() || b"-.".contains(byte);

@@ -50,7 +50,7 @@ impl<'a> Brokers<'a> {
             .map(|(_, address)| address)
     }
 
-    /// Every broker takes admin requests: the controller is named if clients can reach it, else the first one.
+    /// The controller id to report: the active controller if clients can reach it, otherwise the first broker. Any broker accepts admin requests.
     pub fn controller(&self) -> BrokerId {
         let controller = self
             .image

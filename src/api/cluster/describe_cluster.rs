@@ -15,7 +15,7 @@ use crate::text::{message, text};
 const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;
 
-/// From this version on the client says whose endpoints it asks for.
+/// The first version in which the client chooses between broker and controller endpoints.
 const ENDPOINT_TYPE_FROM: i16 = 1;
 
 pub async fn handle(
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn controllers_are_not_asked_for_here() {
+    fn a_request_for_controller_endpoints_is_rejected() {
         let code = |endpoint_type| {
             let request = DescribeClusterRequest::default().with_endpoint_type(endpoint_type);
             let response = run(handle(TestContext::new(), request, 1));

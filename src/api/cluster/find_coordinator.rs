@@ -20,16 +20,16 @@ use crate::transactions::transaction_coordinator::{LEVEL_TOO_LOW, are_available}
 use corelog_base::model::internal_topic::{OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC};
 use corelog_metadata::Topic;
 
-/// From this version on the key says what it is of; before it is a group's.
+/// The first version with a key type. In earlier versions the key is always a group id.
 const KEY_TYPE_FROM: i16 = 1;
 
-/// From this version on several keys are asked for, and each has its answer.
+/// The first version with batched keys and one result per key.
 const KEYS_FROM: i16 = 4;
 
-/// From this version on an answer says why.
+/// The first version whose response has an error message.
 const MESSAGE_FROM: i16 = 1;
 
-/// Kinds of keys: a group's, a transactional producer's, a share group's.
+/// The key types: group id, transactional id and share group key.
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
 const SHARE: i8 = 2;
@@ -161,7 +161,7 @@ mod tests {
     use crate::test_context::{TestContext, read_back, run, string};
     use corelog_metadata::ClusterLevel;
 
-    /// Error, node and port of each key's answer.
+    /// Returns the error code, node id and port for each key.
     fn ask(
         context: &TestContext,
         key: &str,
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn this_broker_coordinates_every_group_and_the_first_who_asks_creates_the_topic() {
+    fn a_single_broker_coordinates_every_group_and_the_first_request_creates_the_offsets_topic() {
         for version in 0..=6 {
             let context = TestContext::with_settings(&[
                 ("node.id", "5"),
@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_controller_the_client_is_told_to_ask_again() {
+    fn without_a_controller_the_client_gets_a_retriable_error() {
         let context = TestContext::new().without_controller();
         for version in 0..=6 {
             let answers = ask(&context, "g", GROUP, version);

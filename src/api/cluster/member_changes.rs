@@ -14,7 +14,7 @@ use corelog_base::model::NodeId;
 use corelog_controller::{ControllerCommand, MemberChange};
 use corelog_metadata::DirectoryId;
 
-/// The request's listeners are not needed: a node tells the cluster itself where it listens.
+/// Ignores the request's listeners, because each node registers its own address with the cluster.
 pub async fn add_voter(
     context: impl AdminContext,
     request: AddRaftVoterRequest,
@@ -68,7 +68,7 @@ pub async fn unregister(
         .with_error_message(why)
 }
 
-/// Completes with an error code and its message; without an error the change is committed.
+/// Returns an error code and its message. Code 0 means that the change is committed.
 async fn ask(
     context: &impl AdminContext,
     cluster: Option<StrBytes>,

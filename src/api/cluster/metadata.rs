@@ -29,16 +29,16 @@ use corelog_io::planted::Planted;
 use corelog_io::random::KeyedSet;
 use corelog_metadata::{MetadataImage, Nodes, Partition, Topic};
 
-/// From this version on null asks for all topics, and an empty list for none; before, an empty list asks for all.
+/// From this version on, null requests all topics and an empty list requests none. In version 0, an empty list requests all topics.
 const NULL_IS_ALL_FROM: i16 = 1;
 
-/// From this version on a topic says whether it is the broker's own.
+/// The first version with the `is_internal` flag.
 const INTERNAL_FROM: i16 = 1;
 
-/// From this version on a topic may be asked for by its id.
+/// The first version that can look up a topic by id.
 const BY_ID_FROM: i16 = 12;
 
-/// From this version on topics have ids in the answer.
+/// The first version whose response has topic ids.
 const TOPIC_ID_FROM: i16 = 10;
 
 /// The versions that carry the cluster's authorized operations.
@@ -50,7 +50,7 @@ const TOPIC_OPERATIONS_FROM: i16 = 8;
 /// From this version on clients know LISTENER_NOT_FOUND.
 const LISTENER_ERROR_FROM: i16 = 6;
 
-/// How often a held answer checks whether the election has happened.
+/// How often a delayed response checks whether the leader election has finished.
 const ELECTION_POLL: Duration = Duration::from_millis(5);
 
 pub async fn handle(
@@ -81,7 +81,7 @@ pub async fn handle(
         _ => BTreeMap::new(),
     };
     let replaced = await_elections(&context, asked).await;
-    // Taken after the creation: the controller answers when every shard has followed it.
+    // Read the image after creating topics: the controller responds only once every shard has applied the creation.
     let image = context.image();
     let answer = TopicAnswer {
         gate: &context,
@@ -105,8 +105,9 @@ pub async fn handle(
     };
     super::awaited_replicas::add_if_asked(&request, &image, &mut topics);
     let brokers = Brokers::of(&context);
-    // If the answer that moves a partition omits the old leader, librdkafka forgets the new one until its once-a-second scan. Only a held
-    // answer lists it: the next answer omits it, which makes librdkafka drop its reconnect backoff for that broker.
+    // If the response that names a new leader omits the old leader's broker, librdkafka forgets the new leader until its once-a-second scan.
+    // So a response that waited for the election still lists that broker. The next response omits it, which makes librdkafka drop its
+    // reconnect backoff for that broker.
     let listed = brokers
         .all(true)
         .filter(|(broker, _)| replaced.contains(&broker.node) || brokers.is_listed(broker));
@@ -131,7 +132,7 @@ pub async fn handle(
     response
 }
 
-/// Holds the answer while it would name a leader that has probably just died and that another replica can replace. Returns those leaders.
+/// Delays the response while it would name a leader that has probably just died and that another replica can replace. Returns those leaders.
 ///
 /// A client asks as soon as its own connection to the leader closes, which is before the election. If the answer names the dead leader,
 /// librdkafka asks again only at its next once-a-second scan.
@@ -171,8 +172,8 @@ async fn await_elections(
     awaited
 }
 
-/// Creates the topics that are asked for by name and do not exist, with the broker's defaults. What could not be created is
-/// given back with the reason.
+/// Auto-creates the missing topics that the request names, with the broker's defaults. Returns the error for each topic that could not be
+/// created.
 async fn create_missing(
     context: &impl AdminContext,
     asked: &[MetadataRequestTopic],
@@ -210,9 +211,9 @@ async fn create_missing(
     };
     let failure = |result: Result<_, CreateTopicError>| match result {
         Ok(_) => None,
-        // The topic is there; its partitions say for themselves that they are not open yet.
+        // The topic exists. Partitions that are not open yet return their own errors.
         Err(CreateTopicError::NotFollowed(NotFollowed::Unopened { .. })) => None,
-        // Somebody else was faster, and this shard has not followed yet: the client asks again.
+        // Another request created the topic first, and this shard has not applied the creation yet. The client retries.
         Err(CreateTopicError::Exists(_)) => Some(ResponseError::LeaderNotAvailable),
         Err(CreateTopicError::NotStored(NotStored::Unconfirmed)) => {
             Some(ResponseError::LeaderNotAvailable)
@@ -249,7 +250,7 @@ fn new_topic(name: &str, config: &BrokerConfig) -> NewTopic {
     }
 }
 
-/// How topics are shown in one answer.
+/// Builds the topic entries of one Metadata response.
 struct TopicAnswer<'a, G> {
     gate: &'a G,
     nodes: &'a Nodes,
@@ -271,7 +272,7 @@ impl<G: Gate> TopicAnswer<'_, G> {
                 .authorize(Operation::Describe, Resource::Topic(name))
         };
         match &asked.name {
-            // Ids are in the request from version 10 on, but it may be asked by them only from 12 on.
+            // The request has a topic id field from version 10 on, but lookup by id is allowed only from version 12 on.
             _ if id != TopicId::ZERO && self.version < BY_ID_FROM => {
                 self.absent(asked, ResponseError::InvalidRequest)
             }
@@ -337,7 +338,7 @@ impl<G: Gate> TopicAnswer<'_, G> {
         } else {
             response
         };
-        // A name may be null only where topics are asked for by id.
+        // The name may be null only in the versions that support lookup by id.
         let name = asked.name.clone();
         response.with_name(if self.version >= BY_ID_FROM {
             name
@@ -478,7 +479,7 @@ mod tests {
     }
 
     #[test]
-    fn the_topic_of_offsets_is_created_as_the_broker_wants_it_and_says_that_it_is_internal() {
+    fn the_offsets_topic_is_created_with_the_brokers_settings_and_marked_internal() {
         let context = TestContext::with_settings(&[
             ("num.partitions", "3"),
             ("offsets.topic.num.partitions", "7"),
@@ -493,7 +494,7 @@ mod tests {
     }
 
     #[test]
-    fn a_topic_is_not_created_where_the_client_or_the_broker_says_so() {
+    fn a_topic_is_not_auto_created_if_the_client_or_the_broker_disables_it() {
         let unknown = [("new", ResponseError::UnknownTopicOrPartition.code())];
         let context = TestContext::new();
         assert_eq!(
@@ -509,7 +510,7 @@ mod tests {
     }
 
     #[test]
-    fn a_topic_that_cannot_be_created_now_is_asked_for_again() {
+    fn a_topic_that_cannot_be_created_yet_gets_a_retriable_error() {
         let context = TestContext::new().without_controller();
         let response = ask(&context, request(Some(vec![named("new")]), true), 9);
         assert_eq!(
@@ -557,7 +558,7 @@ mod tests {
     }
 
     #[test]
-    fn authorized_operations_come_where_they_are_asked_for() {
+    fn authorized_operations_are_returned_on_request() {
         let context = TestContext::new().with_topic("t", 1);
         for version in 8..=13 {
             let mut asked = request(None, false).with_include_topic_authorized_operations(true);

@@ -80,7 +80,7 @@ async fn update(
     }
 }
 
-/// Returns `None` for a request that leaves another feature at the level that it has.
+/// Returns `None` for a no-op: an update that sets a feature other than the cluster level to its current level.
 fn requested_level(
     context: &impl AdminContext,
     update: &FeatureUpdateKey,

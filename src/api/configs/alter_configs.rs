@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_named_goes_back_to_its_default() {
+    fn an_omitted_config_reverts_to_its_default() {
         for version in 0..=2 {
             let context = TestContext::new().with_topic("t", 1);
             assert_eq!(

@@ -9,14 +9,14 @@ use crate::gate::{DENIED, Gate, Operation};
 use corelog_controller::ControllerClient;
 use corelog_controller::{ConfigChange, ControllerCommand, SettingsChange};
 
-/// Why a resource's settings stay as they are.
+/// The reason why a resource's config change was rejected.
 #[derive(Clone, Debug)]
 pub struct ChangeRefusal {
     pub error: ResponseError,
     pub reason: String,
 }
 
-/// The change that a request asks for, if it is allowed and makes sense.
+/// Authorizes and validates the requested change of one resource.
 pub fn change(
     gate: &impl Gate,
     resource_type: i8,
@@ -41,7 +41,7 @@ pub fn change(
     })
 }
 
-/// One result for each change, in their order. Those that were refused already are not asked about.
+/// Sends the valid changes to the controller, and returns one result for each entry of `changes`, in order.
 pub async fn ask(
     controller: &ControllerClient,
     changes: Vec<Result<ConfigChange, ChangeRefusal>>,

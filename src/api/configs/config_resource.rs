@@ -6,7 +6,7 @@ use crate::gate::{Gate, Operation, Resource};
 use corelog_base::model::NodeId;
 use corelog_controller::ConfigResource;
 
-/// Kafka's numbers of what can have settings.
+/// Kafka's codes for the config resource types.
 pub const TOPIC: i8 = 2;
 pub const BROKER: i8 = 4;
 pub const BROKER_LOGGER: i8 = 8;
@@ -38,7 +38,7 @@ pub fn authorize(
     gate.authorize(operation, resource)
 }
 
-/// The resource that a request names. The broker named "" stands for all of them.
+/// Parses the resource that a request names. An empty broker name means the cluster-wide default for all brokers.
 pub fn config_resource(
     resource_type: i8,
     name: &str,

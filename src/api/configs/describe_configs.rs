@@ -19,7 +19,7 @@ use corelog_controller::ConfigResource;
 use corelog_io::random::KeyedSet;
 use corelog_metadata::MetadataImage;
 
-/// From this version on the answer names types, and documentation where it is asked for.
+/// The first version whose response has config types and, on request, documentation.
 const TYPES_FROM: i16 = 3;
 
 /// Kafka's source of a value that is set for one group.
@@ -77,7 +77,7 @@ pub async fn handle(
     DescribeConfigsResponse::default().with_results(results.collect())
 }
 
-/// What of each setting is asked for.
+/// The optional fields to include for each config.
 struct Detail {
     synonyms: bool,
     types: bool,
@@ -118,7 +118,7 @@ fn describe(
     }
 }
 
-/// No list, or an empty one, asks for everything.
+/// A null or empty list of keys selects all configs.
 fn is_wanted(resource: &DescribeConfigsResource, name: &str) -> bool {
     match &resource.configuration_keys {
         Some(keys) if !keys.is_empty() => keys.iter().any(|key| key.as_str() == name),
@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_asked_for_is_described() {
+    fn only_the_requested_configs_are_described() {
         let context = TestContext::new().with_topic("t", 1);
         let names = |keys| {
             let result = describe_one(&context, resource(TOPIC, "t", keys), 4);

@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn a_setting_that_stands_twice_is_refused() {
+    fn a_duplicate_config_is_rejected() {
         let context = TestContext::new().with_topic("t", 1);
         let mut twice = resource(TOPIC, "t", ("retention.ms", SET, Some("1")));
         twice.configs.push(twice.configs[0].clone());
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn asking_only_changes_nothing() {
+    fn validate_only_changes_nothing() {
         let context = TestContext::new().with_topic("t", 1);
         let resources = vec![resource(TOPIC, "t", ("retention.ms", SET, Some("5")))];
         let request = IncrementalAlterConfigsRequest::default()

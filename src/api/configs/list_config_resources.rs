@@ -12,7 +12,7 @@ use crate::text::text;
 
 use corelog_metadata::MetadataImage;
 
-/// From this version on the client says which types it asks for; before, it asks for client metrics.
+/// The first version in which the client chooses the resource types. Version 0 always lists client metrics.
 const TYPES_FROM: i16 = 1;
 
 pub async fn handle(
@@ -42,7 +42,7 @@ pub async fn handle(
     response.with_config_resources(resources.collect())
 }
 
-/// Of the types that have no settings here there are no resources.
+/// Returns an empty list for a resource type that has no configs in Corelog.
 fn resources(image: &MetadataImage, resource_type: i8) -> Vec<ConfigResource> {
     let resource = |name| {
         ConfigResource::default()
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn no_type_asks_for_every_type() {
+    fn an_empty_type_list_selects_every_type() {
         assert_eq!(
             rows(&list(&[], 1)),
             [(TOPIC, "a"), (TOPIC, "b"), (BROKER, "1")]

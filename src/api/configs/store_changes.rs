@@ -1,4 +1,4 @@
-//! Checks a change of `listener.name.NAME.ssl.*` by loading the stores that it names, as Kafka does. A store that does not load is refused.
+//! Validates a change of `listener.name.NAME.ssl.*` by loading the key and trust stores that it names, as Kafka does.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ use corelog_controller::{ConfigChange, ConfigResource};
 use corelog_io::blocking;
 use corelog_io::tls::ServerTls;
 
-/// Turns each change whose stores do not load into a refusal. The planner refuses whatever else is wrong.
+/// Rejects each change whose stores fail to load. The controller's planner does all other validation.
 pub async fn check(
     context: &impl AdminContext,
     changes: &mut [Result<ConfigChange, ChangeRefusal>],

@@ -27,7 +27,7 @@ const DENIAL_LOG_INTERVAL: Duration = Duration::from_secs(1);
 /// Longer resource names are truncated in the log.
 const LOGGED_NAME_CHARS_MAX: usize = 249;
 
-/// What the admission of requests remembers about one connection.
+/// The per-connection state that is checked before a request is dispatched.
 #[derive(Clone)]
 pub struct GateState {
     /// `None` on a broker without an authorizer.
@@ -67,7 +67,7 @@ impl GateState {
 }
 
 impl ApiContext {
-    /// The topic of this name, if the client may perform `operation` on it.
+    /// Looks up a topic by name, and checks that the client may perform `operation` on it.
     pub fn topic_for(&self, operation: Operation, name: &str) -> Result<Arc<Topic>, ResponseError> {
         let Some(topic) = self.topic(name) else {
             self.authorize(operation, Resource::Topic(name))?;

@@ -1,5 +1,5 @@
 //! The response to each request that can be denied as a whole. Where a response has error codes for its items, every item gets the code,
-//! as in Kafka. No response holds anything that the request did not.
+//! as in Kafka. A denial only echoes data from the request, so it reveals nothing about the cluster.
 
 use std::collections::BTreeSet;
 

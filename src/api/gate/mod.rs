@@ -16,7 +16,7 @@ pub use connection::GateState;
 pub use corelog_metadata::authorizer::{Operation, Resource, Rights};
 pub(super) use rules::{Verdict, judge};
 
-/// What one client may do, according to the newest ACLs. Authorize before looking at a resource, so that a denial does not reveal whether
+/// Checks one client's rights against the newest ACLs. Authorize before looking up a resource, so that a denial does not reveal whether
 /// the resource exists.
 pub trait Gate {
     fn rights_on(&self, resource: Resource<'_>) -> Rights;
@@ -26,7 +26,7 @@ pub trait Gate {
     /// Logs and counts a denial.
     fn note_denial(&self, operation: Operation, resource: Resource<'_>);
 
-    /// For listings, and for a right that has an alternative. A negative result is not a denial.
+    /// Checks a right without logging or counting a denial. Use it to filter listings, or when another right can also allow the request.
     fn may_quietly(&self, operation: Operation, resource: Resource<'_>) -> bool {
         self.rights_on(resource).includes(operation)
     }
@@ -62,5 +62,5 @@ pub trait Gate {
     }
 }
 
-/// The message beside the error code of a denial.
+/// The error message that accompanies the error code of a denial.
 pub const DENIED: &str = "authorization failed";

@@ -24,13 +24,13 @@ pub fn judge(gate: &impl Gate, body: &Body) -> Result<Verdict, DecodeError> {
     let on_group = |operation, group: &str| gate.authorize(operation, Resource::Group(group));
     let in_transaction = |id: &str| gate.authorize(Write, Resource::TransactionalId(id));
     match body.id.key {
-        // These need no right. DescribeCluster tells no more than Metadata without topics.
+        // These APIs need no ACL. DescribeCluster reveals no more than a Metadata request without topics.
         ApiKey::ApiVersions
         | ApiKey::SaslHandshake
         | ApiKey::SaslAuthenticate
         | ApiKey::DescribeCluster => Ok(Verdict::Admitted),
 
-        // The handlers of these authorize each topic, group, transactional id or config resource.
+        // These APIs' handlers authorize each topic, group, transactional id or config resource themselves.
         ApiKey::Produce
         | ApiKey::Fetch
         | ApiKey::ListOffsets
@@ -61,7 +61,7 @@ pub fn judge(gate: &impl Gate, body: &Body) -> Result<Verdict, DecodeError> {
         | ApiKey::DeleteShareGroupOffsets
         | ApiKey::DeleteGroups => Ok(Verdict::Admitted),
 
-        // The handlers of these also authorize each topic.
+        // These APIs' handlers also authorize each topic.
         ApiKey::OffsetCommit => require(body, |request: &OffsetCommitRequest| {
             on_group(Read, &request.group_id)
         }),
@@ -168,7 +168,8 @@ pub fn judge(gate: &impl Gate, body: &Body) -> Result<Verdict, DecodeError> {
     }
 }
 
-/// The handler decodes the request again. That keeps the handlers unaware of the gate, and no such API carries records.
+/// Decodes the request and applies `rule`. The handler decodes the request again, which keeps it unaware of the gate. The second decoding
+/// is cheap, because none of these APIs carries records.
 fn require<R: Deniable>(
     body: &Body,
     rule: impl FnOnce(&R) -> Result<(), ResponseError>,

@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_member_that_has_left_is_told_to_repeat_an_incomplete_join() {
+    fn only_the_member_that_has_left_must_repeat_an_incomplete_join() {
         let context = TestContext::new();
         let without_owned = join(&["t"]).with_topic_partitions(None);
         let without_timeout = join(&["t"]).with_rebalance_timeout_ms(UNCHANGED_TIMEOUT);

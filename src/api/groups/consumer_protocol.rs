@@ -1,4 +1,4 @@
-//! What the two APIs of the consumer group protocol (KIP-848) share: whether the broker accepts them, and the form of an assignment.
+//! Code shared by the two APIs of the consumer group protocol (KIP-848): whether the broker accepts them, and the form of an assignment.
 //!
 //! As in Kafka, the APIs are always advertised, and answer UNSUPPORTED_VERSION while they are off. Clients keep the result of ApiVersions
 //! for the life of a connection, so they would otherwise miss the end of a rolling upgrade.

@@ -19,7 +19,7 @@ use corelog_coordinator::group::{
 };
 use corelog_shard::command::GroupReply;
 
-/// From this version on the answer can carry authorized operations.
+/// The first version whose response can carry authorized operations.
 const OPERATIONS_FROM: i16 = 3;
 
 /// From this version on members may be static.

@@ -20,7 +20,7 @@ use corelog_io::random::KeyedSet;
 use corelog_metadata::MetadataImage;
 use corelog_shard::command::{Command, GroupItem, GroupReply};
 
-/// Asks the coordinator of one group, now; the answer comes with the future.
+/// Sends a request to one group's coordinator immediately. The future yields the reply.
 pub fn ask(
     context: &ApiContext,
     group: &GroupId,
@@ -30,7 +30,7 @@ pub fn ask(
     async move { replies.await.remove(0) }
 }
 
-/// Asks the coordinators of several groups, now; the answers come in the order of the requests.
+/// Sends each request to its group's coordinator immediately. The replies are in request order.
 pub fn ask_each(
     context: &ApiContext,
     requests: Vec<(GroupId, GroupRequest)>,
@@ -50,7 +50,7 @@ pub fn ask_each(
     )
 }
 
-/// Asks the coordinators on this broker.
+/// Sends the request to every group coordinator on this broker.
 pub fn ask_all(
     context: &ApiContext,
     request: &GroupRequest,
@@ -59,7 +59,7 @@ pub fn ask_all(
     ask_items(context, items, GroupError::NotCoordinator, Command::Groups)
 }
 
-/// The answer to a request of another kind than was asked.
+/// Panics because the coordinator's reply does not match the kind of the request.
 pub fn wrong_answer(answer: &GroupAnswer) -> ! {
     unreachable!("the coordinator's answer does not match the request: {answer:?}")
 }
@@ -74,8 +74,8 @@ pub fn blocking_tag(is_blocking: bool) -> BTreeMap<i32, Bytes> {
     tag.into_iter().collect()
 }
 
-/// The group of each name, if the client may perform `operation` on it. A repeated name is refused, because what is known of a group can be
-/// much larger than its name.
+/// Returns the group id for each name, if the client may perform `operation` on that group. A repeated name is rejected, because a group's
+/// description can be much larger than its name.
 pub fn allowed_groups<'a>(
     gate: &impl Gate,
     operation: Operation,
@@ -92,7 +92,7 @@ pub fn allowed_groups<'a>(
         .collect()
 }
 
-/// The topic of a request about offsets, by a name that may be no legal one.
+/// Resolves a topic name in an offset request. An unknown topic gets the zero id. Returns `None` if the name is not a legal topic name.
 pub fn topic_named(image: &MetadataImage, name: &WireTopicName) -> Option<(TopicName, TopicId)> {
     let found = image.topic(name);
     match found {
@@ -101,7 +101,7 @@ pub fn topic_named(image: &MetadataImage, name: &WireTopicName) -> Option<(Topic
     }
 }
 
-/// The error of every part of an answer.
+/// The Kafka error code for a group error.
 pub fn code_of(error: GroupError) -> i16 {
     crate::error_code::of_group(error).code()
 }

@@ -24,7 +24,7 @@ pub fn dispatch(context: &ApiContext, id: RequestId, request: WireRequest) -> Pe
         let error = match answer.await {
             Ok(GroupAnswer::Heartbeat(result)) => result.err(),
             Ok(other) => wrong_answer(&other),
-            // Kafka's answer: the member goes on, and its group will be there when it asks for something.
+            // As in Kafka, the heartbeat succeeds while the coordinator is loading, so that the member keeps consuming.
             Err(GroupError::CoordinatorLoading) => None,
             Err(error) => Some(error),
         };

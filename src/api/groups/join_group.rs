@@ -17,16 +17,16 @@ use corelog_coordinator::group::{
 };
 use corelog_io::random;
 
-/// From this version on a member that comes without an id is given one first.
+/// From this version on, a member without an id gets one with MEMBER_ID_REQUIRED and must join again.
 const MEMBER_ID_REQUIRED_FROM: i16 = 4;
 
 /// From this version on members may be static.
 const INSTANCE_FROM: i16 = 5;
 
-/// From this version on the answer names the protocol type, and what is not there is null.
+/// From this version on, the response has the protocol type, and a missing protocol is null.
 const PROTOCOL_TYPE_FROM: i16 = 7;
 
-/// From this version on a leader can be told to skip the assignment.
+/// The first version whose response can tell the group leader to skip the assignment.
 const SKIP_ASSIGNMENT_FROM: i16 = 9;
 
 pub fn dispatch(
@@ -36,7 +36,7 @@ pub fn dispatch(
     request: JoinGroupRequest,
 ) -> PendingReply {
     let group = GroupId::new(&request.group_id);
-    // What is kept of the request is copied: it would hold the whole receive buffer otherwise.
+    // Copy the metadata, because the coordinator keeps it and a slice would pin the whole receive buffer.
     let protocols = request.protocols.iter().map(|protocol| JoinProtocol {
         name: protocol.name.to_string(),
         metadata: Bytes::copy_from_slice(&protocol.metadata),
@@ -114,7 +114,7 @@ mod tests {
     use corelog_coordinator::group::{Generation, InstanceId, JoinedMember};
 
     #[test]
-    fn every_version_says_who_leads_and_what_the_members_want() {
+    fn every_version_returns_the_leader_and_the_members_metadata() {
         for version in 0..=9 {
             let joined = Joined {
                 member: MemberId::new("m1"),

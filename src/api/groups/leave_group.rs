@@ -14,13 +14,13 @@ use corelog_coordinator::group::{
 use corelog_io::executor;
 use corelog_shard::command::GroupReply;
 
-/// From this version on several members leave, and each has its answer.
+/// The first version with batched members and one result per member.
 const MEMBERS_FROM: i16 = 3;
 
 /// The coordinator removes at most this many members in one step, which takes about 2 ms. Further members wait for that step's response.
 const MEMBERS_PER_STEP_MAX: usize = 128;
 
-/// A member as the request names it.
+/// A member id and its optional group instance id.
 type Named = (StrBytes, Option<StrBytes>);
 
 /// The connection's next request must wait for such a request, or it could overtake the later steps.
@@ -114,7 +114,7 @@ mod tests {
     use crate::test_context::{read_back, string};
 
     #[test]
-    fn older_versions_answer_the_one_member_and_newer_ones_each() {
+    fn older_versions_have_one_result_and_newer_versions_one_per_member() {
         let named = vec![(string("a"), None), (string("b"), Some(string("i")))];
         for version in 0..=5 {
             let result = Ok(vec![Err(GroupError::UnknownMember), Ok(())]);

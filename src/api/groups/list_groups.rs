@@ -16,10 +16,10 @@ use corelog_coordinator::group::{
 };
 use corelog_shard::command::GroupReply;
 
-/// From this version on a group has its state.
+/// The first version whose response has each group's state.
 const STATE_FROM: i16 = 4;
 
-/// From this version on a group has its type.
+/// The first version whose response has each group's type.
 const TYPE_FROM: i16 = 5;
 
 const CLASSIC: &str = "classic";
@@ -76,7 +76,7 @@ fn list_request(request: &ListGroupsRequest) -> ListRequest {
     }
 }
 
-/// The groups of all coordinators; with the error of one that could not answer beside those of the others.
+/// Merges the groups of all coordinators. If a coordinator fails, the response has its error code and the other coordinators' groups.
 fn respond(replies: Vec<GroupReply>, types: &[&str], version: i16) -> ListGroupsResponse {
     let mut response = ListGroupsResponse::default();
     for reply in replies {
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn every_version_says_of_a_group_what_it_can() {
+    fn every_version_lists_the_group_fields_that_it_supports() {
         for version in 0..=5 {
             let response = read_back(
                 &respond(vec![listed(), listed()], &[CLASSIC], version),
@@ -146,14 +146,14 @@ mod tests {
     }
 
     #[test]
-    fn a_coordinator_that_is_loading_is_told_beside_the_groups_of_the_others() {
+    fn a_loading_coordinators_error_is_returned_with_the_other_coordinators_groups() {
         let replies = vec![listed(), Err(GroupError::CoordinatorLoading), listed()];
         let response = respond(replies, &[CLASSIC], 5);
         assert_eq!((response.error_code, response.groups.len()), (14, 2));
     }
 
     #[test]
-    fn filters_go_by_type_and_state() {
+    fn groups_are_filtered_by_type_and_state() {
         let request = |types: &[&str], states: &[&str]| {
             let strings = |words: &[&str]| words.iter().map(|word| string(word)).collect();
             ListGroupsRequest::default()

@@ -26,21 +26,21 @@ const LEADER_EPOCH_FROM: i16 = 6;
 /// From this version on the generation may be a member epoch.
 const MEMBER_EPOCH_FROM: i16 = 9;
 
-/// A partition of the request: whether its offset was given to the coordinator.
-struct Place {
+/// A partition of the request. `refusal` is `None` if its offset was sent to the coordinator.
+struct PartitionSlot {
     index: i32,
     refusal: Option<ResponseError>,
 }
 
-struct TopicPlaces {
+struct TopicSlots {
     name: WireTopicName,
-    partitions: Vec<Place>,
+    partitions: Vec<PartitionSlot>,
 }
 
 pub fn dispatch(context: &ApiContext, id: RequestId, request: OffsetCommitRequest) -> PendingReply {
     let group = GroupId::new(&request.group_id);
     let image = context.shard.committed_image();
-    let (topics, offsets) = sort_out(context, &image, &request, id.version);
+    let (topics, offsets) = split_commit(context, &image, &request, id.version);
     let is_any_asked = !offsets.is_empty();
     let commit = CommitRequest {
         group: group.clone(),
@@ -52,7 +52,7 @@ pub fn dispatch(context: &ApiContext, id: RequestId, request: OffsetCommitReques
         transaction: None,
         supports_member_epoch: id.version >= MEMBER_EPOCH_FROM,
     };
-    // Without a known partition there is nothing to commit and nobody to ask.
+    // If every partition was rejected, there is nothing to send to the coordinator.
     let answer = is_any_asked.then(|| ask(context, &group, GroupRequest::Commit(commit)));
     Box::pin(async move {
         let reply = match answer {
@@ -64,13 +64,13 @@ pub fn dispatch(context: &ApiContext, id: RequestId, request: OffsetCommitReques
     })
 }
 
-/// Offsets of partitions that exist and that the client may read go to the coordinator; the others are refused here.
-fn sort_out(
+/// Builds the commit from the partitions that exist and that the client may read. All other partitions are rejected here.
+fn split_commit(
     gate: &impl Gate,
     image: &MetadataImage,
     request: &OffsetCommitRequest,
     version: i16,
-) -> (Vec<TopicPlaces>, Vec<OffsetToCommit>) {
+) -> (Vec<TopicSlots>, Vec<OffsetToCommit>) {
     let mut offsets = Vec::new();
     let topics = request.topics.iter().map(|topic| {
         let denial = gate
@@ -97,12 +97,12 @@ fn sort_out(
                         .unwrap_or_default(),
                 }
             }));
-            Place {
+            PartitionSlot {
                 index: asked.partition_index,
                 refusal: denial.or(refusal_of(known.map(|topic| &**topic))),
             }
         });
-        TopicPlaces {
+        TopicSlots {
             name: topic.name.clone(),
             partitions: partitions.collect(),
         }
@@ -116,7 +116,7 @@ fn refusal_of(known: Option<&Topic>) -> Option<ResponseError> {
         .then_some(ResponseError::UnknownTopicOrPartition)
 }
 
-fn respond(topics: Vec<TopicPlaces>, reply: GroupReply) -> (OffsetCommitResponse, Vec<i16>) {
+fn respond(topics: Vec<TopicSlots>, reply: GroupReply) -> (OffsetCommitResponse, Vec<i16>) {
     let (mut answers, error) = match reply {
         Ok(GroupAnswer::Commit(answers)) => (answers.into_iter(), None),
         Ok(other) => wrong_answer(&other),
@@ -182,7 +182,7 @@ mod tests {
         let context = TestContext::new().with_topic("t", 2);
         let request = request(&[("t", &[0, 2, 1, -1]), ("gone", &[0]), ("no/name", &[0])]);
         for version in 2..=9 {
-            let (topics, offsets) = sort_out(&context, &context.image(), &request, version);
+            let (topics, offsets) = split_commit(&context, &context.image(), &request, version);
             let asked: Vec<i64> = offsets.iter().map(|it| it.offset.0).collect();
             assert_eq!(asked, [100, 101]);
             let epoch = if version >= 6 { 7 } else { -1 };
@@ -202,9 +202,9 @@ mod tests {
     }
 
     #[test]
-    fn the_error_of_a_coordinator_is_that_of_every_partition_that_it_was_asked_about() {
+    fn a_coordinator_error_applies_to_every_partition_sent_to_the_coordinator() {
         let context = TestContext::new().with_topic("t", 1);
-        let (topics, _) = sort_out(&context, &context.image(), &request(&[("t", &[0, 1])]), 9);
+        let (topics, _) = split_commit(&context, &context.image(), &request(&[("t", &[0, 1])]), 9);
         let (response, _) = respond(topics, Err(GroupError::CoordinatorLoading));
         assert_eq!(codes(&response), [14, 3]);
     }

@@ -16,8 +16,8 @@ use corelog_coordinator::group::{
     DeleteOffsetsRequest, GroupAnswer, GroupError, GroupId, GroupRequest,
 };
 
-/// A topic of the request, and why it was not given to the coordinator.
-struct TopicPlaces {
+/// A topic of the request. `refusal` is `None` if the topic was sent to the coordinator.
+struct TopicSlots {
     name: WireTopicName,
     indexes: Vec<i32>,
     refusal: Option<ResponseError>,
@@ -44,13 +44,13 @@ pub fn dispatch(context: &ApiContext, id: RequestId, request: OffsetDeleteReques
             let indexes = indexes.iter().copied().map(PartitionIndex);
             (known.name.clone(), indexes.collect())
         }));
-        TopicPlaces {
+        TopicSlots {
             name: topic.name,
             indexes,
             refusal: known.err(),
         }
     });
-    let topics: Vec<TopicPlaces> = topics.collect();
+    let topics: Vec<TopicSlots> = topics.collect();
     let delete = DeleteOffsetsRequest {
         group: group.clone(),
         partitions,
@@ -72,7 +72,7 @@ pub fn dispatch(context: &ApiContext, id: RequestId, request: OffsetDeleteReques
 }
 
 fn respond(
-    topics: Vec<TopicPlaces>,
+    topics: Vec<TopicSlots>,
     result: Result<Vec<Result<(), GroupError>>, GroupError>,
 ) -> OffsetDeleteResponse {
     let mut answers = match result {
@@ -104,8 +104,8 @@ mod tests {
     use super::*;
     use crate::test_context::{read_back, string};
 
-    fn places(name: &str, indexes: &[i32], is_known: bool) -> TopicPlaces {
-        TopicPlaces {
+    fn places(name: &str, indexes: &[i32], is_known: bool) -> TopicSlots {
+        TopicSlots {
             name: WireTopicName(string(name)),
             indexes: indexes.to_vec(),
             refusal: (!is_known).then_some(ResponseError::UnknownTopicOrPartition),
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn the_error_of_the_group_stands_alone() {
+    fn a_group_error_is_returned_without_partition_results() {
         let topics = vec![places("t", &[0], true)];
         let response = read_back(&respond(topics, Err(GroupError::GroupNotFound)), 0);
         assert_eq!((response.error_code, response.topics.len()), (69, 0));

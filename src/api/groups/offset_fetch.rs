@@ -24,16 +24,16 @@ use corelog_coordinator::group::{
 use corelog_metadata::MetadataImage;
 use corelog_shard::command::GroupReply;
 
-/// From this version on several groups are asked about, and each has its answer.
+/// The first version with batched groups and one result per group.
 const GROUPS_FROM: i16 = 8;
 
-/// From this version on an answer has an error of its own beside those of its partitions.
+/// The first version with a group-level error code in addition to the partitions' codes.
 const ERROR_FROM: i16 = 2;
 
 /// From this version on an offset has a leader epoch.
 const LEADER_EPOCH_FROM: i16 = 5;
 
-/// What one group is asked: `None` is everything.
+/// The request for one group. If `topics` is `None`, the client wants all offsets of the group.
 struct Asked {
     group: WireGroupId,
     topics: Option<Vec<(WireTopicName, Vec<i32>)>>,
@@ -41,21 +41,21 @@ struct Asked {
     member: Option<(MemberId, MemberEpoch)>,
 }
 
-/// One group's answer.
+/// The result for one group.
 struct Found {
     group: WireGroupId,
-    topics: Vec<(WireTopicName, Vec<Place>)>,
+    topics: Vec<(WireTopicName, Vec<PartitionSlot>)>,
     error_code: i16,
 }
 
-struct Place {
+struct PartitionSlot {
     index: i32,
     committed: Option<Committed>,
-    /// The request requires stable offsets, and an open transaction may change this one.
+    /// The request requires stable offsets, and an open transaction may change this offset.
     is_unstable: bool,
 }
 
-impl Place {
+impl PartitionSlot {
     fn error_code(&self) -> i16 {
         if self.is_unstable {
             ResponseError::UnstableOffsetCommit.code()
@@ -211,8 +211,8 @@ fn put_together(
     found.collect()
 }
 
-fn without_offsets((name, indexes): (WireTopicName, Vec<i32>)) -> (WireTopicName, Vec<Place>) {
-    let places = indexes.into_iter().map(|index| Place {
+fn without_offsets((name, indexes): (WireTopicName, Vec<i32>)) -> (WireTopicName, Vec<PartitionSlot>) {
+    let places = indexes.into_iter().map(|index| PartitionSlot {
         index,
         committed: None,
         is_unstable: false,
@@ -220,8 +220,8 @@ fn without_offsets((name, indexes): (WireTopicName, Vec<i32>)) -> (WireTopicName
     (name, places.collect())
 }
 
-/// The coordinator's offsets are those of the request's legal topics, in its order.
-fn fill(topics: &mut [(WireTopicName, Vec<Place>)], offsets: Vec<FetchedOffset>) {
+/// Copies the coordinator's `offsets` into `topics`. They are in request order, and skip the topics with illegal names.
+fn fill(topics: &mut [(WireTopicName, Vec<PartitionSlot>)], offsets: Vec<FetchedOffset>) {
     let mut offsets = offsets.into_iter();
     let legal = topics
         .iter_mut()
@@ -234,13 +234,13 @@ fn fill(topics: &mut [(WireTopicName, Vec<Place>)], offsets: Vec<FetchedOffset>)
     }
 }
 
-fn by_topic(offsets: Vec<FetchedOffset>) -> Vec<(WireTopicName, Vec<Place>)> {
-    let mut topics: Vec<(TopicName, Vec<Place>)> = Vec::new();
+fn by_topic(offsets: Vec<FetchedOffset>) -> Vec<(WireTopicName, Vec<PartitionSlot>)> {
+    let mut topics: Vec<(TopicName, Vec<PartitionSlot>)> = Vec::new();
     for fetched in offsets
         .into_iter()
         .filter(|it| it.committed.is_some() || it.is_unstable)
     {
-        let place = Place {
+        let place = PartitionSlot {
             index: fetched.partition.0,
             committed: fetched.committed,
             is_unstable: fetched.is_unstable,
@@ -313,8 +313,8 @@ fn respond(mut found: Vec<Found>, version: i16) -> OffsetFetchResponse {
     }
 }
 
-/// A topic that the client may not describe is left out where a group's offsets are listed, and refused where the request names it.
-/// `lists_all` has an entry for each group.
+/// Hides the topics that the client may not describe. Such a topic is omitted from a listing of all offsets, and gets an error if the
+/// request names it. `lists_all` has an entry for each group.
 fn hide_denied_topics(gate: &impl Gate, response: &mut OffsetFetchResponse, lists_all: &[bool]) {
     let is_visible = |name: &str| gate.may_quietly(Operation::Describe, Resource::Topic(name));
     let authorize = |name: &str| gate.authorize(Operation::Describe, Resource::Topic(name));
@@ -329,7 +329,7 @@ fn hide_denied_topics(gate: &impl Gate, response: &mut OffsetFetchResponse, list
                 for partition in &mut topic.partitions {
                     (partition.committed_offset, partition.committed_leader_epoch) = (-1, -1);
                     partition.metadata = Some(text(""));
-                    // The error of the group comes first.
+                    // The group's authorization error takes precedence.
                     if partition.error_code != ResponseError::GroupAuthorizationFailed.code() {
                         partition.error_code = error.code();
                     }
@@ -343,7 +343,7 @@ fn hide_denied_topics(gate: &impl Gate, response: &mut OffsetFetchResponse, list
     }
 }
 
-/// Offset, leader epoch and metadata; where nothing is committed Kafka's signs for it.
+/// The offset, leader epoch and metadata for the response. Without a committed offset, these are Kafka's placeholder values.
 fn wire_of(committed: Option<&Committed>) -> (i64, i32, &str) {
     match committed {
         Some(committed) => (
@@ -381,7 +381,7 @@ mod tests {
         (WireTopicName(string(name)), indexes.to_vec())
     }
 
-    /// Topic, partition, offset and error of each place in an answer about one group.
+    /// The topic, partition, offset and error code of each partition in a response for one group.
     fn places(response: &OffsetFetchResponse, version: i16) -> Vec<(String, i32, i64, i16)> {
         let mut places = Vec::new();
         if version < GROUPS_FROM {
@@ -419,7 +419,7 @@ mod tests {
     }
 
     #[test]
-    fn every_version_answers_each_place_of_the_request_in_its_order() {
+    fn every_version_returns_the_partitions_in_request_order() {
         for version in 1..=9 {
             let topics = vec![
                 named("b", &[1, 0]),
@@ -458,7 +458,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_client_that_requires_stable_offsets_is_told_of_an_unstable_one() {
+    fn only_a_client_that_requires_stable_offsets_gets_an_error_for_an_unstable_offset() {
         let image = TestContext::new().with_topic("a", 1).image();
         let unstable = FetchedOffset {
             topic_id: image.topic("a").unwrap().id,
@@ -481,7 +481,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_stands_where_the_version_has_a_place_for_it() {
+    fn an_error_is_returned_in_the_field_that_the_version_supports() {
         for version in 1..=9 {
             let reply = Err(GroupError::NotCoordinator);
             let response = answer(Some(vec![named("a", &[0])]), reply, version);

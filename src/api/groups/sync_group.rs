@@ -13,12 +13,12 @@ use corelog_coordinator::group::{
     Generation, GroupAnswer, GroupError, GroupId, GroupRequest, MemberId, SyncRequest, Synced,
 };
 
-/// From this version on protocol type and name are said in both directions.
+/// The first version whose request and response carry the protocol type and name.
 const PROTOCOL_FROM: i16 = 5;
 
 pub fn dispatch(context: &ApiContext, id: RequestId, request: SyncGroupRequest) -> PendingReply {
     let group = GroupId::new(&request.group_id);
-    // Copied: an assignment is kept, and would hold the whole receive buffer otherwise.
+    // Copy each assignment, because the coordinator keeps it and a slice would pin the whole receive buffer.
     let assignments = request.assignments.iter().map(|assigned| {
         (
             MemberId::new(&assigned.member_id),

@@ -35,30 +35,30 @@ use corelog_shard::long_poll::LongPoll;
 /// The heap memory that describes one piece of a response. The owners count the buffers that the pieces pin.
 pub(crate) const PIECE_OVERHEAD_BYTES: usize = 128;
 
-/// Pieces of memory in the answer to one fetch. At the limit it ends there, after a whole batch, and the client asks again.
+/// The most buffers in one fetch response. At this limit the response ends after a whole batch, and the client fetches the rest later.
 const READ_PIECES_MAX: usize = 16 * 1024;
 
-/// What a fetch response may take besides `max_bytes` of records: clients (librdkafka) leave so much room for everything else in it. What
-/// the heads of many partitions take beyond it is taken off the records.
+/// Clients (librdkafka) accept a response that exceeds `max_bytes` by this much, for everything other than records. If the headers of many
+/// partitions need more, the excess is subtracted from the bytes available for records.
 const FETCH_OVERHEAD_BYTES: usize = 512;
 
-/// A connection counts as tailing from a fetch that had to wait until a response with this many bytes of records.
+/// A connection is marked as tailing when one of its fetches has to wait. A response with this many bytes of records clears the mark.
 const TAILING_RESPONSE_BYTES_MAX: usize = 512 * 1024;
 
-/// A fetch as it is worked on: the answers that are known, and what is asked of the owners.
+/// The state of one fetch request in progress.
 struct Fetch {
     context: ApiContext,
     id: RequestId,
     selection: Selection,
     session: Option<Box<Session>>,
-    /// What must be there before the answer goes out. Never more than fits into it.
+    /// The bytes that must be available before the response is sent, capped at what the response can hold.
     min_bytes: u64,
-    /// The request's `max_bytes`, within `fetch.max.bytes`.
+    /// The request's `max_bytes`, capped by `fetch.max.bytes` and by the client's fetch quota.
     response_bytes_max: usize,
-    /// Of records, as far as there is room for replies.
+    /// The most record bytes to read, given the room in the reply budget.
     max_bytes: usize,
     max_wait: Duration,
-    /// What the answer counts as.
+    /// The response's reservation in the reply budget.
     held: HeldReply,
 }
 
@@ -87,14 +87,14 @@ pub fn dispatch(
         ));
     }
     let mut fetch = Fetch::new(context.clone(), id, request, None, held);
-    // There is room, since the request was let in.
-    let _has_room = fetch.take_room();
+    // The budget has room, because the connection checked that before it dispatched the request.
+    let _has_room = fetch.reserve_reply_bytes();
     let first_round = fetch.first_round();
     Box::pin(fetch.complete(first_round, poll_ended))
 }
 
-/// A connection polls a response only when the responses before it are complete. So pipelined fetches use their session one after the
-/// other, and each sees what the previous one has told the client.
+/// A connection polls a response only when all earlier responses are complete. So pipelined fetches use their session one at a time, and
+/// each fetch sees what the previous fetch sent to the client.
 async fn fetch_with_session(
     context: ApiContext,
     id: RequestId,
@@ -109,8 +109,8 @@ async fn fetch_with_session(
     };
     context.shard.router().ready().await;
     let mut fetch = Fetch::new(context, id, request, session, held);
-    if !fetch.take_room() {
-        // The request has held this much since it was let in.
+    if !fetch.reserve_reply_bytes() {
+        // Fall back to the minimum grant, which `dispatch` reserved for this request.
         fetch.held.settle(REPLY_GRANT_BYTES_MIN);
         fetch.max_bytes = fetch.asked_bytes().min(REPLY_GRANT_BYTES_MIN);
     }
@@ -170,8 +170,8 @@ impl Fetch {
             .saturating_sub(head_bytes.saturating_sub(FETCH_OVERHEAD_BYTES))
     }
 
-    /// `None` if the fetch waits first. A first read would probably find nothing, and it would wake every owner and then this shard. A
-    /// session has selected only the partitions that have news.
+    /// Starts the first read, or returns `None` if a tailing fetch should begin with the long poll. Its read would probably find nothing, and
+    /// would wake every owning shard and then this shard. A session always reads first, because it selects only the changed partitions.
     fn first_round(&mut self) -> Option<Round> {
         let waits_first =
             self.session.is_none() && self.context.is_tailing.get() && self.min_bytes == 1;
@@ -190,8 +190,8 @@ impl Fetch {
         }
     }
 
-    /// Takes room for what may be read next, which is then all that is; false if there is none.
-    fn take_room(&mut self) -> bool {
+    /// Reserves bytes in the reply budget for the next read, and limits `max_bytes` to the grant. Returns false if the budget is full.
+    fn reserve_reply_bytes(&mut self) -> bool {
         let partition_bytes = self.selection.asked.iter().map(|item| item.max_bytes);
         let asked_bytes = self.asked_bytes();
         let wanted_bytes = asked_bytes.min(partition_bytes.sum());
@@ -205,8 +205,8 @@ impl Fetch {
         true
     }
 
-    /// Has the owners of all partitions read what there is now, if it is `min_bytes` or more; else they only count it, as they do where
-    /// bounds that span several owners decide what is read.
+    /// Sends a read to the owning shards. A shard returns its records if it has at least `min_bytes`, and otherwise only counts them. If there
+    /// are several shards, a shard whose records exceed its share of `max_bytes` also only counts them.
     fn ask(&mut self, min_bytes: u64) -> Round {
         if let Some(session) = &mut self.session {
             session.partitions.watch(&self.context, &self.selection);
@@ -232,7 +232,7 @@ impl Fetch {
         })
     }
 
-    /// `bounds` are those of an owner, by the order of the owners.
+    /// `bounds` returns the limits for the n-th shard in `by_owner`.
     fn read(
         &self,
         by_owner: ByOwner<ReadItem>,
@@ -271,7 +271,7 @@ impl Fetch {
         loop {
             if must_wait {
                 self.context.is_tailing.set(true);
-                // It was only counted what there is: while it waits it holds nothing.
+                // No records have been read yet, so release the reservation during the wait.
                 self.held.settle(0);
                 if !self.context.shard.is_stopping() {
                     let ended = async {
@@ -281,9 +281,9 @@ impl Fetch {
                     waited = self.wait_for_data(ended).await;
                 }
                 self.select_changed(Weak::new());
-                // Others take no replies: this client may ask again, and then waits for room with everybody else.
-                if !self.take_room() {
-                    // The next fetch reads first, with the room for which it was admitted.
+                // Unsent responses fill the budget. Respond without records: the client's next fetch then waits for room before its dispatch.
+                if !self.reserve_reply_bytes() {
+                    // Make the next fetch read before it waits, while the room that admitted it is still free.
                     self.context.is_tailing.set(false);
                     // The selection of a session may have grown since the first round.
                     if !has_asked || self.session.is_some() {
@@ -303,7 +303,7 @@ impl Fetch {
             if !std::mem::take(&mut may_wait_for_download) || !self.awaits_download(&answers) {
                 return self.respond(answers);
             }
-            // The client's own wait was too short for the store. Any record of any partition ends this one.
+            // The client's `max_wait_ms` was too short for the remote store, so wait longer. A record in any partition ends this wait.
             let wait = Duration::from_millis(self.context.config().remote_log.fetch_max_wait_ms);
             (self.min_bytes, self.max_wait) = (1, wait.saturating_sub(waited));
             (must_wait, has_asked) = (!self.max_wait.is_zero(), true);
@@ -319,27 +319,27 @@ impl Fetch {
             && !self.selection.has_refusal()
     }
 
-    /// Enough to answer: what was asked for, or anything that the client should learn at once.
+    /// Whether to respond without waiting: `min_bytes` are available, or a partition has a result that the client must see at once.
     fn is_enough(&self, answers: &[Option<ReadReply>]) -> bool {
-        // An owner reads only what is enough.
+        // A shard returns records only if they reach `min_bytes`.
         let mut done = answers.iter().flatten().flatten();
         let has_records = done.any(|it| it.records_bytes > 0);
         let counted_bytes: u64 = counted(answers).map(|it| it.unread.bytes).sum();
         is_urgent(answers) || has_records || counted_bytes >= self.enough_bytes()
     }
 
-    /// What must be there before the answer goes out: not more than may be read.
+    /// `min_bytes`, capped at the bytes that this fetch may read.
     fn enough_bytes(&self) -> u64 {
         self.min_bytes.min(self.max_bytes.max(1) as u64)
     }
 
-    /// Completes when all partitions together have enough, when one cannot be read from any more, when the client waits no longer,
-    /// or with `ended`. Returns how long it has waited.
+    /// The long poll. Completes when the partitions together have `min_bytes`, a partition can no longer be read, `max_wait` expires, or
+    /// `ended` completes. Returns the time waited.
     async fn wait_for_data(&mut self, ended: impl Future<Output = ()>) -> Duration {
         let shard = self.context.shard.clone();
         let _waiting = WaitingFetch::new(shard.metrics().clone());
         let waiting_since = shard.clock().monotonic();
-        let (reply, told) = shard.router().open_call();
+        let (reply, wakeup) = shard.router().open_call();
         let poll = Arc::new(LongPoll::new(self.enough_bytes(), reply));
         if let Some(session) = &mut self.session {
             session.partitions.unwatch_selected();
@@ -352,14 +352,14 @@ impl Fetch {
         for (index, item) in self.selection.asked.iter().enumerate() {
             by_owner.push(shard.router(), item.partition, index, *item);
         }
-        let told = async {
+        let wakeup = async {
             shard.router().ready().await;
             by_owner.tell(|owner, items| {
                 shard.tell(owner, Command::AwaitData(items, Arc::downgrade(&poll)))
             });
-            told.await;
+            wakeup.await;
         };
-        future::or(future::or(told, ended), async {
+        future::or(future::or(wakeup, ended), async {
             executor::sleep(self.max_wait).await
         })
         .await;
@@ -369,8 +369,8 @@ impl Fetch {
         waited
     }
 
-    /// Reads what owners have only counted, in the order of the request and within what each takes from `max_bytes`. Only the first partition
-    /// that has something may exceed it and its own bound (KIP-74).
+    /// Reads the records that the shards have only counted, dividing `max_bytes` among the partitions in request order. Only the first
+    /// partition with records may exceed `max_bytes` and its own limit (KIP-74).
     async fn read_counted(&self, answers: &mut [Option<ReadReply>]) {
         let mut by_owner = ByOwner::default();
         let mut left_bytes = self.max_bytes;
@@ -386,7 +386,7 @@ impl Fetch {
             if unread.bytes == 0 {
                 continue;
             }
-            // What is granted and not used is lost to the others.
+            // Grant no more than the partition can use, because the later partitions cannot get unused bytes back.
             let usable_bytes = unread.at_once_bytes.min(unread.bytes as usize);
             let mut granted_bytes = left_bytes.min(usable_bytes);
             if is_first {
@@ -403,7 +403,7 @@ impl Fetch {
             };
             by_owner.push(self.context.shard.router(), item.partition, index, granted);
         }
-        // The first partition that has something is also the first item of the first owner.
+        // The first partition with records is also the first item of the first shard.
         let read = self.read(by_owner, 0, |owner| ReadBounds::Granted {
             first_may_exceed: is_first_counted && owner == 0,
         });
@@ -449,13 +449,13 @@ impl Fetch {
     }
 }
 
-/// What must be there before an answer with these bounds goes out. What cannot fit into it is not waited for.
+/// Caps the request's `min_bytes` at the response limit and at the sum of the partition limits, so a fetch never waits for more than fits.
 fn min_bytes(asked_min_bytes: i32, max_bytes: usize, room_bytes: u64) -> u64 {
     let min_bytes = u64::try_from(asked_min_bytes).unwrap_or(0);
     min_bytes.min(max_bytes.max(1) as u64).min(room_bytes)
 }
 
-/// Whether a partition has something to tell that the client should learn at once.
+/// Whether a partition has a result that the client must see at once: an error, a diverging epoch or a preferred read replica.
 fn is_urgent(answers: &[Option<ReadReply>]) -> bool {
     answers.iter().flatten().any(|answer| match answer {
         Ok(done) => done.diverging_epoch.is_some() || done.preferred_replica.is_some(),
@@ -464,13 +464,13 @@ fn is_urgent(answers: &[Option<ReadReply>]) -> bool {
     })
 }
 
-/// The answers of partitions that have something which was counted and not read.
+/// The results of the partitions whose records were counted but not read.
 fn counted(answers: &[Option<ReadReply>]) -> impl Iterator<Item = &ReadDone> {
     let done = answers.iter().flatten().flatten();
     done.filter(|it| it.unread.bytes > 0)
 }
 
-/// Takes out what is too much after all: a first batch may turn out larger than was known before it was read.
+/// Drops the records of partitions that do not fit in `max_bytes`. A partition's first batch can turn out larger than expected.
 fn keep_within(max_bytes: usize, answers: &mut [Option<ReadReply>]) {
     let mut left_bytes = max_bytes;
     let mut is_first = true;
@@ -485,7 +485,7 @@ fn keep_within(max_bytes: usize, answers: &mut [Option<ReadReply>]) {
     }
 }
 
-/// Counts a fetch among those that wait, for as long as it does: its client may leave at any time.
+/// Counts a fetch in the `FetchesWaiting` gauge until dropped, so the gauge stays correct if the client disconnects during the wait.
 struct WaitingFetch {
     metrics: ShardMetrics,
 }
@@ -533,14 +533,14 @@ mod tests {
     }
 
     #[test]
-    fn only_the_first_partition_that_has_something_exceeds_max_bytes() {
+    fn only_the_first_partition_with_records_may_exceed_max_bytes() {
         assert_eq!(kept(100, &[0, 150, 10, 10]), [0, 150, 0, 0]);
         assert_eq!(kept(100, &[60, 50, 40, 1]), [60, 0, 40, 0]);
         assert_eq!(kept(100, &[60, 40]), [60, 40]);
     }
 
     #[test]
-    fn what_does_not_fit_into_the_answer_is_not_waited_for() {
+    fn min_bytes_is_capped_at_what_fits_in_the_response() {
         assert_eq!(min_bytes(1_000, 600, 4_000), 600);
         assert_eq!(min_bytes(1_000, 4_000, 600), 600);
         assert_eq!(min_bytes(1_000, 0, 1), 1);
@@ -549,7 +549,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fetch_whose_client_leaves_while_it_waits_is_counted_no_more() {
+    fn a_waiting_fetch_leaves_the_gauge_when_its_client_disconnects() {
         let registry = corelog_base::metrics::MetricsRegistry::new(1);
         let metrics = registry.shard(corelog_base::model::ShardId(0));
         let waiting = || metrics.figures().gauge(Gauge::FetchesWaiting);

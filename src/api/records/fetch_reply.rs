@@ -21,7 +21,7 @@ use corelog_shard::command::{PartitionError, ReadReply};
 /// Clients of older versions do not expect OFFSET_NOT_AVAILABLE in a fetch response (KIP-392).
 const OFFSET_NOT_AVAILABLE_FROM: i16 = 11;
 
-/// From this version on a refusal names the leader.
+/// The first version in which a partition error names the current leader (KIP-951).
 const LEADER_HINTS_FROM: i16 = 16;
 
 /// Lists every partition of `selection`. `answers` has one answer for each of its read items.
@@ -106,7 +106,7 @@ fn fetched(index: PartitionIndex, answer: ReadReply, version: i16) -> FetchedPar
     }
 }
 
-/// An error of the whole request.
+/// Builds a response with only a top-level error code.
 pub fn refuse(id: RequestId, error: ResponseError) -> Result<Reply, response::ResponseError> {
     let response = FetchResponse::<Bytes> {
         throttle_time_ms: 0,
@@ -118,7 +118,7 @@ pub fn refuse(id: RequestId, error: ResponseError) -> Result<Reply, response::Re
     Ok(encode(id, response)?.with_error_codes([error.code()]))
 }
 
-/// The same error for the request and for each partition that it names: versions 4 to 6 have none for the request.
+/// Sets `error` at the top level and on every requested partition, because versions 4 to 6 have no top-level error code.
 pub fn refuse_each(
     id: RequestId,
     request: FetchRequest,

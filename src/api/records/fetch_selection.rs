@@ -18,7 +18,7 @@ use corelog_shard::command::{ReadClient, ReadItem};
 /// From this version on topics are named by id.
 pub const TOPIC_IDS_FROM: i16 = 13;
 
-/// What a client asks of one partition.
+/// The client's fetch parameters for one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Position {
     pub index: PartitionIndex,
@@ -28,7 +28,7 @@ pub struct Position {
     last_fetched_epoch: LeaderEpoch,
 }
 
-/// Who fetches, and which records it may see.
+/// The kind of client that fetches, and its isolation level.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Consumer {
     pub client: ReadClient,
@@ -38,7 +38,7 @@ pub struct Consumer {
 #[derive(Default)]
 pub struct Selection {
     pub topics: Vec<TopicSlots>,
-    /// One for each slot that is not refused, in the same order.
+    /// One read item for each slot that is not refused, in slot order.
     pub asked: Vec<ReadItem>,
     consumer: Consumer,
     has_refusal: bool,
@@ -54,7 +54,7 @@ pub struct TopicSlots {
 
 pub struct Slot {
     pub index: PartitionIndex,
-    /// `None`: the next answer of those asked.
+    /// `None` if the partition is read. The slot then takes the next result of the read items.
     pub refused: Option<ResponseError>,
 }
 
@@ -102,7 +102,7 @@ impl Selection {
         self.consumer
     }
 
-    /// Every partition that a request names.
+    /// Selects every partition that the request names.
     pub fn of_request(
         context: &ApiContext,
         version: i16,

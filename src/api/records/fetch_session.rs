@@ -1,6 +1,6 @@
-//! The partitions of one incremental fetch session (KIP-227): what the client asks of each, and what the client was last told.
+//! The partitions of one incremental fetch session (KIP-227), each with the client's fetch position and the offsets last sent to the client.
 //!
-//! A partition is either *active* or *watched*. A fetch looks only at the active partitions, so its cost follows what has changed.
+//! A partition is either *active* or *watched*. A fetch reads only the active partitions, so its cost depends on how many have changed.
 //!
 //! ```text
 //!            the client's offset is the high watermark of the last read
@@ -9,9 +9,9 @@
 //!            the owner reported a change, or the client moved elsewhere
 //! ```
 //!
-//! Each read is preceded by a watch, in the same batch of messages. So a consumer that keeps up waits without a message to any owner, and
-//! then reads only from the owners that have news. A partition stays active while it has an error or has records that the client has not
-//! moved past, and each response repeats them.
+//! Before each read, the session asks the owning shard to watch the partition, in the same batch of messages. So a consumer that keeps up
+//! waits without a message to any shard, and then reads only from the shards that reported a change. A partition stays active while it has
+//! an error or records that the client has not moved past, and each response repeats that error or those records.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -35,11 +35,11 @@ use corelog_shard::command::Command;
 use corelog_shard::long_poll::LongPoll;
 use corelog_shard::session_watch::{SessionChanges, Watch};
 
-/// What a partition of a session counts as, plus the length of its topic's name. It covers the entry, the two trees, the watch and the
-/// owner's waiter, with the spare capacity of each.
+/// The memory charged for each partition of a session, in addition to the length of its topic's name. It covers the entry, the two trees,
+/// the watch and the owning shard's waiter, with the spare capacity of each.
 const SESSION_PARTITION_BYTES: usize = 384;
 
-/// A session looks at all its partitions this often. No known change needs that. It bounds the delay if an owner fails to report one.
+/// A session reads all its partitions this often. This is only a safety net, which bounds the delay if a shard fails to report a change.
 const FULL_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A topic as the client names it: one of the fields is empty.
@@ -50,7 +50,7 @@ struct SessionTopic {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-struct Marks {
+struct PartitionOffsets {
     high_watermark: Offset,
     last_stable_offset: Offset,
     log_start: Offset,
@@ -59,8 +59,8 @@ struct Marks {
 struct Entry {
     topic: Rc<SessionTopic>,
     position: Position,
-    /// What the client knows. `None` at first and after an error.
-    told: Option<Marks>,
+    /// The offsets last sent to the client. `None` before the first response and after an error.
+    last_sent: Option<PartitionOffsets>,
     /// Partitions are read in the order of their ranks.
     rank: u64,
     /// Present from before the last read until the owner has reported a change.
@@ -68,9 +68,9 @@ struct Entry {
 }
 
 impl Entry {
-    /// Whether a read at the client's position would find no news, unless the owner has reported some.
+    /// Whether a read at the client's position would find nothing new, assuming that the owning shard has reported no change.
     fn is_idle(&self) -> bool {
-        let high_watermark = self.told.map(|marks| marks.high_watermark);
+        let high_watermark = self.last_sent.map(|offsets| offsets.high_watermark);
         self.watch.is_some() && high_watermark == Some(self.position.offset)
     }
 }
@@ -166,7 +166,7 @@ impl SessionPartitions {
     pub fn take_changes(&mut self, poll: Weak<LongPoll>) -> bool {
         let changed = self.changes.take(poll);
         for &key in &changed {
-            // The partition may have been forgotten. If another one has its key by now, that one gets a needless look.
+            // The partition may have left the session. If another partition has reused its key, that partition gets one harmless extra read.
             if let Some(entry) = self.entries.get_mut(key) {
                 entry.watch = None;
                 self.active.insert(entry.rank, key);
@@ -193,7 +193,8 @@ impl SessionPartitions {
         selection
     }
 
-    /// Has the owners report the next change of each partition in `selection`, which must be the last one. Call this just before a read.
+    /// Asks the owning shards to report the next change of each partition in `selection`, which must be the latest selection. Call this just
+    /// before a read.
     pub fn watch(&mut self, context: &ApiContext, selection: &Selection) {
         let (shard, mut by_owner) = (&context.shard, ByOwner::default());
         for (&key, item) in self.selected.iter().zip(selection.items_by_slot()) {
@@ -228,15 +229,15 @@ impl SessionPartitions {
             topic.partitions.retain(|fetched| {
                 let key = keys.next().expect("each result has a slot");
                 let entry = &mut self.entries[key];
-                let marks = marks_of(fetched);
-                let was_told = std::mem::replace(&mut entry.told, marks);
+                let offsets = offsets_of(fetched);
+                let previous_offsets = std::mem::replace(&mut entry.last_sent, offsets);
                 let has_records = fetched.records.iter().any(|piece| !piece.is_empty());
                 if has_records {
                     self.move_to_end(key);
                 } else if entry.is_idle() {
                     self.active.remove(&entry.rank);
                 }
-                has_records || marks.is_none() || marks != was_told
+                has_records || offsets.is_none() || offsets != previous_offsets
             });
         }
         topics.retain(|topic| !topic.partitions.is_empty());
@@ -258,7 +259,7 @@ impl SessionPartitions {
             self.entries.insert(Entry {
                 topic: topic.clone(),
                 position,
-                told: None,
+                last_sent: None,
                 rank: self.next_rank,
                 watch: None,
             })
@@ -294,11 +295,11 @@ impl SessionPartitions {
 }
 
 /// `None` for an error, a diverging epoch or a preferred read replica, which every response repeats.
-fn marks_of(fetched: &FetchedPartition<Bytes>) -> Option<Marks> {
+fn offsets_of(fetched: &FetchedPartition<Bytes>) -> Option<PartitionOffsets> {
     (fetched.error_code == 0
         && fetched.diverging_epoch.is_none()
         && fetched.preferred_read_replica.is_none())
-    .then_some(Marks {
+    .then_some(PartitionOffsets {
         high_watermark: fetched.high_watermark,
         last_stable_offset: fetched.last_stable_offset,
         log_start: fetched.log_start_offset,

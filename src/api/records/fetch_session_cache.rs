@@ -38,7 +38,7 @@ const FINAL_EPOCH: i32 = -1;
 /// A session that has not been used for this long may be evicted. Kafka uses the same time.
 const STALE_AFTER: Duration = Duration::from_secs(120);
 
-/// The broker's `max.incremental.fetch.session.cache.slots`. A clone shares them.
+/// The broker's `max.incremental.fetch.session.cache.slots`. Clones share the slots.
 #[derive(Clone)]
 pub struct SessionSlots(Arc<Slots>);
 
@@ -109,7 +109,7 @@ impl SessionSlots {
 }
 
 impl Budget {
-    /// What the other shards leave to this one. Shards that grow at the same moment may pass the limit by one request each.
+    /// The session memory that the other shards leave for this shard. Shards that grow concurrently may exceed the limit by one request each.
     fn shard_bytes_max(&self) -> usize {
         let others_bytes = self.slots.0.used_bytes.load(Ordering::Relaxed) - self.used_bytes.get();
         self.bytes_max.saturating_sub(others_bytes)
@@ -213,7 +213,7 @@ impl SessionCache {
 }
 
 impl ConnectionSession {
-    /// For another connection of the same shard.
+    /// Creates the session handle for another connection on the same shard.
     pub fn for_new_connection(&self) -> Rc<Self> {
         self.cache.connection()
     }
@@ -231,7 +231,7 @@ impl ConnectionSession {
         }
     }
 
-    /// Applies `request` to its session, and hands the session over until [`Self::park`]. `None` is a fetch without a session.
+    /// Applies `request` to its session. The caller owns the session until [`Self::park`]. Returns `None` for a fetch without a session.
     pub async fn begin(
         &self,
         request: &FetchRequest,

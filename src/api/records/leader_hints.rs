@@ -8,7 +8,7 @@ use crate::text::text;
 use corelog_base::model::TopicPartition;
 use corelog_base::protocol::fetch_response::{CurrentLeader, NodeEndpoint};
 
-/// Those of one response.
+/// Collects the leader hints of one response.
 pub struct LeaderHints<'a> {
     context: &'a ApiContext,
     endpoints: Vec<NodeEndpoint>,
@@ -22,7 +22,7 @@ impl<'a> LeaderHints<'a> {
         }
     }
 
-    /// For a partition that is answered with this code.
+    /// Returns the partition's current leader, if `error_code` calls for a hint.
     pub fn of(&mut self, id: TopicPartition, error_code: i16) -> Option<CurrentLeader> {
         if ![
             ResponseError::NotLeaderOrFollower.code(),
@@ -57,7 +57,7 @@ impl<'a> LeaderHints<'a> {
         })
     }
 
-    /// Of the leaders that were named.
+    /// The endpoints of the leaders that the hints have named.
     pub fn into_endpoints(self) -> Vec<NodeEndpoint> {
         self.endpoints
     }

@@ -20,17 +20,17 @@ use corelog_shard::command::{Command, ListOffsetsItem, OffsetAt};
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 const MAX_TIMESTAMP: i64 = -3;
-/// The earliest offset on local disk; the same as the earliest where nothing is kept elsewhere (KIP-405, from version 8 on).
+/// Requests the earliest offset on local disk (KIP-405, from version 8 on). Without tiered storage this is the log start offset.
 const EARLIEST_LOCAL: i64 = -4;
 /// The last offset in the remote store (KIP-1005, from version 9 on).
 const LATEST_TIERED: i64 = -5;
 /// The first offset that is not uploaded yet (KIP-1023, from version 11 on).
 const EARLIEST_PENDING_UPLOAD: i64 = -6;
 
-/// From this version on the answer names the leader epoch of the offset.
+/// The first version whose response has the offset's leader epoch.
 const LEADER_EPOCH_FROM: i16 = 4;
 
-/// Older clients do not know this error (KIP-207).
+/// Clients of older versions do not know OFFSET_NOT_AVAILABLE (KIP-207).
 const OFFSET_NOT_AVAILABLE_FROM: i16 = 5;
 
 pub fn dispatch(context: &ApiContext, id: RequestId, request: ListOffsetsRequest) -> PendingReply {

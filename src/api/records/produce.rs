@@ -36,19 +36,19 @@ const TOPIC_IDS_FROM: i16 = 13;
 /// From this version on batches may be compressed with zstd.
 const ZSTD_FROM: i16 = 7;
 
-/// From this version on a refusal carries a message and the records it is about.
+/// The first version in which a partition error has a message and lists the invalid records.
 const RECORD_ERRORS_FROM: i16 = 8;
 
-/// From this version on a refusal names the leader.
+/// The first version in which a partition error names the current leader (KIP-951).
 const LEADER_HINTS_FROM: i16 = 10;
 
-/// From this version on a transactional producer leaves it to the leader to add the partition to its transaction (KIP-890).
+/// From this version on, the leader adds the partition to the producer's transaction, instead of the producer (KIP-890).
 const TRANSACTION_V2_FROM: i16 = 12;
 
-/// `acks`: answered once every in-sync replica has the batch.
+/// `acks=all`: respond once every in-sync replica has the batch.
 const ACKS_ALL: i16 = -1;
 
-/// One partition of the request: where its answer goes, and what is known of it already.
+/// One partition of the request. `answer` is `None` until the partition is rejected or its shard replies.
 struct Slot {
     index: i32,
     answer: Option<Result<AppendDone, Refusal>>,
@@ -163,13 +163,13 @@ pub fn dispatch(context: &ApiContext, id: RequestId, request: ProduceRequest) ->
     })
 }
 
-/// A malformed field matches no offset.
+/// Parses Corelog's tagged field with the log end offset that the producer expects. A malformed field becomes -1, which matches no offset.
 fn expected_end(data: &PartitionProduceData) -> Option<Offset> {
     let field = data.unknown_tagged_fields.get(&EXPECTED_LOG_END)?;
     Some(Offset(field[..].try_into().map_or(-1, i64::from_be_bytes)))
 }
 
-/// A client of an older version could not read zstd back (KIP-110).
+/// Whether the batch uses zstd in a request version whose clients could not consume zstd (KIP-110).
 fn is_zstd_too_early(version: i16, records: Option<&[u8]>) -> bool {
     version < ZSTD_FROM
         && records.is_some_and(|records| {
@@ -199,7 +199,7 @@ fn authorize_transaction(
     Ok(())
 }
 
-/// What makes every partition of the request fail.
+/// Returns the error that fails every partition of the request, if there is one.
 fn check_request(request: &ProduceRequest) -> Option<ResponseError> {
     match request.acks {
         ACKS_ALL..=1 => None,
@@ -207,7 +207,7 @@ fn check_request(request: &ProduceRequest) -> Option<ResponseError> {
     }
 }
 
-/// Puts the owners' answers into the slots that have none yet, in the request's order.
+/// Stores the shards' results in the slots that have no result yet, in request order.
 fn fill(topics: &mut [TopicSlots], answers: Vec<Option<AppendReply>>, version: i16) {
     let mut answers = answers.into_iter();
     for slot in topics.iter_mut().flat_map(|topic| &mut topic.slots) {

@@ -23,7 +23,7 @@ pub fn of_fetch(context: &ApiContext, version: i16, request: &FetchRequest) -> R
     }
 }
 
-/// The `isolation_level` of Fetch and ListOffsets. An unknown level gets the stricter one.
+/// Parses the `isolation_level` of Fetch and ListOffsets. An unknown level is treated as `read_committed`, the stricter level.
 pub fn isolation(level: i8) -> IsolationLevel {
     match level {
         0 => IsolationLevel::ReadUncommitted,

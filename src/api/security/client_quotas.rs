@@ -167,7 +167,7 @@ pub(crate) fn alter_response(
     AlterClientQuotasResponse::default().with_entries(entries.collect())
 }
 
-/// By entity type. `None` matches every name, and the default.
+/// Maps each entity type in the filter to the name to match. `None` matches every name, including the default entity.
 fn filter_of(components: &[ComponentData]) -> Result<BTreeMap<&str, Option<QuotaName>>, Invalid> {
     let mut parts = Vec::new();
     for component in components {
@@ -202,7 +202,7 @@ fn by_entity_type<T>(parts: Vec<(&str, T)>) -> Result<BTreeMap<&str, T>, Invalid
     Ok(by_type)
 }
 
-/// An address is stored in the one spelling under which connections look it up.
+/// Normalizes an IP address, so that it is stored in the form that connections look up.
 fn name_of(kind: &str, name: Option<&str>) -> Result<QuotaName, Invalid> {
     Ok(match name {
         None => QuotaName::Default,

@@ -44,18 +44,18 @@ const RECHECKS_QUEUED_MAX: usize = 1024;
 /// How often a login whose token names an unknown key looks whether the key set has been reloaded.
 const KEY_RELOAD_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// As in Kafka.
+/// The shortest time between two re-authentications of a connection, as in Kafka.
 const REAUTHENTICATION_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
 /// A session is at most this long, which keeps the arithmetic on times in range.
 const SESSION_MAX: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
 
-/// What all connections of a SASL listener share.
+/// The login state that all connections of a SASL listener share.
 pub struct ListenerLogin {
     pub authenticator: Authenticator,
     pub settings: SaslSettings,
     pub workers: WorkerPool,
-    /// The users of `sasl.scram.initial.users.file`. They count only until the metadata log has had a SCRAM credential.
+    /// The users of `sasl.scram.initial.users.file`. They apply only until the first SCRAM credential is written to the metadata log.
     pub initial_users: OnceLock<Vec<ScramChange>>,
 }
 
@@ -67,7 +67,7 @@ impl ListenerLogin {
     }
 }
 
-/// The text is for the broker's log.
+/// Why a login failed. The messages go to the broker's log.
 #[derive(Debug, thiserror::Error)]
 pub enum LoginError {
     #[error("{0}: {1}")]
@@ -122,9 +122,9 @@ pub struct Session {
 
 enum Exchange {
     Running(Mechanism, ServerLogin),
-    /// The client has been sent this reason. Its next message ends the connection.
+    /// The broker has rejected the token and sent this reason. The client's next message closes the connection.
     TokenRefused(&'static str),
-    /// Kafka reports this in answer to the first SaslAuthenticate.
+    /// The client re-authenticates with another mechanism. As in Kafka, the response to the first SaslAuthenticate reports the error.
     MechanismChanged,
 }
 
@@ -198,7 +198,7 @@ impl Session {
             self.reauthenticated_at = Some(now);
         }
         let out_of_order = Some(LoginError::OutOfOrder(id.key));
-        let turn = match (id.key, self.exchange.take()) {
+        let login_step = match (id.key, self.exchange.take()) {
             (ApiKey::ApiVersions, None) => match decode(request) {
                 Some(body) => {
                     let response = api_versions::handle(context.clone(), body, id.version).await;
@@ -227,7 +227,7 @@ impl Session {
             (key, None) => Some(Turn::closing(LoginError::NotLoggedIn(key))),
             (key, Some(_)) => Some(Turn::closing(LoginError::OutOfOrder(key))),
         };
-        turn.unwrap_or_else(|| Turn::closing(LoginError::Undecodable(id.key)))
+        login_step.unwrap_or_else(|| Turn::closing(LoginError::Undecodable(id.key)))
     }
 
     /// Panics unless [`Self::expects_bare_frame`].
@@ -311,7 +311,7 @@ impl Session {
             }
             Step::Failed(_) if is_salt_outdated => (Answer::Close, Some(LoginError::UsersStored)),
             Step::Failed(failure) => {
-                // Clients match these texts of Kafka's. They do not say whether the user exists.
+                // Clients match on these messages, which are Kafka's. They do not reveal whether the user exists.
                 let reason = match mechanism {
                     Mechanism::Plain => {
                         "Authentication failed: Invalid username or password".into()
@@ -362,7 +362,7 @@ impl Session {
         );
         // A client learns the cluster id only after it has logged in.
         let decoy_seed = image.cluster_id().to_bits().to_be_bytes();
-        // Every mechanism refuses a message of this length, so a queued check keeps no more, and none of a receive buffer.
+        // Truncate to one byte over the limit, which every mechanism rejects. The copy keeps a queued check from pinning a receive buffer.
         let message = message[..message.len().min(ServerLogin::MESSAGE_BYTES_MAX + 1)].to_vec();
         let has_stored_users = image.has_had_scram_credential();
         let run = move || {

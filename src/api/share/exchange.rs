@@ -1,4 +1,4 @@
-//! What ShareFetch and ShareAcknowledge have in common: the session, the acknowledgements and the response.
+//! Code shared by ShareFetch and ShareAcknowledge: the session, the acknowledgements and the response.
 
 use std::collections::BTreeMap;
 use std::ops::Range;

@@ -38,7 +38,7 @@ pub async fn handle(
     };
     let results = context.controller().ask(command).await;
     let mut results = results.map(Vec::into_iter);
-    // Every topic is echoed, the ones that got their partitions too: clients look each up by its name.
+    // The response lists every topic, including those that succeeded, because clients look up each result by name.
     let results = request
         .topics
         .into_iter()
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn asking_only_adds_nothing() {
+    fn validate_only_adds_no_partitions() {
         let context = TestContext::new().with_topic("t", 1);
         let request = CreatePartitionsRequest::default()
             .with_topics(vec![topic("t", 3)])

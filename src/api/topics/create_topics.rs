@@ -19,14 +19,14 @@ use corelog_base::protocol::own_tags::RESTORED_MANIFESTS;
 use corelog_controller::{ControllerCommand, NewTopic, NewTopicLayout};
 use corelog_metadata::Topic;
 
-/// From this version on the answer describes the topic.
+/// The first version whose response has the topic's partition count, replication factor and configs.
 const DETAILS_FROM: i16 = 5;
 
-/// From this version on the answer carries the topic's id.
+/// The first version whose response has the topic id.
 const TOPIC_ID_FROM: i16 = 7;
 
-/// What -1 stands for where a number may be left out.
-const LEFT_OUT: i32 = -1;
+/// The value of an unspecified partition count or replication factor.
+const UNSPECIFIED: i32 = -1;
 
 pub async fn handle(
     context: impl AdminContext,
@@ -91,7 +91,7 @@ pub async fn handle(
     CreateTopicsResponse::default().with_topics(topics.collect())
 }
 
-/// Numbers, or an assignment: not both.
+/// A request may give either a partition count and replication factor, or a replica assignment, but not both.
 fn layout(topic: &CreatableTopic) -> Result<NewTopicLayout, &'static str> {
     if topic.assignments.is_empty() {
         return Ok(NewTopicLayout::Counts {
@@ -99,7 +99,7 @@ fn layout(topic: &CreatableTopic) -> Result<NewTopicLayout, &'static str> {
             replication_factor: topic.replication_factor,
         });
     }
-    if topic.num_partitions != LEFT_OUT || i32::from(topic.replication_factor) != LEFT_OUT {
+    if topic.num_partitions != UNSPECIFIED || i32::from(topic.replication_factor) != UNSPECIFIED {
         return Err(
             "with a replica assignment, the number of partitions and the replication factor must \
              both be -1",
@@ -170,7 +170,7 @@ fn describe(
             .with_configs(Some(settings.collect()));
     }
     if version >= TOPIC_ID_FROM {
-        // A topic that was only asked about has no id.
+        // With `validate_only`, no topic is created, so there is no id.
         result = result.with_topic_id(if validate_only {
             TopicId::ZERO.0
         } else {
@@ -334,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn asking_only_makes_nothing() {
+    fn validate_only_creates_no_topic() {
         let context = TestContext::new();
         let request = CreateTopicsRequest::default()
             .with_topics(vec![topic("a")])

@@ -13,7 +13,7 @@ use crate::text::{message, name_of};
 use corelog_base::model::TopicId;
 use corelog_controller::{ControllerCommand, TopicSelector};
 
-/// From this version on topics are named by name or by id, and answered with both.
+/// From this version on, the request identifies a topic by name or by id, and the response has both.
 const TOPIC_ID_FROM: i16 = 6;
 
 /// From this version on an error comes with a message.
@@ -76,7 +76,7 @@ pub async fn handle(
     DeleteTopicsResponse::default().with_responses(responses.collect())
 }
 
-/// An id that this shard does not know must not reach the controller, which may know it.
+/// Rejects a topic id that this shard does not know. The controller may know the id, and would delete the topic without an ACL check.
 fn authorize(
     context: &impl AdminContext,
     selector: &TopicSelector,
@@ -110,7 +110,7 @@ fn authorize(
     require(Operation::Delete)
 }
 
-/// Either a name or an id.
+/// A topic must be identified by name or by id, but not both.
 fn selector(asked: &DeleteTopicState) -> Result<TopicSelector, &'static str> {
     let id = TopicId(asked.topic_id);
     match &asked.name {

@@ -39,7 +39,7 @@ pub async fn handle(
         None => (String::new(), 0),
     };
     for (name, topic) in asked(&image, &request, &start) {
-        // A cursor's partition counts only in the cursor's topic.
+        // The cursor's partition index applies only to the cursor's topic.
         let first = if name == start { first.max(0) } else { 0 };
         let resource = Resource::Topic(&name);
         if !context.may_quietly(Operation::Describe, resource) {
@@ -64,7 +64,7 @@ fn page_size(asked: i32, limit: usize) -> usize {
     usize::try_from(asked).unwrap_or(0).clamp(1, limit)
 }
 
-/// The topics from `start` on, in the order of their names; `None` where one that was named does not exist.
+/// The requested topics from `start` on, sorted by name. A named topic that does not exist is `None`.
 fn asked<'a>(
     image: &'a MetadataImage,
     request: &'a DescribeTopicPartitionsRequest,
@@ -87,15 +87,15 @@ fn asked<'a>(
 }
 
 struct Page {
-    /// Partitions that still fit.
+    /// The number of partitions that still fit on the page.
     room: usize,
     topics: Vec<DescribeTopicPartitionsResponseTopic>,
     next: Option<Cursor>,
 }
 
 impl Page {
-    /// Adds the topic's partitions from `first` up as far as they fit. If they do not all fit, the page is full, and the cursor
-    /// says where the next one begins.
+    /// Adds as many of the topic's partitions as fit, starting at `first`. If some do not fit, the page is full, and the cursor points to the
+    /// start of the next page.
     fn add(&mut self, gate: &impl Gate, topic: &Topic, first: i32, nodes: &Nodes) -> bool {
         let remaining = (topic.partition_count() - first).max(0) as usize;
         let taken = remaining.min(self.room);
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cursor_at_a_topic_that_is_gone_goes_on_behind_it() {
+    fn a_cursor_at_a_deleted_topic_continues_with_the_next_topic() {
         let (found, _) = page(&context(), request(&[], 2000, Some(("aa", 7))));
         assert_eq!(found, rows(&[("b", &[0, 1, 2]), ("c", &[0])]));
         let (found, _) = page(&context(), request(&[], 2000, Some(("b", -9))));
@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn named_topics_come_sorted_and_unknown_ones_say_so() {
+    fn named_topics_are_sorted_and_unknown_topics_get_an_error() {
         let names = ["c", "nope", "a", "no/name", "a"];
         let response = run(handle(context(), request(&names, 2000, None), 0));
         let found: Vec<_> = response

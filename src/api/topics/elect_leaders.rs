@@ -14,11 +14,12 @@ use corelog_base::model::{PartitionIndex, TopicPartition};
 use corelog_controller::{ControllerCommand, Election, ElectionError, NotStored};
 use corelog_io::executor;
 
-/// How long leaders have to hand over, unless the request allows less, and how often that is looked at. After it: REQUEST_TIMED_OUT.
-const HAND_OVER_AWAITED: Duration = Duration::from_secs(10);
-const LOOK_EACH: Duration = Duration::from_millis(10);
+/// The longest wait for leadership transfers, and the polling interval. The request's timeout can shorten the wait. A transfer that takes
+/// longer gets REQUEST_TIMED_OUT.
+const TRANSFER_WAIT_MAX: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Without topics: all partitions that need it.
+/// A request without topics applies to all partitions that need an election.
 pub async fn handle(
     context: impl AdminContext,
     request: ElectLeadersRequest,
@@ -58,7 +59,7 @@ pub async fn handle(
     let known = asked
         .iter()
         .flat_map(|(name, indexes)| indexes.iter().filter_map(|it| id_of(name, *it)));
-    let awaited = HAND_OVER_AWAITED.min(Duration::from_millis(request.timeout_ms.max(0) as u64));
+    let awaited = TRANSFER_WAIT_MAX.min(Duration::from_millis(request.timeout_ms.max(0) as u64));
     let outcomes = elect(&context, election, known.collect(), awaited).await;
     let topics = asked.into_iter().map(|(name, indexes)| {
         let results = indexes.into_iter().filter_map(|index| {
@@ -100,18 +101,18 @@ async fn elect(
         .await
         .unwrap_or_else(|_| vec![Err(NotStored::Unconfirmed.into()); ids.len()]);
     let mut outcomes: BTreeMap<_, _> = ids.into_iter().zip(results).collect();
-    let handed_over = async {
+    let transferred = async {
         for id in outcomes.keys() {
             while context
                 .image()
                 .partition(*id)
                 .is_some_and(|it| it.successor.is_some())
             {
-                executor::sleep(LOOK_EACH).await;
+                executor::sleep(POLL_INTERVAL).await;
             }
         }
     };
-    let _late = executor::timeout(awaited, handed_over).await;
+    let _late = executor::timeout(awaited, transferred).await;
     for (id, outcome) in outcomes
         .iter_mut()
         .filter(|(_, it)| it.is_ok() && election == Election::Preferred)

@@ -27,7 +27,7 @@ pub async fn handle(
             .filter_map(|topic| ongoing(topic, 0..topic.partition_count()))
             .collect(),
         Some(named) => {
-            // Each partition is listed once, so that repetition in the request cannot inflate the response.
+            // Each partition is listed once, so that repetition in the request cannot enlarge the response.
             let mut wanted: BTreeMap<&str, BTreeSet<i32>> = BTreeMap::new();
             for topic in named {
                 let indexes = wanted.entry(topic.name.as_str()).or_default();

@@ -13,7 +13,7 @@ use crate::context::ApiContext;
 use corelog_base::model::{ProducerEpoch, ProducerId, TransactionalId};
 use corelog_coordinator::transaction::{InitRequest, Producer, TransactionRequest};
 
-/// From this version on a producer may name the id and epoch that it has.
+/// The first version in which a producer may send its current id and epoch.
 const PRESENT_ID_FROM: i16 = 3;
 
 const PRODUCER_FENCED_FROM: i16 = 4;
@@ -72,7 +72,7 @@ async fn init_idempotent(
     }
 }
 
-/// The id and epoch that the producer has already: both or neither.
+/// The producer's current id and epoch. The request must have both or neither.
 fn present_id(
     request: &InitProducerIdRequest,
     version: i16,
@@ -89,8 +89,8 @@ fn present_id(
     }
 }
 
-/// Whether the next epoch of an id can be given: it was handed out once, and it has epochs left. Otherwise the producer starts
-/// again with a new id. The highest epoch is never given, so that there is always one to fence with.
+/// Whether the producer can keep its id with a bumped epoch: the id was allocated, and its epochs are not exhausted. Otherwise the producer
+/// gets a new id. The highest epoch is never assigned, because it is reserved for fencing.
 fn can_bump(id: ProducerId, epoch: ProducerEpoch, next_id: ProducerId) -> bool {
     id.is_some() && id < next_id && (0..i16::MAX - 1).contains(&epoch.0)
 }
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn every_version_gives_an_id_of_its_own() {
+    fn every_version_allocates_a_distinct_id() {
         let context = TestContext::new();
         for version in 0..=5 {
             assert_eq!(
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn an_id_that_was_given_gets_its_next_epoch() {
+    fn an_allocated_id_gets_its_next_epoch() {
         let context = TestContext::new();
         let (_, id, _) = ask(&context, present(-1, -1), 5);
         assert_eq!(ask(&context, present(id, 0), 3), (0, id, 1));
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn an_id_that_was_never_given_is_replaced() {
+    fn an_id_that_was_never_allocated_is_replaced() {
         let context = TestContext::new();
         assert_eq!(ask(&context, present(123_456, 3), 5), (0, 0, 0));
     }

@@ -48,7 +48,7 @@ pub fn dispatch(
     })
 }
 
-/// If one coordinator cannot answer, the response has its error beside the ids of the others.
+/// If a coordinator fails, the response has its error code and the transactional ids of the other coordinators.
 async fn list_matching(
     context: &ApiContext,
     request: &ListTransactionsRequest,

@@ -16,19 +16,19 @@ use corelog_coordinator::transaction::{
 use corelog_metadata::{ClusterLevel, MetadataImage};
 use corelog_shard::command::{Command, TransactionItem, TransactionReply};
 
-/// The refusal below the cluster level of transactions. Every client takes this code as final. With COORDINATOR_NOT_AVAILABLE some would
-/// retry for a minute and others forever.
+/// The error while the cluster level is too low for transactions. Every client treats this code as fatal. With COORDINATOR_NOT_AVAILABLE,
+/// some clients would retry for a minute and others forever.
 pub const LEVEL_TOO_LOW: (ResponseError, &str) = (
     ResponseError::TransactionalIdAuthorizationFailed,
     "transactions need cluster level 3: upgrade all nodes, and remove cluster.level.pin",
 );
 
-/// An older node could lead a partition, and would not understand its markers.
+/// Whether the cluster level allows transactions. Below that level, an older node could lead a partition and not understand its markers.
 pub fn are_available(image: &MetadataImage) -> bool {
     image.level().allows(ClusterLevel::Security)
 }
 
-/// Asks the coordinator of the request's id, now.
+/// Sends the request to the coordinator of its transactional id immediately.
 pub fn ask(
     context: &ApiContext,
     request: TransactionRequest,
@@ -37,7 +37,7 @@ pub fn ask(
     async move { replies.await.remove(0) }
 }
 
-/// The replies have the order of the requests.
+/// Like `ask`, for several requests. The replies are in request order.
 pub fn ask_each(
     context: &ApiContext,
     requests: Vec<TransactionRequest>,

@@ -31,7 +31,7 @@ pub fn dispatch(
     id: RequestId,
     request: TxnOffsetCommitRequest,
 ) -> PendingReply {
-    let (mut response, offsets) = sort_out(context, &context.shard.committed_image(), &request);
+    let (mut response, offsets) = split_commit(context, &context.shard.committed_image(), &request);
     let answer = (!offsets.is_empty()).then(|| {
         let commit = commit_of(&request, offsets, id.version);
         ask(context, &commit.group.clone(), GroupRequest::Commit(commit))
@@ -46,7 +46,7 @@ pub fn dispatch(
 }
 
 /// Returns a response in which denied and unknown partitions have their error, and the offsets of the other partitions.
-fn sort_out(
+fn split_commit(
     gate: &impl Gate,
     image: &MetadataImage,
     request: &TxnOffsetCommitRequest,
@@ -115,7 +115,7 @@ fn commit_of(
     }
 }
 
-/// Gives the coordinator's results to the partitions that have no error yet.
+/// Copies the coordinator's results into the partitions that have no error yet.
 fn fill(response: &mut TxnOffsetCommitResponse, reply: GroupReply, version: i16) {
     let mut is_over_limit = false;
     let partitions = response
@@ -176,7 +176,7 @@ mod tests {
             .with_partitions(partitions.into());
         let request = TxnOffsetCommitRequest::default().with_topics(vec![topic]);
         let context = TestContext::new().with_topic("t", 2);
-        let (mut response, offsets) = sort_out(&context, &context.image(), &request);
+        let (mut response, offsets) = split_commit(&context, &context.image(), &request);
         assert_eq!(offsets.len(), 2);
         fill(&mut response, reply, version);
         codes(&read_back(&response, version))

@@ -7,7 +7,7 @@ use clap::Args;
 use crate::cli::cluster_arguments::ClusterArguments;
 use crate::cli::exit::CliError;
 use crate::cli::registry::{Parts, Registry, RegistryFlag};
-use crate::cli::tell;
+use crate::cli::print_notice;
 use corelog_base::record::records::Record;
 use corelog_client::metadata::TopicPartition;
 use corelog_registry::CallError;
@@ -105,7 +105,7 @@ impl Decoding {
             Err(Failure::NoSchema(_)) if part == Part::Key && self.parts.is_none() => {}
             Err(Failure::NoSchema(reason) | Failure::Undecodable(reason)) => {
                 self.failure_count += 1;
-                tell(&format!(
+                print_notice(&format!(
                     "cannot decode the {part} at offset {} of {at}: {reason}",
                     record.offset
                 ));

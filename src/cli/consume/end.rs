@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::cli::tell;
+use crate::cli::print_notice;
 use crate::cli::time::now;
 use corelog_base::model::{Offset, TimestampMs};
 use corelog_client::cluster::Cluster;
@@ -19,7 +19,7 @@ pub(super) struct Until {
     pub(super) time: Option<TimestampMs>,
 }
 
-/// The first offset of each partition that is not printed, as far as it is known.
+/// The exclusive end offset of each partition whose end is known.
 #[derive(Debug)]
 pub(super) struct Ends {
     until: Until,
@@ -37,7 +37,7 @@ impl Ends {
         }
     }
 
-    /// Starts again with these partitions.
+    /// Resets the end offsets for a new set of partitions.
     pub(super) fn begin(
         &mut self,
         cluster: &mut Cluster,
@@ -59,7 +59,7 @@ impl Ends {
             self.lower(&name, offset);
             if self.offsets[&name] > log_end && self.until.time.is_none() && !is_reported {
                 is_reported = true;
-                tell(&format!(
+                print_notice(&format!(
                     "{name} ends at offset {log_end}; waiting until it reaches {offset} (--until-end does not wait)"
                 ));
             }
@@ -67,7 +67,7 @@ impl Ends {
         Ok(())
     }
 
-    /// Once the end time has passed, a partition without a record that new ends at its high watermark.
+    /// Looks up the offsets for the end time once it has passed. A partition with no record at or after that time ends at its high watermark.
     pub(super) fn resolve_time(
         &mut self,
         cluster: &mut Cluster,
@@ -103,7 +103,7 @@ impl Ends {
     }
 
     pub(super) fn are_all_reached(&self, positions: &BTreeMap<TopicPartition, Offset>) -> bool {
-        // A group member without partitions has only the time to wait for.
+        // A group member without partitions must keep running until the end time has passed.
         let is_bounded = self.until.log_end
             || self.until.offset.is_some()
             || self.until.time.is_some() && (self.pending_time.is_none() || !positions.is_empty());

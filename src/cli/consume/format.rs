@@ -7,7 +7,7 @@ use corelog_base::record::records::Record;
 
 use corelog_client::metadata::TopicPartition;
 
-/// What is printed of a record.
+/// A parsed `--format` string.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct RecordFormat(Vec<Piece>);
 
@@ -81,7 +81,7 @@ fn unknown(mark: char, letter: Option<char>) -> String {
 }
 
 impl RecordFormat {
-    /// Keys and values are written as they are; what is null is written as `null`.
+    /// Writes keys and values as raw bytes. The argument `null` is the text for a null field.
     pub(super) fn write(
         &self,
         null: &str,
@@ -124,7 +124,7 @@ mod tests {
     use corelog_base::record::records::RecordReader;
 
     #[test]
-    fn each_part_of_a_record_has_its_mark() {
+    fn each_record_field_has_a_placeholder() {
         let headers = [("h", Some(&b"1"[..])), ("i", None)];
         let batch = BatchBuilder::new()
             .record_with_headers(TimestampMs(77), Some(b"key"), Some(b"value"), &headers)
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_mark_is_refused() {
+    fn an_unknown_placeholder_is_rejected() {
         for wrong in ["%x", "%", "\\q", "a\\"] {
             assert!(wrong.parse::<RecordFormat>().is_err(), "{wrong}");
         }

@@ -23,12 +23,12 @@ pub(super) enum Format {
     Json,
     Text {
         format: RecordFormat,
-        /// What stands for a key, value or header that is null.
+        /// The text to print for a null key, value or header.
         null: String,
     },
 }
 
-/// Where records are printed.
+/// Prints records to a buffered stdout.
 pub(super) struct Output {
     out: BufWriter<Stdout>,
     is_terminal: bool,
@@ -50,7 +50,7 @@ impl Output {
         }
     }
 
-    /// False: it is of no use to go on. `flush` says why.
+    /// Returns false if the caller should stop consuming. `flush` then returns the reason.
     pub(super) fn write(
         &mut self,
         at: &TopicPartition,
@@ -116,19 +116,19 @@ impl Output {
         self.decoding.as_ref().map_or(0, Decoding::failure_count)
     }
 
-    /// Whether the reader of a pipe has closed it, so that nobody sees what comes.
+    /// Whether stdout is a pipe that its reader has closed.
     pub(super) fn is_abandoned(&self) -> bool {
         let mut stdout = [PollFd::new(self.out.get_ref(), PollFlags::empty())];
         let at_once = Timespec {
             tv_sec: 0,
             tv_nsec: 0,
         };
-        // What poll(2) always reports: the other end of a pipe is gone.
+        // poll(2) reports POLLERR for a pipe without a reader, even if no events are requested.
         poll(&mut stdout, Some(&at_once)).is_ok_and(|ready| ready > 0)
             && stdout[0].revents().contains(PollFlags::ERR)
     }
 
-    /// Hands on all that was written. False: the reader has seen enough.
+    /// Flushes stdout. Returns false if the reader has closed the pipe.
     pub(super) fn flush(&mut self) -> Result<bool, CliError> {
         let flushed = match self.error.take() {
             Some(error) => Err(error),
@@ -185,7 +185,7 @@ fn with_decoded(document: Value, decoded: [Option<Decoded>; 2]) -> String {
     format!("{{{}}}", fields.join(","))
 }
 
-/// A string; where the bytes are no UTF-8, an object with them in base64, so that the two cannot be confused.
+/// Converts bytes to a JSON string. Invalid UTF-8 becomes an object with the bytes in base64, so that it cannot be mistaken for text.
 fn text(bytes: Option<&[u8]>) -> Value {
     match bytes.map(|bytes| (bytes, std::str::from_utf8(bytes))) {
         None => Value::Null,
@@ -203,7 +203,7 @@ mod tests {
     use corelog_base::record::records::RecordReader;
 
     #[test]
-    fn a_document_tells_null_text_and_bytes_apart() {
+    fn json_output_distinguishes_null_text_and_bytes() {
         let headers = [("h", None)];
         let batch = BatchBuilder::new()
             .record_with_headers(TimestampMs(5), None, Some(&[0xff, 0]), &headers)

@@ -6,7 +6,7 @@ use corelog_client::cluster::Cluster;
 use corelog_client::outage::Outage;
 
 use super::super::exit::CliError;
-use super::super::tell;
+use super::super::print_notice;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Attempt {
@@ -32,7 +32,7 @@ pub(super) fn retry<T>(
             };
             outage.bear(cluster, error, |error| {
                 let limit_s = outage_limit.as_secs_f64();
-                tell(&format!("{error}; retrying for up to {limit_s} s"));
+                print_notice(&format!("{error}; retrying for up to {limit_s} s"));
             })?;
             attempt = Attempt::Retry;
         }
@@ -40,7 +40,7 @@ pub(super) fn retry<T>(
     match result {
         Ok(done) => {
             if outage.end() {
-                tell("the cluster is reachable again");
+                print_notice("the cluster is reachable again");
             }
             Ok(Some(done))
         }

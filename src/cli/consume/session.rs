@@ -13,14 +13,14 @@ use corelog_client::metadata::TopicPartition;
 use corelog_client::offsets::OffsetAt;
 
 use super::super::exit::CliError;
-use super::super::tell;
+use super::super::print_notice;
 use super::end::{Ends, Until};
 use super::filter::Filter;
 use super::output::Output;
 use super::retry::{Attempt, retry};
 use super::start::Start;
 
-/// How long a fetch waits for records, and so the longest that a heartbeat waits.
+/// How long a fetch waits for records. This is also the longest that a fetch can delay a heartbeat.
 pub(super) const FETCH_WAIT: Duration = Duration::from_millis(500);
 
 /// After a signal, how long the last commit may take.
@@ -35,7 +35,7 @@ const COMMIT_INTERVAL: Duration = Duration::from_secs(5);
 const NOT_COMMITTED: &str =
     "the last printed records were not committed, so the group will read them again";
 
-/// When it ends by itself.
+/// The conditions under which the command exits without a signal.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Bounds {
     pub(super) records_max: Option<u64>,
@@ -54,7 +54,7 @@ pub(super) struct Timeouts {
     pub(super) join: Duration,
 }
 
-/// Reading from the beginning to the end that was asked for.
+/// One run of `corelog consume`, from the start position to the exit condition.
 pub(super) struct Session {
     start: Start,
     bounds: Bounds,
@@ -65,16 +65,16 @@ pub(super) struct Session {
     /// The positions at the last commit, or at the start of the generation.
     committed: BTreeMap<TopicPartition, Offset>,
     ends: Ends,
-    /// In which order the next fetch asks the partitions: those that gave records go to the end.
-    in_turn: Vec<TopicPartition>,
+    /// The order of the partitions in the next fetch. Partitions that returned records move to the end, so that none starves.
+    fetch_order: Vec<TopicPartition>,
     record_count: u64,
     newest: Instant,
 }
 
-/// Whether there is more to be read.
+/// Whether the fetch loop continues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Turn {
-    GoOn,
+enum Flow {
+    Continue,
     End,
 }
 
@@ -95,7 +95,7 @@ impl Session {
             committed: BTreeMap::new(),
             positions: BTreeMap::new(),
             ends: Ends::new(bounds.until),
-            in_turn: Vec::new(),
+            fetch_order: Vec::new(),
             record_count: 0,
             newest: Instant::now(),
         }
@@ -110,17 +110,17 @@ impl Session {
         cluster: &mut Cluster,
         partitions: &[TopicPartition],
     ) -> Result<(), CliError> {
-        let begun = self.outlast(cluster, |session, cluster| {
+        let begun = self.retry_through_outage(cluster, |session, cluster| {
             let positions = session.start.positions(cluster, partitions)?;
             Ok(session.begin(cluster, positions)?)
         })?;
         if begun.is_some() {
-            while self.outlast(cluster, Self::turn)? == Some(Turn::GoOn) {}
+            while self.retry_through_outage(cluster, Self::poll_once)? == Some(Flow::Continue) {}
         }
         Ok(())
     }
 
-    /// Reads what the group gives this member, and commits what is printed: what is printed and not committed when it is killed comes again.
+    /// Consumes the partitions that the group assigns, and commits the printed records. After a kill, uncommitted records are delivered again.
     pub(super) fn run_as_member(
         &mut self,
         cluster: &mut Cluster,
@@ -138,11 +138,11 @@ impl Session {
         cluster.wait().restart(limit, LEAVE_GRACE);
         let left = membership.leave(cluster);
         if !ended? {
-            tell(NOT_COMMITTED);
+            print_notice(NOT_COMMITTED);
         }
         match left {
             Err(error) if cluster.wait().is_interrupted() => {
-                tell(&format!("stopped without leaving the group: {error}"));
+                print_notice(&format!("stopped without leaving the group: {error}"));
                 Ok(())
             }
             left => Ok(left?),
@@ -163,11 +163,11 @@ impl Session {
         }
         joined?;
         loop {
-            let begun = self.outlast(cluster, |session, cluster| {
+            let begun = self.retry_through_outage(cluster, |session, cluster| {
                 let positions = session.committed(cluster, membership)?;
                 Ok(session.begin(cluster, positions)?)
             })?;
-            if begun.is_none() || self.generation(cluster, membership)? == Turn::End {
+            if begun.is_none() || self.generation(cluster, membership)? == Flow::End {
                 return Ok(());
             }
             cluster.wait().restart(self.timeouts.join, Duration::ZERO);
@@ -185,42 +185,42 @@ impl Session {
         &mut self,
         cluster: &mut Cluster,
         membership: &mut Membership,
-    ) -> Result<Turn, CliError> {
+    ) -> Result<Flow, CliError> {
         if self.positions.is_empty() && !self.is_at_end() {
             let group = membership.group();
-            tell(&format!(
+            print_notice(&format!(
                 "group '{group}' assigned no partition to this member; waiting for a rebalance"
             ));
         }
         let mut commit_at = Instant::now() + COMMIT_INTERVAL;
         loop {
-            if self.outlast(cluster, Self::turn)? != Some(Turn::GoOn) {
-                return Ok(Turn::End);
+            if self.retry_through_outage(cluster, Self::poll_once)? != Some(Flow::Continue) {
+                return Ok(Flow::End);
             }
             let Some(standing) =
-                self.outlast(cluster, |_, cluster| Ok(membership.heartbeat(cluster)?))?
+                self.retry_through_outage(cluster, |_, cluster| Ok(membership.heartbeat(cluster)?))?
             else {
-                return Ok(Turn::End);
+                return Ok(Flow::End);
             };
             if standing == Standing::Holds && Instant::now() < commit_at {
                 continue;
             }
             let is_committed = self.commit(cluster, membership, Duration::ZERO)?;
             if cluster.wait().is_interrupted() {
-                return Ok(Turn::End);
+                return Ok(Flow::End);
             }
             if !is_committed {
-                tell(NOT_COMMITTED);
+                print_notice(NOT_COMMITTED);
             }
             self.committed.clone_from(&self.positions);
             if !is_committed || standing == Standing::MustRejoin {
-                return Ok(Turn::GoOn);
+                return Ok(Flow::Continue);
             }
             commit_at = Instant::now() + COMMIT_INTERVAL;
         }
     }
 
-    /// Commits what was printed since the last commit. False: the group has moved on, or a signal came more than `grace` ago.
+    /// Commits the records printed since the last commit. Returns false if the member must rejoin, or if a signal came more than `grace` ago.
     fn commit(
         &mut self,
         cluster: &mut Cluster,
@@ -239,8 +239,8 @@ impl Session {
         Ok(standing == Some(Standing::Holds))
     }
 
-    /// Retries a step for as long as an outage may last. None: a signal came.
-    fn outlast<T>(
+    /// Retries a step until the outage timeout expires. Returns `None` after a signal.
+    fn retry_through_outage<T>(
         &mut self,
         cluster: &mut Cluster,
         step: impl FnMut(&mut Self, &mut Cluster) -> Result<T, CliError>,
@@ -249,7 +249,7 @@ impl Session {
         self.retry(cluster, step)
     }
 
-    /// Retries a step within the limit that the cluster's `Wait` has now. None: a signal came.
+    /// Retries a step within the current limit of the cluster's `Wait`. Returns `None` after a signal.
     fn retry<T>(
         &mut self,
         cluster: &mut Cluster,
@@ -264,7 +264,7 @@ impl Session {
         })
     }
 
-    /// Where the group goes on; where it has committed nothing, the start.
+    /// The committed offset of each assigned partition, or the start position if the group has not committed an offset.
     fn committed(
         &self,
         cluster: &mut Cluster,
@@ -286,8 +286,8 @@ impl Session {
         cluster: &mut Cluster,
         positions: BTreeMap<TopicPartition, Offset>,
     ) -> Result<(), ClientError> {
-        self.in_turn = positions.keys().cloned().collect();
-        self.ends.begin(cluster, &self.in_turn)?;
+        self.fetch_order = positions.keys().cloned().collect();
+        self.ends.begin(cluster, &self.fetch_order)?;
         self.committed.clone_from(&positions);
         self.positions = positions;
         self.newest = Instant::now();
@@ -319,29 +319,29 @@ impl Session {
         is_full || is_behind_ends || is_idle || self.output.is_abandoned()
     }
 
-    /// One fetch and its records.
-    fn turn(&mut self, cluster: &mut Cluster) -> Result<Turn, CliError> {
-        self.ends.resolve_time(cluster, &self.in_turn)?;
+    /// Fetches once and prints the records.
+    fn poll_once(&mut self, cluster: &mut Cluster) -> Result<Flow, CliError> {
+        self.ends.resolve_time(cluster, &self.fetch_order)?;
         if self.is_at_end() || cluster.wait().is_interrupted() {
-            return Ok(Turn::End);
+            return Ok(Flow::End);
         }
         if self.positions.is_empty() {
             // A member without partitions waits for the group to change.
             std::thread::sleep(FETCH_WAIT);
-            return Ok(Turn::GoOn);
+            return Ok(Flow::Continue);
         }
         // A partition that has ended would answer every fetch at once with the same records.
-        self.in_turn
+        self.fetch_order
             .retain(|at| !self.ends.is_reached(at, self.positions[at]));
         let wait = FETCH_WAIT
             .min(self.timeouts.request / 2)
             .min(self.bounds.idle_timeout.unwrap_or(FETCH_WAIT));
-        let fetched = match cluster.fetch_with_delay(&self.positions, &self.in_turn, wait) {
+        let fetched = match cluster.fetch_with_delay(&self.positions, &self.fetch_order, wait) {
             Err(error) if is_out_of_range(&error) => {
                 self.move_into_range(cluster, error)?;
-                return Ok(Turn::GoOn);
+                return Ok(Flow::Continue);
             }
-            // A partition that keeps failing is an outage once the others have nothing more to give.
+            // A failing partition counts as an outage only once the other partitions return no records.
             Ok((fetched, Some(delay))) if fetched.iter().all(Fetched::is_empty) => {
                 return Err(delay.into());
             }
@@ -352,8 +352,8 @@ impl Session {
             .filter(|part| !part.is_empty())
             .map(|part| part.at.clone())
             .collect();
-        // A stable sort: the others keep their places.
-        self.in_turn.sort_by_key(|at| gave.contains(at));
+        // The sort is stable, so the partitions without records keep their order.
+        self.fetch_order.sort_by_key(|at| gave.contains(at));
         let mut reached = Vec::new();
         for part in fetched {
             let (ends, filter) = (&mut self.ends, &self.filter);
@@ -376,7 +376,7 @@ impl Session {
                     false => ControlFlow::Break(()),
                 }
             })?;
-            // The record that was one too many is not passed.
+            // The record that exceeded the limit was not printed, so the position must not move past it.
             let position = match is_over {
                 true => Offset(position.0 - 1),
                 false => position,
@@ -384,14 +384,14 @@ impl Session {
             reached.push((part.at, position));
         }
         if !self.output.flush()? {
-            return Ok(Turn::End);
+            return Ok(Flow::End);
         }
-        // Only now: what was not handed on is not to be committed.
+        // Advance the positions only after the flush, so that unprinted records are never committed.
         self.positions.extend(reached);
-        Ok(Turn::GoOn)
+        Ok(Flow::Continue)
     }
 
-    /// Records that were to be read have been deleted, or there never were as many: goes on at the nearest that there is.
+    /// Handles OFFSET_OUT_OF_RANGE: moves each position that is outside its partition's log to the nearest valid offset.
     fn move_into_range(
         &mut self,
         cluster: &mut Cluster,
@@ -406,7 +406,7 @@ impl Session {
             let end = ends[at].unwrap_or(start);
             let nearest = (*position).clamp(start, end.max(start));
             if nearest != *position {
-                tell(&format!(
+                print_notice(&format!(
                     "{at} has no offset {position}; continuing at offset {nearest}"
                 ));
                 *position = nearest;

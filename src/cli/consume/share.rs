@@ -7,7 +7,7 @@ use corelog_client::cluster::Cluster;
 use corelog_client::share::{Delivery, ShareConsumer};
 
 use super::super::exit::CliError;
-use super::super::tell;
+use super::super::print_notice;
 use super::output::Output;
 use super::retry::{Attempt, retry};
 use super::session::{Bounds, FETCH_WAIT, LEAVE_GRACE, Timeouts};
@@ -58,7 +58,7 @@ impl<'a> ShareSession<'a> {
         ended?;
         // All records are acknowledged, and the coordinator removes a silent member.
         if let Err(error) = left {
-            tell(&format!("stopped without leaving the group: {error}"));
+            print_notice(&format!("stopped without leaving the group: {error}"));
         }
         Ok(())
     }
@@ -133,7 +133,7 @@ impl<'a> ShareSession<'a> {
             .wait()
             .restart(self.timeouts.request, ACKNOWLEDGE_GRACE);
         if let Err(error) = self.consumer.acknowledge(cluster, delivery) {
-            tell(&format!(
+            print_notice(&format!(
                 "the group may deliver the last printed records again: {error}"
             ));
         }

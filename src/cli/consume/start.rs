@@ -3,20 +3,20 @@
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
-use crate::cli::tell;
+use crate::cli::print_notice;
 use corelog_base::model::{Offset, TimestampMs};
 use corelog_client::cluster::Cluster;
 use corelog_client::error::ClientError;
 use corelog_client::metadata::TopicPartition;
 use corelog_client::offsets::OffsetAt;
 
-/// Where in each partition reading begins.
+/// The position at which consuming starts in each partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Start {
     Earliest,
     Latest,
     Offset(Offset),
-    /// So many before the end.
+    /// This many offsets before the end of the partition.
     Last(i64),
     Time(TimestampMs),
 }
@@ -64,7 +64,7 @@ impl Start {
             match self {
                 Self::Earliest | Self::Latest | Self::Time(_) => found,
                 Self::Offset(offset) if offset > end => {
-                    tell(&format!(
+                    print_notice(&format!(
                         "{at} ends at offset {end}, before {offset}; starting at {end}"
                     ));
                     end
@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_start_is_a_word_an_offset_or_how_many_before_the_end() {
+    fn a_start_is_a_keyword_an_offset_or_a_distance_from_the_end() {
         assert_eq!("latest".parse(), Ok(Start::Latest));
         assert_eq!("17".parse(), Ok(Start::Offset(Offset(17))));
         assert_eq!("-5".parse(), Ok(Start::Last(5)));

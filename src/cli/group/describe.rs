@@ -152,7 +152,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     #[test]
-    fn lag_is_told_for_the_group_each_member_and_each_partition() {
+    fn lag_is_shown_for_the_group_each_member_and_each_partition() {
         let at = |topic: &str, partition| TopicPartition::new(topic, partition);
         let group = Group {
             group: "billing".to_owned(),

@@ -11,16 +11,16 @@ use corelog_client::share::{self, Totals};
 
 use super::super::exit::{CliError, Outcome};
 use super::super::table::{Align, Table};
-use super::super::{print, tell, to_json};
+use super::super::{print, print_notice, to_json};
 use super::{ListArguments, number};
 
 /// A group, as `corelog group list --json` prints it.
 #[derive(Debug, Serialize)]
 struct Listed {
     group: String,
-    /// Empty where the broker is too old to tell.
+    /// Empty if the broker is too old to report the state.
     state: String,
-    /// `classic`, `consumer` or `share`; empty where the broker is too old to tell.
+    /// `classic`, `consumer` or `share`. Empty if the broker is too old to report the type.
     #[serde(rename = "type")]
     group_type: String,
     protocol_type: String,
@@ -75,7 +75,7 @@ pub(super) fn run(arguments: &ListArguments) -> Result<Outcome, CliError> {
     Ok(Outcome::Done)
 }
 
-/// The list is of use without the lag, so an error only leaves the lag unknown and is reported on stderr.
+/// The list is useful without the lag, so an error only leaves the lag unknown and is reported on stderr.
 fn add_lag(cluster: &mut Cluster, listed: &mut [Listed]) {
     let mut first_error = None;
     let mut committed = BTreeMap::new();
@@ -107,6 +107,6 @@ fn add_lag(cluster: &mut Cluster, listed: &mut [Listed]) {
         Err(error) => first_error = first_error.or(Some(error)),
     }
     if let Some(error) = first_error {
-        tell(&format!("the lag of some groups is unknown: {error}"));
+        print_notice(&format!("the lag of some groups is unknown: {error}"));
     }
 }

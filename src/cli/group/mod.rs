@@ -141,7 +141,7 @@ struct TargetArguments {
     shift_by: Option<i64>,
 }
 
-/// Where in each partition a group is to go on.
+/// The offset to which a group is reset in each partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Target {
     Earliest,

@@ -19,23 +19,23 @@ use super::super::table::{Align, Table};
 use super::super::{print, to_json};
 use super::{ResetArguments, Target};
 
-/// Where a partition's group stands and where it is to go on, as `corelog group reset-offsets --json` prints it.
+/// A partition's current and new committed offset, as `corelog group reset-offsets --json` prints them.
 #[derive(Debug, PartialEq, Eq, Serialize)]
 struct Move {
     topic: String,
     partition: i32,
-    /// `null`: it has committed nothing.
+    /// `null` if the group has no committed offset.
     current: Option<i64>,
     new: i64,
 }
 
-/// What a partition holds and what the group has committed for it.
+/// A partition's offset range, and the group's committed offset in it.
 #[derive(Clone, Copy, Debug)]
 struct Span {
     start: Offset,
     end: Offset,
     committed: Option<Offset>,
-    /// The first record that is not older than the wanted time, where one is wanted and there is one.
+    /// The offset of the first record at or after `--to-time`. `None` without that flag, or if there is no such record.
     at_time: Option<Offset>,
 }
 
@@ -156,7 +156,7 @@ fn moves(
         .collect::<Result<Vec<_>, CliError>>()
 }
 
-/// Always an offset of the partition, or the one behind its last; none: there is nothing to shift.
+/// Returns the new offset, clamped to the partition's start and end offsets. Returns `None` for a shift without a committed offset.
 fn goal(target: Target, span: Span) -> Option<Offset> {
     let wanted = match target {
         Target::Earliest => span.start,
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_there_is_the_end_and_nothing_committed_cannot_be_shifted() {
+    fn a_missing_offset_resets_to_the_end_and_a_shift_needs_a_committed_offset() {
         let span = Span {
             committed: None,
             at_time: None,

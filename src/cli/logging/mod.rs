@@ -30,7 +30,7 @@ use output::Output;
 use queue::LineQueue;
 use rate_limit::RateLimit;
 
-/// Text that may wait for stderr. Further lines are dropped and counted.
+/// The most bytes that may be queued for stderr. Further lines are dropped and counted.
 const QUEUE_BYTES_MAX: usize = 1024 * 1024;
 
 /// How long an exit or a panic waits for the queue to be written. Lines still queued then are lost.
@@ -79,7 +79,7 @@ pub(super) fn start(format: LogFormat) {
     let rate_limit = RATE_LIMIT.get().filter(|_| !is_debugging).cloned();
     let logs = tracing_subscriber::fmt()
         .with_env_filter(filter)
-        // It would report them with `eprintln!`, which blocks or panics.
+        // The subscriber would report its own errors with `eprintln!`, which can block or panic.
         .log_internal_errors(false)
         .with_writer(move || QueueWriter(format));
     match format {
@@ -149,7 +149,7 @@ fn write_lines(rate_limit: &RateLimit) {
             if output.write_line(line).is_err() {
                 return LOG_LINES_DROPPED.increment();
             }
-            // Only once the output works and the queue has room, or the report would be dropped too.
+            // Report drops only once the output works and the queue has room. Otherwise the report would be dropped too.
             let drops = LOG_LINES_DROPPED.get();
             if is_last && drops > reported_drops {
                 tracing::warn!(
@@ -166,7 +166,7 @@ fn write_lines(rate_limit: &RateLimit) {
     }
 }
 
-/// The formatter passes each event in one call.
+/// Queues each write as one log line. This relies on the formatter writing each event in a single call.
 struct QueueWriter(LogFormat);
 
 impl Write for QueueWriter {
@@ -198,7 +198,7 @@ mod tests {
     /// Set in the processes that the tests below start: how many lines to log before the panic.
     const CHILD: &str = "CORELOG_TEST_LINES_BEFORE_PANIC";
 
-    /// Not a test of its own: a shard logs, prints the number of dropped lines, and panics when stdin is closed.
+    /// Not a real test: in this child process, a shard logs, prints the number of dropped lines, and panics when stdin is closed.
     #[test]
     fn a_shard_that_logs_and_panics() {
         let Ok(count) = env::var(CHILD) else {

@@ -14,7 +14,7 @@ pub(super) struct LineQueue {
 
 struct State {
     lines: VecDeque<Vec<u8>>,
-    /// Of `lines` and of the line that is being written.
+    /// The total size of `lines` and of the line that is being written.
     unwritten_bytes: usize,
 }
 
@@ -36,7 +36,7 @@ impl LineQueue {
         self.push(line, self.bytes_max)
     }
 
-    /// For the last message of the process, which says why it ends.
+    /// Queues a line even if the queue is full. Use this for the last message of the process, which says why it exits.
     pub(super) fn push_beyond_limit(&self, line: &[u8]) {
         self.push(line, usize::MAX);
     }

@@ -19,10 +19,10 @@ pub(super) const PERIOD: Duration = Duration::from_secs(10);
 
 const WARNING_BURST: u32 = 10;
 
-/// Larger, because errors name the partitions and files that an operator must repair.
+/// Errors get a larger burst than warnings, because they name the partitions and files that an operator must repair.
 const ERROR_BURST: u32 = 50;
 
-/// A clone is the same limit. It keeps at most one entry per logging statement of the program.
+/// Clones share their state, which has at most one entry per logging statement in the program.
 #[derive(Clone, Default)]
 pub(super) struct RateLimit(Arc<Mutex<HashMap<Identifier, Statement>>>);
 
@@ -81,7 +81,7 @@ impl<S: Subscriber> Layer<S> for RateLimit {
             Level::WARN => WARNING_BURST,
             _ => return true,
         };
-        // Before the lock is taken: formatting runs the caller's code.
+        // Format before taking the lock, because formatting runs the caller's code.
         let last = text_of(event);
         let mut statements = self.lock();
         let statement = statements.entry(metadata.callsite()).or_default();

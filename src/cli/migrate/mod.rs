@@ -1,5 +1,5 @@
 //! `corelog migrate`: compares a Kafka cluster or its `server.properties` with what Corelog accepts, and prints the commands that
-//! copy what MirrorMaker 2 leaves behind.
+//! copy the settings that MirrorMaker 2 does not migrate.
 //!
 //! Owns: the findings, their remedies and the exit code.
 //! Must never know: which values are valid. The broker's own checks and limits decide that.

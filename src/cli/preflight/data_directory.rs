@@ -15,10 +15,10 @@ const DIRECTORY: &str = "data directory";
 const FILE_SYSTEM: &str = "file system";
 const FREE_SPACE: &str = "free space";
 
-/// Two segments of the default size: one that is written and one that is prepared.
+/// Room for two segments of the default size: the active segment and the preallocated next segment.
 const FREE_BYTES_ADVISED: u64 = 2 << 30;
 
-/// The file systems that are worth a word, by the magic number of statfs(2).
+/// The file systems that the check recognizes, by their statfs(2) magic number.
 const FILE_SYSTEMS: &[(i64, &str, Kind)] = &[
     (0xEF53, "ext4", Kind::Local),
     (0x5846_5342, "xfs", Kind::Local),
@@ -37,7 +37,7 @@ const FILE_SYSTEMS: &[(i64, &str, Kind)] = &[
     (0x00C3_6400, "ceph", Kind::Remote),
 ];
 
-/// What a kind of file system means for a log.
+/// The categories of file system that affect how a log performs or survives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
     Local,
@@ -47,8 +47,8 @@ enum Kind {
     Remote,
 }
 
-/// `high_watermark` is the used share of the file system from which a broker refuses produce. `check_log_file` is given a
-/// writable directory on that file system.
+/// `high_watermark` is the fraction of used disk space at which a broker starts to reject produce requests. `check_log_file` receives a
+/// writable directory on the same file system.
 pub(super) fn checks(
     data: &Path,
     high_watermark: f64,
@@ -68,7 +68,7 @@ pub(super) fn checks(
     }
     let probe = match unnamed_file(&place) {
         Ok(probe) => probe,
-        // A full disk must not keep a broker from starting: it still serves what it has.
+        // A full disk must not stop a broker from starting, because the broker can still serve fetches.
         Err(error) if is_disk_full(&error) => return vec![disk_full(&place)],
         Err(error) => {
             let path = shell_word(&data.to_string_lossy());
@@ -191,7 +191,7 @@ pub(super) fn room(place: &Path) -> String {
     )
 }
 
-/// The magic number as an unsigned 32-bit value: some of them would be negative in the kernel's `long` on 32 bits.
+/// The magic number as an unsigned 32-bit value. Some magic numbers are negative in the kernel's `long` on 32-bit systems.
 fn magic_of(stat: &StatFs) -> i64 {
     i64::from(stat.f_type as u32)
 }
@@ -203,12 +203,12 @@ fn is_disk_full(error: &io::Error) -> bool {
     )
 }
 
-/// The directory itself, or the nearest one above that exists: what a new directory would be made in.
+/// Returns `data` if it exists, and otherwise its nearest existing ancestor.
 pub(super) fn nearest_existing(data: &Path) -> PathBuf {
     let absolute = std::path::absolute(data).unwrap_or_else(|_| data.to_owned());
     let existing = absolute.ancestors().find(|ancestor| ancestor.exists());
     let existing = existing.map_or_else(|| PathBuf::from("/"), Path::to_owned);
-    // Told as the user told it, where that is possible.
+    // Keep the user's spelling of the path if possible.
     if existing == absolute {
         data.to_owned()
     } else {
@@ -216,7 +216,7 @@ pub(super) fn nearest_existing(data: &Path) -> PathBuf {
     }
 }
 
-/// A file that has no name any more once it is open, so that nothing is left behind however this process ends.
+/// Creates a file and unlinks it at once, so that nothing is left behind however this process exits.
 fn unnamed_file(directory: &Path) -> io::Result<File> {
     let path = directory.join(format!(".corelog-preflight-{}", uuid::Uuid::new_v4()));
     let file = File::create_new(&path)?;
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_system_in_memory_is_told_to_have_no_direct_io() {
+    fn an_in_memory_file_system_is_reported_as_lacking_direct_io() {
         let findings = checks(Path::new("/dev/shm"), 0.95, log_file::check);
         assert_eq!(finding(&findings, FILE_SYSTEM).status, Status::Warn);
         assert_eq!(

@@ -58,14 +58,14 @@ impl<'a> Mount<'a> {
             let options = file_system.split(' ').nth(2)?;
             Some(Self { point, options })
         });
-        // Of several mounts on one point, the last is on top.
+        // If several mounts share a mount point, the last mount hides the others.
         mounts
             .filter(|mount| directory.starts_with(&mount.point))
             .max_by_key(|mount| mount.point.as_os_str().len())
     }
 
     fn discards(&self) -> bool {
-        // btrfs has it as discard=sync and discard=async, of which the second waits.
+        // btrfs has discard=sync and discard=async. Only the first trims immediately.
         let mut options = self.options.split(',');
         options.any(|option| matches!(option, "discard" | "discard=sync"))
     }
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_is_told_the_mount_of_its_data_directory() {
+    fn the_advice_in_a_pod_names_the_mount_of_the_data_directory() {
         let fix = found("/var/lib/corelog", POD).fix.unwrap();
         assert!(fix.contains("volume of /var/lib/corelog "), "{fix}");
     }

@@ -10,7 +10,7 @@ use corelog_io::pod;
 
 const CHECK: &str = "io_uring";
 
-/// What the shards' executor submits, and so must find in the kernel (all are there from Linux 5.8).
+/// The operations that the shards' executor submits. Linux supports all of them from 5.8 on.
 const OPERATIONS: [(&str, u8); 23] = [
     ("NOP", opcode::Nop::CODE),
     ("READV", opcode::Readv::CODE),
@@ -39,7 +39,7 @@ const OPERATIONS: [(&str, u8); 23] = [
 
 const RING_ENTRIES: u32 = 8;
 
-/// Sets up a ring and asks it which operations it knows.
+/// Sets up a ring and probes which operations the kernel supports.
 pub(super) fn rings_and_operations() -> Finding {
     let ring = match IoUring::new(RING_ENTRIES) {
         Ok(ring) => ring,
@@ -100,7 +100,7 @@ const ALLOW_IN_POD: &str = "the pod's seccomp profile blocks io_uring. With the 
 const ENABLE: &str = "echo kernel.io_uring_disabled=0 | sudo tee /etc/sysctl.d/zz-corelog.conf && \
      sudo sysctl -p /etc/sysctl.d/zz-corelog.conf";
 
-/// What can refuse io_uring to this process.
+/// The parts of the environment that can block io_uring for this process.
 #[derive(Clone, Copy)]
 struct Surroundings {
     is_in_pod: bool,
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_is_told_both_values_of_the_chart() {
+    fn the_advice_in_a_pod_names_both_helm_values() {
         for errno in [libc::EPERM, libc::ENOSYS] {
             let advice = fix(true, false, errno);
             assert!(advice.contains("seccomp.type=Localhost"), "{advice}");

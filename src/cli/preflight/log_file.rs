@@ -15,7 +15,7 @@ const DIRECT: &str = "O_DIRECT";
 const LOG_FILE: &str = "log file";
 const ELSEWHERE: &str = "put the data on a local ext4 or XFS file system: --data DIR";
 
-/// What a successful trial found.
+/// The result of a successful trial write and read.
 struct Trial {
     is_direct: bool,
     is_read_back: bool,
@@ -46,7 +46,7 @@ pub(super) fn check(directory: &Path) -> Finding {
             "not supported by the file system: writes go through the page cache, which costs memory and speed",
             ELSEWHERE,
         ),
-        // A full disk must not keep a broker from starting: it still serves what it has.
+        // A full disk must not stop a broker from starting, because the broker can still serve fetches.
         Err(error) if error.kind() == OsErrorKind::Shortage(Shortage::Space) => Finding::warn(
             DIRECT,
             "cannot be checked on a full disk",
@@ -60,7 +60,7 @@ pub(super) fn check(directory: &Path) -> Finding {
     }
 }
 
-/// In place of `check` where no executor can run.
+/// The finding that replaces `check` if no executor can run.
 pub(super) fn not_checked() -> Finding {
     Finding::warn(
         DIRECT,
@@ -71,7 +71,7 @@ pub(super) fn not_checked() -> Finding {
 
 async fn try_file(path: PathBuf) -> Result<Trial, DiskError> {
     let opened = LogFile::open(&path, OpenMode::Create).await;
-    // At once, so that nothing is left however the process ends. There is no name to remove if the open failed.
+    // Unlink at once, so that nothing is left however the process exits. The file may not exist if the open failed.
     let _ = fs::remove_file(&path);
     let file = opened?;
     let page = [0xC5; PAGE_BYTES];

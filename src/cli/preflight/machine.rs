@@ -29,7 +29,7 @@ fn kernel_finding(release: &str) -> Finding {
             format!("Linux {release}; {advised} or newer is recommended"),
             UPGRADE,
         ),
-        // A release that cannot be read is no reason to refuse: what counts is what the other checks find.
+        // An unparsable kernel release passes. The other checks test the features themselves.
         Some(_) | None => Finding::ok(CHECK, format!("Linux {release}")),
     }
 }
@@ -46,7 +46,7 @@ fn version_text((major, minor): (u32, u32)) -> String {
     format!("{major}.{minor}")
 }
 
-/// It changes throughput by a third on some machines, in either direction; so it is told, and never judged.
+/// Reports the algorithm without judging it. The choice changes throughput by a third on some machines, but in either direction.
 pub(super) fn congestion_control() -> Finding {
     const CHECK: &str = "congestion control";
     match fs::read_to_string("/proc/sys/net/ipv4/tcp_congestion_control") {
@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_old_kernel_fails_an_ageing_one_warns_and_a_strange_one_passes() {
+    fn an_old_kernel_fails_an_unmaintained_kernel_warns_and_an_unparsable_release_passes() {
         for (release, status) in [
             ("5.4.0-42-generic", Status::Fail),
             ("5.10.0", Status::Warn),

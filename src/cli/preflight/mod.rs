@@ -20,8 +20,8 @@ use corelog_base::config::BrokerConfig;
 pub(super) use log_dirs::LOG_DIRS;
 pub use report::{Finding, Report, Status};
 
-/// Runs every check for a broker with these settings. It raises this process's soft limits to the hard ones on its way, since a broker
-/// wants them so.
+/// Runs every check for a broker with this config. As a side effect, raises this process's soft resource limits to the hard limits, which
+/// a broker needs.
 pub fn run(data: &Path, config: &BrokerConfig) -> Report {
     Report::new(data, check_machine(data, config))
 }
@@ -34,7 +34,7 @@ pub(super) fn run_with_store(config: &BrokerConfig) -> Report {
 }
 
 fn check_machine(data: &Path, config: &BrokerConfig) -> Vec<Finding> {
-    // First, because they raise the limits that the other checks run under.
+    // These checks run first, because they raise the limits that the other checks run under.
     let locked_memory = resource_limits::locked_memory();
     let open_files = resource_limits::open_files(config);
     let rings = io_uring::rings_and_operations();
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn whatever_is_not_ok_says_what_to_do() {
+    fn every_warning_and_failure_has_a_fix() {
         for data in ["/dev/shm/corelog-preflight-test", "/proc/corelog", "."] {
             for finding in run(Path::new(data), &BrokerConfig::default()).findings() {
                 assert!(

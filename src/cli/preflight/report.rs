@@ -9,7 +9,7 @@ use serde::Serialize;
 #[serde(rename_all = "lowercase")]
 pub enum Status {
     Ok,
-    /// It works, and something is worse than it could be.
+    /// A broker can run here, but not as well as it could.
     Warn,
     /// A broker cannot work here.
     Fail,
@@ -30,9 +30,9 @@ impl fmt::Display for Status {
 pub struct Finding {
     pub check: &'static str,
     pub status: Status,
-    /// What is so on this machine.
+    /// A description of what the check found on this machine.
     pub found: String,
-    /// The command that changes it; there is one for everything that is not OK.
+    /// The command that fixes the problem. Every finding other than OK has a fix.
     pub fix: Option<String>,
 }
 
@@ -83,10 +83,10 @@ impl fmt::Display for Finding {
     }
 }
 
-/// What all checks found for a node.
+/// The findings of all checks on a node.
 #[derive(Clone, Debug, Serialize)]
 pub struct Report {
-    /// The worst of all.
+    /// The worst status of all findings.
     status: Status,
     /// `metadata.log.dir`, or else the first log directory.
     data: PathBuf,
@@ -143,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_worst_finding_decides_and_its_fix_stands_below_it() {
+    fn the_worst_finding_sets_the_status_and_its_fix_is_printed_below_it() {
         let fine = Finding::ok("kernel", "6.1");
         let worse = Finding::warn("free space", "1 GB", "rm");
         let worst = Finding::fail("io_uring", "refused", "sudo sysctl x");

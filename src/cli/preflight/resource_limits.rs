@@ -9,10 +9,10 @@ use corelog_broker::descriptor_budget::DescriptorBudget;
 use corelog_broker::memory_budget::MemoryBudget;
 use corelog_broker::shard_count;
 
-/// What an executor insists on for its rings.
+/// The locked memory that an executor requires for its rings.
 const LOCKED_MEMORY_BYTES_MIN: u64 = 512 * 1024;
 
-/// Each connection takes one, and so does each log file that is kept open.
+/// Each connection and each open log file uses one file descriptor.
 const OPEN_FILES_ADVISED: u64 = 16_384;
 
 pub(super) const RAISE_LOCKED_MEMORY: &str = "ulimit -l unlimited (needs root; for a systemd service: LimitMEMLOCK=infinity; \
@@ -97,7 +97,7 @@ pub(super) fn cores(config: &BrokerConfig) -> Finding {
     }
 }
 
-/// Raises the soft limit to the hard one and returns what then holds; `None` is unlimited.
+/// Raises the soft limit to the hard limit, and returns the limit in effect. `None` means unlimited.
 fn raise(resource: Resource) -> Option<u64> {
     let limit = getrlimit(resource);
     let raised = Rlimit {
@@ -106,7 +106,7 @@ fn raise(resource: Resource) -> Option<u64> {
     };
     match setrlimit(resource, raised) {
         Ok(()) => limit.maximum,
-        // A sandbox may forbid even this; then the soft limit is what there is.
+        // A sandbox may forbid raising the limit, and the old soft limit then stays in effect.
         Err(_) => limit.current,
     }
 }

@@ -13,27 +13,27 @@ use corelog_base::record::encode::BatchBuilder;
 use corelog_client::metadata::TopicPartition;
 use corelog_client::murmur2::partition_of;
 
-/// A batch that is as large is sent without waiting for more; below the smallest `max.message.bytes` that brokers come with.
+/// A batch of this size is sent without waiting for more records. It is below the default `max.message.bytes` of any broker.
 const BATCH_BYTES: usize = 256 * 1024;
 
-/// Records on their way into batches, one for each partition.
+/// The batches that are being filled, one per partition.
 pub(super) struct Batches {
     topic: String,
     partitions: usize,
     chosen: Option<i32>,
     codec: Codec,
     headers: Vec<(String, String)>,
-    /// What the cluster knows batches by that are sent again.
+    /// The idempotent producer's id and epoch, by which brokers recognize a resent batch.
     producer: Option<(ProducerId, ProducerEpoch)>,
-    /// Of the next record of each partition.
+    /// The sequence number of the next record in each partition.
     sequences: BTreeMap<i32, Sequence>,
     open: BTreeMap<i32, BatchBuilder>,
-    /// When the first of them came.
+    /// When the first record was added to the open batches.
     oldest: Option<Instant>,
     is_full: bool,
-    /// Where the next records without a key go.
-    turn: usize,
-    /// Where they may go.
+    /// The round-robin counter that selects an entry of `for_keyless`. It advances after each send.
+    round_robin: usize,
+    /// The partitions that may receive records without a key.
     for_keyless: Vec<i32>,
 }
 
@@ -57,12 +57,12 @@ impl Batches {
             open: BTreeMap::new(),
             oldest: None,
             is_full: false,
-            turn: 0,
+            round_robin: 0,
             for_keyless: (0..partitions as i32).collect(),
         }
     }
 
-    /// Records without a key go to these partitions only, if there are any.
+    /// Restricts records without a key to the partitions in `led`, unless `led` is empty.
     pub(super) fn prefer(&mut self, led: Vec<i32>) {
         if !led.is_empty() {
             self.for_keyless = led;
@@ -87,7 +87,7 @@ impl Batches {
             }
             (Some(chosen), _) => chosen,
             (None, Some(key)) => partition_of(key, self.partitions) as i32,
-            (None, None) => self.for_keyless[self.turn % self.for_keyless.len()],
+            (None, None) => self.for_keyless[self.round_robin % self.for_keyless.len()],
         };
         let own = record
             .headers
@@ -116,14 +116,14 @@ impl Batches {
         self.is_full || self.oldest.is_some_and(|since| since.elapsed() >= linger)
     }
 
-    /// The batches as they are sent, each with its number of records.
+    /// Takes the open batches. Returns the record count and the encoded batch of each partition.
     pub(super) fn take(
         &mut self,
     ) -> (
         BTreeMap<TopicPartition, u64>,
         BTreeMap<TopicPartition, Bytes>,
     ) {
-        self.turn += 1;
+        self.round_robin += 1;
         self.oldest = None;
         self.is_full = false;
         let mut counts = BTreeMap::new();
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn the_batches_of_a_partition_follow_one_another_in_their_sequences() {
+    fn the_batches_of_a_partition_have_consecutive_sequence_numbers() {
         let mut batches = batches(None);
         let mut first_sequences = Vec::new();
         for _ in 0..4 {
@@ -192,16 +192,16 @@ mod tests {
     }
 
     #[test]
-    fn a_key_has_its_partition_and_records_without_one_go_batch_by_batch_in_turn() {
+    fn keyed_records_are_hashed_and_keyless_records_go_round_robin_per_batch() {
         let mut batches = batches(None);
         let by_key = partition_of(b"foobar", 3) as i32;
         push(&mut batches, Some(b"foobar"), None);
         push(&mut batches, Some(b"foobar"), Some(b"x"));
         assert_eq!(partitions(&mut batches), [(by_key, 2)]);
-        for turn in [1, 2, 0] {
+        for expected in [1, 2, 0] {
             push(&mut batches, None, Some(b"a"));
             push(&mut batches, None, Some(b"b"));
-            assert_eq!(partitions(&mut batches), [(turn, 2)]);
+            assert_eq!(partitions(&mut batches), [(expected, 2)]);
         }
     }
 

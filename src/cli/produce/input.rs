@@ -10,7 +10,7 @@ use serde_json::{Map, Value};
 
 use super::encoding::Encoding;
 use super::lines::LineFormat;
-use crate::cli::tell;
+use crate::cli::print_notice;
 use corelog_base::checked_json;
 use corelog_base::model::TimestampMs;
 use corelog_schema::framing::Part;
@@ -63,8 +63,8 @@ pub(super) enum InputFormat {
 }
 
 pub(super) struct Parser {
-    /// `None` until the first line decides. `--json` has always sent lines as values, and these are often JSON themselves. So only a line
-    /// with exactly the fields of `corelog consume --json` selects the JSON format.
+    /// `None` until the format is detected from the first line. With `--json`, lines are sent as values by default, and values are often JSON
+    /// themselves. So only a line with exactly the fields of `corelog consume --json` selects the JSON format.
     format: Option<InputFormat>,
     /// A blank first line has selected text, and no other line has followed yet.
     follows_blank_start: bool,
@@ -91,7 +91,7 @@ impl Parser {
         if self.follows_blank_start && !is_blank {
             self.follows_blank_start = false;
             if detect(line) != (InputFormat::Text, None) {
-                tell(&format!(
+                print_notice(&format!(
                     "warning: line 1 is blank, {SENT_AS_TEXT}; to send records, {CHOICE}"
                 ));
             }
@@ -100,7 +100,7 @@ impl Parser {
             self.follows_blank_start = is_blank;
             let (format, warning) = detect(line);
             if let Some(warning) = warning {
-                tell(&format!("warning: {warning}"));
+                print_notice(&format!("warning: {warning}"));
             }
             format
         })

@@ -2,8 +2,8 @@
 
 use std::io::{self, BufRead, Cursor, Read};
 
-/// The longest line that `corelog produce` takes; as much as a broker takes of a request (`socket.request.max.bytes`). Longer: it ends with an
-/// error that has the line's number.
+/// The longest line that `corelog produce` accepts, equal to a broker's default `socket.request.max.bytes`. A longer line fails the
+/// command with an error that gives the line number.
 const PRODUCE_LINE_BYTES_MAX: usize = 100 * 1024 * 1024;
 
 const UTF8_BOM: &[u8] = b"\xef\xbb\xbf";
@@ -22,7 +22,7 @@ enum Mode {
 }
 
 pub(super) struct LineReader<R> {
-    /// What was read to detect the mode, then the rest.
+    /// The bytes that were read to detect the mode, followed by the rest of the input.
     source: io::Chain<Cursor<Vec<u8>>, R>,
     mode: Mode,
 }

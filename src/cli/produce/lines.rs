@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use super::line_reader::LineReader;
 
-/// Lines that `corelog produce` has read and not yet put into a batch. At the limit it stops reading.
+/// The most lines that may be read but not yet added to a batch. At this limit the reading thread blocks.
 const PRODUCE_LINES_AHEAD_MAX: usize = 1024;
 
 /// Which bytes of the input belong to records.
 #[derive(Clone, Debug)]
 pub(super) enum Framing {
-    /// All but the line feeds.
+    /// All bytes except the line feeds.
     Raw,
     /// Text. Empty lines are records, except after the last line that has content.
     Text,
@@ -24,7 +24,7 @@ pub(super) enum Framing {
 /// A line with its number in the input, counted from 1.
 pub(super) type Line = (u64, io::Result<Vec<u8>>);
 
-/// Lines as they come, read on a thread of their own, so that a record does not wait for the line behind it.
+/// The input lines. A separate thread reads them, so that a record can be sent while the read of the next line blocks.
 pub(super) struct Lines(Receiver<Line>);
 
 impl Lines {
@@ -35,7 +35,7 @@ impl Lines {
         Self(lines)
     }
 
-    /// The error: there are no more.
+    /// Blocks for the next line. An error means the end of the input.
     pub(super) fn next(&self) -> Result<Line, RecvError> {
         self.0.recv()
     }
@@ -84,7 +84,7 @@ fn find(line: &[u8], separator: &str) -> Option<usize> {
         .position(|window| window == separator.as_bytes())
 }
 
-/// How a line is a record.
+/// How a text line is split into a key and a value.
 #[derive(Clone, Debug, Default)]
 pub(super) struct LineFormat {
     pub(super) key_separator: Option<String>,
@@ -95,7 +95,7 @@ pub(super) struct LineFormat {
 pub(super) type KeyAndValue<'a> = (Option<&'a [u8]>, Option<&'a [u8]>);
 
 impl LineFormat {
-    /// Cuts at the first separator.
+    /// Splits the line at the first key separator.
     pub(super) fn split<'a>(&self, line: &'a [u8]) -> Result<KeyAndValue<'a>, String> {
         let (key, value) = match &self.key_separator {
             None => (None, line),
@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_is_cut_at_the_first_separator_and_the_null_marker_is_no_value() {
+    fn a_line_is_split_at_the_first_separator_and_the_null_marker_gives_a_null_value() {
         let format = LineFormat {
             key_separator: Some("::".to_owned()),
             null_marker: Some("NULL".to_owned()),

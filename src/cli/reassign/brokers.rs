@@ -15,7 +15,7 @@ use super::survey::Survey;
 use super::{MoveOptions, some_of};
 use crate::cli::cluster_arguments::ClusterArguments;
 use crate::cli::exit::{CliError, Outcome};
-use crate::cli::{print, tell, to_json};
+use crate::cli::{print, print_notice, to_json};
 use corelog_base::config::CORDONED_LOG_DIRS;
 use corelog_base::model::{NodeId, counted};
 use corelog_client::cluster::{Cluster, Topics};
@@ -139,7 +139,7 @@ pub(in crate::cli) fn drain(node: NodeId, options: &MoveOptions) -> Result<Outco
     };
     let outcome = carry_out_between(&mut cluster, proposal, options, cordon, verify)?;
     if options.yes && !options.no_wait {
-        tell(&format!("broker {node} has no replicas"));
+        print_notice(&format!("broker {node} has no replicas"));
     }
     Ok(outcome)
 }

@@ -13,7 +13,7 @@ use super::throttle::Throttle;
 use super::{MoveOptions, WAIT_FOR_MOVES, some_of};
 use crate::cli::cluster_arguments::ClusterArguments;
 use crate::cli::exit::{CliError, Outcome};
-use crate::cli::{print, tell, to_json};
+use crate::cli::{print, print_notice, to_json};
 use corelog_base::model::{NodeId, counted};
 use corelog_client::cluster::{Cluster, Topics};
 use corelog_client::error::{ClientError, ErrorCode};
@@ -144,14 +144,14 @@ impl<'a> Run<'a> {
         let names: Vec<_> = completed.map(|proposed| proposed.name.clone()).collect();
         match self.retry(|cluster| cluster.elect_preferred_leaders(&names)) {
             Ok(outcomes) if outcomes.iter().all(Result::is_ok) => {}
-            _ => tell(&format!(
+            _ => print_notice(&format!(
                 "not every preferred leader could take over: run `{}` later",
                 self.flags.command("cluster elect")
             )),
         }
     }
 
-    /// Fails unless every move has completed or is still in progress.
+    /// Fails if any move is neither completed nor still in progress.
     pub fn verdict(&self) -> Result<(), CliError> {
         let with = |state| {
             self.moves

@@ -19,7 +19,7 @@ use super::{MOVE_HELP, MoveOptions, node_list, throttle};
 use crate::cli::cluster_arguments::ClusterArguments;
 use crate::cli::exit::{CliError, Outcome};
 use crate::cli::table::{Align, Table};
-use crate::cli::{print, tell, to_json};
+use crate::cli::{print, print_notice, to_json};
 use corelog_base::model::{NodeId, counted};
 use corelog_client::cluster::Cluster;
 use corelog_client::error::ErrorCode;
@@ -387,7 +387,7 @@ pub(super) fn cancel_moves(
 fn remove_idle_throttles(cluster: &mut Cluster) -> Result<(), CliError> {
     let listed = cluster.list_reassignments()?;
     if listed.values().all(|listed| listed.adding.is_empty()) && throttle::remove_all(cluster)? {
-        tell("removed the replication throttles");
+        print_notice("removed the replication throttles");
     }
     Ok(())
 }

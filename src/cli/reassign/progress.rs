@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use indicatif::{DecimalBytes, HumanDuration};
 
 use super::node_list;
-use crate::cli::tell;
+use crate::cli::print_notice;
 use corelog_base::model::NodeId;
 
 const LINE_INTERVAL: Duration = Duration::from_secs(10);
@@ -30,7 +30,7 @@ pub(super) struct ProgressBar {
     is_terminal: bool,
     /// The time and the copied bytes of the first update, from which the rate is measured.
     first: Option<(Instant, u64)>,
-    told_at: Instant,
+    reported_at: Instant,
 }
 
 impl ProgressBar {
@@ -38,7 +38,7 @@ impl ProgressBar {
         Self {
             is_terminal: io::stderr().is_terminal(),
             first: None,
-            told_at: Instant::now(),
+            reported_at: Instant::now(),
         }
     }
 
@@ -50,9 +50,9 @@ impl ProgressBar {
             / since.elapsed().as_secs_f64();
         if self.is_terminal {
             self.draw(&line(progress, rate));
-        } else if self.told_at.elapsed() >= LINE_INTERVAL {
-            self.told_at = Instant::now();
-            tell(&line(progress, rate));
+        } else if self.reported_at.elapsed() >= LINE_INTERVAL {
+            self.reported_at = Instant::now();
+            print_notice(&line(progress, rate));
         }
     }
 

@@ -24,7 +24,7 @@ pub(super) const MOVES_SHOWN_MAX: usize = 20;
 #[derive(Debug)]
 pub(super) struct Proposal {
     pub moves: Vec<ProposedMove>,
-    /// What else the operator should know about the plan.
+    /// Additional remarks about the plan, for the operator.
     pub notes: Vec<String>,
     /// The running brokers that take part in the moves.
     pub involved: BTreeSet<NodeId>,
@@ -54,7 +54,7 @@ pub(super) enum MoveState {
     Superseded,
 }
 
-/// What a plan copies, and how fast.
+/// How many bytes a plan copies, and how fast.
 pub(super) struct Cost {
     pub copy_bytes: u64,
     pub busiest_broker_bytes: u64,

@@ -1,4 +1,4 @@
-//! What moves between brokers and moves between log directories have in common: the order of their steps, retries, and the verdict.
+//! Code shared by moves between brokers and moves between log directories: the order of their steps, retries, and the final result.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -9,7 +9,7 @@ use super::{CANCEL_MOVES, MoveOptions, WAIT_FOR_MOVES};
 use crate::cli::cluster_arguments::ClusterArguments;
 use crate::cli::exit::CliError;
 use crate::cli::signals::on_first_signal;
-use crate::cli::tell;
+use crate::cli::print_notice;
 use corelog_base::model::counted;
 use corelog_client::cluster::Cluster;
 use corelog_client::error::ClientError;
@@ -49,7 +49,7 @@ pub(super) trait Moves {
                     return Ok(answer);
                 }
                 Err(error) => {
-                    let report = |error: &ClientError| tell(&format!("{error}; retrying"));
+                    let report = |error: &ClientError| print_notice(&format!("{error}; retrying"));
                     outage.bear(cluster, error, report)?;
                 }
             }
@@ -87,24 +87,24 @@ pub(super) fn supervise(
     }
     let was_interrupted = is_interrupted.load(Ordering::Relaxed);
     if was_interrupted {
-        tell("cancelling the moves in progress; a second signal leaves them running");
+        print_notice("cancelling the moves in progress; a second signal leaves them running");
     }
     if was_interrupted || started.is_err() {
         let cancelled = moves.cancel();
-        // Why the start failed matters more than why the cancellation then failed too.
+        // If both the start and the cancellation failed, report the start's error, which matters more.
         if started.is_ok() {
             cancelled.map_err(left_running)?;
         }
     }
     if moves.has_met_conflict() && !throttle.set.is_empty() {
         // The other operation may have set its throttle after this command read the values to restore.
-        tell(&format!(
+        print_notice(&format!(
             "the throttle stays for the other operation: `{wait}` removes it"
         ));
     } else if !moves.is_in_progress()
         && let Err(error) = moves.retry(|cluster| cluster.alter_many_configs(&throttle.restore))
     {
-        tell(&format!(
+        print_notice(&format!(
             "cannot remove the throttle: {error}; `{wait}` removes it"
         ));
     }

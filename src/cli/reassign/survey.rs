@@ -140,7 +140,7 @@ impl Survey {
         )
     }
 
-    /// Refuses if a reassignment is in progress for a partition that `conflicts` accepts.
+    /// Fails if a reassignment is in progress for a partition for which `conflicts` returns true.
     pub fn check_no_conflict(
         &self,
         conflicts: impl Fn(&TopicPartition) -> bool,

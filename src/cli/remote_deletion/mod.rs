@@ -16,7 +16,7 @@ use corelog_client::configs::{ConfigChange, Resource};
 use corelog_client::error::{ClientError, ErrorCode};
 use corelog_client::metadata::TopicPartition;
 
-use super::tell;
+use super::print_notice;
 pub(super) use config_change::is_tiered;
 pub(super) use extent::RemoteDeletion;
 use extent::{Cause, Extent};
@@ -92,7 +92,7 @@ fn announce(
 ) -> Vec<RemoteDeletion> {
     restart_wait(cluster, WAIT_MAX);
     let deletions = find(cluster).unwrap_or_else(|error| {
-        tell(&format!(
+        print_notice(&format!(
             "cannot check whether this deletes records from a remote store: {error}"
         ));
         Vec::new()
@@ -100,7 +100,7 @@ fn announce(
     // The change itself gets the whole --timeout.
     restart_wait(cluster, Duration::MAX);
     for line in notice::lines(&deletions) {
-        tell(&line);
+        print_notice(&line);
     }
     deletions
 }

@@ -65,7 +65,7 @@ enum Verdict {
     Invalid,
 }
 
-/// What `--json` prints.
+/// The output of `--json`.
 #[derive(Serialize)]
 struct Report<'a> {
     subject: &'a str,

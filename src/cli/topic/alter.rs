@@ -29,7 +29,7 @@ pub(super) fn run(arguments: &AlterArguments) -> Result<Outcome, CliError> {
     }
     let mut cluster = options.cluster.connect()?;
     let mut changes = Changes::default();
-    // What can still be refused comes first: partitions cannot be taken away again.
+    // Change the configs first: the broker may reject them, and added partitions cannot be removed again.
     if !settings.is_empty() {
         let resource = Resource::Topic(topic.clone());
         let deletions = announce_config_change(&mut cluster, &resource, &settings);

@@ -11,7 +11,7 @@ use crate::cli::partition_choice::PartitionChoice;
 use crate::cli::remote_deletion::{RemoteDeletion, announce_record_deletion, is_tiered};
 use crate::cli::table::{Align, Table};
 use crate::cli::time::{now, parse_time};
-use crate::cli::{print, tell, to_json};
+use crate::cli::{print, print_notice, to_json};
 use corelog_base::model::{Offset, TimestampMs};
 use corelog_client::cluster::Cluster;
 use corelog_client::configs::{ConfigEntry, Resource};
@@ -85,7 +85,7 @@ pub(super) fn run(arguments: &DeleteRecordsArguments) -> Result<Outcome, CliErro
     }
     let mut plan = plan(&mut cluster, &partitions, arguments).inspect_err(|_| {
         if arguments.before_time.is_some() && !tiered.is_empty() {
-            tell("nothing was deleted; --before-time needs the remote store, from which it would delete the oldest records first");
+            print_notice("nothing was deleted; --before-time needs the remote store, from which it would delete the oldest records first");
         }
     })?;
     let new_starts = plan
@@ -159,7 +159,7 @@ fn plan(
     arguments: &DeleteRecordsArguments,
 ) -> Result<BTreeMap<TopicPartition, Deletion>, CliError> {
     let starts = cluster.offsets(partitions, OffsetAt::Earliest)?;
-    // The ends are read before the times, so that a record that arrives in between is never taken for an old one.
+    // Read the end offsets before the timestamp lookups, so that a record that arrives in between is never mistaken for an old record.
     let ends = cluster.offsets(partitions, OffsetAt::Latest)?;
     let times = match arguments.before_time {
         Some(time) => cluster.offsets(partitions, OffsetAt::Time(time))?,

@@ -17,7 +17,7 @@ use corelog_client::offsets::OffsetAt;
 use super::super::escape::printable;
 use super::super::exit::{CliError, Outcome};
 use super::super::table::{Align, Table};
-use super::super::{print_described, tell};
+use super::super::{print_described, print_notice};
 use super::DescribeArguments;
 
 /// A topic, as `corelog topic describe --json` prints it.
@@ -37,11 +37,11 @@ struct Described {
 #[derive(Debug, Serialize)]
 struct DescribedPartition {
     partition: i32,
-    /// `null`: it has none at the moment.
+    /// `null` if the partition has no leader.
     leader: Option<i32>,
     replicas: Vec<i32>,
     in_sync: Vec<i32>,
-    /// `null`: there is no leader to ask.
+    /// The offsets are `null` if the partition has no leader.
     start_offset: Option<i64>,
     end_offset: Option<i64>,
     /// Absent unless the topic has remote storage and the leader has answered.
@@ -55,7 +55,7 @@ struct DescribedTiers {
     local_start_offset: i64,
     local_bytes: u64,
     remote_bytes: u64,
-    /// Of sealed segments that are not in the store yet.
+    /// The size of the sealed segments that are not in the remote store yet.
     upload_lag_bytes: u64,
 }
 
@@ -144,7 +144,7 @@ fn leader_tiers(cluster: &mut Cluster, topic: &TopicMetadata) -> Result<ReplicaT
                     .into_iter()
                     .filter(|(at, _)| led.contains(&at.partition)),
             ),
-            Err(error) => tell(&format!(
+            Err(error) => print_notice(&format!(
                 "the sizes leave out broker {}: {error}",
                 broker.node
             )),
@@ -257,7 +257,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_topic_is_told_with_its_settings_and_a_line_for_each_partition() {
+    fn a_topic_is_shown_with_its_configs_and_a_line_for_each_partition() {
         let partition = |partition, leader, end_offset| DescribedPartition {
             partition,
             leader,

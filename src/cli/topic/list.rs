@@ -11,7 +11,7 @@ use corelog_client::sizes::{ReplicaSizes, TopicSize};
 
 use super::super::exit::{CliError, Outcome};
 use super::super::table::{Align, Table};
-use super::super::{print, tell, to_json};
+use super::super::{print, print_notice, to_json};
 use super::ListArguments;
 
 /// A topic, as `corelog topic list --json` prints it.
@@ -23,9 +23,9 @@ struct Listed {
     partitions: usize,
     /// The replication factor.
     replication: usize,
-    /// One replica of each partition. `null`: no broker reported one of the partitions.
+    /// The topic's size, counting one replica of each partition. `null` if some partition was reported by no broker.
     size_bytes: Option<u64>,
-    /// All replicas on the brokers that answered.
+    /// The total size of all replicas on the brokers that responded.
     replicated_bytes: Option<u64>,
 }
 
@@ -68,7 +68,7 @@ fn replica_sizes(cluster: &mut Cluster, brokers: &[Broker], timeout: Duration) -
         cluster.wait().restart(timeout, Duration::ZERO);
         match cluster.describe_log_dirs(broker) {
             Ok(dirs) => sizes.add(broker.node, dirs),
-            Err(error) => tell(&format!(
+            Err(error) => print_notice(&format!(
                 "the sizes leave out broker {}: {error}",
                 broker.node
             )),

@@ -10,16 +10,16 @@ use super::hanging::{self, Hanging};
 use crate::cli::escape::printable;
 use crate::cli::exit::{CliError, Outcome};
 use crate::cli::partition_choice::PartitionChoice;
-use crate::cli::{print, tell, to_json};
+use crate::cli::{print, print_notice, to_json};
 use corelog_base::model::Offset;
 use corelog_client::cluster::Cluster;
 
-/// What `--json` prints.
+/// The output of `--json`.
 #[derive(Debug, Serialize)]
 struct Report<T> {
     /// False for a dry run.
     applied: bool,
-    /// As it was before the abort.
+    /// The transaction's state before the abort.
     transaction: T,
 }
 
@@ -105,7 +105,7 @@ fn report(
         }));
     }
     print(text)?;
-    tell(if arguments.yes {
+    print_notice(if arguments.yes {
         done
     } else {
         "dry run: add --yes to abort this transaction"

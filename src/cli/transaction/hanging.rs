@@ -20,7 +20,7 @@ pub(super) struct Hanging {
     start_offset: i64,
     producer_id: i64,
     producer_epoch: i16,
-    /// Of the producer's last batch.
+    /// The timestamp of the producer's last batch.
     last_timestamp_ms: i64,
 }
 

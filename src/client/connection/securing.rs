@@ -28,7 +28,7 @@ impl Connection {
             .awaits(|| format!("the TLS handshake with {}", self.address));
         let deadline = Instant::now() + self.options.greeting_timeout;
         handshake(&mut self.stream, deadline, &self.wait).map_err(|error| {
-            // A broker that is stopping does the same, so these two count as an outage.
+            // A stopping broker also closes connections or stays silent, so both cases count as an outage rather than a TLS failure.
             let what = match error.kind() {
                 ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe => {
                     "it closed the connection during the TLS handshake"
@@ -89,7 +89,7 @@ impl Connection {
         let (mut exchange, first) = login.start().map_err(|failure| failure.at(&self.address))?;
         self.login_due_at = None;
         self.choose_mechanism(login.mechanism().name())?;
-        // Set aside, so that the exchange reads its own responses.
+        // Set the early responses aside, so that the SASL exchange reads only its own responses.
         let early = std::mem::take(&mut self.early_responses);
         let mut next = Some(first);
         let mut lifetime_ms = 0;

@@ -17,7 +17,7 @@ fn is_retriable(error: &io::Error, wait: &Wait) -> bool {
         || (error.kind() == ErrorKind::WouldBlock && wait.is_supervised())
 }
 
-/// `read_exact` that a peer cannot draw out byte by byte: the socket's timeout bounds each read, and the deadline all of them.
+/// Like `read_exact`, with a deadline for the whole buffer. The socket's timeout alone would let a peer stall it by sending single bytes.
 pub(super) fn fill(
     stream: &mut Stream,
     mut buffer: &mut [u8],
@@ -114,7 +114,7 @@ pub(super) fn connect(
     }
 }
 
-/// A TCP connection that sends small frames at once.
+/// Opens a TCP connection with `TCP_NODELAY`.
 fn connect_blocking(address: &str, timeout: Duration) -> Result<TcpStream, ClientError> {
     let bad_address = || ClientError::Address {
         address: address.to_owned(),

@@ -21,7 +21,7 @@ const OPTIONS: ClientOptions = ClientOptions {
     response_timeout: Duration::from_secs(20),
 };
 
-/// Takes one connection and hands it to `serve`.
+/// Accepts one connection on a new thread and passes it to `serve`. Returns the address.
 fn peer(serve: impl FnOnce(TcpStream) + Send + 'static) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
@@ -44,7 +44,7 @@ fn answer(stream: &mut TcpStream, correlation_id: i32, body: &[u8]) {
     stream.write_all(&frame).unwrap();
 }
 
-/// Answers the greeting of a broker that serves Metadata in these versions.
+/// Responds to ApiVersions as a broker that supports Metadata versions `min` to `max`.
 fn greet(stream: &mut TcpStream, min: i16, max: i16) {
     let correlation_id = request(stream);
     let metadata = ApiVersion::default()
@@ -66,7 +66,7 @@ fn metadata_from(serve: impl FnOnce(TcpStream) + Send + 'static) -> ClientError 
 }
 
 #[test]
-fn an_address_where_nobody_listens_is_told() {
+fn an_address_without_a_listener_is_reported() {
     let free = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = free.local_addr().unwrap().to_string();
     drop(free);
@@ -92,7 +92,7 @@ fn another_protocols_greeting_is_not_taken_for_a_frame() {
 }
 
 #[test]
-fn a_peer_that_closes_and_one_that_stays_silent_are_told_apart() {
+fn a_closed_connection_and_a_silent_peer_give_different_errors() {
     let closing = peer(|mut stream| _ = request(&mut stream));
     let error = Connection::open(&closing, &OPTIONS).err().unwrap();
     assert!(matches!(error, ClientError::Closed { .. }), "{error}");
@@ -108,9 +108,9 @@ fn a_peer_that_closes_and_one_that_stays_silent_are_told_apart() {
 }
 
 #[test]
-fn a_peer_that_draws_its_answer_out_byte_by_byte_is_given_up() {
+fn a_response_that_trickles_in_byte_by_byte_times_out() {
     let slow = peer(|mut stream| {
-        // A frame of a megabyte, of which a byte comes now and then.
+        // Announce a frame of one megabyte, and then send it one byte at a time.
         let _ = stream.write_all(&[0, 16, 0, 0]);
         while stream.write_all(&[0]).is_ok() {
             thread::sleep(Duration::from_millis(5));
@@ -125,29 +125,29 @@ fn a_peer_that_draws_its_answer_out_byte_by_byte_is_given_up() {
 }
 
 #[test]
-fn the_highest_version_of_both_sides_is_spoken_and_none_is_an_error() {
-    let (tell, told) = std::sync::mpsc::channel();
+fn the_highest_common_version_is_used_and_no_common_version_is_an_error() {
+    let (sender, receiver) = std::sync::mpsc::channel();
     let address = peer(move |mut stream| {
         greet(&mut stream, 0, 7);
         let mut size = [0; 4];
         stream.read_exact(&mut size).unwrap();
         let mut frame = vec![0; u32::from_be_bytes(size) as usize];
         stream.read_exact(&mut frame).unwrap();
-        tell.send(frame[2..4].to_vec()).unwrap();
+        sender.send(frame[2..4].to_vec()).unwrap();
         let mut body = BytesMut::new();
         MetadataResponse::default().encode(&mut body, 7).unwrap();
         answer(&mut stream, 1, &body);
     });
     let mut connection = Connection::open(&address, &OPTIONS).unwrap();
     connection.call(&MetadataRequest::default()).unwrap();
-    assert_eq!(told.recv().unwrap(), [0, 7]);
+    assert_eq!(receiver.recv().unwrap(), [0, 7]);
     let error = metadata_from(|mut stream| greet(&mut stream, 0, 0));
     assert!(matches!(error, ClientError::Version { .. }), "{error}");
 }
 
-/// The codec would ask for two thousand million brokers of memory, and the process would be ended.
+/// Without the check, the codec would allocate memory for two billion brokers, and the process would abort.
 #[test]
-fn a_count_that_lies_is_refused_before_it_is_decoded() {
+fn an_impossible_element_count_is_rejected_before_decoding() {
     let error = metadata_from(|mut stream| {
         greet(&mut stream, 0, 8);
         let correlation_id = request(&mut stream);
@@ -161,14 +161,14 @@ fn a_count_that_lies_is_refused_before_it_is_decoded() {
     let error = metadata_from(|mut stream| {
         greet(&mut stream, 0, 12);
         let correlation_id = request(&mut stream);
-        // Two thousand million tagged fields in the header.
+        // Two billion tagged fields in the header.
         answer(&mut stream, correlation_id, &[0xff, 0xff, 0xff, 0xff, 0x07]);
     });
     assert!(matches!(error, ClientError::Shape { .. }), "{error}");
 }
 
 #[test]
-fn an_answer_to_another_request_or_with_bytes_behind_it_is_no_answer() {
+fn a_response_with_the_wrong_correlation_id_or_trailing_bytes_is_rejected() {
     let error = metadata_from(|mut stream| {
         greet(&mut stream, 0, 8);
         let correlation_id = request(&mut stream);

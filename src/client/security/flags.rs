@@ -65,7 +65,7 @@ impl SecurityArguments {
         "--sasl-token-file",
     ];
 
-    /// The same flags for another command line.
+    /// Converts the flags back to arguments, to pass them to another command.
     pub fn words(&self) -> Vec<String> {
         let values = [
             text_of(&self.command_config),

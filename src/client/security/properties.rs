@@ -184,7 +184,7 @@ impl<'a> Properties<'a> {
     }
 }
 
-/// What to do instead of setting an unsupported property or class.
+/// The advice to show for an unsupported property or class.
 pub(super) fn alternative_to(name: &str) -> &'static str {
     if name.starts_with("sasl.oauthbearer.") || name.starts_with("sasl.login.") {
         "remove it, and for OAUTHBEARER pass --sasl-token-file, or set sasl.oauthbearer.token.endpoint.url with a client id and secret"

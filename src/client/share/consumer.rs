@@ -243,7 +243,7 @@ impl ShareConsumer {
             self.sessions.insert(delivery.leader, session);
         } else {
             // This releases the records that are still locked.
-            cluster.hang_up(&delivery.leader);
+            cluster.disconnect(&delivery.leader);
         }
         stored
     }

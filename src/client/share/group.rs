@@ -7,7 +7,7 @@ use kafka_protocol::messages::{ApiKey, ShareGroupDescribeRequest};
 
 use crate::cluster::Cluster;
 use crate::error::{ClientError, ErrorCode};
-use crate::groups::{Group, GroupMember, about, group_id, the_one};
+use crate::groups::{Group, GroupMember, about, group_id, only_element};
 use crate::metadata::TopicPartition;
 
 /// Kafka's name for both the type and the protocol type.
@@ -50,7 +50,7 @@ pub fn describe(cluster: &mut Cluster, group: &str) -> Result<Option<ShareGroup>
     let request = ShareGroupDescribeRequest::default().with_group_ids(vec![group_id(group)]);
     let described = cluster.ask_coordinator(group, |broker| {
         let response = broker.call(&request)?;
-        let described = the_one(broker, &response.groups, api)?;
+        let described = only_element(broker, &response.groups, api)?;
         let message = described.error_message.as_deref();
         broker.refuse_error(api, &about(group), described.error_code, message)?;
         Ok(ShareGroup {

@@ -19,7 +19,7 @@ pub struct ShareGroupLag {
     pub group_type: &'static str,
     pub protocol_type: &'static str,
     pub assignor: String,
-    /// Over all partitions whose lag is known.
+    /// The sum over all partitions whose lag is known.
     pub lag: i64,
     #[serde(flatten)]
     pub totals: Totals,
@@ -34,12 +34,12 @@ pub struct SharePartitionLag {
     #[serde(flatten)]
     pub offsets: PartitionLag,
     #[serde(flatten)]
-    pub share: ShareFigures,
+    pub share: SharePartitionStats,
 }
 
-/// What only the partitions of share groups have.
+/// The per-partition values that only share groups have.
 #[derive(Clone, Debug, Serialize)]
-pub struct ShareFigures {
+pub struct SharePartitionStats {
     /// `null`: no member has fetched from the partition.
     pub start_offset: Option<i64>,
     #[serde(flatten)]
@@ -71,7 +71,7 @@ impl ShareGroupLag {
             let offset = offsets.0.get(&name);
             let start_offset = offset.map(|offset| offset.start.0);
             SharePartitionLag {
-                share: ShareFigures {
+                share: SharePartitionStats {
                     start_offset,
                     totals: offset.map(|offset| offset.totals).unwrap_or_default(),
                     member_ids: readers.get(&name).cloned().unwrap_or_default(),
@@ -113,9 +113,9 @@ impl ShareGroupLag {
         }
     }
 
-    /// What a consumer group has too, and the rest of each partition.
-    pub fn split(self) -> (GroupLag, BTreeMap<TopicPartition, ShareFigures>) {
-        let (partitions, figures) = (self.partitions.into_iter())
+    /// Splits the lag into the part that a consumer group also has, and each partition's values that only share groups have.
+    pub fn split(self) -> (GroupLag, BTreeMap<TopicPartition, SharePartitionStats>) {
+        let (partitions, stats) = (self.partitions.into_iter())
             .map(|SharePartitionLag { offsets, share }| {
                 let name = TopicPartition::new(&offsets.topic, offsets.partition);
                 (offsets, (name, share))
@@ -131,6 +131,6 @@ impl ShareGroupLag {
             members: self.members,
             partitions,
         };
-        (lag, figures)
+        (lag, stats)
     }
 }

@@ -39,7 +39,7 @@ pub struct Totals {
 pub(super) struct ShareOffset {
     /// All records before this offset are finished.
     pub(super) start: Offset,
-    /// The unfinished records. `None`: the partition is offline, or the broker is too old to tell.
+    /// The number of unfinished records. `None` if the partition is offline, or the broker is too old to report the number.
     pub(super) lag: Option<i64>,
     pub(super) totals: Totals,
 }
@@ -134,7 +134,7 @@ impl<'a> Fields<'a> {
         varint::read(&mut self.0).expect("the response has its shape") as usize
     }
 
-    /// Of an array or a string. Null counts as empty.
+    /// Reads the length of an array or a string. Null counts as empty.
     fn length(&mut self) -> usize {
         self.varint().saturating_sub(1)
     }

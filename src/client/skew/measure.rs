@@ -29,7 +29,7 @@ const SAMPLED_PARTITIONS_MAX: usize = 16;
 pub enum Period {
     /// From the first record whose timestamp is at most this old.
     Last(Duration),
-    /// Those that arrive within this time, whatever their timestamps.
+    /// The records that arrive within this time, regardless of their timestamps.
     Next(Duration),
 }
 
@@ -57,7 +57,7 @@ impl Default for Options {
     }
 }
 
-/// What one leader reports about itself.
+/// The configs and replica sizes that one leader broker reports.
 struct Leader {
     shard_count: Option<u16>,
     shows_keys: bool,

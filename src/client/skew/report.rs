@@ -30,7 +30,7 @@ pub struct Skew {
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Load {
     pub records: u64,
-    /// Of the topic's records.
+    /// The fraction of the topic's records.
     pub share: f64,
     pub records_per_s: f64,
     /// Estimated from the average record size of the sample, or of the whole log if the partition was not sampled. `None`: the leader did
@@ -55,7 +55,7 @@ pub struct PartitionLoad {
     pub keys: Vec<HotKey>,
 }
 
-/// What the topic's leaders on one shard receive.
+/// The load on the topic's partitions that one shard leads.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct ShardLoad {
     pub broker: i32,

@@ -20,7 +20,7 @@ use super::sketch::{CountedKey, KeySketch};
 /// The bytes that are read from one slice, unless its first batch is larger.
 const SLICE_BYTES: u64 = 256 * 1024;
 
-/// What a record costs the budget beyond its key and value, so that tiny or well-compressed records cannot use much CPU.
+/// The budget charged per record in addition to its key and value, so that tiny or well-compressed records cannot use much CPU.
 const RECORD_COST_BYTES: u64 = 64;
 
 /// Sampling ends when either part is used up. The first slice is always read.
@@ -34,15 +34,15 @@ pub(super) struct Budget {
 pub(super) struct KeySample {
     pub(super) record_count: u64,
     sketch: KeySketch,
-    /// The offsets of the slices that were read. A record's weight is the number of offsets that it stands for.
+    /// The number of offsets in the slices that were read. A record's weight is the number of offsets that it represents.
     total_weight: f64,
     keyless_weight: f64,
     /// Offsets that no longer have a record.
     missing_weight: f64,
-    /// What the slices would take in the log if no record were missing.
+    /// The estimated size of those slices in the log, if no record were missing.
     weighted_bytes: f64,
     cost_bytes: u64,
-    /// What responses had beyond `SLICE_BYTES`, because of large batches.
+    /// The response bytes beyond `SLICE_BYTES`, caused by large batches.
     excess_bytes: u64,
 }
 

@@ -34,7 +34,7 @@ struct Object {
     is_whole: bool,
 }
 
-/// What a history has at an offset.
+/// The page or gap at an offset of a history.
 pub(super) enum Extent {
     Page(Range<Offset>),
     /// No page has these offsets, but a later page exists.
@@ -122,7 +122,7 @@ impl History {
         self.pages().max_by_key(|page| page.end).cloned()
     }
 
-    /// Of several pages with this offset, the one that reaches furthest. `None` at the history's end.
+    /// Returns the page or gap at `offset`, or `None` at the history's end. If several pages contain the offset, the one that ends last wins.
     pub(super) fn extent_at(&self, offset: Offset) -> Option<Extent> {
         let holders = self.pages().filter(|page| page.contains(&offset));
         if let Some(page) = holders.max_by_key(|page| page.end) {

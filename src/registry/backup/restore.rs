@@ -27,7 +27,7 @@ const LISTINGS_MAX: usize = 20;
 const ATTEMPTS_MAX: usize = 100;
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
-/// Of keys and values. A larger record has its own batch.
+/// The most bytes of keys and values in one batch. A larger record has its own batch.
 const BATCH_BYTES_MAX: usize = 256 * 1024;
 
 /// The schemas that one cluster has left in a store.

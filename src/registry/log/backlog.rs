@@ -11,7 +11,7 @@ use corelog_base::model::Offset;
 /// The caller applies a backlog of this size before it adds more. A compressed fetch can hold any multiple of it.
 const BACKLOG_BYTES_MAX: usize = 2 * 1024 * 1024;
 
-/// What a record and its change take beside the key and the value.
+/// The memory that a record and its parsed change use in addition to the key and the value.
 const RECORD_BYTES: usize = 256;
 
 /// Less than this is not worth the start of a thread.

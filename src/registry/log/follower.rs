@@ -93,7 +93,7 @@ struct Replay {
     checked: Option<ImageVersion>,
     /// The topic that the store was read from.
     topic: Option<TopicId>,
-    /// Of the last applied batch.
+    /// The leader epoch of the last applied batch.
     last_epoch: Option<LeaderEpoch>,
     /// The link's count when that batch was last found in the leader's log.
     verified_connect_count: u64,

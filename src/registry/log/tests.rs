@@ -80,7 +80,7 @@ impl World {
             key: key.into(),
             value: Some(value.to_string().into_bytes()),
         };
-        // What another registry has left: old spellings, and versions that were cleared without a tombstone.
+        // Records left by another registry: old spellings, and versions that were cleared without a tombstone.
         let foreign = [
             record(
                 r#"{"subject":"a","version":1,"magic":0,"keytype":"SCHEMA"}"#,
@@ -160,7 +160,7 @@ impl World {
         state.position = Some(Offset(self.topic.len() as i64));
     }
 
-    /// What may happen between any two steps of a request.
+    /// Injects a random event that may happen between any two steps of a request.
     fn interfere(&mut self) {
         let node = self.random.random_range(0..NODE_COUNT);
         match self.random.random_range(0..12) {

@@ -37,7 +37,7 @@ pub(crate) struct Writer {
     link: Link,
     follower: Follower,
     metrics: Arc<Metrics>,
-    /// Of the current change.
+    /// The deadline of the current change.
     deadline: Instant,
     quick_attempts_left: u32,
     next_growth_at: Instant,

@@ -16,7 +16,7 @@ use corelog_base::checked_json;
 use corelog_metadata::authorizer::Operation;
 use corelog_schema::Format;
 
-/// Of a request that sets a config or a mode.
+/// The largest body of a request that sets a config or a mode.
 const SETTING_BYTES_MAX: usize = 16 * 1024;
 
 /// Parsing takes time and memory, so this runs after the request has left its queue.

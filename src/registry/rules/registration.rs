@@ -444,7 +444,7 @@ impl Submission {
         }
     }
 
-    /// Those of `ids` that have the metadata and rules of `wanted`, including a version number.
+    /// Returns the `ids` whose schemas have the same metadata and rules as `wanted`, including the version property.
     fn with_annotations(
         &self,
         state: &State,

@@ -1,4 +1,4 @@
-//! What must stay the same when a registration adds a schema again that its subject has already.
+//! The properties that must be preserved when a registration adds a schema that its subject already has.
 
 use serde_json::Value;
 

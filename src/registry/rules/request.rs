@@ -11,7 +11,7 @@ use crate::state::subject;
 use corelog_base::checked_json::Checked;
 use corelog_schema::{Format, Reference, limits};
 
-/// Of the metadata, and of the rules.
+/// The size limit for a schema's metadata, and separately for its rules.
 const ANNOTATION_BYTES_MAX: usize = 64 * 1024;
 
 #[derive(Deserialize)]

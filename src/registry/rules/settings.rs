@@ -99,7 +99,7 @@ impl Config {
         Self(set.flatten().collect())
     }
 
-    /// What is set for exactly this scope, completed by the effective level.
+    /// The config that is set on exactly this scope, with the effective compatibility level added.
     pub(crate) fn own(state: &State, scope: &str) -> Result<Self, ApiError> {
         let own = state
             .setting(&config_key(scope))

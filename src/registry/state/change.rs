@@ -1,4 +1,4 @@
-//! What one record of `_schemas` does to the state. Parsing needs no state and is most of the cost of a load, so several threads can do it.
+//! Parses a record of `_schemas` into a state change. Parsing needs no state and is most of the cost of a load, so several threads can do it.
 
 use std::sync::Arc;
 

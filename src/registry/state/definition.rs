@@ -1,4 +1,4 @@
-//! What an id stands for: a schema's text, references, metadata and rules.
+//! The definition that a schema id refers to: the schema's text, references, metadata and rules.
 
 use std::hash::BuildHasher;
 

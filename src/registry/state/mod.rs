@@ -21,7 +21,7 @@ use definition::SchemaId;
 use record::{IdValue, Key, Record};
 use spellings::Spellings;
 
-/// What each item takes in memory beside its texts, including the slack of maps and of the allocator.
+/// The memory that each item uses in addition to its strings, including the slack of maps and of the allocator.
 const SCHEMA_BYTES: usize = 160;
 const VERSION_BYTES: usize = 96;
 const REFERENCE_BYTES: usize = 128;

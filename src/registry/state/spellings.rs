@@ -8,7 +8,7 @@ use rustc_hash::FxBuildHasher;
 
 use super::record::{Key, Record};
 
-/// What an entry takes beside its bytes.
+/// The memory overhead of one entry.
 const ENTRY_BYTES: usize = 56;
 
 #[derive(Debug, Default)]

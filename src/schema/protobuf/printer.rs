@@ -95,7 +95,7 @@ impl Printer<'_> {
         self.text.push('\n');
     }
 
-    /// What a file and a message have in common.
+    /// Prints the declarations that can appear both in a file and in a message.
     fn declarations(
         &mut self,
         pending: &mut Pending,

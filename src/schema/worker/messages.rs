@@ -1,4 +1,4 @@
-//! What a broker and its worker process send each other over a socket pair. Both are the same executable, so there are no versions.
+//! The messages between a broker and its worker process, sent over a socket pair. Both are the same executable, so there are no versions.
 //!
 //! ```text
 //! broker: length, u32 | Request as JSON

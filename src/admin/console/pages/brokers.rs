@@ -40,7 +40,7 @@ pub(super) struct Quorum {
 pub(super) struct NodeRow {
     node: i32,
     is_this_node: bool,
-    /// `controller`, or the node's seat in the quorum.
+    /// `controller`, or the node's role in the quorum.
     quorum: &'static str,
     image_version: Option<u64>,
     peer_address: String,

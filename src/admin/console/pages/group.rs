@@ -13,9 +13,9 @@ use crate::console::query::{Paged, Query};
 use crate::console::survey::{Coverage, Failure, GroupDetail, Surveyed};
 use corelog_client::lag::{MemberLag, PartitionLag};
 use corelog_client::metadata::TopicPartition;
-use corelog_client::share::{ShareFigures, Totals};
+use corelog_client::share::{SharePartitionStats, Totals};
 
-/// The search finds further members.
+/// The most members that the page lists. The others can be found with the search form.
 const MEMBERS_LISTED_MAX: usize = 200;
 
 #[derive(Serialize)]
@@ -50,7 +50,7 @@ struct PartitionRow {
     offsets: PartitionLag,
     lag_seconds: Option<f64>,
     #[serde(flatten)]
-    share: Option<ShareFigures>,
+    share: Option<SharePartitionStats>,
 }
 
 pub fn build(
@@ -92,7 +92,7 @@ impl Details {
         let partitions = partitions.filter(|(row, _)| context.viewer.sees_topic(&row.topic));
         let share_of = |row: &PartitionLag| {
             detail
-                .share_figures
+                .share_stats
                 .get(&TopicPartition::new(&row.topic, row.partition))
         };
         let partitions = partitions.filter(|(row, _)| {

@@ -18,7 +18,7 @@ const TOPICS_NAMED_MAX: usize = 2;
 #[derive(Serialize)]
 pub struct Groups {
     groups: Paged<GroupSummary>,
-    /// Of the offsets topic. No broker lists the groups of such a partition.
+    /// The number of offline partitions of `__consumer_offsets`. No broker lists the groups of such a partition.
     offline_partition_count: usize,
     survey: Coverage,
 }

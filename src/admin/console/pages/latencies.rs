@@ -16,7 +16,7 @@ use corelog_base::metrics::{ApiFigures, Latency, LatencyHistogram, ShardFigures,
 #[derive(Serialize)]
 pub(super) struct Latencies {
     requests: Vec<RequestRow>,
-    /// Of Produce and Fetch.
+    /// The latencies of the stages of Produce and Fetch.
     stages: Vec<StageRow>,
     disk: Vec<DiskRow>,
 }

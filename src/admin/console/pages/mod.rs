@@ -46,7 +46,7 @@ use corelog_registry::{ApiError, Reader};
 pub(super) trait Page: Serialize {
     fn title(&self) -> String;
 
-    /// Stands above the notices about the survey.
+    /// The markup to show above the notices about the survey.
     fn headline(&self) -> Markup {
         html! {}
     }
@@ -103,7 +103,7 @@ impl Context {
         Ok(registry.read(&self.viewer).await?)
     }
 
-    /// The answer is the same whether or not the resource exists.
+    /// Fails if the viewer lacks the right. The error does not reveal whether the resource exists.
     pub(super) fn require(
         &self,
         operation: Operation,
@@ -196,7 +196,7 @@ impl Page for PageError {
         html! { p.empty { (parts::name(&self.error)) } }
     }
 
-    /// Otherwise one failed reload would leave an unattended overview on the error page.
+    /// Reloads after a 503, so that one failed reload does not leave an unattended overview on the error page.
     fn reload_seconds(&self) -> Option<u32> {
         (self.status == StatusCode::SERVICE_UNAVAILABLE).then_some(10)
     }

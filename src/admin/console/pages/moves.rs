@@ -16,7 +16,7 @@ use corelog_metadata::{MetadataImage, Partition};
 
 #[derive(Serialize)]
 pub struct Moves {
-    /// Over the moves that match the search. `null` if the size of one is unknown.
+    /// The sum over the moves that match the search. `null` if the size of any of them is unknown.
     remaining_bytes: Option<u64>,
     moves: Paged<MoveRow>,
     /// `null` without moves, because no survey is needed then.

@@ -11,7 +11,7 @@ use crate::console::html::chart::{Line, chart};
 use crate::console::html::parts::{Tone, fact, toned_fact};
 use crate::console::html::units::{self, byte_rate, count, known, percent, size};
 use crate::console::lock;
-use crate::process::ProcessFigures;
+use crate::process::ProcessMetrics;
 use corelog_base::metrics::{Counter, Gauge, ShardFigures};
 use corelog_base::model::counted;
 
@@ -28,9 +28,9 @@ pub(super) struct NodeSummary {
     version: &'static str,
     commit: &'static str,
     uptime_seconds: f64,
-    /// Of the fullest log directory. `null` before the first measurement, and on a node that is only a controller.
+    /// The usage of the fullest log directory. `null` before the first measurement, and on a node that is only a controller.
     disk_used_ratio: Option<f64>,
-    /// Until produce requests are rejected, at the growth of the last 5 minutes. `null`: the logs do not grow.
+    /// The time until produce requests are rejected, at the growth rate of the last 5 minutes. `null` if the logs are not growing.
     seconds_until_full: Option<f64>,
     is_rejecting_produce: bool,
     memory_bytes: u64,
@@ -55,7 +55,7 @@ pub(super) struct Activity {
     follower_last_fetch_ms_max: u64,
     groups: u64,
     group_members: u64,
-    /// In the partitions that these shards lead. 0 without an open transaction.
+    /// The age of the oldest open transaction in the partitions that these shards lead, or 0 if there is none.
     oldest_open_transaction_seconds: u64,
     pub(super) request_bytes_in_flight: u64,
     pub(super) mesh_queue_messages: u64,
@@ -137,7 +137,7 @@ impl Activity {
 impl NodeSummary {
     /// `shard` limits the activity to one shard. The disk and the process are always those of the node.
     pub(super) fn of(context: &Context, shard: Option<usize>) -> Self {
-        let (node, process) = (&context.console.node, ProcessFigures::read());
+        let (node, process) = (&context.console.node, ProcessMetrics::read());
         let space = node.metrics.directory().space();
         let seconds_until_full = lock(&node.growth).seconds_until_full(&node.metrics);
         Self {

@@ -55,7 +55,7 @@ pub(super) struct Volume {
     pub(super) replicated_bytes: Option<u64>,
     /// Also `null` without remote storage.
     pub(super) remote_bytes: Option<u64>,
-    /// Of sealed segments that are not in the store yet.
+    /// The size of the sealed segments that are not in the remote store yet.
     pub(super) upload_lag_bytes: Option<u64>,
     pub(super) records_per_second: Option<f64>,
     /// The growth of the leader's log, or an estimate if records were deleted between the two surveys.

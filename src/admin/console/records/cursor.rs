@@ -18,7 +18,7 @@ use corelog_base::record::{InflateBounds, RecordBatchHeader};
 /// For the codec's window, and again for one decompressed record. A batch that needs more is skipped and reported.
 const DECOMPRESSION_MEMORY_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// What a record costs the budget beyond its fields, so that tiny records cannot use much CPU.
+/// The budget charged per record in addition to its fields, so that tiny records cannot use much CPU.
 const RECORD_COST_BYTES: usize = 16;
 
 const SPAN_GROWTH: usize = 4;
@@ -34,7 +34,7 @@ pub struct Cursor<'a> {
     ahead: VecDeque<KeptRecord>,
     /// How far below `edge` the next backward fetch starts.
     span: i64,
-    /// Where the last response ended that fell short of `edge`.
+    /// The end offset of the last response that stopped before `edge`.
     short_end: Option<i64>,
     /// The offsets that include all unreadable batches, and the first reason.
     skipped: Option<(Range<i64>, String)>,

@@ -12,7 +12,7 @@ pub const HEADERS_MAX: usize = 64;
 #[derive(Debug)]
 pub struct Field {
     pub bytes: Vec<u8>,
-    /// Of the whole field.
+    /// The size of the whole field, before truncation.
     pub size_bytes: usize,
     /// Set for a key or value that names a schema, if this node has a registry.
     pub decoding: Option<Decoding>,

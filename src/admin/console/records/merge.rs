@@ -13,7 +13,7 @@ pub struct Read {
     pub reached_limit: Option<&'static str>,
 }
 
-/// An offset is `None` if the leader did not tell it.
+/// An offset is `None` if the leader did not report it.
 #[derive(serde::Serialize)]
 pub struct PartitionRead {
     pub partition: i32,

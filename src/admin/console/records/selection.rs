@@ -12,7 +12,7 @@ const RECORDS_DEFAULT: usize = 50;
 /// A larger `limit` counts as this one.
 pub const RECORDS_MAX: usize = 200;
 
-/// Of a longer range of partitions, a page reads the first ones and links to the others.
+/// The most partitions that one page reads. For a longer range, the page reads the first partitions and links to the rest.
 pub const PARTITIONS_MAX: i32 = 64;
 
 /// The records of a page share these bytes equally. A record is truncated to its share.

@@ -276,7 +276,7 @@ fn a_record_is_truncated_to_its_share_of_the_page() {
 }
 
 #[test]
-fn a_selection_is_cut_to_the_limits_and_invalid_parameters_are_refused() {
+fn a_selection_is_clamped_to_the_limits_and_invalid_parameters_are_refused() {
     let parse = |query: &str| Selection::parse(&Query::parse("", query), 100);
     let widest = parse("limit=9999").unwrap();
     assert_eq!(

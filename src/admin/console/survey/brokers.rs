@@ -20,13 +20,13 @@ use corelog_client::wait::Wait;
 use corelog_controller::ClusterView;
 use corelog_metadata::{MetadataImage, Partition};
 
-/// For a connection, and for each request with its retries.
+/// The timeout for connecting, and for each request including its retries.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// After this time a survey skips the groups and timestamps that it has not asked for yet.
 const SURVEY_TIME_MAX: Duration = Duration::from_secs(15);
 
-/// Also the number of connections that one survey has open.
+/// The most brokers that a survey asks concurrently, and so the most connections that it has open.
 const BROKERS_AT_ONCE_MAX: usize = 4;
 
 /// A shard handles a request without yielding, so a long list would delay its other clients.

@@ -19,7 +19,7 @@ use corelog_client::groups::ListedGroup;
 use corelog_client::lag::{self, Ends, GroupLag};
 use corelog_client::metadata::{Broker, TopicPartition};
 use corelog_client::offsets::OffsetAt;
-use corelog_client::share::{self, AnyGroup, ShareFigures, ShareGroupLag, Totals};
+use corelog_client::share::{self, AnyGroup, SharePartitionStats, ShareGroupLag, Totals};
 
 /// The committed offsets that one survey holds in memory. The lag of further groups is unknown.
 const COMMITTED_OFFSETS_MAX: usize = 200_000;
@@ -63,7 +63,7 @@ pub struct GroupDetail {
     pub total_lag_seconds: Option<f64>,
     pub totals: Option<Totals>,
     /// Empty unless this is a share group.
-    pub share_figures: BTreeMap<TopicPartition, ShareFigures>,
+    pub share_stats: BTreeMap<TopicPartition, SharePartitionStats>,
 }
 
 /// The largest lag first.
@@ -210,11 +210,11 @@ pub(super) fn survey_one(peers: &Peers, id: &str) -> Result<GroupDetail, Failure
             let offsets = share::offsets(&mut cluster, id).map_err(failure)?;
             drop(cluster);
             let ends = ends(peers, group.partitions(&offsets).iter().collect());
-            let (lag, share_figures) = ShareGroupLag::of(group, &offsets, &ends).split();
+            let (lag, share_stats) = ShareGroupLag::of(group, &offsets, &ends).split();
             Ok(GroupDetail {
                 total_lag: offsets.lag(),
                 totals: Some(offsets.totals()),
-                share_figures,
+                share_stats,
                 ..with_lag_seconds(peers, lag, &offsets.starts(), &ends)
             })
         }
@@ -252,7 +252,7 @@ fn with_lag_seconds(
         total_lag: lag::total(committed, ends),
         total_lag_seconds: oldest(committed, ends, &ages),
         totals: None,
-        share_figures: BTreeMap::new(),
+        share_stats: BTreeMap::new(),
         lag,
     }
 }
@@ -333,7 +333,7 @@ fn ages(peers: &Peers, positions: BTreeSet<Position>) -> BTreeMap<Position, f64>
     answers.into_values().flatten().collect()
 }
 
-/// What a consumer at some position has yet to read.
+/// The next data that a consumer at some position would read.
 enum Unread {
     Batch(RecordBatchHeader),
     OnlyMarkers,
@@ -346,7 +346,7 @@ fn next_data(
     leader: &Broker,
     position: &Position,
 ) -> Result<Unread, ClientError> {
-    /// After more markers in a row the age is unknown.
+    /// After this many consecutive markers, the age is reported as unknown.
     const MARKERS_SKIPPED_MAX: usize = 16;
     let Some(mut header) = next_batch(cluster, leader, position)? else {
         return Ok(Unread::Unknown);

@@ -19,10 +19,10 @@ pub struct Logs {
     rates: BTreeMap<TopicPartition, Rate>,
 }
 
-/// What the brokers report at about one moment.
+/// The sizes and offsets that the brokers report at about the same time.
 struct Reading {
     sizes: ReplicaSizes,
-    /// Of the leaders.
+    /// The tiered storage state of the leader replicas.
     tiers: ReplicaTiers,
     starts: BTreeMap<TopicPartition, Offset>,
     ends: BTreeMap<TopicPartition, Offset>,

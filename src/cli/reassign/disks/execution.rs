@@ -58,7 +58,7 @@ pub(in crate::cli::reassign) struct DiskRun<'a> {
     rejections: Vec<ClientError>,
 }
 
-/// What a broker's directories say about a move.
+/// The state of a move, according to the broker's log directories.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Sighting {
     Copying { copied_bytes: u64 },
@@ -134,7 +134,7 @@ impl<'a> DiskRun<'a> {
         Ok(())
     }
 
-    /// Fails unless every move has completed or is still in progress.
+    /// Fails if any move is neither completed nor still in progress.
     pub fn verdict(&self) -> Result<(), CliError> {
         let with = |state| self.moves.iter().filter(move |it| it.state == state);
         let mut problems = Vec::new();

@@ -13,7 +13,7 @@ use super::share_space;
 use crate::cli::cluster_arguments::ClusterArguments;
 use crate::cli::exit::{CliError, Outcome};
 use crate::cli::table::{Align, Table};
-use crate::cli::{print, tell, to_json};
+use crate::cli::{print, print_notice, to_json};
 use corelog_base::model::NodeId;
 use corelog_client::cluster::Cluster;
 use corelog_client::configs::Resource;
@@ -79,7 +79,7 @@ pub(super) fn ask_running_brokers(
         if listing.is_empty() {
             return Err(error);
         }
-        tell(&format!(
+        print_notice(&format!(
             "cannot list the log directories of broker {node}: {error}"
         ));
     }

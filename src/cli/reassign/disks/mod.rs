@@ -21,7 +21,7 @@ use super::survey::Survey;
 use super::{MoveOptions, some_of, throttle};
 use crate::cli::cluster_arguments::ClusterArguments;
 use crate::cli::exit::{CliError, Outcome};
-use crate::cli::{print, tell};
+use crate::cli::{print, print_notice};
 use corelog_base::config::CORDONED_LOG_DIRS;
 use corelog_base::model::{NodeId, counted};
 use corelog_client::cluster::{Cluster, Topics};
@@ -126,7 +126,7 @@ pub(in crate::cli) fn drain(
                     some_of(held.keys())
                 )));
             }
-            tell(&format!("{path} of broker {node} has no replicas"));
+            print_notice(&format!("{path} of broker {node} has no replicas"));
         }
         Ok(())
     };
@@ -149,13 +149,13 @@ fn unopened(metadata: &ClusterMetadata, node: NodeId, all: &[Directory]) -> Vec<
     assigned.filter(|name| !is_listed(name)).collect()
 }
 
-/// What `corelog cluster undrain` does to the directories of a running broker.
+/// The changes that `corelog cluster undrain` makes to the log directories of a running broker.
 pub(super) struct Undrain<'a> {
     node: NodeId,
     all: &'a [Directory],
     /// The positions of the directories whose cordon is lifted.
     lifted: Vec<usize>,
-    /// Those out of these directories.
+    /// The moves out of the `lifted` directories.
     moves: Vec<DiskMove>,
 }
 
@@ -306,7 +306,7 @@ pub(super) fn remove_idle_throttles(
     let idle = listing.iter().filter(|(_, all)| is_idle(all));
     let idle: BTreeSet<_> = idle.map(|(node, _)| *node).collect();
     if throttle::remove_for_directories(cluster, &idle)? {
-        tell("removed the throttles of moves between log directories");
+        print_notice("removed the throttles of moves between log directories");
     }
     Ok(())
 }

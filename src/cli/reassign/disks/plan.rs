@@ -22,7 +22,7 @@ const OVERSHOOT_MAX: f64 = 1.5;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Disk {
     pub capacity_bytes: u64,
-    /// What is in use besides the replicas.
+    /// The disk space used by files other than replicas.
     pub other_bytes: u64,
     /// How much the moves may copy to the disk.
     pub room_bytes: u64,

@@ -9,7 +9,7 @@ use corelog_tiering::restore::{PartitionRestore, RestoreRequest, Stores, TopicFo
 use corelog_tiering::{StoreError, TopicDescription};
 
 use super::workers::map_all;
-use crate::cli::tell;
+use crate::cli::print_notice;
 use corelog_client::time::now;
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
@@ -31,7 +31,7 @@ pub(super) fn copy_topic(
     let copied = map_all(&copies, async |&(plan, segment)| {
         if let Some(damage) = stores.copy_segment(plan, target_of(plan), segment).await? {
             let (index, span) = (plan.source.partition.partition, segment.0.span);
-            tell(&format!(
+            print_notice(&format!(
                 "partition {index}: reads of the offsets {} to {} may fail: {damage}",
                 span.start,
                 span.end.plus(-1)
@@ -42,7 +42,7 @@ pub(super) fn copy_topic(
         *copied_bytes += segment.1;
         if reported_at.elapsed() >= PROGRESS_INTERVAL {
             *reported_at = Instant::now();
-            tell(&format!(
+            print_notice(&format!(
                 "copied and verified {} of {total}",
                 DecimalBytes(*copied_bytes)
             ));
@@ -50,7 +50,7 @@ pub(super) fn copy_topic(
         Ok(())
     });
     if copied.as_ref().is_err_and(StoreError::is_lost) {
-        tell("the source has a missing or damaged object; --allow-missing restores what is left");
+        print_notice("the source has a missing or damaged object; --allow-missing restores what is left");
     }
     copied?;
     let manifests = map_all(plans, async |plan| {

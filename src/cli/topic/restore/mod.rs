@@ -23,7 +23,7 @@ use corelog_tiering::{Key, Store, StoreResources, TopicDescription};
 use crate::cli::assignment::parse_assignment;
 use crate::cli::cluster_arguments::ClusterArguments;
 use crate::cli::exit::{CliError, Outcome};
-use crate::cli::{print, tell, to_json};
+use crate::cli::{print, print_notice, to_json};
 use corelog_base::config::StoreAddress;
 use corelog_base::model::{TopicId, TopicName};
 use corelog_client::cluster::Cluster;
@@ -131,7 +131,7 @@ pub(super) fn run(arguments: &RestoreArguments) -> Result<Outcome, CliError> {
         is_unfinished_restore: true,
     };
     let request = copy::copy_topic(&stores, &plans, folder, &topic).inspect_err(|_| {
-        tell("the topic has not been created; the same command continues the restore");
+        print_notice("the topic has not been created; the same command continues the restore");
     })?;
     cluster = arguments
         .cluster
@@ -211,7 +211,7 @@ impl Target {
         let possible_factor =
             stored_factor.min(i16::try_from(self.broker_count).unwrap_or(i16::MAX));
         if arguments.replication_factor.is_none() && possible_factor < stored_factor {
-            tell(&format!(
+            print_notice(&format!(
                 "the replication factor is {possible_factor} instead of {stored_factor}, because the cluster has no more brokers"
             ));
         }
@@ -254,18 +254,18 @@ fn plan(
     });
     let plans = plans.inspect_err(|error| {
         if !allows_missing && (error.is_not_found() || error.is_damage()) {
-            tell("nothing has been restored; --allow-missing restores what is left");
+            print_notice("nothing has been restored; --allow-missing restores what is left");
         }
     })?;
     let plans: Vec<_> = plans.into_iter().flatten().collect();
     for plan in &plans {
         for remark in &plan.remarks {
             let index = plan.source.partition.partition;
-            tell(&format!("partition {index}: {remark}"));
+            print_notice(&format!("partition {index}: {remark}"));
         }
         if let Some(warning) = &plan.warning {
             let (index, end) = (plan.source.partition.partition, plan.manifest.end());
-            tell(&format!(
+            print_notice(&format!(
                 "partition {index} may be incomplete, and ends at offset {end}: {warning}"
             ));
         }
@@ -301,7 +301,7 @@ fn create(
                 Ok(existing) if existing.id == request.topic.0 => {}
                 Err(unknown) if unknown.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => {
                     block_on(marker.delete(store))?;
-                    tell(
+                    print_notice(
                         "an earlier attempt has created the topic, which was then deleted; run the command again",
                     );
                     return Err(error.into());
@@ -312,7 +312,7 @@ fn create(
         created => created?,
     }
     if let Err(error) = block_on(marker.delete(store)) {
-        tell(&format!(
+        print_notice(&format!(
             "the topic is restored, but --list shows it as unfinished: {error}"
         ));
     }
@@ -345,13 +345,13 @@ fn warn_of_retention(cluster: &mut Cluster, topic: &TopicDescription, plans: &[P
         .min()
         .is_some_and(|oldest| oldest < now().0.saturating_sub_unsigned(retention_ms))
     {
-        tell(&format!(
+        print_notice(&format!(
             "retention.ms={retention_ms} is deleting old records from the restored topic; to keep them, delete the topic and restore it with --set retention.ms=-1"
         ));
     }
 }
 
-/// What `corelog topic restore --json` prints.
+/// The output of `corelog topic restore --json`.
 #[derive(Debug, Serialize)]
 struct Restored {
     name: String,

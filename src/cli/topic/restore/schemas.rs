@@ -5,7 +5,7 @@ use corelog_tiering::restore::Stores;
 
 use super::RestoreArguments;
 use crate::cli::exit::CliError;
-use crate::cli::tell;
+use crate::cli::print_notice;
 use corelog_client::cluster::Cluster;
 use corelog_client::configs::Resource;
 use corelog_client::error::ErrorCode;
@@ -28,12 +28,12 @@ pub(super) fn restore(
     renaming: Renaming<'_>,
 ) -> Result<Option<usize>, CliError> {
     if arguments.skip_schemas {
-        tell(&format!("warning: no schemas are restored; {RISK}"));
+        print_notice(&format!("warning: no schemas are restored; {RISK}"));
         return Ok(None);
     }
     let Some(stored) = StoredSchemas::load(&stores.source, source)? else {
         if source != target {
-            tell(&format!(
+            print_notice(&format!(
                 "warning: the store has no schemas of cluster {source}, which had no schema registry, could not read _schemas, or ran Corelog 0.2.0; {RISK}"
             ));
         }
@@ -57,7 +57,7 @@ pub(super) fn restore(
     let restored = stored.restore(renaming, target).map_err(with_remedy)?;
     warn(&restored.warnings);
     if !brokers.has_registry {
-        tell(
+        print_notice(
             "the schemas are in the topic _schemas, but no broker serves them; set schema.registry.listener on a node",
         );
     }
@@ -66,10 +66,10 @@ pub(super) fn restore(
 
 fn warn(warnings: &[String]) {
     for warning in warnings.iter().take(WARNINGS_MAX) {
-        tell(&format!("warning: {warning}"));
+        print_notice(&format!("warning: {warning}"));
     }
     if warnings.len() > WARNINGS_MAX {
-        tell(&format!(
+        print_notice(&format!(
             "and {} more warnings",
             warnings.len() - WARNINGS_MAX
         ));

@@ -10,7 +10,7 @@ use corelog_tiering::restore::{StoredTopic, TopicFolder, topic_folders};
 use super::workers::map_all;
 use crate::cli::exit::{CliError, Outcome};
 use crate::cli::table::{Align, Table};
-use crate::cli::{print, tell, to_json};
+use crate::cli::{print, print_notice, to_json};
 use corelog_base::model::TimestampMs;
 
 /// A topic, as `corelog topic restore --list --json` prints it.
@@ -27,7 +27,7 @@ struct Listed {
 
 pub(super) fn list(store: &Store, name: Option<&str>, as_json: bool) -> Result<Outcome, CliError> {
     let topics = describe_all(store, &block_on(topic_folders(store))?, usize::MAX)?;
-    tell_of_lost_descriptions(&topics);
+    report_lost_descriptions(&topics);
     let listed = topics.iter().map(|(folder, topic)| Listed {
         name: topic.description.name.to_string(),
         topic_id: folder.topic.to_string(),
@@ -42,7 +42,7 @@ pub(super) fn list(store: &Store, name: Option<&str>, as_json: bool) -> Result<O
         .collect();
     listed.sort_by_key(|topic| (topic.name.clone(), topic.last_commit_ms));
     if listed.is_empty() {
-        tell(&format!(
+        print_notice(&format!(
             "found no topic in {}",
             store.url_of(&Default::default())
         ));
@@ -91,7 +91,7 @@ pub(super) fn find(store: &Store, name: &str, id: Option<&str>) -> Result<TopicF
         topic.description.name.as_str() == name || id.is_some() && topic.is_description_lost()
     };
     if !topics.iter().any(is_wanted) {
-        tell_of_lost_descriptions(&topics);
+        report_lost_descriptions(&topics);
     }
     topics.retain(is_wanted);
     let url = store.url_of(&Default::default());
@@ -122,13 +122,13 @@ pub(super) fn find(store: &Store, name: &str, id: Option<&str>) -> Result<TopicF
     }
 }
 
-fn tell_of_lost_descriptions(topics: &[(TopicFolder, StoredTopic)]) {
+fn report_lost_descriptions(topics: &[(TopicFolder, StoredTopic)]) {
     for (folder, _) in topics
         .iter()
         .filter(|(_, topic)| topic.is_description_lost())
     {
         let id = folder.topic;
-        tell(&format!(
+        print_notice(&format!(
             "the topic with the id {id} has no readable manifest; unless it was deleted, restore it under any name with --topic-id={id} --allow-missing"
         ));
     }
@@ -144,7 +144,7 @@ pub(super) fn check_description(topic: &StoredTopic, allows_missing: bool) -> Re
             "the topic has no readable manifest; --allow-missing restores what is left".into(),
         ));
     }
-    tell(
+    print_notice(
         "the topic's configs and partition count are lost: it gets the partitions that are in the store, unlimited retention, and the configs of --set",
     );
     Ok(())
@@ -164,7 +164,7 @@ fn describe_all(
     let topics = map_all(folders, async |folder| {
         match folder.describe(store, partitions_max).await {
             Err(error) if error.is_damage() => {
-                tell(&error.to_string());
+                print_notice(&error.to_string());
                 Ok(None)
             }
             topic => Ok(topic?.map(|topic| (*folder, topic))),

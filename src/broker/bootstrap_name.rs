@@ -19,7 +19,7 @@ pub struct SharedBootstrapName {
     other: IpAddr,
 }
 
-/// For an empty node whose peer listener is bound at `bound`. Blocks while the name is resolved.
+/// Checks the bootstrap server of an empty node whose peer listener is bound at `bound`. Blocks while the name is resolved.
 pub(super) fn check(cluster: &ClusterConfig, bound: SocketAddr) -> Result<(), SharedBootstrapName> {
     let [server] = cluster.bootstrap_servers.as_slice() else {
         return Ok(());

@@ -20,8 +20,8 @@ use corelog_peer::{PeerNetwork, PeerTransport, RefusalCounts, ShardStream};
 
 use super::metadata_publisher::MetadataPublisher;
 
-/// Everything that the controller's thread is given.
-pub struct ControllerSeat {
+/// The inputs for starting the controller's executor.
+pub struct ControllerInputs {
     pub controller: Controller,
     pub log: MetadataLog,
     pub clock: Clock,
@@ -33,52 +33,52 @@ pub struct ControllerSeat {
 }
 
 pub struct ControllerExecutor {
-    /// `None` once it has failed.
+    /// `None` once the controller has failed.
     controller: RefCell<Option<Controller>>,
     failure: Cell<Option<ControllerError>>,
-    /// Away while it saves.
+    /// `None` while a save is in progress.
     log: Cell<Option<MetadataLog>>,
     network: RefCell<PeerNetwork>,
     publisher: OnceCell<Rc<MetadataPublisher>>,
     clock: Clock,
-    was_told: Signal,
+    has_input: Signal,
     advanced: Event,
 }
 
 impl ControllerExecutor {
-    pub fn start(seat: ControllerSeat) -> Rc<Self> {
+    pub fn start(inputs: ControllerInputs) -> Rc<Self> {
         let this = Rc::new_cyclic(|this: &Weak<Self>| {
-            let (this, identity) = (this.clone(), seat.controller.identity().clone());
+            let (this, identity) = (this.clone(), inputs.controller.identity().clone());
             let network = PeerNetwork::start(
                 identity,
-                seat.listener,
-                seat.transport,
-                seat.peer_connections_max,
-                seat.refusals,
+                inputs.listener,
+                inputs.transport,
+                inputs.peer_connections_max,
+                inputs.refusals,
                 move |event| {
                     if let Some(this) = this.upgrade() {
-                        this.try_tell(|it, now| it.on_peer(event, now));
+                        this.try_update(|it, now| it.on_peer(event, now));
                     }
                 },
             );
             Self {
-                controller: RefCell::new(Some(seat.controller)),
+                controller: RefCell::new(Some(inputs.controller)),
                 failure: Cell::new(None),
-                log: Cell::new(Some(seat.log)),
+                log: Cell::new(Some(inputs.log)),
                 network: RefCell::new(network),
                 publisher: OnceCell::new(),
-                clock: seat.clock,
-                was_told: Signal::new(),
+                clock: inputs.clock,
+                has_input: Signal::new(),
                 advanced: Event::new(),
             }
         });
         executor::spawn_local(this.clone().advance()).detach();
         executor::spawn_local(this.clone().tick()).detach();
-        executor::spawn_local(this.clone().take_commands(seat.commands)).detach();
+        executor::spawn_local(this.clone().take_commands(inputs.commands)).detach();
         this
     }
 
-    /// From now on images go to the shards, and so do the connections that are meant for them.
+    /// Starts passing metadata images, and the peer connections that are addressed to shards, to the shards.
     pub fn attach_shards(
         &self,
         publisher: Rc<MetadataPublisher>,
@@ -88,23 +88,23 @@ impl ControllerExecutor {
         self.network.borrow().set_shards(streams);
     }
 
-    /// `None` if the controller has failed.
-    pub fn tell<T>(&self, what: impl FnOnce(&mut Controller, Monotonic) -> T) -> Option<T> {
-        self.was_told.raise();
+    /// Calls `what` on the controller, and wakes the task that performs the resulting actions. Returns `None` if the controller has failed.
+    pub fn update<T>(&self, what: impl FnOnce(&mut Controller, Monotonic) -> T) -> Option<T> {
+        self.has_input.raise();
         Some(what(
             self.controller.borrow_mut().as_mut()?,
             self.clock.monotonic(),
         ))
     }
 
-    /// Completes with the first thing that `look` finds; never, if the controller fails before.
-    pub async fn find<T>(&self, look: impl Fn(&Controller, Monotonic) -> Option<T>) -> T {
+    /// Calls `check` after each step of the controller, until it returns `Some`. Never completes if the controller fails first.
+    pub async fn find<T>(&self, check: impl Fn(&Controller, Monotonic) -> Option<T>) -> T {
         loop {
             if let Some(found) = self
                 .controller
                 .borrow()
                 .as_ref()
-                .and_then(|it| look(it, self.clock.monotonic()))
+                .and_then(|it| check(it, self.clock.monotonic()))
             {
                 return found;
             }
@@ -116,7 +116,7 @@ impl ControllerExecutor {
         self.find(|it, now| holds(it, now).then_some(())).await;
     }
 
-    /// Gives `work` up when the controller fails. The failure is handed out once.
+    /// Runs `work`, but cancels it and returns the error if the controller fails. Only one call receives that error.
     pub async fn unless_failed<T>(
         &self,
         work: impl Future<Output = T>,
@@ -132,11 +132,11 @@ impl ControllerExecutor {
         future::or(failure, async { Ok(work.await) }).await
     }
 
-    fn try_tell(
+    fn try_update(
         &self,
         what: impl FnOnce(&mut Controller, Monotonic) -> Result<(), ControllerError>,
     ) {
-        if let Some(Err(failure)) = self.tell(what) {
+        if let Some(Err(failure)) = self.update(what) {
             self.fail(failure);
         }
     }
@@ -149,7 +149,7 @@ impl ControllerExecutor {
 
     async fn advance(self: Rc<Self>) {
         loop {
-            self.was_told.wait().await;
+            self.has_input.wait().await;
             let now = self.clock.monotonic();
             let advanced = self.controller.borrow_mut().as_mut().map(|controller| {
                 self.network
@@ -195,11 +195,11 @@ impl ControllerExecutor {
         let mut log = self.log.take().expect("one save at a time");
         let (result, log) = blocking::run(move || (log.save(save, &image), log)).await;
         self.log.set(Some(log));
-        self.try_tell(|it, now| it.on_saved(result, now));
+        self.try_update(|it, now| it.on_saved(result, now));
     }
 
     async fn tick(self: Rc<Self>) {
-        while let Some(interval) = self.tell(Controller::tick) {
+        while let Some(interval) = self.update(Controller::tick) {
             self.network
                 .borrow_mut()
                 .close_unused(self.clock.monotonic());
@@ -217,7 +217,7 @@ impl ControllerExecutor {
             {
                 self.advanced.wait().await;
             }
-            self.tell(|it, now| it.submit(command, now));
+            self.update(|it, now| it.submit(command, now));
             executor::yield_now().await;
         }
     }

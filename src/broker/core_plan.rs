@@ -8,15 +8,15 @@ use corelog_io::cpu_quota::CpuQuota;
 use corelog_io::executor::{self, Core};
 use corelog_io::pod;
 
-/// From this many cores up the controller has one to itself.
+/// With at least this many cores, the controller gets a core of its own.
 const CORES_FOR_OWN_CONTROLLER: usize = 4;
 
 #[derive(Debug, PartialEq)]
 pub struct CorePlan {
-    /// At least one.
+    /// The core of each shard. Never empty.
     pub shards: Vec<Core>,
     pub controller: Core,
-    /// The CPU quota, if it is lower than the number of cores that `cores` stands for.
+    /// The CPU quota, if it is lower than the number of cores that the `cores` config selects.
     pub quota: Option<CpuQuota>,
 }
 
@@ -63,7 +63,7 @@ impl CorePlan {
         }
         let quota = quota.filter(|quota| quota.cpus < wanted.len() as f64);
         let mut cores: Vec<Core> = match (&config.cores, &quota) {
-            // A quota reserves no core. Pinned, the shards of every container on the host would compete for the first cores.
+            // A quota reserves no particular core. If shards were pinned, all containers on the host would compete for the first cores.
             (Cores::Auto, Some(quota)) => vec![Core::Unpinned; quota.cpus.ceil() as usize],
             // The affinity mask could not be read.
             _ if wanted.is_empty() => vec![Core::Unpinned],
@@ -79,7 +79,7 @@ impl CorePlan {
         })
     }
 
-    /// For the log and for preflight.
+    /// Describes the plan for the log and for the preflight check.
     pub fn describe(&self) -> String {
         let shards = counted(self.shards.len(), "shard");
         let pinning = match self.shards[0] {

@@ -14,37 +14,37 @@ use corelog_base::model::limits::{ADMIN_CONNECTIONS_MAX, BLOCKING_THREADS_PER_EX
 use corelog_io::descriptors::{self, OpenDescriptors};
 use corelog_tiering::StoreResources;
 
-/// The part of the descriptors that are to be divided that client connections may have at most, in percent; segment files have the rest.
+/// Client connections get at most this percentage of the descriptors that remain after the reserve and the admin share. Segment files get the rest.
 const CONNECTION_DESCRIPTORS_PERCENT_MAX: u64 = 40;
 
-/// For the whole process: the lock, the controller's executor, the metadata log with its snapshot and directory, the admin listener with its runtime, figures of the
-/// process, signals, a log file, and a few that libraries open for a moment.
+/// The reserve for the whole process: the directory lock, the controller's executor, the metadata log with its snapshot and directory, the
+/// admin listener with its runtime, process metrics, signals, a log file, and a few descriptors that libraries open briefly.
 const PROCESS_RESERVE: u64 = 32 + EXECUTOR_DESCRIPTORS;
 
-/// Of one executor: its ring, the runtime's three unused rings, and their eventfds.
+/// The descriptors of one executor: its ring, glommio's three unused rings, and their eventfds.
 const EXECUTOR_DESCRIPTORS: u64 = 8;
 
-/// What a call on a blocking thread has open at a time: a segment, an index, a directory.
+/// The descriptors that one blocking call has open at a time: a segment, an index and a directory.
 const BLOCKING_CALL_DESCRIPTORS: u64 = 3;
 
-/// Of one shard: a refused connection is being closed, and a reader may hold a file longer than its log does.
+/// Each shard's allowance for late closes: a refused connection is still being closed, or a reader holds a file longer than its log does.
 const TURNOVER_DESCRIPTORS: u64 = 8;
 
 /// The ring and the ack buffer of one shard.
 const JOURNAL_DESCRIPTORS: u64 = 2;
 
-/// Of one shard: the source and the target of two moves between log directories.
+/// Each shard's descriptors for the sources and targets of two moves between log directories.
 const MOVE_DESCRIPTORS: u64 = 4;
 
-/// To leaders and from followers: enough for 33 brokers with equal numbers of shards. More come out of what the other parts leave unused.
+/// Replication connections per shard, enough for 33 brokers with equal shard counts. More connections use descriptors that other parts leave free.
 const STREAMS_PER_SHARD: usize = 64;
 
-/// A cleaner holds two files at a time while clients read and write.
+/// The log cleaner holds two files at a time, and clients must still be able to read and write.
 const SEGMENTS_PER_SHARD_MIN: u64 = 8;
 const CONNECTIONS_MIN: u64 = 8;
 const ADMIN_MIN: u64 = 4;
 
-/// The admin listener has this part of what is to be divided, up to `ADMIN_CONNECTIONS_MAX`.
+/// The admin listener gets 1/16 of the descriptors that remain after the reserve, up to `ADMIN_CONNECTIONS_MAX`.
 const ADMIN_PART: u64 = 16;
 
 /// The schema registry's listener and runtime, its connections to brokers and the pipes to its child process.
@@ -59,16 +59,16 @@ pub(crate) fn registry_connections(limit: u64) -> usize {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DescriptorBudget {
     pub limit: u64,
-    /// Open when the budget was made, and what is kept for everything that is not named below.
+    /// The descriptors that were open at startup, plus an allowance for every use that has no field below.
     pub reserve: u64,
     pub admin: usize,
-    /// Of all shards together.
+    /// The limit on client connections, for all shards together.
     pub connections: usize,
     pub segments_per_shard: usize,
     shard_count: usize,
 }
 
-/// The limit leaves too few for a broker.
+/// The open file limit is too low to run a broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "the open file limit is {limit}, but at least {needed} are needed for {}: raise the limit \
@@ -81,7 +81,7 @@ pub struct TooFewDescriptors {
     pub shard_count: usize,
 }
 
-/// What a budget is made from.
+/// The inputs of a descriptor budget.
 #[derive(Clone, Copy, Debug)]
 pub struct Demand {
     pub already_open: u64,
@@ -92,7 +92,7 @@ pub struct Demand {
 
 impl Demand {
     pub(crate) fn of(config: &BrokerConfig, shard_count: usize, already_open: u64) -> Self {
-        // Accepted and made by the controller, and those of shards. The few of a single node are in the reserve.
+        // The controller's inbound and outbound peer connections, plus the shards' streams. The reserve covers the few that a single node has.
         let of_peers = if config.cluster.is_single {
             0
         } else {
@@ -140,7 +140,7 @@ pub(crate) fn already_open() -> u64 {
 }
 
 impl DescriptorBudget {
-    /// Raises this process's limit as far as it may and divides it. To be called before anything large is opened.
+    /// Raises this process's limit as far as allowed, and divides it. Call this before the process opens many files.
     pub fn of_process(
         config: &BrokerConfig,
         shard_count: usize,
@@ -191,7 +191,7 @@ impl DescriptorBudget {
         })
     }
 
-    /// For the figures: their sum is at most the limit.
+    /// Lists the parts for the metrics. Their sum is at most the limit.
     pub fn parts(&self) -> Vec<BudgetPart> {
         vec![
             ("reserve", self.reserve),
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn the_parts_never_exceed_the_limit_and_nobody_gets_less_than_the_least() {
+    fn the_parts_never_exceed_the_limit_and_each_gets_its_minimum() {
         for shard_count in [1, 2, 7, 64] {
             let needed = DescriptorBudget::divide(0, demand(shard_count))
                 .unwrap_err()
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn what_connections_may_not_have_segments_get() {
+    fn segments_get_the_descriptors_that_connections_cannot_use() {
         let many = DescriptorBudget::divide(20_000, demand(2)).unwrap();
         let few = Demand {
             connections_max: 100,
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_open_already_is_nobodys() {
+    fn descriptors_that_are_already_open_count_towards_the_reserve() {
         let budget = |already_open| {
             let demand = Demand {
                 already_open,

@@ -57,7 +57,8 @@ pub(super) fn read(
     Ok(changes.collect())
 }
 
-/// The cluster stores the users only at a level that every node must reach first, and brokers serve clients before then.
+/// Lets the initial users log in before the cluster has stored them. Storing needs a cluster level that every node must reach first, and
+/// brokers serve clients before then.
 pub(super) fn admit(users: &[ScramChange], rules: &ConnectionRules, image: &MetadataImage) {
     rules.admit_initial_users(users);
     if users.is_empty() && rules.offers_scram() && !image.has_had_scram_credential() {
@@ -109,7 +110,7 @@ pub(super) async fn create(controller: &ControllerExecutor, users: &[ScramChange
             changes: users.to_vec(),
             reply: Box::new(|results| sender.send(results)),
         };
-        controller.tell(|state, now| state.submit(command, now));
+        controller.update(|state, now| state.submit(command, now));
         match replied.await.map(Result::<Vec<()>, _>::from_iter) {
             Ok(Ok(_)) => return tracing::info!("the cluster has its initial SCRAM users"),
             Ok(Err(error)) => {

@@ -1,5 +1,5 @@
-//! The journal's part of a start, after the partitions are recovered and synced: reports what was lost, voids the replayed entries, and
-//! prepares an empty ring and ack buffer for each shard.
+//! The journal's startup steps, which run after the partitions are recovered and synced: reports lost records, invalidates the replayed
+//! entries, and prepares an empty ring and ack buffer for each shard.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,7 @@ use corelog_storage::journal::ack_buffers;
 use corelog_storage::journal::rings::{self, PreparedJournal};
 use corelog_storage::journal::stored::{JournalError, JournalLoss, StoredJournal};
 
-/// The partitions named in one log line.
+/// The most partitions that one log line names.
 const NAMES_PER_LINE: usize = 2_000;
 
 /// Returns the replicas that may have lost records with a damaged ring. Unreplicated partitions are logged by name.

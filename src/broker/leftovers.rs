@@ -11,18 +11,18 @@ use corelog_metadata::{MetadataImage, Partition};
 use corelog_storage::directory::partition_dir::{PartitionDirName, Removal, RemovedDirName};
 use corelog_storage::directory::partition_directory::{Identity, PartitionDirectory};
 
-/// Directories that are removed some time after the start.
+/// Stray partition directories, which are removed some time after startup.
 #[derive(Debug, Default)]
 pub struct Strays {
-    /// Those that this start gave their name.
+    /// The directories that this startup renamed as strays.
     pub found: Vec<PathBuf>,
-    /// Those that an earlier one did.
+    /// The directories that an earlier startup renamed as strays.
     pub earlier: Vec<PathBuf>,
 }
 
-/// Removes what is left of deleted topics, and renames the directories of partitions that the image does not give `node`. One under the name of
-/// a partition that it has is left to that partition's opening. Nothing here stops a start: what cannot be done is logged, and the next
-/// start tries again. Blocks; the log directory is then to be synced.
+/// Removes the remains of deleted topics, and renames the directories of partitions that `image` does not assign to `node`. A directory
+/// with the name of an assigned partition is checked when that partition opens. Errors do not stop the startup: they are logged, and the
+/// next startup tries again. Blocks. The caller must sync the log directory afterwards.
 pub fn clear(log_dir: &Path, image: &MetadataImage, node: NodeId) -> Strays {
     let mut strays = Strays::default();
     let entries = match fs::read_dir(log_dir) {
@@ -61,7 +61,7 @@ pub fn clear(log_dir: &Path, image: &MetadataImage, node: NodeId) -> Strays {
     strays
 }
 
-/// Their names are synced first: after a power loss a half-removed directory would be back under a partition's name, without its id.
+/// Syncs the renames first. Otherwise a power loss could restore a half-removed directory under its partition name, without its topic id.
 fn remove_all(log_dir: &Path, deleted: &[PathBuf]) {
     if !deleted.is_empty()
         && let Err(error) = dir::sync_dir(log_dir)
@@ -103,7 +103,7 @@ fn set_aside_if_reassigned(
     directory.set_aside_reassigned()
 }
 
-/// The new path, if it was renamed.
+/// Renames the directory if it is a stray, and returns the new path.
 fn rename_if_stray(
     path: &Path,
     name: &PartitionDirName,
@@ -120,14 +120,14 @@ fn rename_if_stray(
         return Ok(None);
     }
     let is_stray = match Identity::of(path, name.partition)? {
-        // Under a name that its topic never had, it is somebody's copy.
+        // If the directory's name does not match its topic, it is probably a copy that an operator made, so it is not a stray.
         Identity::Topic(topic) | Identity::WithoutId(Some(topic)) => image
             .topic_by_id(topic)
             .is_none_or(|topic| topic.name == name.topic),
         Identity::WithoutId(None) => true,
-        // No crash leaves such files.
+        // A crash cannot leave contradictory files, so leave them for the operator.
         Identity::Contradictory => false,
-        // Nothing shows that it is a partition's.
+        // Nothing shows that the directory belongs to a partition.
         Identity::Absent | Identity::Empty | Identity::Foreign => return Ok(None),
     };
     if !is_stray {

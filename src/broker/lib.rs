@@ -117,7 +117,7 @@ pub struct Broker {
     readiness: Arc<Readiness>,
     node: Node,
     admin_address: SocketAddr,
-    /// Taken by whoever waits for the end.
+    /// The first call of `wait` takes this value.
     running: Mutex<Option<Running>>,
     shard_count: usize,
     _memory_watch: Option<PeriodicThread>,
@@ -133,8 +133,8 @@ struct Running {
 }
 
 impl Broker {
-    /// Returns once clients are served. Blocks until the cluster has taken the node in, and while partitions are recovered;
-    /// `progress` is told how far that is.
+    /// Starts the broker, and returns once it serves clients. Blocks while the node joins the cluster and recovers its partitions.
+    /// Reports the recovery to `progress`.
     pub fn start(mut config: BrokerConfig, progress: &dyn Progress) -> Result<Self, StartError> {
         let cluster = tls_stores::load(&config)?;
         let tls_reload = tls_stores::watch(&config, &cluster)?;
@@ -156,8 +156,8 @@ impl Broker {
             true => tracing::debug!("memory: {}", memory.told()),
             false => tracing::info!("memory: {}", memory.told()),
         }
-        if let Some(told) = memory.too_large_setting(&config) {
-            tracing::warn!("{told}");
+        if let Some(warning) = memory.too_large_setting(&config) {
+            tracing::warn!("{warning}");
         }
         let cache = CacheBudget::growing_while(
             memory.tail_cache_bytes,
@@ -172,7 +172,7 @@ impl Broker {
             };
             memory_watch::start(cache.clone(), targets)
         });
-        // One request may be as large as all of a shard's together, and no larger.
+        // A single request must fit into a shard's whole budget for requests.
         config.limit_request_bytes(memory.share.request_bytes);
         let address = config.remote_store().filter(|_| shard_count > 0);
         let resources = StoreResources::of_broker(shard_count, memory.limit.bytes);
@@ -232,7 +232,7 @@ impl Broker {
         let node = JoiningNode::start(parts)?
             .with_store(store)
             .open(progress)?;
-        // The metadata may name other stores than the file does.
+        // Dynamic configs in the metadata may name other TLS stores than the properties file does.
         tls_stores::reload(&static_config, &cluster);
         let locks = locks.complete(&node.log_dirs())?;
         let (node, events) = node.serve();
@@ -259,17 +259,17 @@ impl Broker {
         })
     }
 
-    /// `/readyz` says so from now on. For whoever can pass a request to stop on.
+    /// Makes `/readyz` report that the broker is ready. Call this once the caller can forward a stop signal to the broker.
     pub fn show_ready(&self) {
         self.readiness.advance(Phase::Ready);
     }
 
-    /// Where clients are served; the ports are known here if 0 was asked for.
+    /// The addresses of the client listeners. A configured port 0 is replaced by the bound port.
     pub fn addresses(&self) -> &[SocketAddr] {
         self.node.addresses()
     }
 
-    /// Where metrics and health are served; the port is known here if 0 was asked for.
+    /// The address of the metrics and health listener. A configured port 0 is replaced by the bound port.
     pub fn admin_address(&self) -> SocketAddr {
         self.admin_address
     }
@@ -278,13 +278,13 @@ impl Broker {
         self.shard_count
     }
 
-    /// Asks it to drain, flush and mark a clean stop. Returns at once; further calls change nothing.
+    /// Asks the broker to drain, flush and mark a clean shutdown. Returns at once. Further calls have no effect.
     pub fn stop(&self) {
         self.readiness.advance(Phase::Draining);
         self.node.stop();
     }
 
-    /// Returns when it has stopped, because it was asked to or cannot go on in its cluster; whether everything is on disk.
+    /// Blocks until the broker has stopped, either on request or because it cannot continue in its cluster. `Ok` means that all data is on disk.
     pub fn wait(&self) -> Result<(), StopError> {
         let running = self
             .running
@@ -317,12 +317,12 @@ pub enum StopError {
     Controller(ControllerError),
 }
 
-/// How many shards a broker with these settings has; 1 where they name a core that is not there, which a start refuses.
+/// Returns the number of shards of a broker with this config. Returns 1 if the config names a missing core, which would fail the startup.
 pub fn shard_count(config: &BrokerConfig) -> usize {
     CorePlan::of_process(config).map_or(1, |plan| plan.shards.len())
 }
 
-/// Kafka's files have no `admin.listener`, and several nodes that run from such files can share a machine.
+/// Falls back to a free port if the default is in use. Kafka's properties files set no `admin.listener`, and several nodes may share a machine.
 fn start_admin(
     config: &mut BrokerConfig,
     start: impl Fn(&HostPort) -> Result<AdminServer, AdminError>,
@@ -348,7 +348,7 @@ fn start_admin(
     }
 }
 
-/// The address that a listener's host stands for.
+/// Resolves a listener's host and port to a socket address.
 fn resolve(listener: &HostPort) -> Result<SocketAddr, StartError> {
     let host = match listener.host.as_str() {
         "" => "0.0.0.0",

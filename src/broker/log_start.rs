@@ -44,7 +44,7 @@ pub struct LogStart<'a> {
 }
 
 impl LogStart<'_> {
-    /// Blocks.
+    /// Opens the log directories and recovers their partitions. Blocks.
     pub fn open(&self) -> Result<OpenedLogs, StartError> {
         let Self {
             parts,
@@ -154,7 +154,7 @@ impl LogStart<'_> {
             all.found.extend(strays.found);
             all.earlier.extend(strays.earlier);
         }
-        // Before anything can end this start: the next one removes them.
+        // Log the strays before anything can fail this startup, because the next startup removes them.
         tell_of_strays(&all.found);
         all
     }

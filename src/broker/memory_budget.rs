@@ -27,13 +27,13 @@ use corelog_io::net::TLS_BYTES_PER_CONNECTION;
 use corelog_shard::memory_share::MemoryShare;
 use corelog_tiering::StoreResources;
 
-/// Free chunks that one shard keeps at hand; more goes back to the allocator.
+/// The free chunks that one shard keeps for reuse. The rest returns to the allocator.
 const CHUNK_POOL_FREE_BYTES_MAX: usize = 32 * 1024 * 1024;
 
-/// Disk reads that one shard has in flight. At the limit it prefetches nothing.
+/// The bytes of disk reads that one shard may have in flight. At the limit, the shard stops prefetching.
 const READ_BLOCKS_BYTES_MAX_PER_SHARD: usize = 16 * 1024 * 1024;
 
-/// The default cache is this part of the limit.
+/// By default, the cache gets half of the memory limit.
 const CACHE_PART: u64 = 2;
 const CACHE_BYTES_MIN: u64 = 16 * MIB;
 
@@ -43,35 +43,36 @@ const WRITE_BACK_BYTES_PER_SHARD_MAX: usize = 512 * 1024 * 1024;
 /// Receive buffers that one shard keeps for reuse.
 const RECV_POOL_BYTES_PER_SHARD: usize = 64 * 1024 * 1024;
 
-/// What the leaders of one shard may have on its way to it. Each connection has a least window beyond the budget, which a single broker needs not.
-const COPY_BYTES_PER_SHARD_MAX: usize = 64 * 1024 * 1024;
+/// The replication bytes that leaders may have in flight to one shard. Each connection also has a minimum window outside this budget, because
+/// a single broker needs no such memory.
+const REPLICATION_BYTES_PER_SHARD_MAX: usize = 64 * 1024 * 1024;
 
-/// Chunks are up to twice as large as what they hold.
-const COPY_COST: usize = 2;
+/// Replicated bytes count twice, because a chunk may be up to twice as large as its content.
+const REPLICATION_COST: usize = 2;
 
 const MIB: u64 = 1024 * 1024;
 
-/// What nobody here counts: page cache of small files, buffers of sockets, what the heap loses between its blocks, the metadata image.
+/// The margin is 1/8 of the limit. It covers untracked memory: the page cache of small files, socket buffers, heap fragmentation and the metadata.
 const MARGIN_PART: u64 = 8;
 const MARGIN_BYTES_MIN: u64 = 32 * MIB;
 const MARGIN_BYTES_MAX: u64 = 1024 * MIB;
 
-/// The program itself, the controller, the admin listener.
+/// The fixed memory for the program itself, the controller and the admin listener.
 const PROCESS_BYTES: u64 = 48 * MIB;
 
-/// Rings, lanes, touched stacks and small things of one shard, beside the memory for its uncached reads.
+/// The fixed memory of one shard: rings, queues, touched stack pages and small objects. The memory for uncached reads is counted separately.
 const EXECUTOR_BYTES: u64 = 16 * MIB;
 
-/// The window of a codec that every broker has: what zstd uses by default. Where memory is plenty, as much as a batch may inflate to.
-const INFLATE_WINDOW_BYTES_MIN: u64 = 2 * MIB;
+/// The smallest decompression window, which is zstd's default. With enough memory, the window grows to the limit on a decompressed batch.
+const DECOMPRESSION_WINDOW_BYTES_MIN: u64 = 2 * MIB;
 
-/// What inflating may take of all memory at the most.
-const INFLATE_PART: u64 = 8;
+/// Decompression gets at most 1/8 of the memory limit.
+const DECOMPRESSION_PART: u64 = 8;
 
 /// A received request is in a buffer of up to twice its size, and its batches are copied once before they are written.
 const REQUEST_COST: u64 = 2;
 
-/// The metric labels of [`Wishes::elastic`], in its order. The first `CACHING_PART_COUNT` parts only make the broker faster.
+/// The metric labels of [`Requirements::elastic`], in its order. The first `CACHING_PART_COUNT` parts only make the broker faster.
 const ELASTIC_NAMES: [&str; 14] = [
     "parked_pages",
     "write_back",
@@ -93,15 +94,15 @@ const CACHING_PART_COUNT: usize = 3;
 /// Pre-faulted pages take at most this part of the cache's size, so that a small cache makes a small broker.
 const CACHE_RESERVE_PART: u64 = 4;
 
-/// The parts as they are where there is enough, and where there is least.
+/// The minimum size and the preferred size of one component.
 #[derive(Clone, Copy, Debug)]
 struct Elastic {
     least_bytes: u64,
     wanted_bytes: u64,
 }
 
-/// What all parts would take, within a limit.
-struct Wishes {
+/// The minimum and preferred sizes of all components, for a given memory limit.
+struct Requirements {
     margin_bytes: u64,
     fixed_bytes: u64,
     cache: Elastic,
@@ -111,7 +112,7 @@ struct Wishes {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemoryBudget {
     pub limit: MemoryLimit,
-    /// What no component uses. The cache shrinks to keep this much available.
+    /// Memory that no component uses. The cache shrinks to keep this much available.
     pub margin_bytes: u64,
     /// The caches of all shards.
     pub tail_cache_bytes: usize,
@@ -119,22 +120,22 @@ pub struct MemoryBudget {
     pub touched_ahead_bytes: usize,
     /// Always 0.
     pub parked_bytes: usize,
-    /// What each shard has.
+    /// The memory limits of each shard.
     pub share: MemoryShare,
-    /// Connections, for which each has a receive buffer.
+    /// The number of connections whose buffers fit into the budget.
     pub connections: usize,
-    /// Whether every part has what it takes where memory is plenty.
+    /// Whether every component got its preferred size.
     pub is_plenty: bool,
     parts: Vec<BudgetPart>,
 }
 
-/// The limit leaves too little for a broker.
+/// The memory limit is too low to run a broker.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "{} MiB of memory{} is too little; a broker with {} needs at least {} MiB: raise the limit or \
      lower the cores config",
     limit.bytes / MIB,
-    told_source(limit),
+    describe_source(limit),
     corelog_base::model::counted(shard_count, "shard"),
     needed_bytes.div_ceil(MIB)
 )]
@@ -144,7 +145,7 @@ pub struct TooLittleMemory {
     pub shard_count: usize,
 }
 
-/// What a budget is made from.
+/// The inputs of a memory budget.
 #[derive(Clone, Copy, Debug)]
 pub struct Demand {
     pub shard_count: usize,
@@ -160,7 +161,7 @@ pub struct Demand {
 }
 
 impl MemoryBudget {
-    /// Divides what this process may use. `connections_max` is what other limits leave of them.
+    /// Divides the memory that this process may use. `connections_max` is the number of connections that the other limits allow.
     pub fn of_process(
         config: &BrokerConfig,
         shard_count: usize,
@@ -179,7 +180,7 @@ impl MemoryBudget {
     /// The part of `limit_bytes` that a broker takes if every component has its minimum size.
     pub(crate) fn needed_bytes(config: &BrokerConfig, shard_count: usize, limit_bytes: u64) -> u64 {
         let demand = Self::demand(config, shard_count, config.connections_max as usize);
-        Wishes::of(limit_bytes, demand).needed_bytes()
+        Requirements::of(limit_bytes, demand).needed_bytes()
             + store_bytes(config, shard_count, limit_bytes)
     }
 
@@ -213,23 +214,23 @@ impl MemoryBudget {
         demand: Demand,
         reserved_bytes: u64,
     ) -> Result<Self, TooLittleMemory> {
-        let wishes = Wishes::of(limit.bytes, demand);
+        let requirements = Requirements::of(limit.bytes, demand);
         let Some(above_least) = limit
             .bytes
-            .checked_sub(wishes.needed_bytes() + reserved_bytes)
+            .checked_sub(requirements.needed_bytes() + reserved_bytes)
         else {
             return Err(TooLittleMemory {
                 limit,
-                needed_bytes: Wishes::needed_at_all(demand) + reserved_bytes,
+                needed_bytes: Requirements::lowest_limit(demand) + reserved_bytes,
                 shard_count: demand.shard_count,
             });
         };
-        let Wishes {
+        let Requirements {
             margin_bytes,
             fixed_bytes,
             cache,
             elastic,
-        } = wishes;
+        } = requirements;
         let cache_bytes = cache
             .wanted_bytes
             .min(cache.least_bytes + above_least * 2 / 3);
@@ -244,7 +245,7 @@ impl MemoryBudget {
             read_blocks,
             free_chunks,
             free_buffers,
-            copies,
+            replication,
             replies,
             touched_ahead,
             cleaner_keys,
@@ -254,7 +255,7 @@ impl MemoryBudget {
             .iter()
             .map(|it| it.above_bytes())
             .sum();
-        let [.., requests, groups, inflating, connections] =
+        let [.., requests, groups, decompression, connections] =
             elastic.map(|part| to_usize(part.given(above_least, uncached_above)));
         let process = [
             ("margin", margin_bytes),
@@ -274,12 +275,12 @@ impl MemoryBudget {
                 free_chunks_bytes: free_chunks / shard_count,
                 free_buffers_bytes: free_buffers / shard_count,
                 request_bytes: requests / shard_count / REQUEST_COST as usize,
-                copy_bytes: copies / shard_count / COPY_COST,
+                copy_bytes: replication / shard_count / REPLICATION_COST,
                 reply_bytes: replies / shard_count,
                 fetch_session_bytes: fetch_sessions / shard_count,
                 group_bytes: groups / shard_count,
                 cleaner_key_bytes: cleaner_keys / shard_count,
-                inflate_window_bytes: inflating / shard_count / INFLATE_WINDOWS_PER_SHARD,
+                inflate_window_bytes: decompression / shard_count / INFLATE_WINDOWS_PER_SHARD,
             },
             connections: connections / demand.bytes_per_connection,
             is_plenty: is_cache_whole && beside_cache >= wanted_above,
@@ -290,12 +291,12 @@ impl MemoryBudget {
         })
     }
 
-    /// What is reserved for each part in the whole process. The sum is at most the limit.
+    /// Lists the bytes that are reserved for each part, for the whole process. The sum is at most the limit.
     pub fn parts(&self) -> Vec<BudgetPart> {
         self.parts.clone()
     }
 
-    /// In one line, for people.
+    /// Describes the budget in one line, for the log and the preflight check.
     pub fn told(&self) -> String {
         let parts = self.parts();
         let parts = parts.iter().map(|(name, bytes)| {
@@ -316,12 +317,12 @@ impl MemoryBudget {
         format!(
             "{} MiB{}: {}",
             self.limit.bytes / MIB,
-            told_source(&self.limit),
+            describe_source(&self.limit),
             parts.join(", ")
         )
     }
 
-    /// What to say of a setting that does not fit.
+    /// Returns a warning if `log.tail.cache.bytes` does not fit into the budget.
     pub fn too_large_setting(&self, config: &BrokerConfig) -> Option<String> {
         let asked_bytes = config.log_tail_cache_bytes?;
         let got_bytes = self.tail_cache_bytes as u64;
@@ -330,13 +331,13 @@ impl MemoryBudget {
                 "log.tail.cache.bytes={asked_bytes} does not fit into {} MiB of memory{}: using \
                  {got_bytes} instead",
                 self.limit.bytes / MIB,
-                told_source(&self.limit)
+                describe_source(&self.limit)
             )
         })
     }
 }
 
-impl Wishes {
+impl Requirements {
     fn of(limit_bytes: u64, demand: Demand) -> Self {
         let shards = demand.shard_count as u64;
         let margin_bytes = (limit_bytes / MARGIN_PART).clamp(MARGIN_BYTES_MIN, MARGIN_BYTES_MAX);
@@ -354,9 +355,9 @@ impl Wishes {
         let reserve_bytes = tail_cache_wanted / CACHE_RESERVE_PART;
         let group_bytes = GROUP_BYTES_PER_PARTITION_MAX as u64 * demand.offsets_partition_count;
         let windows = INFLATE_WINDOWS_PER_SHARD as u64;
-        let inflating_wanted = (shards * windows * INFLATED_BATCH_BYTES_MAX as u64)
-            .min(limit_bytes / INFLATE_PART)
-            .max(shards * windows * INFLATE_WINDOW_BYTES_MIN);
+        let decompression_wanted = (shards * windows * INFLATED_BATCH_BYTES_MAX as u64)
+            .min(limit_bytes / DECOMPRESSION_PART)
+            .max(shards * windows * DECOMPRESSION_WINDOW_BYTES_MIN);
         let connection_bytes = demand.connections_max * demand.bytes_per_connection as u64;
         let elastic = [
             // `parked_pages` remains as a label of the metric.
@@ -366,7 +367,7 @@ impl Wishes {
             of_shards(4 * MIB, READ_BLOCKS_BYTES_MAX_PER_SHARD),
             of_shards(MIB, CHUNK_POOL_FREE_BYTES_MAX),
             of_shards(4 * MIB, RECV_POOL_BYTES_PER_SHARD),
-            of_shards(0, COPY_COST * COPY_BYTES_PER_SHARD_MAX),
+            of_shards(0, REPLICATION_COST * REPLICATION_BYTES_PER_SHARD_MAX),
             of_shards(8 * MIB, REPLY_BYTES_PER_SHARD_MAX),
             of_process(
                 8 * MIB,
@@ -375,14 +376,14 @@ impl Wishes {
                     TOUCHED_AHEAD_BYTES_MAX as u64,
                 ),
             ),
-            // It may be set to more while the broker runs.
+            // Leave room for a larger buffer, because the config can be raised while the broker runs.
             of_shards(2 * MIB, 0).up_to(demand.cleaner_key_bytes.max(limit_bytes / 16)),
             of_shards(
                 REQUEST_COST * 8 * MIB,
                 REQUEST_COST as usize * REQUEST_BYTES_IN_FLIGHT_PER_SHARD_MAX,
             ),
             of_shards(8 * MIB, 0).up_to(group_bytes.min(limit_bytes / 8)),
-            of_shards(windows * INFLATE_WINDOW_BYTES_MIN, 0).up_to(inflating_wanted),
+            of_shards(windows * DECOMPRESSION_WINDOW_BYTES_MIN, 0).up_to(decompression_wanted),
             of_process(4 * MIB, connection_bytes),
         ]
         .map(Elastic::sound);
@@ -399,8 +400,8 @@ impl Wishes {
         self.margin_bytes + self.fixed_bytes + self.cache.least_bytes + least_bytes
     }
 
-    /// The least limit that does. The margin grows with it, by less.
-    fn needed_at_all(demand: Demand) -> u64 {
+    /// Returns the lowest memory limit with which a broker starts. The margin grows with the limit, but more slowly, so the loop converges.
+    fn lowest_limit(demand: Demand) -> u64 {
         let mut limit_bytes = 0;
         loop {
             let needed_bytes = Self::of(limit_bytes, demand).needed_bytes();
@@ -424,7 +425,7 @@ impl Elastic {
         }
     }
 
-    /// Whoever wants less than the least has what it wants.
+    /// Lowers the minimum to the preferred size, if the preferred size is smaller.
     fn sound(self) -> Self {
         Self {
             least_bytes: self.least_bytes.min(self.wanted_bytes),
@@ -432,7 +433,7 @@ impl Elastic {
         }
     }
 
-    /// Its part, where all together want `wanted_above` more than the least, and there is `above_least`.
+    /// Returns this component's share. Above their minimums, all components together want `wanted_above`, and `above_least` is available.
     fn given(self, above_least: u64, wanted_above: u64) -> u64 {
         if above_least >= wanted_above {
             return self.wanted_bytes;
@@ -453,7 +454,7 @@ fn to_usize(bytes: u64) -> usize {
     usize::try_from(bytes).unwrap_or(usize::MAX)
 }
 
-fn told_source(limit: &MemoryLimit) -> String {
+fn describe_source(limit: &MemoryLimit) -> String {
     let path: Option<&PathBuf> = limit.source.as_ref();
     path.map_or_else(String::new, |path| format!(" (by {})", path.display()))
 }
@@ -531,7 +532,7 @@ mod tests {
 
     #[test]
     fn a_larger_cache_does_not_lower_the_limits_that_refuse_clients() {
-        // Connections and group memory of e9d3564, whose cache was a sixteenth.
+        // The expected values are the connections and group memory that a broker gets if its cache is only 1/16 of the limit.
         for (gib, connections, group_mib) in [(1, 1_620, 38), (2, 3_470, 122), (4, 6_130, 406)] {
             let asking = Demand {
                 connections_max: 10_000,
@@ -547,35 +548,35 @@ mod tests {
     }
 
     #[test]
-    fn too_little_is_refused_with_what_is_needed() {
+    fn too_little_memory_is_refused_and_the_error_names_the_minimum() {
         let refused = MemoryBudget::divide(limit(100 * MIB), demand(2)).unwrap_err();
-        let told = refused.to_string();
+        let message = refused.to_string();
         assert!(
-            told.starts_with("100 MiB of memory is too little"),
-            "{told}"
+            message.starts_with("100 MiB of memory is too little"),
+            "{message}"
         );
         let needed = refused.needed_bytes.div_ceil(MIB);
-        assert!(told.contains(&format!("at least {needed} MiB")), "{told}");
+        assert!(message.contains(&format!("at least {needed} MiB")), "{message}");
         assert!(needed < 300, "a container of 300 MiB does for two shards");
         MemoryBudget::divide(limit(needed * MIB), demand(2)).unwrap();
     }
 
     #[test]
-    fn what_inflates_has_its_part_also_where_there_is_least() {
+    fn decompression_keeps_its_minimum_at_the_lowest_memory_limit() {
         let needed = MemoryBudget::divide(limit(0), demand(2)).unwrap_err();
         let least = MemoryBudget::divide(limit(needed.needed_bytes), demand(2)).unwrap();
         let window_bytes = least.share.inflate_window_bytes as u64;
-        assert!(window_bytes >= INFLATE_WINDOW_BYTES_MIN, "{window_bytes}");
+        assert!(window_bytes >= DECOMPRESSION_WINDOW_BYTES_MIN, "{window_bytes}");
         let small = MemoryBudget::divide(limit(600 * MIB), demand(2)).unwrap();
         let window_bytes = small.share.inflate_window_bytes;
         assert!(window_bytes < INFLATED_BATCH_BYTES_MAX, "{window_bytes}");
         let parts = small.parts();
         let part = parts.iter().find(|(name, _)| *name == "inflating").unwrap();
-        assert!(part.1 >= 2 * INFLATE_WINDOWS_PER_SHARD as u64 * INFLATE_WINDOW_BYTES_MIN);
+        assert!(part.1 >= 2 * INFLATE_WINDOWS_PER_SHARD as u64 * DECOMPRESSION_WINDOW_BYTES_MIN);
     }
 
     #[test]
-    fn a_tail_cache_that_does_not_fit_is_cut_and_told() {
+    fn a_tail_cache_that_does_not_fit_is_reduced_with_a_warning() {
         let mut config = BrokerConfig::default();
         config.log_tail_cache_bytes = Some(2 * GIB);
         let asking = Demand {
@@ -584,9 +585,9 @@ mod tests {
         };
         let small = MemoryBudget::divide(limit(600 * MIB), asking).unwrap();
         assert!(sum(&small) <= 600 * MIB);
-        let told = small.too_large_setting(&config).unwrap();
-        assert!(told.contains("log.tail.cache.bytes=2147483648"), "{told}");
-        assert!(told.contains(&small.tail_cache_bytes.to_string()), "{told}");
+        let message = small.too_large_setting(&config).unwrap();
+        assert!(message.contains("log.tail.cache.bytes=2147483648"), "{message}");
+        assert!(message.contains(&small.tail_cache_bytes.to_string()), "{message}");
         let large = MemoryBudget::divide(limit(24 * GIB), asking).unwrap();
         assert_eq!(large.tail_cache_bytes as u64, 2 * GIB);
         assert_eq!(large.too_large_setting(&config), None);

@@ -24,11 +24,11 @@ pub struct Targets {
     pub ahead_bytes_max: usize,
 }
 
-/// What was found at one check.
+/// The memory usage at one check.
 #[derive(Clone, Copy)]
 struct Usage {
     available_bytes: usize,
-    /// Resident in the allocator, and unused.
+    /// Memory that is resident in the allocator but unused.
     spare_bytes: usize,
     cache_bytes: usize,
 }
@@ -41,7 +41,7 @@ struct Plan {
     interval: Duration,
 }
 
-/// The watch lasts as long as the result. `None`: the broker runs without one.
+/// Starts the watch, which runs until the result is dropped. Returns `None` if its thread cannot start, and the broker then runs without it.
 pub fn start(cache: CacheBudget, targets: Targets) -> Option<PeriodicThread> {
     page_allocator::limit_ahead(targets.ahead_bytes_max);
     let (available, mut is_short) = (AvailableMemory::of_this_process(), false);
@@ -87,7 +87,7 @@ fn check(
 fn plan(usage: Usage, targets: Targets) -> Plan {
     let surplus_bytes = usage.available_bytes.saturating_sub(targets.reserve_bytes);
     let deficit_bytes = targets.reserve_bytes.saturating_sub(usage.available_bytes);
-    // An eviction moves bytes from the cache to the spare pages, and a return moves them on. Neither changes this sum.
+    // Eviction turns cache bytes into spare bytes, and returning those to the kernel makes them available. Neither step changes this sum.
     let usable_bytes = (usage.cache_bytes + usage.spare_bytes)
         .saturating_add(surplus_bytes)
         .saturating_sub(deficit_bytes);
@@ -112,7 +112,7 @@ mod tests {
 
     const MIB: usize = 1 << 20;
 
-    /// Returns what is returned to the kernel, what may be touched ahead, and the cache's limit.
+    /// Returns three sizes in MiB: the memory to return to the kernel, the memory to make resident in advance, and the cache's limit.
     fn plan_mib(available: usize, spare: usize, cache: usize) -> [usize; 3] {
         let usage = Usage {
             available_bytes: available * MIB,

@@ -16,25 +16,25 @@ use corelog_metadata::MetadataImage;
 use corelog_shard::call::ReplyTo;
 use corelog_shard::command::{Command, Message, MetadataApplied};
 
-use super::shard_lanes::ShardLanes;
+use super::shard_lanes::ShardQueues;
 
-/// How often the lag of the shards is looked at.
+/// How often the metadata lag of the shards is checked.
 const LAG_WATCH_MS: u64 = 500;
 
-/// A shard that is this far behind is slow: one line in the log says so, and one when it has caught up.
+/// A shard with this much metadata lag counts as slow. The publisher logs once when a shard becomes slow, and once when it has caught up.
 const SLOW_SHARD_MS: u64 = 5_000;
 
 pub struct MetadataPublisher {
     feed: RefCell<MetadataFeed>,
-    shards: ShardLanes,
+    shards: ShardQueues,
     clock: Clock,
 }
 
 impl MetadataPublisher {
-    /// For shards that start with `image`.
+    /// Starts a publisher for shards that already have `image`.
     pub fn start(
         image: Arc<MetadataImage>,
-        shards: ShardLanes,
+        shards: ShardQueues,
         metrics: MetricsRegistry,
     ) -> Rc<Self> {
         let shard_count = u16::try_from(shards.count()).expect("cores are bounded");
@@ -47,12 +47,12 @@ impl MetadataPublisher {
         publisher
     }
 
-    /// The controller has `image` now; it goes with `send_next`.
+    /// Records `image` as the controller's newest image. `send_next` sends it to the shards.
     pub fn offer(&self, image: &Arc<MetadataImage>) {
         self.feed.borrow_mut().offer(image);
     }
 
-    /// Has `reply` called once every shard has followed what was offered so far.
+    /// Calls `reply` once every shard has applied all images that were offered so far.
     pub fn reply_when_followed(&self, reply: Reply<Followed>) {
         self.feed
             .borrow_mut()
@@ -63,11 +63,11 @@ impl MetadataPublisher {
         let Some(update) = self.feed.borrow_mut().next_update(self.clock.monotonic()) else {
             return self.send_preview();
         };
-        // Every lane has this update before a report can lead to the next one.
+        // Queue this update for every shard first, because a shard's report can trigger the next update.
         let mut reports = Vec::with_capacity(self.shards.count());
-        for lane in self.shards.iter() {
+        for queue in self.shards.iter() {
             let (reply, report) = ReplyTo::outside();
-            let sent = lane.try_send(Message::Command(Command::ApplyMetadata(
+            let sent = queue.try_send(Message::Command(Command::ApplyMetadata(
                 update.clone(),
                 reply,
             )));
@@ -85,10 +85,10 @@ impl MetadataPublisher {
             return;
         };
         let mut acks = Vec::with_capacity(self.shards.count());
-        for lane in self.shards.iter() {
+        for queue in self.shards.iter() {
             let (reply, ack) = ReplyTo::outside();
             let command = Command::PreviewMetadata(image.clone(), reply);
-            let sent = lane.try_send(Message::Command(command));
+            let sent = queue.try_send(Message::Command(command));
             let is_full = matches!(sent, Err(ForeignSendError::Full(_)));
             assert!(!is_full, "the queue has room for one preview");
             acks.push(ack);
@@ -105,7 +105,7 @@ impl MetadataPublisher {
     }
 
     async fn take_report(self: Rc<Self>, shard: ShardId, report: Answer<MetadataApplied>) {
-        // A shard that has ended reports nothing, and the process ends too.
+        // A shard that has exited sends no report, and the process is exiting too.
         let Ok(MetadataApplied { version, unopened }) = report.await else {
             return;
         };
@@ -120,10 +120,10 @@ impl MetadataPublisher {
             executor::sleep(Duration::from_millis(LAG_WATCH_MS)).await;
             let now = self.clock.monotonic();
             self.feed.borrow_mut().expire(now);
-            for (figures, was_slow) in metrics.shards().iter().zip(&mut were_slow) {
-                let shard = figures.shard();
+            for (shard_metrics, was_slow) in metrics.shards().iter().zip(&mut were_slow) {
+                let shard = shard_metrics.shard();
                 let lag_ms = self.feed.borrow().lag(shard, now).as_millis() as u64;
-                figures.set_metadata_lag_ms(lag_ms);
+                shard_metrics.set_metadata_lag_ms(lag_ms);
                 let is_slow = lag_ms >= SLOW_SHARD_MS;
                 if is_slow && !*was_slow {
                     tracing::warn!(%shard, lag_ms, "a shard is slow to apply metadata updates; admin responses are waiting \
@@ -147,13 +147,13 @@ mod tests {
     use corelog_metadata::ClusterId;
 
     #[test]
-    fn a_shard_that_takes_nothing_is_a_metric_and_holds_no_reply_up_for_ever() {
+    fn a_stalled_shard_shows_in_the_lag_metric_and_does_not_block_replies_forever() {
         run_alone(async |_| {
             let image = || Arc::new(MetadataImage::new(ClusterId::from_bits(1)));
-            let (lane, _never_read) = foreign_lane(4);
+            let (queue, _never_read) = foreign_lane(4);
             let metrics = MetricsRegistry::new(1);
             let publisher =
-                MetadataPublisher::start(image(), ShardLanes::new(vec![lane]), metrics.clone());
+                MetadataPublisher::start(image(), ShardQueues::new(vec![queue]), metrics.clone());
 
             let (sender, of_admin) = answer();
             publisher.offer(&image());

@@ -36,33 +36,33 @@ use corelog_shard::placement;
 use corelog_shard::runtime::PartitionsAtStart;
 use corelog_tiering::Store;
 
-use super::controller_executor::{ControllerExecutor, ControllerSeat};
+use super::controller_executor::{ControllerExecutor, ControllerInputs};
 use super::log_start::LogStart;
-use super::node_life::{NodeLife, Service, StartedShards};
+use super::node_life::{NodeLifecycle, Service, StartedShards};
 use super::recovery::{Progress, RecoveredAll};
-use super::shard_executor::{self, ShardSeat};
-use super::shard_lanes::ShardLanes;
+use super::shard_executor::{self, ShardInputs};
+use super::shard_lanes::ShardQueues;
 use super::{StartError, StopError, disk_probe, initial_users};
 
-/// Messages from outside the mesh that wait for a shard: the updates of the metadata, one preview, and one each to start, hand over, stop and end.
+/// The capacity of a shard's command queue: the metadata updates, one preview, and one command each for start, leadership transfer, stop and exit.
 const FOREIGN_MESSAGES_MAX: usize = METADATA_UPDATES_IN_FLIGHT_MAX + 5;
 
-/// Commands that wait for the controller. At the limit whoever has another one waits with it.
+/// The capacity of the controller's command queue. At the limit, senders wait.
 const CONTROLLER_COMMANDS_MAX: usize = 1024;
 
-/// What a node is made from.
+/// The inputs for starting a node.
 pub struct NodeParts {
-    /// What the properties file says.
+    /// The static config from the properties file.
     pub config: BrokerConfig,
-    /// One shard for each.
+    /// The node runs one shard for each entry.
     pub shard_cores: Vec<Core>,
     pub controller_core: Core,
-    /// Where those of the settings are bound, in their order.
+    /// The bind addresses of the configured listeners, in the order of the config.
     pub listeners: Vec<SocketAddr>,
     pub peer_listener: SocketAddr,
-    /// What each shard has.
+    /// The memory limits of each shard.
     pub memory: MemoryShare,
-    /// The tails of all logs.
+    /// The cache budget that all shards share.
     pub cache: CacheBudget,
     pub connections_max: usize,
     pub open_segments_per_shard: usize,
@@ -71,16 +71,17 @@ pub struct NodeParts {
     pub cluster: ClusterWatch,
 }
 
-/// A node whose controller runs, on its way into its cluster. Dropped at any stage, a node's executors go on until the process ends.
+/// A node whose controller is running and joining the cluster. Dropping a node at any stage leaves its executors running until the process exits.
 pub struct JoiningNode {
     joined: Answer<Result<Arc<MetadataImage>, ControllerError>>,
     directory: DirectoryId,
     /// Whether the node has, or has had, several directories.
     has_table: bool,
-    /// One for the controller and the shards, since a lease is a time of it.
+    /// The controller and the shards share this clock, because a lease expires at one of its monotonic times.
     clock: Clock,
     parts: NodeParts,
-    /// Where the system chose a port, the sockets keep it. Others are bound late, so that clients are refused and not kept waiting.
+    /// The sockets stay bound if a listener has port 0, to keep the chosen port. Otherwise they are bound after recovery, so that clients are
+    /// refused instead of kept waiting.
     bound: Option<SocketsByShard>,
     connection_rules: ConnectionRules,
     store: Option<Store>,
@@ -89,7 +90,7 @@ pub struct JoiningNode {
     executors: Vec<ExecutorThread<()>>,
 }
 
-/// A node whose logs are open. Clients connect, and are not answered yet.
+/// A node whose logs are open. Clients can connect, but get no responses yet.
 pub struct OpenedNode {
     node: Node,
     shards: Option<StartedShards>,
@@ -108,19 +109,19 @@ pub struct Node {
     executors: Vec<ExecutorThread<()>>,
 }
 
-/// What is still to come of a node.
+/// The remaining events in a node's lifecycle.
 pub struct NodeEvents {
-    /// It is unfenced and answers its clients.
+    /// Completes when the node is unfenced and serves clients.
     pub serving: Answer<Result<(), ControllerError>>,
-    /// It has stopped, because it was asked to or cannot go on in its cluster.
+    /// Completes when the node has stopped, either on request or because it cannot continue in its cluster.
     pub ended: Answer<Result<(), StopError>>,
 }
 
-/// For each shard a socket of each listener.
+/// For each shard, one socket per listener.
 type SocketsByShard = Vec<Vec<BoundListener>>;
 
 impl JoiningNode {
-    /// Opens the metadata in the data directory, which must be this process's alone, and starts the controller.
+    /// Opens the metadata log and starts the controller. This process must have exclusive use of the data directory.
     pub fn start(mut parts: NodeParts) -> Result<Self, StartError> {
         parts.config.log_dir = log_dirs::find_home(&parts.config)?;
         let (mut log, image) = MetadataLog::open(&parts.config).map_err(ControllerError::from)?;
@@ -169,7 +170,7 @@ impl JoiningNode {
             .any(|it| it.port() == 0)
             .then_some(bound);
         let (commands, commanded) = foreign_lane(CONTROLLER_COMMANDS_MAX);
-        let seat = ControllerSeat {
+        let inputs = ControllerInputs {
             controller,
             log,
             clock: clock.clone(),
@@ -180,7 +181,7 @@ impl JoiningNode {
             commands: commanded,
         };
         let ((has_joined, joined), (service, awaited_service)) = (answer(), answer());
-        let life = NodeLife {
+        let lifecycle = NodeLifecycle {
             config: parts.config.clone(),
             registration,
             boot_id,
@@ -191,9 +192,9 @@ impl JoiningNode {
             disk_probe::DiskProbe::of_home(&parts.config, parts.cluster.clone(), clock.clone());
         let executor =
             executor::spawn_small("controller", parts.controller_core, move || async move {
-                futures_lite::future::or(life.lead(&ControllerExecutor::start(seat)), probe.run())
+                futures_lite::future::or(lifecycle.run(&ControllerExecutor::start(inputs)), probe.run())
                     .await;
-                // The lanes of the shards lead to this one: it ends with the process.
+                // The shards send commands to this executor, so it runs until the process exits.
                 std::future::pending::<()>().await;
             })?;
         parts.readiness.advance(Phase::Joining);
@@ -218,13 +219,13 @@ impl JoiningNode {
         Self { store, ..self }
     }
 
-    /// Whether `open` would not wait for the cluster.
+    /// Whether the attempt to join the cluster has finished, so that `open` would not wait for it.
     pub fn is_answered(&self) -> bool {
         self.joined.is_ready()
     }
 
-    /// Blocks until the node is registered, and then while partitions are recovered; `progress` is told how far that is. So what is in the
-    /// directory is judged by an image that is no older than the registration.
+    /// Blocks until the node is registered, and then recovers the partitions and reports to `progress`. In this order, recovery compares the
+    /// log directories with an image that is at least as new as the registration.
     pub fn open(self, progress: &dyn Progress) -> Result<OpenedNode, StartError> {
         let image = self.joined.wait().expect("the controller answers")?;
         let config = &self.parts.config;
@@ -305,17 +306,17 @@ impl OpenedNode {
 }
 
 impl Node {
-    /// Where clients are served; the ports are known here if 0 was asked for.
+    /// The addresses of the client listeners. A configured port 0 is replaced by the bound port.
     pub fn addresses(&self) -> &[SocketAddr] {
         &self.addresses
     }
 
-    /// The lane to its controller, for commands that no client's request leads to.
+    /// The command queue of this node's controller, for commands that do not come from a client request.
     pub fn controller(&self) -> &ForeignSender<ControllerCommand> {
         &self.commands
     }
 
-    /// Has it drain, flush and mark a clean stop. Returns at once; further calls change nothing.
+    /// Asks the node to drain, flush and mark a clean shutdown. Returns at once. Further calls have no effect.
     pub fn stop(&self) {
         let _second = self.stop.try_send(());
     }
@@ -354,7 +355,7 @@ impl Node {
         let mut journals: Vec<_> = (logs.journals.into_iter())
             .map(|journal| (journal.rings.into_iter(), journal.ack_buffers.into_iter()))
             .collect();
-        // One request for each replica, with the larger loss.
+        // Keep one entry per replica. If a replica is listed twice, the larger loss wins.
         let mut doubtful = logs.doubtful;
         doubtful.sort_by_key(|(_, loss)| *loss == Loss::Everything);
         let doubtful = BTreeMap::from_iter(doubtful).into_iter().collect();
@@ -367,24 +368,24 @@ impl Node {
         let fetch_session_slots = SessionSlots::new(config.fetch_sessions_max);
         let connection_descriptors = DescriptorShare::new(parts.connections_max);
         let cache_budget = parts.cache.clone();
-        let mut lanes = Vec::with_capacity(threads);
+        let mut queues = Vec::with_capacity(threads);
         let mut all_ended = Vec::with_capacity(threads);
         let mut streams = Vec::with_capacity(threads);
-        let seats = mesh::seats(threads)
+        let per_shard = mesh::seats(threads)
             .into_iter()
             .zip(partitions)
             .zip(&parts.shard_cores);
-        for (index, ((seat, partitions), core)) in seats.enumerate() {
+        for (index, ((mesh_end, partitions), core)) in per_shard.enumerate() {
             let (ended, has_ended) = answer();
             all_ended.push(has_ended);
-            let (home, from_outside) = foreign_lane(FOREIGN_MESSAGES_MAX);
-            lanes.push(home);
+            let (queue, from_outside) = foreign_lane(FOREIGN_MESSAGES_MAX);
+            queues.push(queue);
             let (passed_on, peer_streams) = foreign_lane(MEMBERS_MAX);
             streams.push(passed_on);
-            let seat = ShardSeat {
+            let inputs = ShardInputs {
                 shard: ShardId(index as u16),
                 shard_count,
-                seat,
+                mesh: mesh_end,
                 from_outside,
                 peer_streams,
                 commands: self.commands.clone(),
@@ -411,14 +412,14 @@ impl Node {
             };
             let name = format!("shard-{index}");
             self.executors.push(executor::spawn(&name, *core, move || {
-                shard_executor::run(seat)
+                shard_executor::run(inputs)
             })?);
         }
         Ok(StartedShards {
             image,
             doubtful,
             log_dirs: logs.log_dirs,
-            lanes: ShardLanes::new(lanes),
+            queues: ShardQueues::new(queues),
             streams,
             ended: all_ended,
             metrics: parts.metrics.clone(),
@@ -426,7 +427,7 @@ impl Node {
     }
 }
 
-/// What each shard begins with.
+/// Groups the partitions by the shard that owns them.
 fn by_owner(
     recovered: RecoveredAll,
     shard_count: u16,
@@ -458,7 +459,7 @@ fn by_owner(
     partitions
 }
 
-/// None where the node is no broker.
+/// Binds the client listeners for every shard. Returns an empty list if the node is not a broker.
 fn bind_all(parts: &NodeParts) -> Result<SocketsByShard, NetError> {
     if !parts.config.cluster.roles.is_broker() {
         return Ok(Vec::new());
@@ -474,7 +475,7 @@ fn bind_all(parts: &NodeParts) -> Result<SocketsByShard, NetError> {
     Ok(by_shard)
 }
 
-/// Single nodes share a machine without a setting for it: only one of them has the default port.
+/// Tolerates a port that is in use, so that several single-node clusters can share a machine without setting `peer.listener`.
 fn bind_peer_listener(
     parts: &mut NodeParts,
     image: Option<&MetadataImage>,
@@ -520,7 +521,7 @@ fn bind_peer_listener(
     }
 }
 
-/// Port 0 stands for the one that was found.
+/// Returns the advertised address, with port 0 replaced by the socket's bound port.
 fn with_port(advertised: &HostPort, socket: &BoundListener) -> HostPort {
     let port = if advertised.port == 0 {
         socket.local_addr().port()

@@ -32,14 +32,14 @@ use super::StopError;
 use super::controller_executor::ControllerExecutor;
 use super::initial_users;
 use super::metadata_publisher::MetadataPublisher;
-use super::shard_lanes::ShardLanes;
+use super::shard_lanes::ShardQueues;
 
-/// How long a broker that stops waits to be fenced, and then for the leaders to go on without it. Those with too few copies never do.
+/// How long a stopping broker waits to be fenced, and then for the leaders to continue without it. A leader with too few replicas never does.
 const FENCING_AWAITED: Duration = Duration::from_secs(2);
 const RELEASE_AWAITED: Duration = Duration::from_millis(500);
 
-/// How much longer it waits for leaders that have enough replicas without it. If its exit ends the controller majority, a partition that still
-/// lists it as eligible would commit nothing more.
+/// How much longer the broker waits for leaders that have enough replicas without it. If its exit ends the controller majority, a partition that
+/// still lists the broker as eligible could commit nothing more.
 const CERTAIN_RELEASE_AWAITED: Duration = Duration::from_secs(3);
 
 /// How long a broker that was just unfenced keeps clients waiting for directories of new topics. It already leads other partitions.
@@ -48,17 +48,17 @@ const NEW_TOPICS_AWAITED: Duration = Duration::from_millis(200);
 /// How long a starting node waits for the cluster to store its initial SCRAM users. It then admits them from its file, and keeps trying.
 const INITIAL_USERS_AWAITED: Duration = Duration::from_secs(2);
 
-pub struct NodeLife {
+pub struct NodeLifecycle {
     pub config: BrokerConfig,
-    /// `None`: it is no broker.
+    /// `None` if the node is not a broker.
     pub registration: Option<Registration>,
     pub boot_id: u128,
-    /// Told an image that holds the registration.
+    /// Receives the first image that includes the node's registration.
     pub joined: AnswerSender<Result<Arc<MetadataImage>, ControllerError>>,
     pub service: Answer<Service>,
 }
 
-/// What the process hands over when the logs are open.
+/// The state that the starting thread passes to this task once the logs are open.
 pub struct Service {
     pub shards: Option<StartedShards>,
     pub initial_users: Vec<ScramChange>,
@@ -68,20 +68,20 @@ pub struct Service {
 }
 
 pub struct StartedShards {
-    /// What they have started with.
+    /// The metadata image that the shards started with.
     pub image: Arc<MetadataImage>,
-    /// Copies that must not be elected for what they had before this start.
+    /// Replicas that may have lost records. They must not be elected on the basis of what they held before this start.
     pub doubtful: Vec<(TopicPartition, Loss)>,
     pub log_dirs: LogDirs,
-    pub lanes: ShardLanes,
+    pub queues: ShardQueues,
     pub streams: Vec<ForeignSender<ShardStream>>,
     pub ended: Vec<Answer<()>>,
     pub metrics: MetricsRegistry,
 }
 
-impl NodeLife {
-    /// Completes when the node has ended, or its start has.
-    pub async fn lead(self, controller: &ControllerExecutor) {
+impl NodeLifecycle {
+    /// Runs the whole lifecycle. Completes when the node has stopped or its startup has failed.
+    pub async fn run(self, controller: &ControllerExecutor) {
         self.joined.send(
             controller
                 .unless_failed(join(controller, self.registration, self.boot_id))
@@ -102,10 +102,10 @@ impl NodeLife {
             let _late = executor::timeout(INITIAL_USERS_AWAITED, create_users()).await;
         }
         if Planted::ServedBeforeAcls.is_here() && self.config.authorizer.is_enabled {
-            for lane in shards.iter().flat_map(|shards| shards.lanes.iter()) {
-                lane.send(Message::Start).await;
+            for queue in shards.iter().flat_map(|shards| shards.queues.iter()) {
+                queue.send(Message::Start).await;
             }
-            // As long as a slow disk could delay the next metadata update.
+            // Simulates the time by which a slow disk could delay the next metadata update.
             executor::sleep(Duration::from_secs(1)).await;
         }
         if let Some(shards) = &shards
@@ -115,7 +115,7 @@ impl NodeLife {
         {
             return serving.send(Err(failure));
         }
-        controller.tell(|it, _| it.note_started());
+        controller.update(|it, _| it.note_started());
         serving.send(Ok(()));
         let meanwhile = async {
             create_users().await;
@@ -129,13 +129,13 @@ impl NodeLife {
         if let Some(shards) = shards {
             if result.is_ok() {
                 result = controller
-                    .unless_failed(leave(controller, &shards.lanes, &self.config))
+                    .unless_failed(leave(controller, &shards.queues, &self.config))
                     .await
                     .map_err(StopError::Controller);
             }
-            result = result.and(stop_shards(shards.lanes, shards.ended).await);
+            result = result.and(stop_shards(shards.queues, shards.ended).await);
             if result.is_ok() && shards.log_dirs.mark_stopped().await.is_ok() {
-                // Without the mark the next registration only claims less than is true.
+                // A failure is safe: without the mark, the next registration only fails to report that this shutdown was clean.
                 let _unmarked = controller
                     .unless_failed(mark(controller, Life::Stopped))
                     .await;
@@ -153,7 +153,7 @@ async fn join(
     controller.until(|it, now| it.has_joined(now)).await;
     while let Some(broker) = unregistered.clone().map(Box::new) {
         let (sender, registered) = answer();
-        controller.tell(|it, now| {
+        controller.update(|it, now| {
             it.submit(
                 ControllerCommand::Register {
                     broker,
@@ -164,15 +164,15 @@ async fn join(
         });
         match registered.await {
             Ok(Ok(epoch)) => {
-                controller.tell(|it, _| it.set_epoch(epoch));
+                controller.update(|it, _| it.set_epoch(epoch));
                 let image = controller.find(|it, now| it.view(now)).await.image;
-                let has_copies = image
+                let has_replicated_partitions = image
                     .topics()
                     .flat_map(|it| &it.partitions)
                     .any(Partition::is_replicated);
                 mark(
                     controller,
-                    if has_copies {
+                    if has_replicated_partitions {
                         Life::Recovering
                     } else {
                         Life::Running { boot_id }
@@ -200,7 +200,7 @@ async fn join(
     image
 }
 
-/// Completes when the shards lead their partitions and have been told to take clients.
+/// Gets the broker unfenced. Completes when the shards lead their partitions and have been sent the command to accept clients.
 async fn serve(controller: &ControllerExecutor, shards: &StartedShards, boot_id: u128) {
     let withdrawn = withdraw(controller, &shards.doubtful).await;
     shards.log_dirs.clear_stale_marks();
@@ -209,12 +209,12 @@ async fn serve(controller: &ControllerExecutor, shards: &StartedShards, boot_id:
     mark(controller, Life::Running { boot_id }).await;
     let publisher = MetadataPublisher::start(
         shards.image.clone(),
-        shards.lanes.clone(),
+        shards.queues.clone(),
         shards.metrics.clone(),
     );
     // Lost logs, and topics created during the recovery, get their directories while no client and no election waits for this broker.
     publish(&publisher, &withdrawn).await;
-    controller.tell(|it, now| it.offer_to_serve(now));
+    controller.update(|it, now| it.offer_to_serve(now));
     let unfenced = controller
         .find(|it, now| {
             it.view(now)
@@ -224,9 +224,9 @@ async fn serve(controller: &ControllerExecutor, shards: &StartedShards, boot_id:
     controller.attach_shards(publisher.clone(), shards.streams.clone());
     let _late = executor::timeout(NEW_TOPICS_AWAITED, publish(&publisher, &unfenced.image)).await;
     if unfenced.image.nodes().members().count() > 1 {
-        // With a block at hand it takes new producers also while there is no controller.
+        // Fetch a block of producer ids now, so that the broker can accept new producers even while no controller is active.
         let (sender, allocated) = answer();
-        controller.tell(|it, now| {
+        controller.update(|it, now| {
             it.submit(
                 ControllerCommand::AllocateProducerId {
                     reply: Box::new(|it| sender.send(it)),
@@ -236,12 +236,12 @@ async fn serve(controller: &ControllerExecutor, shards: &StartedShards, boot_id:
         });
         drop(allocated.await);
     }
-    for lane in shards.lanes.iter() {
-        lane.send(Message::Start).await;
+    for queue in shards.queues.iter() {
+        queue.send(Message::Start).await;
     }
 }
 
-/// Completes when the shards have followed `image`, or have taken too long.
+/// Completes when the shards have applied `image`, or have taken too long.
 async fn publish(publisher: &Rc<MetadataPublisher>, image: &Arc<MetadataImage>) {
     let (sender, followed) = answer();
     publisher.offer(image);
@@ -250,7 +250,7 @@ async fn publish(publisher: &Rc<MetadataPublisher>, image: &Arc<MetadataImage>) 
     drop(followed.await);
 }
 
-/// Completes with an image in which nobody counts on what these copies have lost.
+/// Reports the replicas that may have lost records to the controller. Returns an image in which no partition relies on those records.
 async fn withdraw(
     controller: &ControllerExecutor,
     doubtful: &[(TopicPartition, Loss)],
@@ -259,7 +259,7 @@ async fn withdraw(
         let ClusterView {
             node: from, image, ..
         } = controller.find(|it, now| it.view(now)).await;
-        let petition = |&(partition, loss)| {
+        let withdrawal = |&(partition, loss)| {
             let state = image
                 .partition(partition)
                 .filter(|it| it.is_replicated() && it.counts_on(from, loss))?;
@@ -271,12 +271,12 @@ async fn withdraw(
                 wish: Wish::Withdraw(loss),
             })
         };
-        let petitions: Vec<_> = doubtful.iter().filter_map(petition).collect();
+        let petitions: Vec<_> = doubtful.iter().filter_map(withdrawal).collect();
         if petitions.is_empty() {
             return image;
         }
         let (sender, replied) = answer();
-        controller.tell(|it, now| {
+        controller.update(|it, now| {
             it.submit(
                 ControllerCommand::Petitions {
                     petitions,
@@ -289,24 +289,25 @@ async fn withdraw(
     }
 }
 
-/// Completes when nobody waits for this broker any more, as far as a controller is there to see to that. It follows until then.
-async fn leave(controller: &ControllerExecutor, shards: &ShardLanes, config: &BrokerConfig) {
+/// Performs a controlled shutdown: transfers leadership, gets fenced, and waits until no partition depends on this broker. The broker keeps
+/// replicating meanwhile. Returns early if the controller majority has exited or this is the only broker.
+async fn leave(controller: &ControllerExecutor, shards: &ShardQueues, config: &BrokerConfig) {
     let until = async |holds: fn(&ClusterView) -> bool| {
         controller
             .until(|it, now| it.view(now).is_none_or(|view| holds(&view)))
             .await;
     };
     let steps = async {
-        let mut handed_over = Vec::new();
+        let mut transfers = Vec::new();
         for shard in shards.iter() {
             let (reply, answer) = ReplyTo::outside();
             shard.send(Message::Command(Command::HandOver(reply))).await;
-            handed_over.push(answer);
+            transfers.push(answer);
         }
-        for answer in handed_over {
+        for answer in transfers {
             let _either = answer.await;
         }
-        controller.tell(|it, now| it.cease_to_serve(now));
+        controller.update(|it, now| it.cease_to_serve(now));
         let _late = executor::timeout(
             FENCING_AWAITED,
             until(|view| !view.image.nodes().serves(view.node)),
@@ -349,14 +350,14 @@ fn awaits_certain_release(view: &ClusterView, own: &BrokerConfig) -> bool {
     })
 }
 
-/// Completes when the mark is synced, or could not be.
+/// Records `life` in the metadata log. Completes when that state is synced, or the sync has failed.
 async fn mark(controller: &ControllerExecutor, life: Life) {
-    controller.tell(|it, _| it.set_life(life));
+    controller.update(|it, _| it.set_life(life));
     controller.until(|it, _| it.is_life_settled()).await;
 }
 
-/// Clients first, then what is in memory. Completes when that is synced.
-async fn stop_shards(shards: ShardLanes, ended: Vec<Answer<()>>) -> Result<(), StopError> {
+/// Stops the shards, which first stop serving clients and then flush their logs. Completes when the logs are synced.
+async fn stop_shards(shards: ShardQueues, ended: Vec<Answer<()>>) -> Result<(), StopError> {
     let mut stopped = Vec::with_capacity(shards.count());
     for shard in shards.iter() {
         let (reply, answer) = ReplyTo::outside();

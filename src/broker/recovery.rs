@@ -23,12 +23,12 @@ const THREADS_PER_LOG_DIR: usize = 2;
 
 const NO_PANIC: &str = "a panic in a recovery thread ends the start";
 
-/// Where progress is shown.
+/// Receives the progress of recovery.
 pub trait Progress: Sync {
-    /// One more of `all_count` partitions was dealt with; `None` if it could not be opened.
+    /// Called after each of the `all_count` partitions. `recovered` is `None` if the partition could not be opened.
     fn partition_done(&self, done_count: usize, all_count: usize, recovered: Option<&Recovered>);
 
-    /// Those were all; so many are open.
+    /// Called after the last partition, with the number of partitions that are open.
     fn all_done(&self, open_count: usize);
 }
 
@@ -44,15 +44,15 @@ pub enum RecoverAllError {
     Config { topic: String, reason: String },
 }
 
-/// What became of the partitions of the image.
+/// The outcome of recovery for all of this broker's partitions.
 #[derive(Default)]
 pub struct RecoveredAll {
     pub partitions: Vec<RecoveredPartition>,
-    /// Those that the broker starts without, and tries again.
+    /// Partitions that could not be opened. The broker starts without them and retries.
     pub unopened: Vec<UnopenedPartition>,
-    /// Those that lack what the cluster counts on.
+    /// Replicas whose log is missing, although the cluster relies on it.
     pub lost: Vec<(TopicPartition, OpenError)>,
-    /// Directories that had a partition's name and were not its.
+    /// Directories that had a partition's name but did not belong to that partition.
     pub displaced: Vec<PathBuf>,
 }
 
@@ -71,25 +71,25 @@ impl RecoveredAll {
         self.lost.retain(|(partition, _)| stays_open(*partition));
     }
 
-    /// Those that may lack something which the broker had written.
+    /// Returns the replicas that may have lost records that this broker had written.
     pub fn doubtful(&self) -> Vec<(TopicPartition, Loss)> {
-        let cut = self
+        let may_have_lost_records = self
             .partitions
             .iter()
             .filter(|it| it.recovered().may_have_lost() || it.had_cached_writes())
             .map(RecoveredPartition::partition);
         let unopened = self.unopened.iter().map(|it| it.partition);
         let lost = self.lost.iter().map(|(it, _)| (*it, Loss::Everything));
-        cut.chain(unopened)
+        may_have_lost_records.chain(unopened)
             .map(|it| (it, Loss::Something))
             .chain(lost)
             .collect()
     }
 }
 
-/// Recovers the directories of all partitions that `image` gives this broker, on at least `thread_count` threads. Blocks; the log directory is
-/// then to be synced. A full disk keeps a partition waiting.
-/// Any other error takes the partition's log directory offline, or ends the start if that is the home directory.
+/// Recovers all partitions that `image` assigns to this broker, on at least `thread_count` threads. Blocks. The caller must sync the log
+/// directories afterwards. A full disk leaves a partition unopened, to be retried. Any other error takes the partition's log directory
+/// offline, or fails the startup if that is the home directory.
 pub fn recover_all(
     log_dirs: &LogDirs,
     config: &BrokerConfig,
@@ -147,7 +147,7 @@ pub fn recover_all(
     Ok(all)
 }
 
-/// What recovery found, if the partition is open.
+/// Opens one partition. Returns the result of its recovery, or `None` if it could not be opened.
 fn open<'a>(
     log_dirs: &LogDirs,
     config: &BrokerConfig,

@@ -43,11 +43,11 @@ use corelog_storage::cache::CacheBudget;
 use corelog_storage::journal::ack_buffers::PreparedAckBuffer;
 use corelog_storage::journal::rings::PreparedRing;
 
-/// Everything that a shard's thread is given.
-pub struct ShardSeat {
+/// The inputs for starting a shard's executor.
+pub struct ShardInputs {
     pub shard: ShardId,
     pub shard_count: u16,
-    pub seat: MeshSeat<Message>,
+    pub mesh: MeshSeat<Message>,
     pub from_outside: ForeignReceiver<Message>,
     pub commands: ForeignSender<ControllerCommand>,
     pub peer_streams: ForeignReceiver<ShardStream>,
@@ -57,7 +57,7 @@ pub struct ShardSeat {
     pub partitions: PartitionsAtStart,
     /// In the order of `log_dirs`. `None`: the shard has no journal there.
     pub journals: Vec<Option<(PreparedRing, Option<PreparedAckBuffer>)>>,
-    /// In the order of the settings.
+    /// One socket per listener, in the order of the config.
     pub listeners: Vec<BoundListener>,
     pub clock: Clock,
     pub metrics: MetricsRegistry,
@@ -70,17 +70,17 @@ pub struct ShardSeat {
     pub connection_rules: ConnectionRules,
     pub fetch_session_slots: SessionSlots,
     pub quota_budgets: Budgets,
-    /// Told when the shard has stopped and its clients have their answers.
+    /// Notified when the shard has stopped and has sent its last responses.
     pub ended: AnswerSender<()>,
 }
 
 /// The main task of a shard's executor; ends when the broker has stopped.
-pub async fn run(seat: ShardSeat) {
-    let mesh = seat.seat.join().await;
-    let commands = seat.commands;
+pub async fn run(inputs: ShardInputs) {
+    let mesh = inputs.mesh.join().await;
+    let commands = inputs.commands;
     let controller = ControllerClient::new(move |command| commands.try_send(command));
-    let mut rings = Vec::with_capacity(seat.journals.len());
-    for journal in seat.journals {
+    let mut rings = Vec::with_capacity(inputs.journals.len());
+    for journal in inputs.journals {
         rings.push(match journal {
             Some((ring, buffer)) => {
                 (OpenRing::open(ring).await).map(|ring| ring.with_ack_buffer(buffer))
@@ -89,35 +89,35 @@ pub async fn run(seat: ShardSeat) {
         });
     }
     let log_dirs = ShardLogDirs {
-        all: seat.log_dirs,
+        all: inputs.log_dirs,
         rings,
     };
     let setup = ShardSetup {
         ring: None,
         controller: controller.clone(),
-        cluster: seat.cluster.clone(),
-        image: seat.image,
-        router: Router::new(seat.shard, seat.shard_count, mesh.outbox),
-        clock: seat.clock,
-        metrics: seat.metrics.shard(seat.shard),
+        cluster: inputs.cluster.clone(),
+        image: inputs.image,
+        router: Router::new(inputs.shard, inputs.shard_count, mesh.outbox),
+        clock: inputs.clock,
+        metrics: inputs.metrics.shard(inputs.shard),
         log_dir: log_dirs.all.get(LogDirIndex::FIRST).clone(),
-        config: seat.config,
-        cache_budget: seat.cache_budget,
-        memory: seat.memory,
-        open_files_max: seat.open_files_max,
+        config: inputs.config,
+        cache_budget: inputs.cache_budget,
+        memory: inputs.memory,
+        open_files_max: inputs.open_files_max,
     };
     let mut are_all_direct = true;
     for (_, log_dir) in log_dirs.all.in_use() {
-        are_all_direct &= is_direct(log_dir, seat.shard).await;
+        are_all_direct &= is_direct(log_dir, inputs.shard).await;
     }
     setup
         .metrics
         .set_gauge(Gauge::DirectIo, are_all_direct.into());
-    let shard = Shard::start_in(setup, log_dirs, seat.budgets, seat.partitions);
+    let shard = Shard::start_in(setup, log_dirs, inputs.budgets, inputs.partitions);
     for (index, _) in shard.log_dirs().in_use() {
         // A hung probe keeps a blocking thread, so the probes are spread over the shards.
-        if index.position() % usize::from(seat.shard_count) == seat.shard.index()
-            && let Some(probe) = DiskProbe::of_log_dir(&shard, index, seat.cluster.clone())
+        if index.position() % usize::from(inputs.shard_count) == inputs.shard.index()
+            && let Some(probe) = DiskProbe::of_log_dir(&shard, index, inputs.cluster.clone())
         {
             executor::spawn_local(probe.run()).detach();
         }
@@ -134,8 +134,8 @@ pub async fn run(seat: ShardSeat) {
         })
         .detach();
     }
-    executor::spawn_local(serve_peers(shard.clone(), seat.peer_streams)).detach();
-    let mut from_outside = seat.from_outside;
+    executor::spawn_local(serve_peers(shard.clone(), inputs.peer_streams)).detach();
+    let mut from_outside = inputs.from_outside;
     while let Some(message) = from_outside
         .recv()
         .await
@@ -146,17 +146,17 @@ pub async fn run(seat: ShardSeat) {
 
     let server = Server::new(
         shard.clone(),
-        seat.connection_descriptors,
-        seat.connection_rules,
+        inputs.connection_descriptors,
+        inputs.connection_rules,
     );
     let fetch_sessions = SessionCache::new(
-        seat.fetch_session_slots,
-        shard.memory().fetch_session_bytes * usize::from(seat.shard_count),
+        inputs.fetch_session_slots,
+        shard.memory().fetch_session_bytes * usize::from(inputs.shard_count),
         shard.metrics().clone(),
     );
 
-    for (listener, configured) in seat.listeners.into_iter().zip(&shard.config().listeners) {
-        let has_tls = seat.cluster.listener_tls(&configured.name).is_some();
+    for (listener, configured) in inputs.listeners.into_iter().zip(&shard.config().listeners) {
+        let has_tls = inputs.cluster.listener_tls(&configured.name).is_some();
         assert_eq!(
             has_tls,
             configured.protocol.uses_tls(),
@@ -166,10 +166,10 @@ pub async fn run(seat: ShardSeat) {
             is_tailing: Rc::default(),
             fetch_session: fetch_sessions.connection(),
             gate: GateState::new(&shard.config().authorizer),
-            throttle: Rc::new(Throttle::new(seat.quota_budgets.clone())),
+            throttle: Rc::new(Throttle::new(inputs.quota_budgets.clone())),
             shard: shard.clone(),
             controller: controller.clone(),
-            cluster: seat.cluster.clone(),
+            cluster: inputs.cluster.clone(),
             listener: Rc::from(configured.name.as_str()),
             client_host: IpAddr::V4(Ipv4Addr::UNSPECIFIED),
             principal: Principal::anonymous(),
@@ -182,10 +182,10 @@ pub async fn run(seat: ShardSeat) {
         };
         shard.receive(message);
     }
-    // What was answered last still has to reach its clients.
+    // The last responses still have to reach their clients.
     server.drain(Duration::from_millis(DRAIN_MS)).await;
-    // Nobody waits for it if the broker's handle is gone.
-    seat.ended.send(());
+    // The receiver is gone if the broker's handle was dropped, which is harmless.
+    inputs.ended.send(());
 }
 
 async fn serve_peers(shard: Rc<Shard>, mut streams: ForeignReceiver<ShardStream>) {
@@ -194,7 +194,7 @@ async fn serve_peers(shard: Rc<Shard>, mut streams: ForeignReceiver<ShardStream>
     }
 }
 
-/// Whether O_DIRECT is really on where the segments will be: a file that is made and removed tells.
+/// Checks whether O_DIRECT really works in a log directory, by creating and removing a file there.
 async fn is_direct(log_dir: &LogDir, shard: ShardId) -> bool {
     let path = log_dir.path().join(format!(".direct-{shard}.tmp"));
     let opened = LogFile::open(&path, OpenMode::Create).await;

@@ -3,13 +3,13 @@
 use corelog_io::mesh::ForeignSender;
 use corelog_shard::command::Message;
 
-/// The lanes from outside into all shards, in their order. A clone leads to the same shards.
+/// The command queues of all shards, in shard order. Clones send to the same shards.
 #[derive(Clone)]
-pub struct ShardLanes(Vec<ForeignSender<Message>>);
+pub struct ShardQueues(Vec<ForeignSender<Message>>);
 
-impl ShardLanes {
-    pub fn new(lanes: Vec<ForeignSender<Message>>) -> Self {
-        Self(lanes)
+impl ShardQueues {
+    pub fn new(queues: Vec<ForeignSender<Message>>) -> Self {
+        Self(queues)
     }
 
     pub fn iter(&self) -> impl Iterator<Item = &ForeignSender<Message>> {

@@ -72,7 +72,7 @@ fn needs_other_nodes(config: &BrokerConfig) -> bool {
         || !cluster.bootstrap_servers.is_empty()
 }
 
-/// Runs no thread on a node without TLS.
+/// Starts the thread that reloads changed stores. Returns `None` on a node without TLS.
 pub(super) fn watch(
     config: &BrokerConfig,
     cluster: &ClusterWatch,
@@ -90,7 +90,7 @@ pub(super) fn watch(
         .map_err(StartError::TlsReload)
 }
 
-/// The peer listener ignores dynamic configs, because a node needs it to get them.
+/// Reloads the stores with the current dynamic configs. The peer listener ignores those configs, because a node receives them through it.
 pub(super) fn reload(static_config: &BrokerConfig, cluster: &ClusterWatch) {
     let config = cluster
         .view()

@@ -7,14 +7,14 @@ use rkyv::ser::allocator::ArenaHandle;
 use rkyv::util::AlignedVec;
 use rkyv::{Archive, Deserialize, Serialize};
 
-/// Panics from 2 GiB on.
+/// Panics if the encoded value has 2 GiB or more.
 pub fn encode(
     value: &impl for<'a> Serialize<HighSerializer<AlignedVec, ArenaHandle<'a>, Error>>,
 ) -> AlignedVec {
     rkyv::to_bytes::<Error>(value).expect("archived values have a bounded size")
 }
 
-/// The bytes may stand at any address and hold anything: they are checked before they are read.
+/// Validates `bytes` before reading them, so they may be unaligned and untrusted.
 pub fn decode<T>(bytes: &[u8]) -> Result<T, Error>
 where
     T: Archive,

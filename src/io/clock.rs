@@ -7,8 +7,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use corelog_base::model::TimestampMs;
 
-/// A moment of the clock that never jumps; counts from the making of its `Clock`. Time-outs and sessions use this
-/// one.
+/// A reading of the monotonic clock, counted from the creation of its `Clock`. Timeouts and sessions use it, because it never jumps.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Monotonic {
     ns: u64,
@@ -25,13 +24,13 @@ impl Monotonic {
         self.ns / 1_000_000
     }
 
-    /// Zero if `earlier` is the later one.
+    /// Returns zero if `earlier` is later than `self`.
     pub fn since(self, earlier: Self) -> Duration {
         Duration::from_nanos(self.ns.saturating_sub(earlier.ns))
     }
 }
 
-/// Saturates: 584 years are for ever.
+/// Saturates at about 584 years.
 impl Add<Duration> for Monotonic {
     type Output = Self;
 
@@ -43,19 +42,19 @@ impl Add<Duration> for Monotonic {
     }
 }
 
-/// The wall clock (which may jump) and the monotonic clock. A clone shows the same time; it may go to any thread.
+/// The wall clock, which may jump, and the monotonic clock. Clones show the same time, on any thread.
 #[derive(Clone, Debug)]
 pub struct Clock(Source);
 
 #[derive(Clone, Debug)]
 enum Source {
     System { start: Instant },
-    Manual(Arc<Hands>),
+    Manual(Arc<ManualTime>),
 }
 
 #[derive(Debug)]
-struct Hands {
-    /// What the wall clock showed, or would have, when the monotonic hand was at zero.
+struct ManualTime {
+    /// The wall clock time that corresponds to monotonic time zero.
     wall_at_zero_ms: AtomicI64,
     monotonic_ns: AtomicU64,
 }
@@ -72,9 +71,9 @@ impl Clock {
         })
     }
 
-    /// A clock that stands still until it is moved.
+    /// Creates a clock that moves only through `advance` and `set_wall`.
     pub fn manual(wall: TimestampMs) -> Self {
-        Self(Source::Manual(Arc::new(Hands {
+        Self(Source::Manual(Arc::new(ManualTime {
             wall_at_zero_ms: AtomicI64::new(wall.0),
             monotonic_ns: AtomicU64::new(0),
         })))
@@ -83,15 +82,15 @@ impl Clock {
     pub fn now(&self) -> TimestampMs {
         match &self.0 {
             Source::System { .. } => {
-                // A machine set before 1970 shows 1970: record timestamps below zero mean "none".
+                // A time before 1970 is clamped to 1970, because a negative record timestamp means "no timestamp".
                 let since_epoch = SystemTime::now()
                     .duration_since(UNIX_EPOCH)
                     .unwrap_or_default();
                 TimestampMs(i64::try_from(since_epoch.as_millis()).unwrap_or(i64::MAX))
             }
-            Source::Manual(hands) => {
+            Source::Manual(manual_time) => {
                 let passed_ms = i64::try_from(self.monotonic().as_ms()).unwrap_or(i64::MAX);
-                TimestampMs(hands.wall_at_zero_ms.load(Ordering::Relaxed) + passed_ms)
+                TimestampMs(manual_time.wall_at_zero_ms.load(Ordering::Relaxed) + passed_ms)
             }
         }
     }
@@ -99,31 +98,31 @@ impl Clock {
     pub fn monotonic(&self) -> Monotonic {
         match &self.0 {
             Source::System { start } => Monotonic::ZERO + start.elapsed(),
-            Source::Manual(hands) => Monotonic {
-                ns: hands.monotonic_ns.load(Ordering::Relaxed),
+            Source::Manual(manual_time) => Monotonic {
+                ns: manual_time.monotonic_ns.load(Ordering::Relaxed),
             },
         }
     }
 
-    /// Moves both hands of a manual clock. Panics on a system clock.
+    /// Advances the wall time and the monotonic time of a manual clock. Panics on a system clock.
     pub fn advance(&self, duration: Duration) {
-        self.hands()
+        self.manual_time()
             .monotonic_ns
             .store((self.monotonic() + duration).as_ns(), Ordering::Relaxed);
     }
 
-    /// Makes the wall clock of a manual clock jump; the monotonic hand stays. Panics on a system clock.
+    /// Sets the wall time of a manual clock, without changing its monotonic time. Panics on a system clock.
     pub fn set_wall(&self, wall: TimestampMs) {
         let passed_ms = i64::try_from(self.monotonic().as_ms()).unwrap_or(i64::MAX);
         let at_zero_ms = wall.0.saturating_sub(passed_ms);
-        self.hands()
+        self.manual_time()
             .wall_at_zero_ms
             .store(at_zero_ms, Ordering::Relaxed);
     }
 
-    fn hands(&self) -> &Hands {
+    fn manual_time(&self) -> &ManualTime {
         match &self.0 {
-            Source::Manual(hands) => hands,
+            Source::Manual(manual_time) => manual_time,
             Source::System { .. } => panic!("the system clock cannot be moved"),
         }
     }
@@ -134,7 +133,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_manual_clock_moves_only_when_told_and_for_every_clone() {
+    fn a_manual_clock_moves_only_when_advanced_and_all_clones_agree() {
         let clock = Clock::manual(TimestampMs(1000));
         let seen_elsewhere = clock.clone();
         assert_eq!(
@@ -158,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn a_jump_of_the_wall_clock_leaves_the_monotonic_one() {
+    fn a_wall_clock_jump_does_not_move_the_monotonic_clock() {
         let clock = Clock::manual(TimestampMs(1000));
         let before = clock.monotonic();
         clock.set_wall(TimestampMs(0));
@@ -174,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn moments_add_and_subtract_without_overflow() {
+    fn monotonic_times_add_and_subtract_without_overflow() {
         let late = Monotonic::ZERO + Duration::MAX;
         assert_eq!(late.as_ns(), u64::MAX);
         assert_eq!(Monotonic::ZERO.since(late), Duration::ZERO);

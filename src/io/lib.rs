@@ -7,7 +7,7 @@
 //! move (`Chunk`, `ReadBytes`, received `Bytes`) are `Send`.
 //! After a crash: the bytes of every completed `LogFile::write` and `MappedFile::store` are in the file. Nothing else in this module survives.
 
-// Without the feature there is one world, and a match that tells them apart has one arm.
+// Without the `simulation` feature, each match on a real or simulated handle has only one arm.
 #![cfg_attr(
     not(feature = "simulation"),
     allow(clippy::infallible_destructuring_match)

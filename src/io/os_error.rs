@@ -4,16 +4,16 @@
 use std::fmt;
 use std::io;
 
-/// Something that there is too little of at present. What failed may succeed later, and nothing is broken.
+/// A resource that is temporarily exhausted. Nothing is broken, and the failed operation may succeed later.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shortage {
-    /// No space left in the file system, or a quota of it used up: ENOSPC, EDQUOT.
+    /// The file system is full, or a disk quota is used up: ENOSPC, EDQUOT.
     Space,
-    /// No file descriptor left, of this process or of the system: EMFILE, ENFILE.
+    /// The process or the system has no file descriptor left: EMFILE, ENFILE.
     Descriptors,
     /// The kernel has no memory, or no buffers for a socket: ENOMEM, ENOBUFS.
     Memory,
-    /// Asked for again at once it may succeed: EAGAIN, EINTR, EBUSY.
+    /// An immediate retry may succeed: EAGAIN, EINTR, EBUSY.
     Busy,
 }
 
@@ -21,7 +21,7 @@ impl Shortage {
     #[cfg(test)]
     pub const ALL: [Self; 4] = [Self::Space, Self::Descriptors, Self::Memory, Self::Busy];
 
-    /// What is short, if the error says that something is.
+    /// Returns the exhausted resource, or `None` if `error` is not a shortage.
     pub fn of(error: &io::Error) -> Option<Self> {
         match OsErrorKind::of(error) {
             OsErrorKind::Shortage(shortage) => Some(shortage),
@@ -47,18 +47,17 @@ impl fmt::Display for Shortage {
     }
 }
 
-/// What a caller may decide by.
+/// The class of an error, by which callers decide how to handle it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OsErrorKind {
     Shortage(Shortage),
-    /// The device failed (EIO and its kin), or did less than it was asked to: the log directory is not to be trusted
-    /// any more.
+    /// The device failed (EIO and similar errors), or completed only part of a request. The log directory can no longer be trusted.
     Device,
     NotFound,
     AlreadyExists,
     PermissionDenied,
     ReadOnly,
-    /// The file system refuses O_DIRECT or what else was asked for.
+    /// The file system does not support O_DIRECT, or another requested feature.
     Unsupported,
     Other,
 }
@@ -94,7 +93,7 @@ impl OsErrorKind {
         }
     }
 
-    /// Of an error that the standard library made itself.
+    /// Classifies an error that has no OS error number, because the standard library created it.
     fn of_std_kind(kind: io::ErrorKind) -> Self {
         match kind {
             io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
@@ -161,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_without_a_number_is_judged_by_what_the_standard_library_calls_it() {
+    fn an_error_without_an_errno_is_classified_by_its_std_kind() {
         for (std_kind, expected) in [
             (io::ErrorKind::NotFound, OsErrorKind::NotFound),
             (

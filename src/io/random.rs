@@ -9,7 +9,7 @@ use uuid::Uuid;
 #[cfg(feature = "simulation")]
 use super::simulation;
 
-/// A version 4 UUID (RFC 9562), which no other one is like.
+/// Returns a random (version 4) UUID, as in RFC 9562.
 pub fn uuid() -> Uuid {
     #[cfg(feature = "simulation")]
     if simulation::here().is_some() {
@@ -31,12 +31,12 @@ pub fn secret_bytes<const COUNT: usize>() -> [u8; COUNT] {
     bytes
 }
 
-/// A number from 0 to `most`, which is far below 2^62.
+/// Returns a random number from 0 to `most`, inclusive. `most` must be far below 2^62.
 pub fn up_to(most: u64) -> u64 {
     uuid().as_u64_pair().1 % (most + 1)
 }
 
-/// The seed of a random test: `CORELOG_SEED`, or a fixed one. It is printed, so a failed test shows it.
+/// Returns the seed for a randomized test: `CORELOG_SEED`, or 1. Prints the seed, so that the output of a failed test shows it.
 #[cfg(feature = "simulation")]
 pub fn test_seed() -> u64 {
     let chosen = std::env::var("CORELOG_SEED");
@@ -45,13 +45,13 @@ pub fn test_seed() -> u64 {
     seed
 }
 
-/// A map for keys that clients choose: which of them collide depends on a key that is drawn for each map.
+/// A map for keys that clients choose. Each map has a random hash seed, so a client cannot force collisions.
 pub type KeyedMap<K, V> = HashMap<K, V, KeyedHash>;
 
-/// The same as a set.
+/// A set with a random hash seed, like [`KeyedMap`].
 pub type KeyedSet<K> = HashSet<K, KeyedHash>;
 
-/// Makes the hashers of one map.
+/// Builds the hashers of one map from that map's random seed.
 #[derive(Clone, Debug)]
 pub struct KeyedHash {
     keys: (u64, u64),
@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_two_are_alike_and_no_two_maps_hash_alike() {
+    fn uuids_differ_and_so_do_the_hash_seeds_of_maps() {
         assert_ne!(uuid(), uuid());
         assert_eq!(uuid().get_version_num(), 4);
         let hash = |it: &KeyedHash| it.hash_one("group");

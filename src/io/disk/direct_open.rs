@@ -21,7 +21,7 @@ pub(super) async fn open(path: &Path, mode: OpenMode) -> io::Result<(OwnedFd, bo
     let file = ring::file::open(path, flags).await?;
     let is_direct = request_direct_io(&file);
     if is_direct.is_err() && mode == OpenMode::CreateNew {
-        // A retry must not find the name taken. If the removal fails too, the retry reports that.
+        // Remove the new file, or a retry would fail because it exists. If the removal fails too, the retry reports that error.
         let _ = fs::remove_file(path);
     }
     Ok((file, is_direct?))

@@ -54,8 +54,8 @@ pub enum DiskError {
         len_bytes: usize,
         source: io::Error,
     },
-    /// The rest was not tried again: what became of it is unknown. The kernel gives no reason; for a write `no_space`
-    /// says whether the file system had too little left for the rest.
+    /// A short read or write. The remaining bytes were not retried, and their state is unknown. The kernel gives no reason, so for a write
+    /// `no_space` records whether the file system lacked the space for the remaining bytes.
     #[error("{operation} of '{}' at {position} stopped after {got_bytes} of {wanted_bytes} bytes", path.display())]
     Short {
         operation: DiskOperation,
@@ -67,7 +67,7 @@ pub enum DiskError {
     },
 }
 
-/// Of a step that names files, in the words of this type.
+/// Converts the error of a blocking file or directory operation.
 impl From<FileError> for DiskError {
     fn from(error: FileError) -> Self {
         let FileError {
@@ -112,8 +112,8 @@ impl DiskError {
         }
     }
 
-    /// What is short, if the operation may be tried again once there is more of it. A failed fdatasync may not, whatever it failed for:
-    /// a second one reports success for data that is gone.
+    /// Returns the exhausted resource, if the operation may be retried once that resource is available. A failed fdatasync is never
+    /// retried, whatever its error: a second call reports success although the data is lost.
     pub fn shortage(&self) -> Option<Shortage> {
         match (self.operation(), self.kind()) {
             (DiskOperation::Sync, _) => None,
@@ -125,7 +125,7 @@ impl DiskError {
         }
     }
 
-    /// What opening a file answers where there is no descriptor for it.
+    /// Builds the error that opening `path` returns when no file descriptor is left (EMFILE).
     pub fn no_descriptor(path: &Path) -> Self {
         let source = io::Error::from_raw_os_error(libc::EMFILE);
         Self::file(DiskOperation::Open, path, source)

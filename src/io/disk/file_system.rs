@@ -6,7 +6,7 @@ use std::path::Path;
 #[cfg(feature = "simulation")]
 use crate::simulation;
 
-/// The space of a file system as `df` counts it: what only root may use belongs to nobody.
+/// The space of a file system as `df` counts it. Blocks that are reserved for root count as neither used nor free.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FileSystemSpace {
     pub used_bytes: u64,
@@ -14,7 +14,7 @@ pub struct FileSystemSpace {
 }
 
 impl FileSystemSpace {
-    /// Of the file system that `path` is on. Blocks for as long as a file system that is not local does.
+    /// Measures the file system that holds `path`. On a network file system, this blocks until the server responds.
     pub fn of(path: &Path) -> io::Result<Self> {
         #[cfg(feature = "simulation")]
         if simulation::here().is_some() {
@@ -36,7 +36,7 @@ impl FileSystemSpace {
         self.used_bytes.saturating_add(self.free_bytes)
     }
 
-    /// From 0 to 1. A file system without space is full.
+    /// Returns a ratio from 0 to 1. A file system of size zero counts as full.
     pub fn used_ratio(self) -> f64 {
         match self.total_bytes() {
             0 => 1.0,
@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_ratio_lies_between_nothing_and_all() {
+    fn the_used_ratio_lies_between_zero_and_one() {
         let used_ratio = |used_bytes, free_bytes| {
             FileSystemSpace {
                 used_bytes,

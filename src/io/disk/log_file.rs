@@ -21,21 +21,21 @@ use corelog_base::model::limits::PAGE_BYTES;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OpenMode {
-    /// For reading and writing; it must exist.
+    /// Opens an existing file for reading and writing.
     Existing,
-    /// For reading and writing; it must not exist.
+    /// Creates a file for reading and writing. Fails if the file exists.
     CreateNew,
-    /// For reading and writing; made empty where it does not exist, left as it is where it does.
+    /// Opens a file for reading and writing, and creates it if it is missing. An existing file keeps its content.
     Create,
-    /// For reading; it must exist.
+    /// Opens an existing file for reading only.
     ReadOnly,
 }
 
-/// A file of one executor. A clone is the same open file; the last one dropped closes it, once its operations have completed.
+/// An open file on one executor. Clones share it. The file closes when the last clone is dropped and all its operations have completed.
 #[derive(Clone)]
 pub struct LogFile(Rc<OpenFile>);
 
-/// Sees whether a file is still open.
+/// A weak handle that reports whether a [`LogFile`] is still open.
 #[derive(Clone)]
 pub struct FileWatch(Weak<OpenFile>);
 
@@ -96,17 +96,17 @@ impl LogFile {
         self.0.path.borrow().clone()
     }
 
-    /// The file has this path from now on; errors name it.
+    /// Records the file's new path, for error messages.
     pub fn note_renamed(&self, path: &Path) {
         *self.0.path.borrow_mut() = path.to_owned();
     }
 
-    /// Writes the chunk's whole padded length. `Ok` means that the device has answered for all of it. After an error
-    /// nothing is known about the range: parts may have been written.
+    /// Writes the chunk, including its padding. `Ok` means that the device has acknowledged every byte. After an error, any part of the range
+    /// may have been written.
     ///
     /// If the future is dropped, the write still happens, and its result is lost.
     ///
-    /// Panics if `position` is not on a page or the chunk is empty.
+    /// Panics if `position` is not page-aligned or the chunk is empty.
     pub async fn write(&self, chunk: &Chunk, position: FilePosition) -> Result<(), DiskError> {
         assert!(
             position.0.is_multiple_of(PAGE_BYTES as u64),
@@ -135,8 +135,8 @@ impl LogFile {
         }
     }
 
-    /// The bytes at `position`, which may lie anywhere; fewer than `len_bytes` only where the file ends. One request
-    /// of the device, so keep it at a megabyte or less.
+    /// Reads `len_bytes` at `position`, which need not be aligned. Returns fewer bytes only at the end of the file. The read is a single
+    /// device request, so keep it to a megabyte or less.
     pub async fn read(
         &self,
         position: FilePosition,
@@ -168,8 +168,8 @@ impl LogFile {
         Ok(ReadBytes(result.slice(lead_bytes.min(end)..end)))
     }
 
-    /// Makes the file `size_bytes` long at least, with space behind all of it; new space reads as zeros. A failure
-    /// may leave the file longer than it was.
+    /// Extends the file to at least `size_bytes` and allocates disk space for all of it. New space reads as zeros. A failure may leave the
+    /// file longer than it was.
     pub async fn allocate(&self, size_bytes: u64) -> Result<(), DiskError> {
         let allocated = match &self.0.file {
             Handle::Real(file) => ring::allocate(file, size_bytes).await,
@@ -179,7 +179,7 @@ impl LogFile {
         allocated.map_err(|error| DiskError::file(DiskOperation::Allocate, &self.path(), error))
     }
 
-    /// Cuts the file to `size_bytes`, or extends it with a hole.
+    /// Truncates the file to `size_bytes`, or extends it with a hole.
     pub async fn truncate(&self, size_bytes: u64) -> Result<(), DiskError> {
         let truncated = match &self.0.file {
             Handle::Real(file) => {
@@ -192,13 +192,13 @@ impl LogFile {
         truncated.map_err(|error| DiskError::file(DiskOperation::Truncate, &self.path(), error))
     }
 
-    /// Everything whose write had completed before this call survives a power cut once it returns.
+    /// Once this returns `Ok`, every write that completed before the call survives a power loss.
     ///
-    /// The kernel reports a failure to only one call, and success for the lost data to all others. So calls run one at a time, and all
-    /// fail after the first failure. That ends when the file is closed, so the caller must act on an error before it awaits anything.
+    /// The kernel reports a failure to only one call. All other calls succeed, although the data is lost. So calls run one at a time, and all
+    /// fail after the first failure. Closing the file clears that state, so the caller must handle an error before it awaits anything.
     /// Dropping the future early loses the error.
     pub async fn fdatasync(&self) -> Result<(), DiskError> {
-        let _turn = self.0.syncs.take().await;
+        let _guard = self.0.syncs.take().await;
         let synced = match &self.0.file {
             _ if self.0.has_sync_failed.get() => Err(io::Error::from_raw_os_error(libc::EIO)),
             Handle::Real(file) => ring::fdatasync(file).await,
@@ -214,7 +214,7 @@ impl LogFile {
         self.size_now()
     }
 
-    /// Closes the file and waits for it, if this is its only handle; otherwise the last handle closes it.
+    /// Closes the file and reports any error, if this is the only handle. Otherwise the file closes when its last handle is dropped.
     pub async fn close(self) -> Result<(), DiskError> {
         let Ok(open) = Rc::try_unwrap(self.0) else {
             return Ok(());
@@ -232,7 +232,7 @@ impl LogFile {
         Rc::strong_count(&self.0) > 1
     }
 
-    /// Tells whether the file is still open, without keeping it so.
+    /// Returns a weak handle, which does not keep the file open.
     pub fn watch(&self) -> FileWatch {
         FileWatch(Rc::downgrade(&self.0))
     }

@@ -23,7 +23,7 @@ pub use read_bytes::ReadBytes;
 #[deprecated(note = "opening a file needs no spare descriptor")]
 pub const OPEN_SPARE_DESCRIPTORS: u64 = 4;
 
-/// A directory for tests on the disk that the build is on, where O_DIRECT works although /tmp may be memory.
+/// Creates a temporary test directory under `target/`. O_DIRECT works there, while /tmp may be a tmpfs.
 #[cfg(feature = "simulation")]
 pub fn test_directory() -> tempfile::TempDir {
     let target = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target");

@@ -5,12 +5,12 @@ use std::ops::{Deref, Range};
 
 use bytes::Bytes;
 
-/// Immutable bytes that were read from a file. A clone or a slice is the same memory; `Send` and `Sync`.
+/// Immutable bytes that were read from a file. Clones and slices share the memory. The type is `Send` and `Sync`.
 #[derive(Clone)]
 pub struct ReadBytes(pub(super) Bytes);
 
 impl ReadBytes {
-    /// A part of these bytes; panics if the range leaves them.
+    /// Panics if `range` is out of bounds.
     pub fn slice(&self, range: Range<usize>) -> ReadBytes {
         assert!(
             range.start <= range.end && range.end <= self.len(),
@@ -35,7 +35,7 @@ impl AsRef<[u8]> for ReadBytes {
     }
 }
 
-/// Without a copy: the `Bytes` own the read.
+/// Does not copy: the `Bytes` take ownership of the read buffer.
 impl From<ReadBytes> for Bytes {
     fn from(bytes: ReadBytes) -> Self {
         bytes.0

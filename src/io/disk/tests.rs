@@ -71,7 +71,7 @@ fn many_files_opened_at_once_each_get_their_own_descriptor() {
 }
 
 #[test]
-fn o_direct_is_on_here_and_known_to_be_off_in_memory() {
+fn o_direct_is_on_for_a_disk_and_reported_off_for_tmpfs() {
     block_on(async {
         let directory = test_directory();
         assert!(new_file(&directory).await.is_direct());
@@ -107,9 +107,9 @@ fn every_range_reads_back_what_was_written() {
                 );
             }
         }
-        for behind in [written.len() as u64, 12389, 16384, 1 << 30] {
-            let read = file.read(FilePosition(behind), 100).await.expect("a read");
-            assert!(read.is_empty(), "read {} bytes at {behind}", read.len());
+        for past_end in [written.len() as u64, 12389, 16384, 1 << 30] {
+            let read = file.read(FilePosition(past_end), 100).await.expect("a read");
+            assert!(read.is_empty(), "read {} bytes at {past_end}", read.len());
         }
     });
 }
@@ -125,7 +125,7 @@ fn a_page_that_is_written_again_replaces_what_was_there() {
         file.write(&chunk_of(&pool, &[1; 5000]), FilePosition::ZERO)
             .await
             .expect("a write");
-        // The partial page again, and what was appended to it.
+        // Rewrite the partial page, followed by the newly appended bytes.
         let second = [&[1; 904][..], &[2; 6000]].concat();
         let position = FilePosition(PAGE_BYTES as u64);
         file.write(&chunk_of(&pool, &second), position)
@@ -139,7 +139,7 @@ fn a_page_that_is_written_again_replaces_what_was_there() {
 }
 
 #[test]
-fn writes_may_be_in_flight_at_the_same_time_and_chunks_come_home_after_them() {
+fn writes_may_overlap_and_their_chunks_return_to_the_pool_afterwards() {
     block_on(async {
         let directory = test_directory();
         let file = new_file(&directory).await;
@@ -234,7 +234,7 @@ fn any_number_of_reads_may_be_held_at_once() {
 }
 
 #[test]
-fn errors_name_the_file_and_say_of_what_kind_they_are() {
+fn errors_report_the_file_and_their_kind() {
     block_on(async {
         let directory = test_directory();
         let path = directory.path().join("log");
@@ -299,7 +299,7 @@ fn a_file_that_is_dropped_is_closed() {
     let directory = test_directory();
     let path = block_on(async move { new_file(&directory).await.path().to_owned() });
     for descriptor in fs::read_dir("/proc/self/fd").expect("the descriptors of this process") {
-        // Other tests close theirs meanwhile.
+        // Other tests may close their descriptors during this loop.
         let Ok(open) = fs::read_link(descriptor.expect("an entry").path()) else {
             continue;
         };

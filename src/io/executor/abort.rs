@@ -14,7 +14,7 @@ thread_local! {
 
 static HOOK: Once = Once::new();
 
-/// From now on a panic on this thread is printed and then aborts the process (SIGABRT, a non-zero status).
+/// After this call, a panic on this thread is printed and then aborts the process (SIGABRT, a non-zero status).
 pub(super) fn abort_process_on_panic_here() {
     HOOK.call_once(|| {
         let print = panic::take_hook();
@@ -36,7 +36,7 @@ mod tests {
 
     const CHILD: &str = "CORELOG_TEST_PANICKING_SHARD";
 
-    /// Not a test of its own: the process that `a_panic_in_a_shard_ends_the_process` starts.
+    /// The body of the child process that `a_panic_in_a_shard_ends_the_process` starts. It does nothing in a normal test run.
     #[test]
     fn panicking_shard() {
         if std::env::var_os(CHILD).is_none() {

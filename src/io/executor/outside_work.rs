@@ -64,7 +64,7 @@ mod tests {
     use crate::threads::blocking;
 
     #[test]
-    fn an_executor_ends_after_the_blocking_calls_that_nobody_awaits_any_more() {
+    fn an_executor_waits_for_abandoned_blocking_calls_before_it_exits() {
         let is_done = Arc::new(AtomicBool::new(false));
         block_on({
             let is_done = is_done.clone();

@@ -15,7 +15,7 @@ const PERIODS_UNTIL_WARNING: u64 = 2;
 /// A wake-up that was not needed keeps a reference to its task, and glommio counts those in 16 bits. At the limit, stalls are only logged.
 const WAKES_PER_EXECUTOR_MAX: u32 = 30_000;
 
-/// What the watchdog sees of one executor.
+/// The state of one executor that the watchdog checks.
 #[derive(Default)]
 pub(super) struct Progress {
     name: String,
@@ -82,7 +82,7 @@ pub(super) fn watch(name: &str) -> Arc<Progress> {
     progress
 }
 
-/// Runs while there is an executor.
+/// The body of the watchdog thread. Returns when no executor is left.
 fn check_all() {
     loop {
         thread::sleep(Duration::from_millis(PERIOD_MS));
@@ -103,7 +103,7 @@ impl Watched {
         }
     }
 
-    /// False once the executor is gone.
+    /// Returns false once the executor has exited.
     fn check(&mut self) -> bool {
         let Some(progress) = self.progress.upgrade() else {
             return false;

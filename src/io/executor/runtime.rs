@@ -95,7 +95,7 @@ impl Runtime {
     }
 }
 
-/// Pins this thread, and what it starts from here on.
+/// Pins this thread to `core`. Threads that it starts later inherit the pinning.
 pub(super) fn pin(name: &str, core: Core) -> Result<(), ExecutorError> {
     match core {
         Core::Pinned(core) if !pin_this_thread(core) => Err(ExecutorError::Pin {
@@ -107,15 +107,15 @@ pub(super) fn pin(name: &str, core: Core) -> Result<(), ExecutorError> {
 }
 
 fn pin_this_thread(core: usize) -> bool {
-    // The crate panics at a number that no CPU set holds.
+    // `core_affinity` panics on a core number that does not fit into a CPU set.
     core < libc::CPU_SETSIZE as usize
         && core_affinity::set_for_current(core_affinity::CoreId { id: core })
 }
 
-/// Runs `main` on a fresh executor of this thread, for tests and tools. Tasks that were detached and still wait when
-/// `main` is done are leaked with what they hold.
+/// Runs `main` on a new executor on this thread, for tests and tools. Detached tasks that are still pending when `main` completes are
+/// leaked, with everything that they hold.
 ///
-/// Panics inside an executor, and where io_uring is not available.
+/// Panics if it is called inside an executor, or if io_uring is not available.
 pub fn block_on<T>(main: impl Future<Output = T>) -> T {
     let runtime = Runtime::new("block-on", Features::ALL);
     runtime.unwrap_or_else(|error| panic!("{error}")).run(main)

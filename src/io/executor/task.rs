@@ -30,7 +30,7 @@ impl<T> Task<T> {
         }
     }
 
-    /// Cancels the task and waits until it has been dropped; its result if it was done before.
+    /// Cancels the task and waits until its future is dropped. Returns the result if the task had already completed.
     pub async fn cancel(self) -> Option<T> {
         match self.0 {
             Handle::Real(task) => task.cancel().await,
@@ -52,8 +52,8 @@ impl<T> Future for Task<T> {
     }
 }
 
-/// Starts a task with the priority of the calling task. It runs at once, inside this call, up to its first await that
-/// waits: hold no borrow that it needs.
+/// Starts a task with the priority of the calling task. The new task runs inside this call until it first returns `Pending`, so the
+/// caller must not hold a borrow that the task needs.
 pub fn spawn_local<T: 'static>(future: impl Future<Output = T> + 'static) -> Task<T> {
     #[cfg(feature = "simulation")]
     if simulation::here().is_some() {
@@ -63,8 +63,7 @@ pub fn spawn_local<T: 'static>(future: impl Future<Output = T> + 'static) -> Tas
     Task(Handle::Real(glommio::spawn_local(future)))
 }
 
-/// Starts a task with the priority of work that may wait: preparing segments, retention, statistics. Its first turn comes
-/// later.
+/// Starts a low-priority task, for work such as segment preparation, retention and statistics. The task is first polled after this call returns.
 pub fn spawn_background<T: 'static>(future: impl Future<Output = T> + 'static) -> Task<T> {
     #[cfg(feature = "simulation")]
     if simulation::here().is_some() {
@@ -77,7 +76,7 @@ pub fn spawn_background<T: 'static>(future: impl Future<Output = T> + 'static) -
     ))
 }
 
-/// Gives way where the task has used up its time slice; a long loop awaits this in every round.
+/// Yields if the task has used up its time slice. A long loop should await this in every iteration.
 pub async fn yield_if_needed() {
     #[cfg(feature = "simulation")]
     if let Some(yields) = simulation::yields_here() {
@@ -127,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn a_busy_task_that_gives_way_lets_others_run() {
+    fn a_busy_task_that_yields_lets_others_run() {
         block_on(async {
             let (sender, mut receiver) = oneshot();
             spawn_background(async move { sender.send(()) }).detach();

@@ -11,7 +11,7 @@ use crate::ring::Features;
 #[cfg(feature = "simulation")]
 use crate::simulation;
 
-/// The stack of an executor's thread; only what is touched takes memory.
+/// The stack size of an executor's thread. Only the pages that the thread touches use memory.
 const EXECUTOR_STACK_BYTES: usize = 8 * 1024 * 1024;
 
 #[derive(Debug, thiserror::Error)]
@@ -55,14 +55,14 @@ pub struct ExecutorThread<T> {
 
 #[derive(Debug)]
 enum Thread<T> {
-    /// `None` comes only from a thread whose executor could not be set up, and that one is never handed out.
+    /// The thread returns `None` only if its executor could not be set up, and `spawn` never returns the handle of such a thread.
     Real(thread::JoinHandle<Option<T>>),
     #[cfg(feature = "simulation")]
     Simulated(simulation::Spawned<T>),
 }
 
 impl<T> ExecutorThread<T> {
-    /// Waits for the main task's result. A panic on the thread has ended the process before it gets here.
+    /// Waits for the main task's result. This never sees a panic, because a panic on the thread aborts the process.
     pub fn join(self) -> T {
         match self.thread {
             Thread::Real(thread) => {
@@ -75,9 +75,9 @@ impl<T> ExecutorThread<T> {
     }
 }
 
-/// Starts a thread called `name` whose executor runs what `main` makes there, in the foreground, and ends with
-/// it. Returns once the executor stands or could not be set up. A panic on the thread ends the process: a half-dead
-/// broker that still answers is worse than a dead one.
+/// Starts a thread called `name` with a new executor, which runs the future from `main` at foreground priority. The thread exits when that
+/// future completes. Returns once the executor is running or has failed to start. A panic on the thread aborts the process, because a
+/// half-working broker does more harm than a dead one.
 pub fn spawn<T, F, M>(name: &str, core: Core, main: F) -> Result<ExecutorThread<T>, ExecutorError>
 where
     T: Send + 'static,
@@ -90,7 +90,7 @@ where
 /// A hung disk blocks two of the controller's threads, one in the metadata log and one in the disk probe. The third resolves names.
 const SMALL_BLOCKING_THREADS: usize = 3;
 
-/// The same for an executor that reads no logs: its blocking threads stay on its core.
+/// Like [`spawn`], for an executor that reads no logs. Its blocking threads stay on its core.
 pub fn spawn_small<T, F, M>(
     name: &str,
     core: Core,

@@ -10,7 +10,7 @@ use crate::ring::timer::Timer;
 use crate::simulation;
 use corelog_base::model::limits::TICK_MS;
 
-/// The time was over first.
+/// The timeout expired before the future completed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("timed out")]
 pub struct Elapsed;
@@ -39,7 +39,7 @@ pub fn next_tick() -> impl Future<Output = ()> {
     }
 }
 
-/// The result of `future`, or `Elapsed` after `limit`; the future is dropped then.
+/// Returns the result of `future`. If `limit` passes first, drops the future and returns `Elapsed`.
 pub async fn timeout<T>(limit: Duration, future: impl Future<Output = T>) -> Result<T, Elapsed> {
     let in_time = async { Ok(future.await) };
     let too_late = async {
@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn a_future_that_never_ends_is_given_up() {
+    fn a_future_that_never_completes_times_out() {
         let never = future::pending::<()>();
         assert_eq!(
             block_on(timeout(Duration::from_millis(5), never)),

@@ -9,16 +9,16 @@ use crate::fs::{self, File};
 use crate::test_hooks::fault_point;
 use crate::test_hooks::planted::Planted;
 
-/// The end of the name under which a file is written before it takes its place.
+/// The suffix of the temporary file that [`replace`] writes and then renames.
 pub const UNFINISHED_SUFFIX: &str = ".tmp";
 
-/// Replaces a small file as a whole: after a crash at any moment the path holds either the old bytes or the new ones, and once
-/// this returned it holds the new ones, also after a power cut. One writer per path at a time.
+/// Replaces a small file atomically. After a crash at any point, the path holds either the old bytes or the new bytes. Once this returns
+/// `Ok`, the new bytes survive a power loss. Each path may have only one writer at a time.
 pub fn replace(path: &Path, bytes: &[u8]) -> Result<(), FileError> {
     replace_through(path, UNFINISHED_SUFFIX, bytes)
 }
 
-/// The same through a name of another end than `UNFINISHED_SUFFIX`. What a crash left under that name is written over.
+/// Like [`replace`], with another suffix for the temporary file. Overwrites a temporary file that a crash left.
 pub fn replace_through(path: &Path, suffix: &str, bytes: &[u8]) -> Result<(), FileError> {
     let mut unfinished = path.as_os_str().to_owned();
     unfinished.push(suffix);
@@ -28,7 +28,7 @@ pub fn replace_through(path: &Path, suffix: &str, bytes: &[u8]) -> Result<(), Fi
             .map_err(FileError::of("rename", unfinished))
     });
     if let Err(error) = written {
-        // On a full disk its block may be the one that is missed next.
+        // Free the temporary file's space: on a full disk, the next write may need it.
         let _ = remove(unfinished);
         return Err(error);
     }
@@ -38,7 +38,7 @@ pub fn replace_through(path: &Path, suffix: &str, bytes: &[u8]) -> Result<(), Fi
     dir::sync_dir(dir::parent_of(path))
 }
 
-/// Writes over the start of a file that is there, in place: for one that is to be replaced where there is no space for a second one.
+/// Overwrites the start of an existing file in place. Use it instead of [`replace`] when the disk has no space for a temporary file.
 pub fn overwrite(path: &Path, bytes: &[u8]) -> Result<(), FileError> {
     let file = fault_point::change(|| File::options().write(true).open(path))
         .map_err(FileError::of("open", path))?;
@@ -53,8 +53,8 @@ fn write_new(unfinished: &Path, bytes: &[u8]) -> Result<(), FileError> {
     fault_point::change(|| file.sync_all()).map_err(FileError::of("sync", unfinished))
 }
 
-/// The whole of a small file; `None` if it is not there. One that is longer than any that we write is cut there, so that it costs
-/// no memory: its decoder sees that it is not whole.
+/// Reads a small file, or returns `None` if it does not exist. To bound memory, reads at most `bytes_max + 1` bytes. The caller's decoder
+/// then rejects an oversized file as incomplete.
 pub fn read(path: &Path, bytes_max: u64) -> Result<Option<Vec<u8>>, FileError> {
     let file = match File::open(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -67,7 +67,7 @@ pub fn read(path: &Path, bytes_max: u64) -> Result<Option<Vec<u8>>, FileError> {
     Ok(Some(bytes))
 }
 
-/// Removes a file; one that is not there is removed already.
+/// Removes a file. A missing file is not an error.
 pub fn remove(path: &Path) -> Result<(), FileError> {
     match fault_point::change(|| fs::remove_file(path)) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_is_replaced_whole_and_leaves_nothing_behind() {
+    fn a_file_is_replaced_whole_and_no_temporary_file_remains() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("state");
         assert_eq!(read(&path, 100).unwrap(), None);
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_crash_left_of_a_replacement_is_written_over() {
+    fn a_temporary_file_left_by_a_crash_is_overwritten() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("state");
         for suffix in [UNFINISHED_SUFFIX, ".new"] {

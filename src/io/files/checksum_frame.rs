@@ -2,7 +2,7 @@
 
 use rkyv::util::AlignedVec;
 
-/// What stands around the body of our own on-disk files, little-endian:
+/// The header of Corelog's own on-disk files. Integers are little-endian:
 ///
 /// ```text
 ///  0       4         8             12      16
@@ -18,7 +18,7 @@ pub struct ChecksumFrame {
 
 const HEAD_BYTES: usize = 16;
 
-/// Why a file is not one that we wrote, whole.
+/// Why a file is not a complete, valid [`ChecksumFrame`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FrameDamage {
     #[error("it is too short ({size_bytes} bytes)")]
@@ -52,7 +52,7 @@ impl ChecksumFrame {
         file
     }
 
-    /// The body, checked and copied to where rkyv may read it.
+    /// Checks the frame, and returns a copy of the body that is aligned for rkyv.
     pub fn unwrap(self, file: &[u8]) -> Result<AlignedVec, FrameDamage> {
         let Some((head, body)) = file.split_first_chunk::<HEAD_BYTES>() else {
             return Err(FrameDamage::TooShort {
@@ -72,7 +72,7 @@ impl ChecksumFrame {
         if checksum(&[&head[4..12], body]) != word(12) {
             return Err(FrameDamage::Checksum);
         }
-        // After the checksum, so that a flipped bit is not reported as a file of the future.
+        // Check the version after the checksum, so that a flipped bit is not reported as a newer format.
         if word(4) != self.version {
             return Err(FrameDamage::Version {
                 found: word(4),
@@ -95,13 +95,13 @@ impl ChecksumFrame {
 /// The CRC covers everything but itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NumberedFrame<'a> {
-    /// Of the body's layout.
+    /// The format version of the body.
     pub version: u8,
     pub sequence: u64,
     pub body: &'a [u8],
 }
 
-/// Why the bytes at some place are no whole [`NumberedFrame`].
+/// Why the bytes at a position are not a valid [`NumberedFrame`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BrokenFrame {
     #[error("it needs {needed} bytes, and {present} are there")]
@@ -131,7 +131,7 @@ impl<'a> NumberedFrame<'a> {
         bytes
     }
 
-    /// The frame at the start of `bytes`, which may continue after it.
+    /// Decodes the frame at the start of `bytes`, and ignores any bytes after it.
     pub fn decode(bytes: &'a [u8]) -> Result<Self, BrokenFrame> {
         let short = |needed| BrokenFrame::Short {
             needed,
@@ -151,7 +151,7 @@ impl<'a> NumberedFrame<'a> {
         })
     }
 
-    /// The sequence that a frame at the start of `bytes` would have; nothing is checked.
+    /// Reads the sequence field of the frame at the start of `bytes`, without validating the frame.
     pub fn claimed_sequence(bytes: &[u8]) -> Option<u64> {
         bytes
             .get(12..)?
@@ -161,7 +161,7 @@ impl<'a> NumberedFrame<'a> {
     }
 }
 
-/// CRC-32 (IEEE) of `parts`, one after the other.
+/// Returns the CRC-32 (IEEE) of the concatenated `parts`.
 pub fn checksum(parts: &[&[u8]]) -> u32 {
     let mut hasher = crc32fast::Hasher::new();
     parts.iter().for_each(|part| hasher.update(part));
@@ -186,7 +186,7 @@ mod tests {
     };
 
     #[test]
-    fn a_body_comes_back() {
+    fn a_body_survives_a_round_trip() {
         assert_eq!(
             FRAME.unwrap(&FRAME.wrap(b"body")).unwrap().as_slice(),
             b"body"
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn every_flipped_bit_and_every_cut_is_seen() {
+    fn every_flipped_bit_and_every_truncation_is_detected() {
         let file = FRAME.wrap(b"a body of some length");
         for bit in 0..file.len() * 8 {
             let mut flipped = file.clone();
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn another_version_is_told_apart_from_damage() {
+    fn another_version_is_distinguished_from_damage() {
         let newer = ChecksumFrame {
             version: 4,
             ..FRAME

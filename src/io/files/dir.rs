@@ -8,42 +8,42 @@ use crate::fs::{self, File};
 use crate::test_hooks::fault_point;
 use crate::test_hooks::planted::Planted;
 
-/// Makes the names in a directory survive a power cut: after creating, renaming or removing a file in it.
+/// Makes a directory's entries survive a power loss. Call it after creating, renaming or removing a file in the directory.
 pub fn sync_dir(directory: &Path) -> Result<(), FileError> {
     let opened =
         fault_point::change(|| File::open(directory)).map_err(FileError::of("open", directory))?;
     fault_point::change(|| opened.sync_all()).map_err(FileError::of(SYNC_DIRECTORY, directory))
 }
 
-/// Makes a directory and what is missing above it, each name surviving a power cut: also that of the lowest one that is there already, since
-/// whoever made it may have died before its name was synced.
+/// Creates a directory and its missing ancestors, and syncs each new name. Also syncs the name of the deepest directory that already exists,
+/// because the process that created it may have crashed before its own sync.
 pub fn create_dir_all(directory: &Path) -> Result<(), FileError> {
     let above = parent_of(directory);
     let is_there = || fs::try_is_dir(directory).map_err(FileError::of("stat", directory));
     if !is_there()? {
-        // A path ends at its root, or where the process works.
+        // The recursion ends at the root or at the working directory.
         if above != directory {
             create_dir_all(above)?;
         }
         match fs::create_dir(directory) {
-            // Another process was faster.
+            // Another process created the directory first.
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists && is_there()? => {}
             made => made.map_err(FileError::of("create the directory", directory))?,
         }
         return sync_dir(above);
     }
-    if Planted::DirectoryNameUnsynced.is_here() || is_root_of_its_own(directory, above) {
+    if Planted::DirectoryNameUnsynced.is_here() || is_mount_point(directory, above) {
         return Ok(());
     }
     match sync_dir(above) {
-        // A directory that this process may not read was not made by it; and not every file system has names to be synced.
+        // This process did not create a parent that it cannot read, and some file systems do not support syncing a directory.
         Err(error) if has_nothing_to_sync(&error.source) => Ok(()),
         synced => synced,
     }
 }
 
-/// Whether another file system begins with `directory`, whose name is none of its own.
-fn is_root_of_its_own(directory: &Path, above: &Path) -> bool {
+/// Whether `directory` is the root or a mount point. Its name then does not belong to its own file system.
+fn is_mount_point(directory: &Path, above: &Path) -> bool {
     let device = |path: &Path| fs::metadata(path).map(|it| it.device()).ok();
     directory.parent().is_none() || device(directory) != device(above)
 }
@@ -58,14 +58,14 @@ fn has_nothing_to_sync(error: &io::Error) -> bool {
     )
 }
 
-/// Makes everything that was done on the file system of `directory` survive a power cut: one call for any number of files.
+/// Makes all changes on the file system of `directory` survive a power loss. One call covers any number of files.
 pub fn sync_file_system(directory: &Path) -> Result<(), FileError> {
     let opened = File::open(directory).map_err(FileError::of("open", directory))?;
     fault_point::change(|| opened.sync_file_system())
         .map_err(FileError::of(SYNC_FILE_SYSTEM, directory))
 }
 
-/// Where a path lies; a bare name lies in the directory that the process works in.
+/// Returns the parent directory of `path`, which is `.` for a bare file name.
 pub(crate) fn parent_of(path: &Path) -> &Path {
     match path.parent() {
         Some(parent) if !parent.as_os_str().is_empty() => parent,
@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nested_directories_are_made_and_made_again() {
+    fn creating_nested_directories_twice_succeeds() {
         let directory = tempfile::tempdir().expect("a directory");
         let nested = directory.path().join("a/b/c");
         create_dir_all(&nested).expect("new directories");
@@ -89,14 +89,14 @@ mod tests {
     }
 
     #[test]
-    fn where_the_process_works_is_there_already() {
+    fn creating_the_working_directory_succeeds() {
         create_dir_all(Path::new(".")).expect("a directory");
         create_dir_all(Path::new("/")).expect("a directory");
         create_dir_all(Path::new("disk")).expect("a directory, from here");
     }
 
     #[test]
-    fn a_directory_on_a_file_system_without_names_to_sync_is_there_as_well() {
+    fn an_existing_directory_is_accepted_on_a_file_system_without_directory_sync() {
         create_dir_all(Path::new("/proc/self/fd")).expect("a directory");
         sync_file_system(Path::new(".")).expect("a file system");
     }
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_that_is_there_by_the_time_it_is_made_is_no_error() {
+    fn a_directory_that_appears_during_its_creation_is_not_an_error() {
         let directory = tempfile::tempdir().expect("a directory");
         create_dir_all(&directory.path().join("new/../data")).expect("`new/..` is there");
         assert!(directory.path().join("data").is_dir());

@@ -22,16 +22,16 @@ use rustix::io::Errno;
 
 use crate::os_error::Shortage;
 
-/// How long a start waits for the writes of a process that has ended. Longer: the start fails.
+/// How long startup waits for the in-flight writes of a lock owner that has exited. After this time, startup fails.
 const DIR_LOCK_WAIT_FOR_DEAD_OWNER_MS: u64 = 30_000;
 
-/// How long a start waits for a process that lives and holds the data directory, since it may just have been killed.
+/// How long startup waits for a lock owner that is still running, because that process may just have been killed.
 const DIR_LOCK_WAIT_FOR_LIVING_OWNER_MS: u64 = 1_000;
 
-/// How often either looks again.
+/// The pause between two attempts to take the lock.
 const DIR_LOCK_RETRY_MS: u64 = 10;
 
-/// The file in the directory that is locked. It stays when the lock goes.
+/// The name of the lock file. The file remains after the lock is released.
 const LOCK_FILE: &str = ".lock";
 
 #[derive(Debug, thiserror::Error)]
@@ -64,8 +64,8 @@ fn describe(owner_pid: Option<u32>) -> String {
     }
 }
 
-/// The exclusive use of a directory, until it is dropped or the process ends in any way; and once it is tied, until
-/// the rings have ended too.
+/// Exclusive use of a directory, until this value is dropped or the process exits. After `tie_to_rings`, the lock also lasts until the
+/// io_uring rings have closed.
 #[derive(Debug)]
 pub struct DirLock {
     /// The lock belongs to this open file.
@@ -73,9 +73,8 @@ pub struct DirLock {
 }
 
 impl DirLock {
-    /// Takes the directory. Blocks while a process that has ended still has writes under way, for at most
-    /// `DIR_LOCK_WAIT_FOR_DEAD_OWNER_MS`, and while a process that lives holds it (it may be about to end), for at
-    /// most `DIR_LOCK_WAIT_FOR_LIVING_OWNER_MS`.
+    /// Locks the directory. If the previous owner has exited but still has writes in flight, blocks for up to `DIR_LOCK_WAIT_FOR_DEAD_OWNER_MS`.
+    /// If the owner is still running, blocks for up to `DIR_LOCK_WAIT_FOR_LIVING_OWNER_MS`, because that process may be about to exit.
     pub fn acquire(directory: &Path) -> Result<Self, DirLockError> {
         let path = directory.join(LOCK_FILE);
         let failed = |source| DirLockError::Io {
@@ -84,7 +83,7 @@ impl DirLock {
         };
         let started = Instant::now();
         loop {
-            // Not truncated: until the lock is held, the line in it is the owner's.
+            // Do not truncate: until we hold the lock, the file's line identifies the current owner.
             let opened = OpenOptions::new()
                 .read(true)
                 .write(true)
@@ -128,19 +127,19 @@ impl DirLock {
         }
     }
 
-    /// Ties all locks of this process to the ring of every executor: to be called once, when the executors stand and
-    /// before the first write. Returns the number of rings.
+    /// Registers the lock files with the ring of every executor, and returns the number of rings. Call it once, after the executors have
+    /// started and before the first write.
     pub fn tie_to_rings(locks: &[DirLock]) -> Result<usize, DirLockError> {
         let files: Vec<RawFd> = locks.iter().map(|lock| lock.file.as_raw_fd()).collect();
         crate::ring::tied_files::tie_to_all_rings(&files).map_err(DirLockError::Tie)
     }
 }
 
-/// A process, and not another one that later got its number.
+/// Identifies a process. The start time distinguishes it from a later process that reuses the process id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Owner {
     pid: u32,
-    /// In clock ticks since the machine's start, as the kernel counts them.
+    /// The start time in clock ticks since boot, as the kernel reports it.
     started_at: u64,
 }
 
@@ -170,7 +169,7 @@ impl Owner {
         }
     }
 
-    /// `None` where the owner has not written its line yet.
+    /// Returns `None` if the owner has not written its line yet.
     fn read_from(file: &mut File) -> Option<Self> {
         let mut line = String::new();
         file.read_to_string(&mut line).ok()?;
@@ -190,10 +189,10 @@ impl FromStr for Owner {
     }
 }
 
-/// When a process began; `None` if there is none, or only its remains that nobody has waited for.
+/// Returns the start time of a process, or `None` if the process does not exist or is a zombie.
 fn start_of(pid: u32) -> Option<u64> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    // The name in parentheses may hold anything; behind it follow the state (field 3) and, as field 22, the start.
+    // The name in parentheses may contain any character. The state (field 3) follows it, and the start time is field 22.
     let (_name, fields) = stat.rsplit_once(')')?;
     let mut fields = fields.split_ascii_whitespace();
     let is_zombie = matches!(fields.next()?, "Z" | "X");
@@ -212,7 +211,7 @@ mod tests {
     const CHILD: &str = "CORELOG_TEST_LOCK_OWNER";
 
     #[test]
-    fn a_second_owner_is_refused_and_told_who_the_first_is() {
+    fn a_second_lock_is_refused_and_the_error_names_the_owner() {
         let directory = tempfile::tempdir().expect("a directory");
         let lock = DirLock::acquire(directory.path()).expect("the first lock");
         let error = DirLock::acquire(directory.path()).expect_err("the second lock");
@@ -237,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn an_owner_is_told_from_a_later_process_with_its_number() {
+    fn an_owner_is_distinguished_from_a_later_process_with_the_same_pid() {
         let this = Owner::this_process().expect("this process");
         assert!(!this.has_ended());
         assert!(
@@ -254,8 +253,8 @@ mod tests {
         assert_eq!("".parse::<Owner>(), Err(()));
     }
 
-    /// Not a test of its own: the process that `a_tied_lock_ends_with_the_rings_of_a_killed_owner` starts and kills.
-    /// It has rings of its own alone, which the process of all tests has not.
+    /// The body of the child process that `a_tied_lock_ends_with_the_rings_of_a_killed_owner` starts and kills. A separate process is needed,
+    /// because the main test process also has the rings of other tests.
     #[test]
     fn lock_owner() {
         let Some(directory) = std::env::var_os(CHILD) else {
@@ -265,7 +264,7 @@ mod tests {
         block_on(async move {
             let lock = DirLock::acquire(&directory).expect("the lock");
             assert!(DirLock::tie_to_rings(&[lock]).expect("rings") > 0);
-            // The lock is dropped by now: what holds the directory are the rings.
+            // The `DirLock` has been dropped, so only the rings hold the lock.
             let error = DirLock::acquire(&directory).expect_err("the rings have not ended");
             assert!(matches!(error, DirLockError::Held { .. }), "{error}");
             println!("\nthe rings hold the directory");
@@ -298,7 +297,7 @@ mod tests {
             "{error}"
         );
         owner.kill().expect("a kill");
-        // Not waited for yet: the remains of a process own nothing either.
+        // The killed owner is still a zombie, which must not hold the lock either.
         DirLock::acquire(directory.path()).expect("the lock of a dead owner");
         owner.wait().expect("its end");
     }

@@ -3,7 +3,7 @@ use std::path::{Path, PathBuf};
 
 use crate::os_error::Shortage;
 
-/// An operation of the file system that failed, with what it was and on which path.
+/// A failed file system operation, with its name and path.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot {operation} {}: {source}", path.display())]
 pub struct FileError {
@@ -12,17 +12,17 @@ pub struct FileError {
     pub source: io::Error,
 }
 
-/// The operation of an fsync of a directory.
+/// The `operation` name for an fsync of a directory.
 pub const SYNC_DIRECTORY: &str = "sync directory";
 
 /// The operation that rewrites the damaged segments of one log. It needs far more room than the opening of another log.
 #[doc(hidden)]
 pub const SALVAGE: &str = "salvage";
 
-/// The operation of a syncfs.
+/// The `operation` name for a syncfs.
 pub const SYNC_FILE_SYSTEM: &str = "sync the file system of";
 
-/// The operation of an fsync of a file that is not written anew when it fails.
+/// The `operation` name for an fsync of a log file, which is not rewritten after a failure.
 pub const SYNC_LOG: &str = "sync log";
 
 impl FileError {
@@ -30,8 +30,8 @@ impl FileError {
         self.shortage() == Some(Shortage::Space)
     }
 
-    /// What is short, if something is. Small files are written anew as a whole and then renamed, so that even one whose sync failed may be
-    /// tried again. Not a directory, a log or a file system: a second sync may report success for what is gone.
+    /// Returns the exhausted resource, if the operation may be retried. A retry rewrites and renames a small file, so it is safe even after a
+    /// failed sync. A failed sync of a directory, a log or a file system is never retried: a second sync may report success for lost data.
     pub fn shortage(&self) -> Option<Shortage> {
         match self.operation {
             SYNC_DIRECTORY | SYNC_FILE_SYSTEM | SYNC_LOG => None,
@@ -39,12 +39,12 @@ impl FileError {
         }
     }
 
-    /// Whether the disk can no longer be trusted: it failed to read or write, or nobody knows what a failed fsync left.
+    /// Whether the disk can no longer be trusted: a read or write failed, or a failed fsync left the data in an unknown state.
     pub fn is_of_a_broken_disk(&self) -> bool {
         self.shortage().is_none() && (self.is_of_the_device() || self.operation.starts_with("sync"))
     }
 
-    /// Whether the device failed, or the file system has stopped writing.
+    /// Whether the device failed (EIO), or the file system has become read-only (EROFS).
     pub fn is_of_the_device(&self) -> bool {
         matches!(self.source.raw_os_error(), Some(libc::EIO | libc::EROFS))
     }
@@ -59,7 +59,7 @@ impl FileError {
     }
 }
 
-/// For whoever tells of operation and path in words of their own.
+/// Drops the operation and the path, for callers that add their own context.
 impl From<FileError> for io::Error {
     fn from(error: FileError) -> Self {
         error.source
@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_shortage_is_told_from_a_failure() {
+    fn a_shortage_is_distinguished_from_a_failure() {
         let failed = |number| {
             let source = io::Error::from_raw_os_error(number);
             FileError::of("write", Path::new("/x"))(source)

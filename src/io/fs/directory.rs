@@ -6,7 +6,7 @@ use super::Metadata;
 #[cfg(feature = "simulation")]
 use crate::simulation;
 
-/// What is in a directory, in no order.
+/// The entries of a directory, in no particular order.
 #[derive(Debug)]
 pub struct ReadDir(Entries);
 
@@ -30,7 +30,7 @@ enum Entry {
     Simulated(PathBuf),
 }
 
-/// Calls the simulated function of that name and returns, inside a simulation.
+/// Inside a simulation, returns early with the result of `$call`.
 macro_rules! simulated {
     ($call:expr) => {
         #[cfg(feature = "simulation")]
@@ -97,7 +97,7 @@ pub fn create_dir(path: impl AsRef<Path>) -> io::Result<()> {
     std::fs::create_dir(path)
 }
 
-/// With those that are missing above it.
+/// Creates a directory and its missing ancestors.
 pub fn create_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
     simulated!(simulation::create_dir_all(path.as_ref()));
     std::fs::create_dir_all(path)
@@ -109,25 +109,25 @@ pub fn remove_dir(path: impl AsRef<Path>) -> io::Result<()> {
     std::fs::remove_dir(path)
 }
 
-/// With all that is in it.
+/// Removes a directory and all its contents.
 pub fn remove_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
     simulated!(simulation::remove_dir_all(path.as_ref()));
     std::fs::remove_dir_all(path)
 }
 
-/// A file that is open stays usable.
+/// Open handles of the file stay usable.
 pub fn remove_file(path: impl AsRef<Path>) -> io::Result<()> {
     simulated!(simulation::remove_file(path.as_ref()));
     std::fs::remove_file(path)
 }
 
-/// What is at `to` is replaced.
+/// Replaces `to` if it exists.
 pub fn rename(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<()> {
     simulated!(simulation::rename(from.as_ref(), to.as_ref()));
     std::fs::rename(from, to)
 }
 
-/// Gives a file a second name, which must be free.
+/// Fails if `to` exists.
 pub fn hard_link(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<()> {
     simulated!(simulation::hard_link(from.as_ref(), to.as_ref()));
     std::fs::hard_link(from, to)
@@ -138,7 +138,7 @@ pub fn metadata(path: impl AsRef<Path>) -> io::Result<Metadata> {
     std::fs::metadata(path).map(Metadata::real)
 }
 
-/// An error counts as no.
+/// Returns false on any error.
 pub fn is_dir(path: impl AsRef<Path>) -> bool {
     try_is_dir(path).unwrap_or(false)
 }

@@ -17,7 +17,7 @@ enum Handle {
     Simulated(simulation::SimulatedFile),
 }
 
-/// How a file is to be opened.
+/// The options for opening a file, as in `std::fs::OpenOptions`.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct OpenOptions {
     reads: bool,
@@ -28,12 +28,12 @@ pub struct OpenOptions {
 }
 
 impl File {
-    /// For reading; it must exist.
+    /// Opens an existing file for reading.
     pub fn open(path: impl AsRef<Path>) -> io::Result<Self> {
         Self::options().read(true).open(path)
     }
 
-    /// For writing; made where it is not there, and emptied where it is.
+    /// Opens a file for writing. Creates a missing file, and truncates an existing file.
     pub fn create(path: impl AsRef<Path>) -> io::Result<Self> {
         let mut options = Self::options();
         options.truncates = true;
@@ -52,7 +52,7 @@ impl File {
         }
     }
 
-    /// Cuts the file, or extends it with zeros.
+    /// Truncates the file, or extends it with zeros.
     pub fn set_len(&self, size_bytes: u64) -> io::Result<()> {
         match &self.0 {
             Handle::Real(file) => file.set_len(size_bytes),
@@ -98,7 +98,7 @@ impl File {
         }
     }
 
-    /// Returns when content and length survive a power cut. After an error it is not to be asked again.
+    /// Makes the file's content and length survive a power loss. Do not retry after an error.
     pub fn sync_all(&self) -> io::Result<()> {
         match &self.0 {
             Handle::Real(file) => file.sync_all(),
@@ -107,7 +107,7 @@ impl File {
         }
     }
 
-    /// The same for everything on the file system that it lies on (syncfs(2)).
+    /// Like `sync_all`, for the whole file system that holds this file (syncfs(2)).
     pub fn sync_file_system(&self) -> io::Result<()> {
         match &self.0 {
             Handle::Real(file) => rustix::fs::syncfs(file).map_err(io::Error::from),
@@ -116,7 +116,7 @@ impl File {
         }
     }
 
-    /// The same, but for times.
+    /// Like `sync_all`, but does not sync the file's timestamps.
     pub fn sync_data(&self) -> io::Result<()> {
         match &self.0 {
             Handle::Real(file) => file.sync_data(),
@@ -206,13 +206,13 @@ impl OpenOptions {
         self
     }
 
-    /// Makes the file where it is not there, and leaves it as it is where it is.
+    /// Creates the file if it is missing. An existing file keeps its content.
     pub fn create(&mut self, on: bool) -> &mut Self {
         self.creates = on;
         self
     }
 
-    /// Makes the file, which must not be there.
+    /// Creates the file, and fails if it exists.
     pub fn create_new(&mut self, on: bool) -> &mut Self {
         self.creates_new = on;
         self

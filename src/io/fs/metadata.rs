@@ -6,7 +6,7 @@ use std::time::UNIX_EPOCH;
 use crate::simulation;
 use corelog_base::model::TimestampMs;
 
-/// What a file system says of a file.
+/// A file's metadata, as in `std::fs::Metadata`.
 #[derive(Clone, Debug)]
 pub struct Metadata(Source);
 
@@ -51,7 +51,7 @@ impl Metadata {
         }
     }
 
-    /// The file system that it lies on.
+    /// The device number of the file system that holds the file.
     pub fn device(&self) -> u64 {
         match &self.0 {
             Source::Real(metadata) => metadata.dev(),
@@ -76,7 +76,7 @@ impl Metadata {
         }
     }
 
-    /// How many names the file has.
+    /// The number of hard links to the file.
     pub fn link_count(&self) -> u64 {
         match &self.0 {
             Source::Real(metadata) => metadata.nlink(),
@@ -85,7 +85,7 @@ impl Metadata {
         }
     }
 
-    /// When its content last changed, by the wall clock. Before 1970 is 1970.
+    /// The wall clock time of the last change to the content. A time before 1970 is clamped to 1970.
     pub fn modified(&self) -> io::Result<TimestampMs> {
         let metadata = match &self.0 {
             Source::Real(metadata) => metadata,

@@ -2,8 +2,8 @@
 
 use uuid::Uuid;
 
-/// The same for all processes until the machine starts anew (`boot_id` of random(4)). Where the kernel does not tell, each call gives
-/// another one: that errs towards a power loss.
+/// Returns an id that all processes share until the machine reboots (`boot_id` in random(4)). If the kernel provides none, each call returns
+/// a new id, so the caller assumes a power loss, which is the safe choice.
 pub fn id() -> u128 {
     #[cfg(feature = "simulation")]
     if let Some(count) = crate::simulation::boot_count() {

@@ -23,7 +23,7 @@ pub(crate) struct Group {
 impl Group {
     /// The groups of this process that may have `controller`, such as `memory`: one per mounted hierarchy.
     pub(crate) fn of_this_process(controller: &str) -> Vec<Self> {
-        // Where these cannot be read there are no control groups.
+        // If these files cannot be read, the process is treated as having no control groups.
         let read = |path| String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).into_owned();
         let (cgroup, mountinfo) = (read("/proc/self/cgroup"), read("/proc/self/mountinfo"));
         groups_of(controller, &cgroup, &mountinfo)
@@ -49,12 +49,12 @@ impl Group {
     }
 }
 
-/// `None` where there is no limit: no such file, the word `max`, or -1.
+/// Returns `None` if there is no limit: the file is missing, or holds `max` or -1.
 pub(crate) fn limit_in(file: &Path) -> Option<u64> {
     fs::read_to_string(file).ok()?.trim().parse().ok()
 }
 
-/// From `/proc/self/cgroup` and `/proc/self/mountinfo` (proc(5)):
+/// Parses the text of `/proc/self/cgroup` and `/proc/self/mountinfo` (proc(5)):
 ///
 /// ```text
 /// 4:memory:/docker/f00          hierarchy, its controllers, the group's path within it
@@ -88,14 +88,14 @@ fn groups_of(controller: &str, cgroup: &str, mountinfo: &str) -> Vec<Group> {
         };
         let mount_point = PathBuf::from(unescaped(mount_point));
         let path = Path::new(path_of(hierarchy)?);
-        // What is mounted may be another part of the hierarchy than the group's; then its top is all that is known.
+        // If the mounted part of the hierarchy does not contain the group, fall back to the mount point.
         let below = path.strip_prefix(unescaped(root)).unwrap_or(Path::new(""));
         Some(Group::new(hierarchy, &mount_point, below))
     });
     groups.collect()
 }
 
-/// A blank in a path, as the kernel writes it there.
+/// Decodes the kernel's escape sequence for a space in a path.
 fn unescaped(path: &str) -> String {
     path.replace("\\040", " ")
 }
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn strange_lines_are_passed_over() {
+    fn malformed_lines_are_skipped() {
         for (cgroup, mountinfo) in [
             ("", ""),
             ("memory", "35 31"),

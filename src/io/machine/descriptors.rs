@@ -9,17 +9,17 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use rustix::fs::{Mode, OFlags, RawDir, SeekFrom};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// What counts where there is no limit: the kernel's own default bound of one (`fs.nr_open`).
+/// The limit to assume if RLIMIT_NOFILE is unlimited: the kernel's default for `fs.nr_open`.
 const UNLIMITED: u64 = 1 << 20;
 
-/// Raises the soft limit of descriptors to the hard one, if that is allowed, and returns the one then in force (getrlimit(2)).
+/// Raises the soft descriptor limit to the hard limit if that is allowed, and returns the resulting limit (getrlimit(2)).
 pub fn raise_limit() -> u64 {
     let limit = getrlimit(Resource::Nofile);
     let raised = Rlimit {
         current: limit.maximum,
         ..limit
     };
-    // A sandbox may forbid even this; then the soft limit is what there is.
+    // A sandbox may forbid even this call. The current soft limit then applies.
     let _refused = setrlimit(Resource::Nofile, raised);
     limit_in_force()
 }
@@ -28,7 +28,7 @@ pub fn limit_in_force() -> u64 {
     getrlimit(Resource::Nofile).current.unwrap_or(UNLIMITED)
 }
 
-/// Counts the open descriptors of this process. It needs none for that but the one that it keeps, so it counts right when none is left.
+/// Counts the open descriptors of this process. The counter keeps its own descriptor open, so it still works when none is free.
 #[derive(Debug)]
 pub struct OpenDescriptors {
     directory: OwnedFd,
@@ -54,14 +54,14 @@ impl OpenDescriptors {
     }
 }
 
-/// Descriptors of one kind, of which there may be so many in the whole process. A clone is the same share.
+/// A process-wide quota for one kind of file descriptor. Clones share the quota.
 #[derive(Clone, Debug)]
 pub struct DescriptorShare {
     taken: Arc<AtomicUsize>,
     count_max: usize,
 }
 
-/// A place in a share, given back when it is dropped.
+/// A permit for one descriptor of a [`DescriptorShare`]. Dropping the permit returns it.
 #[derive(Debug)]
 pub struct DescriptorPlace {
     taken: Arc<AtomicUsize>,
@@ -79,7 +79,7 @@ impl DescriptorShare {
         self.count_max
     }
 
-    /// A place, unless the share or the first `narrower_max` of it are taken.
+    /// Takes a permit. Returns `None` if the share is used up, or if `narrower_max` permits are already in use.
     pub fn take(&self, narrower_max: usize) -> Option<DescriptorPlace> {
         let count_max = self.count_max.min(narrower_max);
         let one_more = |taken| (taken < count_max).then_some(taken + 1);
@@ -113,8 +113,8 @@ mod tests {
     }
 
     #[test]
-    fn what_is_open_is_counted_again_and_again() {
-        // Other tests of this process open and close files meanwhile; so many they do not.
+    fn open_descriptors_can_be_counted_repeatedly() {
+        // Other tests in this process open and close files concurrently, but far fewer than this.
         const OPENED: u64 = 300;
         let open = OpenDescriptors::new().unwrap();
         let before = open.count().unwrap();
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_share_is_never_exceeded_and_comes_back() {
+    fn a_share_is_never_exceeded_and_dropped_permits_are_reused() {
         let share = DescriptorShare::new(3);
         let first = share.take(usize::MAX).unwrap();
         let second = share.take(2).unwrap();

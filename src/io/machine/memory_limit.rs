@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 
 use super::control_groups::{Group, Hierarchy, limit_in};
 
-/// The least of all limits, and whose it is.
+/// The lowest memory limit that applies to the process, and its source.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemoryLimit {
     pub bytes: u64,
-    /// The file that says so; `None` for the memory of the machine.
+    /// The cgroup file that sets the limit. `None` if the limit is the machine's memory.
     pub source: Option<PathBuf>,
 }
 
@@ -48,7 +48,7 @@ impl AvailableMemory {
         }
     }
 
-    /// The least among the machine and all cgroups. The page cache counts as available. `None`: the kernel's files cannot be read.
+    /// The minimum over the machine and all cgroups. The page cache counts as available. `None`: the kernel's files cannot be read.
     pub fn bytes(&self) -> Option<u64> {
         let meminfo = fs::read_to_string(&self.meminfo).ok()?;
         let machine_bytes = field(&meminfo, "MemTotal:")? * 1024;
@@ -86,7 +86,7 @@ pub(super) fn field(text: &str, name: &str) -> Option<u64> {
 }
 
 fn limits_of(group: &Group) -> impl Iterator<Item = MemoryLimit> {
-    // From `memory.high` on the kernel throttles the group, so it counts as a limit too.
+    // The kernel throttles a group above `memory.high`, so that value counts as a limit too.
     let names: &[&str] = match group.hierarchy {
         Hierarchy::V1 => &["memory.limit_in_bytes"],
         Hierarchy::V2 => &["memory.max", "memory.high"],
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn the_least_limit_of_all_groups_above_counts() {
+    fn the_lowest_limit_of_a_group_and_its_ancestors_applies() {
         let mount = tempfile::tempdir().unwrap();
         let own = mount.path().join("outer/own");
         fs::create_dir_all(&own).unwrap();
@@ -150,7 +150,7 @@ mod tests {
         write("outer/own/memory.high", &format!("{}\n", 40 * MIB));
         assert_eq!(limit(Hierarchy::V2, 100 * MIB).bytes, 40 * MIB);
 
-        // What version 1 says where there is no limit.
+        // cgroup v1 reports this value if there is no limit.
         write("outer/own/memory.limit_in_bytes", "9223372036854771712\n");
         assert_eq!(limit(Hierarchy::V1, 100 * MIB), machine(100 * MIB));
         write("memory.limit_in_bytes", &format!("{}\n", 30 * MIB));
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn a_group_that_is_not_there_is_asked_at_its_mount_point() {
+    fn a_missing_group_falls_back_to_its_mount_point() {
         let mount = tempfile::tempdir().unwrap();
         fs::write(mount.path().join("memory.max"), "1000\n").unwrap();
         let groups = [Group::new(Hierarchy::V2, mount.path(), "gone/away")];

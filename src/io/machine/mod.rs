@@ -1,4 +1,4 @@
-//! What the process learns from its machine: limits, the boot id and the terminal.
+//! Reads facts about the machine: resource limits, the boot id and terminal input.
 
 pub mod boot;
 pub(crate) mod control_groups;

@@ -21,12 +21,12 @@ use super::pool::{Lease, Memory, Pool};
 use crate::net::{NetError, Reader};
 use corelog_base::model::limits::{CHUNK_BYTES_MAX, PAGE_BYTES};
 
-/// The chunks of one executor: free lists per size class. A clone is the same pool.
+/// The chunk pool of one executor, with a free list for each size class. Clones share the pool.
 #[derive(Clone)]
 pub struct ChunkPool(Rc<Pool<PageMemory>>);
 
 impl ChunkPool {
-    /// At most `free_bytes_max` are kept for reuse; more goes back to the allocator, where blocks of one size become those of another.
+    /// The pool keeps at most `free_bytes_max` for reuse. The rest returns to the allocator, which can reuse it for other sizes.
     pub fn new(free_bytes_max: usize) -> Self {
         Self(Rc::new(Pool::new(
             PAGE_BYTES,
@@ -35,10 +35,9 @@ impl ChunkPool {
         )))
     }
 
-    /// An empty chunk of at least `capacity_bytes`, rounded up to a size class. Never fails; the cache
-    /// bounds what is held.
+    /// Returns an empty chunk of at least `capacity_bytes`, rounded up to a size class. Never fails: the cache limits the memory in use.
     ///
-    /// Panics above `CHUNK_BYTES_MAX`: a fuller tail goes on in the next chunk.
+    /// Panics above `CHUNK_BYTES_MAX`. A log with more data continues in the next chunk.
     pub fn take(&self, capacity_bytes: usize) -> OpenChunk {
         assert!(
             capacity_bytes <= CHUNK_BYTES_MAX,
@@ -70,7 +69,7 @@ impl ChunkPool {
 /// A chunk being filled.
 pub struct OpenChunk {
     lease: Arc<Lease<PageMemory>>,
-    /// The memory below is initialised and never written again. The rest may be anything, and no other value refers to it.
+    /// The first `len_bytes` are initialised and never written again. The rest may hold anything, and no other value refers to it.
     len_bytes: usize,
 }
 
@@ -111,7 +110,7 @@ impl OpenChunk {
         start.wrapping_add(self.len_bytes)
     }
 
-    /// Has the kernel put up to `most_bytes` behind what is there; says how many, and 0 at the end of the stream. Panics if it is full.
+    /// Appends up to `most_bytes` from the socket. Returns the number of bytes, which is 0 at the end of the stream. Panics if the chunk is full.
     pub async fn receive(
         &mut self,
         from: &mut Reader,
@@ -133,7 +132,7 @@ impl OpenChunk {
         }
     }
 
-    /// Ends the filling, and drops the last page if it is not full.
+    /// Freezes the chunk, without its last page if that page is not full.
     pub fn freeze_whole_pages(self) -> Chunk {
         Chunk {
             len_bytes: self.len_bytes - self.len_bytes % PAGE_BYTES,
@@ -146,7 +145,7 @@ impl OpenChunk {
         unsafe { slice::from_raw_parts(self.lease.memory().start(), self.len_bytes) }
     }
 
-    /// Ends the filling: pads with zeros to a whole page, since that is what O_DIRECT writes. `len` stays.
+    /// Freezes the chunk and pads it with zeros to a page boundary, because O_DIRECT writes whole pages. `len` does not change.
     pub fn freeze(mut self) -> Chunk {
         let padded_len_bytes = self.len_bytes.next_multiple_of(PAGE_BYTES);
         // SAFETY: capacities are multiples of a page, so the padding lies inside the allocation, and no reference to it exists.
@@ -158,11 +157,11 @@ impl OpenChunk {
     }
 }
 
-/// A chunk that never changes again. A clone is the same memory, which returns to its pool when the last clone or slice is dropped.
+/// An immutable chunk. Clones share the memory, which returns to its pool when the last clone or slice is dropped.
 #[derive(Clone)]
 pub struct Chunk {
     lease: Arc<Lease<PageMemory>>,
-    /// Zeros follow up to the end of the page.
+    /// The length without the zeros that pad the last page.
     len_bytes: usize,
 }
 
@@ -180,17 +179,17 @@ impl Chunk {
         self.len_bytes.next_multiple_of(PAGE_BYTES)
     }
 
-    /// The memory that this chunk keeps from the pool.
+    /// The bytes of pool memory that this chunk occupies.
     pub fn capacity(&self) -> usize {
         self.lease.memory().capacity_bytes()
     }
 
     pub fn bytes(&self) -> &[u8] {
-        // SAFETY: `OpenChunk` initialised the first `len_bytes` bytes, and nobody writes a frozen chunk.
+        // SAFETY: `OpenChunk` initialised the first `len_bytes` bytes, and a frozen chunk is never written.
         unsafe { slice::from_raw_parts(self.lease.memory().start(), self.len_bytes) }
     }
 
-    /// Panics if the range leaves `bytes`.
+    /// Panics if `range` is out of bounds.
     pub fn slice(&self, range: Range<usize>) -> ChunkSlice {
         assert!(
             range.start <= range.end && range.end <= self.len(),
@@ -203,7 +202,7 @@ impl Chunk {
         }
     }
 
-    /// What a write takes: the bytes, and zeros up to the end of the page.
+    /// The bytes to write to disk: the content, and zeros up to the end of the page.
     pub(crate) fn padded_bytes(&self) -> &[u8] {
         // SAFETY: `freeze` has initialised all of the padded length.
         unsafe { slice::from_raw_parts(self.lease.memory().start(), self.padded_len()) }
@@ -220,22 +219,22 @@ impl fmt::Debug for Chunk {
 #[derive(Clone)]
 pub struct ChunkSlice {
     lease: Arc<Lease<PageMemory>>,
-    /// Within the bytes that were appended.
+    /// Always lies within the bytes that were appended.
     range: Range<usize>,
 }
 
 impl ChunkSlice {
-    /// The memory of the whole chunk.
+    /// The capacity of the whole underlying chunk.
     pub fn capacity(&self) -> usize {
         self.lease.memory().capacity_bytes()
     }
 
-    /// A part of this part; panics if the range leaves it.
+    /// Returns a subslice. Panics if `range` is out of bounds.
     pub fn slice(&self, range: Range<usize>) -> ChunkSlice {
         self.clone().narrow(range)
     }
 
-    /// Like `slice`, without another reference to the chunk.
+    /// Like `slice`, but consumes `self` instead of adding a reference to the chunk.
     pub fn narrow(self, range: Range<usize>) -> ChunkSlice {
         assert!(
             range.start <= range.end && range.end <= self.len(),
@@ -269,7 +268,7 @@ impl AsRef<[u8]> for ChunkSlice {
     }
 }
 
-/// Without a copy: the `Bytes` own the slice.
+/// Does not copy: the `Bytes` take ownership of the slice.
 impl From<ChunkSlice> for Bytes {
     fn from(slice: ChunkSlice) -> Self {
         Bytes::from_owner(slice)

@@ -49,22 +49,22 @@ struct PageAllocator {
     /// Mapped, but not resident.
     absent: PageStack,
     resident_bytes: AtomicUsize,
-    /// The most that is made resident in advance.
+    /// The limit on memory that is made resident in advance.
     ahead_bytes_max: AtomicUsize,
     toucher: OnceLock<Thread>,
 }
 
-/// The resident huge pages that are entirely free.
+/// The total size of the resident huge pages that are entirely free.
 pub fn spare_bytes() -> usize {
     ALLOCATOR.spare.size_bytes()
 }
 
-/// Gives spare memory back to the kernel: `bytes`, or all that there is.
+/// Returns `bytes` of spare memory to the kernel, or all spare memory if there is less.
 pub fn return_spare(bytes: usize) {
     ALLOCATOR.return_spare(bytes);
 }
 
-/// From now on no more than this is made resident in advance.
+/// Sets the limit on memory that is made resident in advance.
 pub fn limit_ahead(bytes_max: usize) {
     ALLOCATOR.ahead_bytes_max.store(bytes_max, Relaxed);
     ALLOCATOR.wake_toucher();
@@ -91,7 +91,7 @@ pub fn block_bytes(size_bytes: usize) -> usize {
     size_bytes.max(PAGE_BYTES).next_power_of_two()
 }
 
-/// The order of a layout, if its blocks come from the regions.
+/// Returns the block order (log2 of the page count) for a layout, or `None` if the system allocator serves that layout.
 fn order_of(layout: &Layout) -> Option<usize> {
     let is_block = layout.align() == PAGE_BYTES && layout.size() <= HUGE_PAGE_BYTES;
     is_block.then(|| (block_bytes(layout.size()) / PAGE_BYTES).trailing_zeros() as usize)
@@ -133,7 +133,7 @@ impl PageAllocator {
         resident_bytes.saturating_sub(self.spare.size_bytes())
     }
 
-    /// As much is kept spare as is in use, so that an idle broker stays small.
+    /// The target for spare memory is the amount in use, so that an idle broker stays small.
     fn lacks_spare(&self) -> bool {
         let wanted_bytes = self.used_bytes().max(TOUCHED_AHEAD_BYTES_MIN);
         self.spare.size_bytes() < wanted_bytes.min(self.ahead_bytes_max.load(Relaxed))
@@ -205,13 +205,13 @@ impl PageAllocator {
     }
 }
 
-// SAFETY: a block is handed out to one owner at a time, with the size and alignment asked for; a layout decides alone, and the same way
-// at `alloc` and `dealloc`, whether the system or a region serves it.
+// SAFETY: each block has one owner at a time, and has the requested size and alignment. The layout alone decides whether the system
+// allocator or a region serves a block, so `alloc` and `dealloc` always agree.
 unsafe impl GlobalAlloc for PageAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         match order_of(&layout) {
             Some(order) => self.take(order),
-            // SAFETY: the caller's duties are passed on.
+            // SAFETY: the caller upholds the same contract.
             None => unsafe { System.alloc(layout) },
         }
     }
@@ -226,7 +226,7 @@ unsafe impl GlobalAlloc for PageAllocator {
                 }
                 block
             }
-            // SAFETY: the caller's duties are passed on.
+            // SAFETY: the caller upholds the same contract.
             None => unsafe { System.alloc_zeroed(layout) },
         }
     }
@@ -237,19 +237,19 @@ unsafe impl GlobalAlloc for PageAllocator {
                 address: block as usize,
                 order,
             }),
-            // SAFETY: the caller's duties are passed on.
+            // SAFETY: the caller upholds the same contract.
             None => unsafe { System.dealloc(block, layout) },
         }
     }
 
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, new_size: usize) -> *mut u8 {
-        // SAFETY: the caller answers for the new size.
+        // SAFETY: the caller guarantees that the new size is valid for this alignment.
         let new_layout = unsafe { Layout::from_size_align_unchecked(new_size, layout.align()) };
         if order_of(&layout).is_none() && order_of(&new_layout).is_none() {
-            // SAFETY: the block came from there, and the caller's duties are passed on.
+            // SAFETY: the block came from the system allocator, and the caller upholds the same contract.
             return unsafe { System.realloc(block, layout, new_size) };
         }
-        // SAFETY: the new block has room for what is copied, and is another one.
+        // SAFETY: the new block has room for the copied bytes, and does not overlap the old block.
         unsafe {
             let new_block = self.alloc(new_layout);
             if !new_block.is_null() {

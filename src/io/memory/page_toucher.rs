@@ -29,7 +29,7 @@ pub fn start() {
     });
 }
 
-/// Whether the next buffers need no page faults.
+/// Whether enough spare memory is resident that the next buffers cause no page faults.
 pub fn is_ahead() -> bool {
     page_allocator::spare_bytes() >= SPARE_BYTES_MIN
 }

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crossbeam::queue::ArrayQueue;
 
-/// Buffers of one pool on their way home from other cores. One more is freed instead of kept.
+/// The capacity of a pool's return queue. If the queue is full, a dropped buffer is freed instead.
 const POOL_RETURNS_MAX: usize = 1024;
 
 /// One kind of memory a pool can hold.
@@ -19,14 +19,14 @@ pub(crate) trait Memory: Send + 'static {
     fn capacity_bytes(&self) -> usize;
 }
 
-/// The side of a pool that other cores may touch.
-struct Home<M> {
+/// The part of a pool that other cores may access.
+struct Shared<M> {
     returned: ArrayQueue<M>,
     in_use_bytes: AtomicUsize,
 }
 
 pub(crate) struct Pool<M: Memory> {
-    home: Arc<Home<M>>,
+    shared: Arc<Shared<M>>,
     /// One free list per class; class n holds memory of `class_bytes_min << n` bytes.
     free: RefCell<Vec<Vec<M>>>,
     free_bytes: Cell<usize>,
@@ -42,7 +42,7 @@ impl<M: Memory> Pool<M> {
         assert!(class_bytes_min <= class_bytes_max);
         let classes = (class_bytes_max / class_bytes_min).trailing_zeros() + 1;
         Self {
-            home: Arc::new(Home {
+            shared: Arc::new(Shared {
                 returned: ArrayQueue::new(POOL_RETURNS_MAX),
                 in_use_bytes: AtomicUsize::new(0),
             }),
@@ -54,8 +54,8 @@ impl<M: Memory> Pool<M> {
         }
     }
 
-    /// Memory of at least `capacity_bytes`: of the smallest class that fits, or exactly as large where none does.
-    /// Never fails; whoever takes has a bound on what it holds.
+    /// Returns a buffer of the smallest class that fits `capacity_bytes`, or of exactly that size if no class fits.
+    /// Never fails: each caller limits the memory that it holds.
     pub fn take(&self, capacity_bytes: usize) -> Lease<M> {
         self.collect();
         let memory = match self.class_of(capacity_bytes) {
@@ -69,17 +69,17 @@ impl<M: Memory> Pool<M> {
                 None => M::allocate(self.class_bytes_min << class),
             },
         };
-        self.home
+        self.shared
             .in_use_bytes
             .fetch_add(memory.capacity_bytes(), Ordering::Relaxed);
         Lease {
             memory: Some(memory),
-            home: Arc::clone(&self.home),
+            shared: Arc::clone(&self.shared),
         }
     }
 
     pub fn in_use_bytes(&self) -> usize {
-        self.home.in_use_bytes.load(Ordering::Relaxed)
+        self.shared.in_use_bytes.load(Ordering::Relaxed)
     }
 
     pub fn free_bytes_max(&self) -> usize {
@@ -100,9 +100,9 @@ impl<M: Memory> Pool<M> {
         Some((class_bytes / self.class_bytes_min).trailing_zeros() as usize)
     }
 
-    /// Puts what came home on the free lists, as far as they may hold it.
+    /// Moves returned buffers to the free lists, and frees the buffers that would exceed `free_bytes_max`.
     pub fn collect(&self) {
-        while let Some(memory) = self.home.returned.pop() {
+        while let Some(memory) = self.shared.returned.pop() {
             let capacity_bytes = memory.capacity_bytes();
             if self.free_bytes.get() + capacity_bytes <= self.free_bytes_max
                 && let Some(class) = self.class_of(capacity_bytes)
@@ -114,11 +114,11 @@ impl<M: Memory> Pool<M> {
     }
 }
 
-/// Memory on loan from a pool; dropping it, on any thread, sends it home.
+/// A buffer that is borrowed from a pool. Dropping the lease, on any thread, returns the buffer to that pool.
 pub(crate) struct Lease<M: Memory> {
     /// `None` only while being dropped.
     memory: Option<M>,
-    home: Arc<Home<M>>,
+    shared: Arc<Shared<M>>,
 }
 
 impl<M: Memory> Lease<M> {
@@ -138,11 +138,11 @@ impl<M: Memory> Lease<M> {
 impl<M: Memory> Drop for Lease<M> {
     fn drop(&mut self) {
         if let Some(memory) = self.memory.take() {
-            self.home
+            self.shared
                 .in_use_bytes
                 .fetch_sub(memory.capacity_bytes(), Ordering::Relaxed);
-            // A full queue hands the memory back, and it is freed here.
-            let _freed = self.home.returned.push(memory);
+            // If the queue is full, `push` returns the buffer, which is freed here.
+            let _freed = self.shared.returned.push(memory);
         }
     }
 }
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn a_take_is_rounded_up_to_its_class() {
+    fn a_requested_size_is_rounded_up_to_its_class() {
         let pool = Pool::<Plain>::new(16, 128, 1024);
         for (asked, got) in [
             (0, 16),
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn memory_dropped_on_another_thread_comes_home() {
+    fn memory_dropped_on_another_thread_returns_to_its_pool() {
         let pool = Pool::<Plain>::new(16, 128, 1024);
         let lease = pool.take(64);
         let address = lease.memory().0.as_ptr() as usize;
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_way_home_frees_instead_of_growing() {
+    fn a_full_return_queue_frees_buffers_instead_of_growing() {
         let pool = Pool::<Plain>::new(16, 16, usize::MAX);
         let leases: Vec<_> = (0..POOL_RETURNS_MAX + 10).map(|_| pool.take(16)).collect();
         drop(leases);

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use super::pool::{Lease, Memory, Pool};
 use corelog_base::model::limits::RECV_BUF_BYTES_MIN;
 
-/// ... up to this one. A larger request gets a buffer of exactly its size, which is not kept.
+/// The largest size class. A larger request gets a buffer of exactly its size, which is not pooled.
 const RECV_BUF_BYTES_MAX: usize = 8 * 1024 * 1024;
 
 struct HeapMemory(Box<[u8]>);
@@ -25,12 +25,12 @@ impl Memory for HeapMemory {
     }
 }
 
-/// The receive buffers of one executor. A clone is the same pool.
+/// The receive buffers of one executor. Clones share the pool.
 #[derive(Clone)]
 pub struct RecvPool(Rc<Pool<HeapMemory>>);
 
 impl RecvPool {
-    /// At most `free_bytes_max` are kept for reuse.
+    /// The pool keeps at most `free_bytes_max` for reuse.
     pub fn new(free_bytes_max: usize) -> Self {
         Self(Rc::new(Pool::new(
             RECV_BUF_BYTES_MIN,
@@ -39,8 +39,8 @@ impl RecvPool {
         )))
     }
 
-    /// An empty buffer of at least `capacity_bytes`: a power of two, or exactly that large above
-    /// `RECV_BUF_BYTES_MAX`, and then not pooled. Never fails; the caller bounds what it asks for.
+    /// Returns an empty buffer of at least `capacity_bytes`, rounded up to a power of two. Above `RECV_BUF_BYTES_MAX`, the buffer has the
+    /// exact size and is not pooled. Never fails: the caller limits the size that it requests.
     pub fn take(&self, capacity_bytes: usize) -> RecvBuf {
         RecvBuf {
             lease: self.0.take(capacity_bytes),
@@ -48,8 +48,8 @@ impl RecvPool {
         }
     }
 
-    /// Whether a buffer of so many bytes may be taken before there is anything to receive: all buffers together are then no more than may
-    /// be kept for reuse.
+    /// Whether a connection may take a buffer of this size before any bytes arrive. It may if all buffers in use then still fit into the
+    /// pool's `free_bytes_max`.
     pub fn has_room_ahead(&self, capacity_bytes: usize) -> bool {
         self.bytes_in_use() + capacity_bytes <= self.0.free_bytes_max()
     }
@@ -89,12 +89,12 @@ impl RecvBuf {
         &self.lease.memory().0[..self.len_bytes]
     }
 
-    /// The room behind what was received; `advance` says how much of it was filled.
+    /// The free space after the received bytes. Call `advance` with the number of bytes that were written into it.
     pub fn unfilled(&mut self) -> &mut [u8] {
         &mut self.lease.memory_mut().0[self.len_bytes..]
     }
 
-    /// Panics past the capacity.
+    /// Panics if the new length exceeds the capacity.
     pub fn advance(&mut self, received_bytes: usize) {
         assert!(
             received_bytes <= self.capacity() - self.len_bytes,
@@ -103,13 +103,13 @@ impl RecvBuf {
         self.len_bytes += received_bytes;
     }
 
-    /// Copies `bytes` behind what was received, for a frame that began in another buffer. Panics past the capacity.
+    /// Appends a copy of `bytes`, for a frame that began in another buffer. Panics if they do not fit.
     pub fn append(&mut self, bytes: &[u8]) {
         self.unfilled()[..bytes.len()].copy_from_slice(bytes);
         self.len_bytes += bytes.len();
     }
 
-    /// What was received, without a copy. The buffer comes home when the last slice of it is dropped.
+    /// Returns the received bytes without copying them. The buffer returns to its pool when the last slice is dropped.
     pub fn freeze(self) -> Bytes {
         Bytes::from_owner(self)
     }
@@ -126,7 +126,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn received_bytes_are_frozen_without_a_copy_and_come_home() {
+    fn received_bytes_are_frozen_without_a_copy_and_return_to_the_pool() {
         let pool = RecvPool::new(16 << 20);
         let mut buf = pool.take(1_000_000);
         assert_eq!(buf.capacity(), 1 << 20);

@@ -9,15 +9,15 @@ use crossbeam::queue::ArrayQueue;
 
 use crate::executor::next_tick;
 
-struct Lane<T> {
+struct Shared<T> {
     queue: ArrayQueue<T>,
     receiver: Mutex<Option<Waker>>,
-    receiver_lives: AtomicBool,
+    is_receiver_alive: AtomicBool,
     sender_count: AtomicUsize,
 }
 
-impl<T> Lane<T> {
-    /// A panic while the lock is held leaves a waker that is still right.
+impl<T> Shared<T> {
+    /// Ignores poisoning, because the stored waker stays valid after a panic.
     fn receiver(&self) -> MutexGuard<'_, Option<Waker>> {
         self.receiver.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -30,18 +30,18 @@ impl<T> Lane<T> {
     }
 }
 
-/// A lane for `capacity` messages.
+/// Creates a queue that holds up to `capacity` messages.
 pub fn foreign_lane<T: Send>(capacity: usize) -> (ForeignSender<T>, ForeignReceiver<T>) {
-    let lane = Arc::new(Lane {
+    let shared = Arc::new(Shared {
         queue: ArrayQueue::new(capacity),
         receiver: Mutex::new(None),
-        receiver_lives: AtomicBool::new(true),
+        is_receiver_alive: AtomicBool::new(true),
         sender_count: AtomicUsize::new(1),
     });
-    (ForeignSender(Arc::clone(&lane)), ForeignReceiver(lane))
+    (ForeignSender(Arc::clone(&shared)), ForeignReceiver(shared))
 }
 
-/// The message comes back.
+/// Both variants return the message that was not sent.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ForeignSendError<T> {
     #[error("the queue is full")]
@@ -50,12 +50,12 @@ pub enum ForeignSendError<T> {
     Closed(T),
 }
 
-/// For any thread.
-pub struct ForeignSender<T: Send>(Arc<Lane<T>>);
+/// The sending end. Any thread may use it.
+pub struct ForeignSender<T: Send>(Arc<Shared<T>>);
 
 impl<T: Send> ForeignSender<T> {
     pub fn try_send(&self, message: T) -> Result<(), ForeignSendError<T>> {
-        if !self.0.receiver_lives.load(Ordering::Acquire) {
+        if !self.0.is_receiver_alive.load(Ordering::Acquire) {
             return Err(ForeignSendError::Closed(message));
         }
         self.0.queue.push(message).map_err(ForeignSendError::Full)?;
@@ -63,7 +63,7 @@ impl<T: Send> ForeignSender<T> {
         Ok(())
     }
 
-    /// Waits while the lane is full, without holding its executor up. A message to an executor that is gone is dropped.
+    /// Waits while the queue is full, without blocking the caller's executor. Drops the message if the receiver is gone.
     pub async fn send(&self, mut message: T) {
         while let Err(ForeignSendError::Full(back)) = self.try_send(message) {
             message = back;
@@ -87,21 +87,21 @@ impl<T: Send> Drop for ForeignSender<T> {
     }
 }
 
-/// For one task of the executor.
-pub struct ForeignReceiver<T: Send>(Arc<Lane<T>>);
+/// The receiving end, for one task of the executor.
+pub struct ForeignReceiver<T: Send>(Arc<Shared<T>>);
 
 impl<T: Send> ForeignReceiver<T> {
-    /// The next message; `None` once every sender is gone and the lane is empty.
+    /// Returns the next message, or `None` once all senders are dropped and the queue is empty.
     pub async fn recv(&mut self) -> Option<T> {
-        let lane = &*self.0;
+        let shared = &*self.0;
         poll_fn(|cx| {
-            if let Some(message) = lane.queue.pop() {
+            if let Some(message) = shared.queue.pop() {
                 return Poll::Ready(Some(message));
             }
-            *lane.receiver() = Some(cx.waker().clone());
-            // A message or an end between the look and the waker woke nobody.
-            let no_more = lane.sender_count.load(Ordering::Acquire) == 0;
-            match lane.queue.pop() {
+            *shared.receiver() = Some(cx.waker().clone());
+            // Check again: a send, or the drop of the last sender, before the waker was stored did not wake this task.
+            let no_more = shared.sender_count.load(Ordering::Acquire) == 0;
+            match shared.queue.pop() {
                 Some(message) => Poll::Ready(Some(message)),
                 None if no_more => Poll::Ready(None),
                 None => Poll::Pending,
@@ -113,8 +113,8 @@ impl<T: Send> ForeignReceiver<T> {
 
 impl<T: Send> Drop for ForeignReceiver<T> {
     fn drop(&mut self) {
-        self.0.receiver_lives.store(false, Ordering::Release);
-        // Who waits for an answer to one of these learns that there will be none.
+        self.0.is_receiver_alive.store(false, Ordering::Release);
+        // Dropping the queued messages closes their reply channels, so their senders stop waiting.
         while self.0.queue.pop().is_some() {}
     }
 }

@@ -6,15 +6,15 @@ use super::foreign::ForeignReceiver;
 use super::outbox::Outbox;
 use super::seat::Waiting;
 #[cfg(feature = "simulation")]
-use crate::simulation::SimulatedLane;
+use crate::simulation::SimulatedQueue;
 
 pub(super) enum Receiving<T: Send> {
     Real(ForeignReceiver<Vec<T>>),
     #[cfg(feature = "simulation")]
-    Simulated(SimulatedLane<Vec<T>>),
+    Simulated(SimulatedQueue<Vec<T>>),
 }
 
-/// What one other member sends to this one.
+/// Receives the messages that one other member of the mesh sends to this member.
 pub struct Inbox<T: Send + 'static> {
     peer: usize,
     receiver: Receiving<T>,
@@ -43,17 +43,17 @@ impl<T: Send + 'static> Inbox<T> {
         self.peer
     }
 
-    /// The next batch, in the order of the pushes and never empty; `None` once the other member is gone and its last
-    /// batch was taken.
+    /// Returns the next batch, which is in push order and never empty. Returns `None` once the other member is gone and its last batch has
+    /// been received.
     pub async fn recv(&mut self) -> Option<Vec<T>> {
         let batch = match &mut self.receiver {
             Receiving::Real(receiver) => receiver.recv().await?,
             #[cfg(feature = "simulation")]
-            Receiving::Simulated(lane) => lane.recv().await,
+            Receiving::Simulated(queue) => queue.recv().await,
         };
         self.waiting.fetch_sub(batch.len(), Ordering::Release);
-        // A member that sends has also received: there may be room on the lane to it again.
-        self.outbox.room_may_have_come(self.peer);
+        // A member that sends has probably also received, so our queue to that member may have room again.
+        self.outbox.notify_if_room(self.peer);
         Some(batch)
     }
 }

@@ -10,17 +10,16 @@ use super::foreign::{ForeignSendError, ForeignSender};
 use super::seat::Waiting;
 use crate::executor::{Task, next_tick, spawn_local};
 #[cfg(feature = "simulation")]
-use crate::simulation::SimulatedLane;
+use crate::simulation::SimulatedQueue;
 use crate::sync::event::{Event, Signal};
 use corelog_base::model::limits::MESH_QUEUE_MESSAGES_MAX;
 
-/// Messages that one member of the mesh has not taken from another at which no new work may be pushed: far above what a sender that respects
-/// `MESH_QUEUE_MESSAGES_MAX` can reach, so reaching it is a bug and ends the process. Answers have no such bound: there are as many as
-/// requests under way.
+/// `push` panics if the target has not yet received this many messages. A sender that respects `MESH_QUEUE_MESSAGES_MAX` stays far below
+/// this limit, so reaching it is a bug. Responses are exempt, because the requests in flight bound their number.
 const MESH_MESSAGES_UNTAKEN_MAX: usize = 256 * 1024;
 
-/// Messages to all other members. A clone is the same outbox.
-pub struct Outbox<T: Send + 'static>(Rc<Lanes<T>>);
+/// Sends messages to all other members of the mesh. Clones share the outbox.
+pub struct Outbox<T: Send + 'static>(Rc<TargetQueues<T>>);
 
 impl<T: Send + 'static> Clone for Outbox<T> {
     fn clone(&self) -> Self {
@@ -28,9 +27,9 @@ impl<T: Send + 'static> Clone for Outbox<T> {
     }
 }
 
-struct Lanes<T: Send + 'static> {
-    /// By target; `None` at the member itself.
-    lanes: Vec<Option<Lane<T>>>,
+struct TargetQueues<T: Send + 'static> {
+    /// Indexed by the target member. This member's own entry is `None`.
+    queues: Vec<Option<TargetQueue<T>>>,
     pushed: Signal,
     /// Cancelled when the outbox and all inboxes are gone.
     _flusher: Task<()>,
@@ -39,18 +38,18 @@ struct Lanes<T: Send + 'static> {
 pub(super) enum Sending<T: Send> {
     Real(ForeignSender<Vec<T>>),
     #[cfg(feature = "simulation")]
-    Simulated(SimulatedLane<Vec<T>>),
+    Simulated(SimulatedQueue<Vec<T>>),
 }
 
-pub(super) struct Lane<T: Send + 'static> {
+pub(super) struct TargetQueue<T: Send + 'static> {
     sender: Sending<T>,
-    /// Pushed since the last flush, or left over from it because the lane had no slot.
+    /// Messages that were pushed since the last flush, or that the last flush could not send because the queue had no free slot.
     pending: RefCell<Vec<T>>,
     waiting: Waiting,
     room: Event,
 }
 
-impl<T: Send + 'static> Lane<T> {
+impl<T: Send + 'static> TargetQueue<T> {
     pub(super) fn new(sender: Sending<T>, waiting: Waiting) -> Self {
         Self {
             sender,
@@ -64,7 +63,7 @@ impl<T: Send + 'static> Lane<T> {
         self.waiting.load(Ordering::Acquire) >= MESH_QUEUE_MESSAGES_MAX
     }
 
-    /// False if something is left because the lane has no free slot.
+    /// Returns false if messages are still pending because the queue has no free slot.
     fn flush(&self) -> bool {
         let batch = self.pending.take();
         if batch.is_empty() {
@@ -74,11 +73,11 @@ impl<T: Send + 'static> Lane<T> {
         let sent = match &self.sender {
             Sending::Real(sender) => sender.try_send(batch),
             #[cfg(feature = "simulation")]
-            Sending::Simulated(lane) => lane.try_send(batch).map_err(ForeignSendError::Full),
+            Sending::Simulated(queue) => queue.try_send(batch).map_err(ForeignSendError::Full),
         };
         match sent {
             Ok(()) => {
-                // The next turn pushes about as much.
+                // The next event-loop iteration will probably push about as many messages.
                 self.pending.borrow_mut().reserve(len);
                 true
             }
@@ -86,8 +85,7 @@ impl<T: Send + 'static> Lane<T> {
                 *self.pending.borrow_mut() = batch;
                 false
             }
-            // The other executor has ended, and the process is about to; who waits for an answer sees his channel
-            // dropped.
+            // The other executor has exited, and the process is about to exit. Dropping the batch closes the reply channels in it.
             Err(_closed) => {
                 self.waiting.fetch_sub(len, Ordering::Release);
                 true
@@ -97,24 +95,24 @@ impl<T: Send + 'static> Lane<T> {
 }
 
 impl<T: Send + 'static> Outbox<T> {
-    /// The outbox and the task that flushes it after every turn that pushed something.
-    pub(super) fn new(lanes: Vec<Option<Lane<T>>>) -> Self {
+    /// Creates the outbox, and a task that flushes it after each event-loop iteration that pushed a message.
+    pub(super) fn new(queues: Vec<Option<TargetQueue<T>>>) -> Self {
         Self(Rc::new_cyclic(|this| {
             let pushed = Signal::new();
-            let flusher = spawn_local(flush_after_each_turn(pushed.clone(), Weak::clone(this)));
-            Lanes {
-                lanes,
+            let flusher = spawn_local(flush_after_each_iteration(pushed.clone(), Weak::clone(this)));
+            TargetQueues {
+                queues,
                 pushed,
                 _flusher: flusher,
             }
         }))
     }
 
-    /// Puts a message on the lane to `target`; it leaves when the tasks that are runnable now have run, or by
-    /// `flush`. The order to one target is the order of the pushes.
+    /// Queues a new request for `target`. It is sent after the tasks that are currently runnable have run, or by `flush`. Messages to one
+    /// target arrive in push order.
     ///
-    /// Never fails and never waits: it is for new work, which is pushed only where `is_full` is false. Panics for the
-    /// member itself, and at `MESH_MESSAGES_UNTAKEN_MAX`, which is only reached where that rule is broken.
+    /// Never fails and never waits, so the caller must check `is_full` first. Panics if `target` is this member, or at
+    /// `MESH_MESSAGES_UNTAKEN_MAX`, which only a caller that ignores `is_full` can reach.
     pub fn push(&self, target: usize, message: T) {
         let untaken = self.untaken_count(target);
         assert!(
@@ -124,82 +122,82 @@ impl<T: Send + 'static> Outbox<T> {
         self.push_answer(target, message);
     }
 
-    /// The same for an answer to what `target` has asked: pushed even where the lane is full, since holding answers
-    /// back could stop both sides for ever. They are as many as the requests that `target` has under way.
+    /// Queues a response to a request from `target`, even if the queue is full: holding responses back could deadlock both executors.
+    /// The requests that `target` has in flight bound the number of responses.
     pub fn push_answer(&self, target: usize, message: T) {
-        let lane = self.lane(target);
-        lane.waiting.fetch_add(1, Ordering::Relaxed);
-        lane.pending.borrow_mut().push(message);
+        let queue = self.queue(target);
+        queue.waiting.fetch_add(1, Ordering::Relaxed);
+        queue.pending.borrow_mut().push(message);
         self.0.pushed.raise();
     }
 
-    /// Sends what was pushed now, with at most one wake-up per target.
+    /// Sends the pending messages immediately, with at most one wake-up per target.
     #[cfg(test)]
     pub(crate) fn flush(&self) {
         self.0.flush();
     }
 
-    /// Whether `target` has `MESH_QUEUE_MESSAGES_MAX` messages still to take. Nobody makes new work for it then.
+    /// Whether `target` has at least `MESH_QUEUE_MESSAGES_MAX` messages still to receive. Callers must then push no new request for it.
     pub fn is_full(&self, target: usize) -> bool {
-        self.lane(target).is_full()
+        self.queue(target).is_full()
     }
 
-    /// Waits until the lane to `target` is not full.
+    /// Waits until the queue to `target` is not full.
     pub async fn ready(&self, target: usize) {
-        let lane = self.lane(target);
-        while lane.is_full() {
-            // The tick covers a member that takes and sends nothing back.
-            future::or(lane.room.wait(), next_tick()).await;
+        let queue = self.queue(target);
+        while queue.is_full() {
+            // `room` is notified only when the target sends something back, so also recheck on each tick.
+            future::or(queue.room.wait(), next_tick()).await;
         }
     }
 
-    /// How many messages `target` has still to take.
+    /// The number of messages that `target` has not received yet.
     pub fn untaken_count(&self, target: usize) -> usize {
-        self.lane(target).waiting.load(Ordering::Relaxed)
+        self.queue(target).waiting.load(Ordering::Relaxed)
     }
 
     #[cfg(test)]
     pub(crate) fn member_count(&self) -> usize {
-        self.0.lanes.len()
+        self.0.queues.len()
     }
 
-    pub(super) fn room_may_have_come(&self, target: usize) {
-        let lane = self.lane(target);
-        if !lane.is_full() {
-            lane.room.notify();
+    pub(super) fn notify_if_room(&self, target: usize) {
+        let queue = self.queue(target);
+        if !queue.is_full() {
+            queue.room.notify();
         }
     }
 
-    fn lane(&self, target: usize) -> &Lane<T> {
-        self.0.lanes[target]
+    fn queue(&self, target: usize) -> &TargetQueue<T> {
+        self.0.queues[target]
             .as_ref()
             .expect("a member sends nothing to itself")
     }
 }
 
-impl<T: Send + 'static> Lanes<T> {
-    /// False if a lane had no slot for its batch.
+impl<T: Send + 'static> TargetQueues<T> {
+    /// Returns false if any queue had no free slot for its batch.
     fn flush(&self) -> bool {
         let held_up = self
-            .lanes
+            .queues
             .iter()
             .flatten()
-            .filter(|lane| !lane.flush())
+            .filter(|queue| !queue.flush())
             .count();
         held_up == 0
     }
 }
 
-/// Woken by the first push of a turn, it runs behind the tasks that were runnable then.
-async fn flush_after_each_turn<T: Send + 'static>(pushed: Signal, lanes: Weak<Lanes<T>>) {
+/// The first push of an event-loop iteration wakes this task, so it runs after the tasks that were runnable at that time.
+async fn flush_after_each_iteration<T: Send + 'static>(pushed: Signal, queues: Weak<TargetQueues<T>>) {
     loop {
         pushed.wait().await;
         loop {
-            let Some(lanes) = lanes.upgrade() else { return };
-            if lanes.flush() {
+            let Some(queues) = queues.upgrade() else { return };
+            if queues.flush() {
                 break;
             }
-            drop(lanes);
+            drop(queues);
             next_tick().await;
         }
     }

@@ -5,38 +5,38 @@ use std::sync::atomic::AtomicUsize;
 
 use super::foreign::foreign_lane;
 use super::inbox::{Inbox, Receiving};
-use super::outbox::{Lane, Outbox, Sending};
+use super::outbox::{TargetQueue, Outbox, Sending};
 #[cfg(feature = "simulation")]
-use crate::simulation::{self, SimulatedLane};
+use crate::simulation::{self, SimulatedQueue};
 
-/// Batches on one lane of the mesh. At the limit what was pushed stays with its sender and joins the next batch.
-pub const MESH_LANE_BATCHES_MAX: usize = 64;
+/// The most batches in one queue of the mesh. At the limit, new messages stay with the sender and join its next batch.
+pub const MESH_QUEUE_BATCHES_MAX: usize = 64;
 
-/// How many messages of one lane were pushed and not yet received.
+/// The number of messages in one queue that were pushed but not yet received.
 pub(super) type Waiting = Arc<AtomicUsize>;
 
-/// One member's ends of its lanes, on the way to its executor.
+/// One member's ends of its queues, before `join` connects them on the member's executor.
 pub struct MeshSeat<T: Send> {
     member: usize,
-    /// By target; `None` at the member itself.
+    /// Indexed by the target member. This member's own entry is `None`.
     senders: Vec<Option<(Sending<T>, Waiting)>>,
-    /// By source; `None` at the member itself.
+    /// Indexed by the source member. This member's own entry is `None`.
     receivers: Vec<Option<(Receiving<T>, Waiting)>>,
 }
 
-fn lane<T: Send>() -> (Sending<T>, Receiving<T>) {
+fn queue<T: Send>() -> (Sending<T>, Receiving<T>) {
     #[cfg(feature = "simulation")]
     if simulation::here().is_some() {
-        let lane = SimulatedLane::new(MESH_LANE_BATCHES_MAX);
-        return (Sending::Simulated(lane.clone()), Receiving::Simulated(lane));
+        let queue = SimulatedQueue::new(MESH_QUEUE_BATCHES_MAX);
+        return (Sending::Simulated(queue.clone()), Receiving::Simulated(queue));
     }
-    let (sender, receiver) = foreign_lane(MESH_LANE_BATCHES_MAX);
+    let (sender, receiver) = foreign_lane(MESH_QUEUE_BATCHES_MAX);
     (Sending::Real(sender), Receiving::Real(receiver))
 }
 
-/// The seats of a mesh of `member_count` executors, in order.
+/// Creates all queues of a mesh of `member_count` executors. Returns the ends of each member, in member order.
 pub fn seats<T: Send>(member_count: usize) -> Vec<MeshSeat<T>> {
-    let mut seats: Vec<_> = (0..member_count)
+    let mut ends: Vec<_> = (0..member_count)
         .map(|member| MeshSeat {
             member,
             senders: Vec::new(),
@@ -46,26 +46,26 @@ pub fn seats<T: Send>(member_count: usize) -> Vec<MeshSeat<T>> {
     for source in 0..member_count {
         for target in 0..member_count {
             if source == target {
-                seats[source].senders.push(None);
-                seats[target].receivers.push(None);
+                ends[source].senders.push(None);
+                ends[target].receivers.push(None);
                 continue;
             }
-            let (sender, receiver) = lane();
+            let (sender, receiver) = queue();
             let waiting = Waiting::default();
-            seats[source]
+            ends[source]
                 .senders
                 .push(Some((sender, Arc::clone(&waiting))));
-            seats[target].receivers.push(Some((receiver, waiting)));
+            ends[target].receivers.push(Some((receiver, waiting)));
         }
     }
-    seats
+    ends
 }
 
-/// A member's ends, connected.
+/// One member's ends of its queues, connected to its executor.
 pub struct MeshEnd<T: Send + 'static> {
     pub member: usize,
     pub outbox: Outbox<T>,
-    /// One for each other member, in order.
+    /// One inbox for each other member, in member order.
     pub inboxes: Vec<Inbox<T>>,
 }
 
@@ -77,11 +77,11 @@ impl<T: Send + 'static> MeshSeat<T> {
 
     /// Connects the queues on the current executor. Messages to a member that has not joined yet wait in its queue.
     pub async fn join(self) -> MeshEnd<T> {
-        let lanes = self
+        let queues = self
             .senders
             .into_iter()
-            .map(|end| end.map(|(sender, waiting)| Lane::new(sender, waiting)));
-        let outbox = Outbox::new(lanes.collect());
+            .map(|end| end.map(|(sender, waiting)| TargetQueue::new(sender, waiting)));
+        let outbox = Outbox::new(queues.collect());
         let inboxes = self
             .receivers
             .into_iter()

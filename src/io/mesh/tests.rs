@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use super::*;
 use crate::executor::{Core, ExecutorThread, block_on, sleep, spawn, spawn_local, timeout};
-use crate::mesh::seat::MESH_LANE_BATCHES_MAX;
+use crate::mesh::seat::MESH_QUEUE_BATCHES_MAX;
 use corelog_base::model::limits::MESH_QUEUE_MESSAGES_MAX;
 
-/// One executor per member, each of which runs `main` on its end.
+/// Starts one executor per member, and runs `main` there with that member's end of the mesh.
 fn run_members<T, R, M>(
     member_count: usize,
     main: impl Fn(MeshEnd<T>) -> M + Send + Clone + 'static,
@@ -21,11 +21,11 @@ where
 {
     let threads: Vec<ExecutorThread<R>> = seats(member_count)
         .into_iter()
-        .map(|seat| {
+        .map(|pending| {
             let main = main.clone();
-            let name = format!("member-{}", seat.member());
+            let name = format!("member-{}", pending.member());
             spawn(&name, Core::Unpinned, move || async move {
-                main(seat.join().await).await
+                main(pending.join().await).await
             })
             .expect("an executor")
         })
@@ -34,7 +34,7 @@ where
 }
 
 #[test]
-fn every_member_hears_every_other_in_the_order_of_the_pushes() {
+fn every_member_receives_from_every_other_in_push_order() {
     const MESSAGES: usize = 5_000;
     run_members(3, |end: MeshEnd<(usize, usize)>| async move {
         let MeshEnd {
@@ -66,7 +66,7 @@ fn every_member_hears_every_other_in_the_order_of_the_pushes() {
             }
         }
         let outbox = sending.await;
-        // Ends only when nobody has anything left to take from it.
+        // Exit only after the other members have received everything that this member sent.
         while (0..3).any(|target| target != member && outbox.untaken_count(target) > 0) {
             sleep(Duration::from_millis(1)).await;
         }
@@ -74,7 +74,7 @@ fn every_member_hears_every_other_in_the_order_of_the_pushes() {
 }
 
 #[test]
-fn the_pushes_of_one_turn_travel_as_one_batch() {
+fn the_pushes_of_one_iteration_travel_as_one_batch() {
     run_members(2, |end: MeshEnd<u32>| async move {
         let MeshEnd {
             member,
@@ -95,7 +95,7 @@ fn the_pushes_of_one_turn_travel_as_one_batch() {
 }
 
 #[test]
-fn a_member_that_does_not_take_makes_its_lane_full_until_it_does() {
+fn a_queue_stays_full_until_its_target_receives() {
     let taken = Arc::new(AtomicUsize::new(0));
     run_members(2, move |end: MeshEnd<usize>| {
         let taken = Arc::clone(&taken);
@@ -116,9 +116,9 @@ fn a_member_that_does_not_take_makes_its_lane_full_until_it_does() {
                     timeout(Duration::from_millis(20), outbox.ready(1))
                         .await
                         .is_err(),
-                    "nobody took anything"
+                    "the other member received nothing"
                 );
-                // The other member has not been told to start.
+                // The other member does not start receiving until `taken` is set.
                 assert_eq!(taken.load(Ordering::Acquire), 0);
                 outbox.push(1, MESH_QUEUE_MESSAGES_MAX);
                 taken.store(1, Ordering::Release);
@@ -150,22 +150,22 @@ fn batches_that_find_no_slot_are_joined_and_arrive_in_order() {
             outbox,
             mut inboxes,
         } = end;
-        const TURNS: usize = 10 * MESH_LANE_BATCHES_MAX;
+        const ITERATIONS: usize = 10 * MESH_QUEUE_BATCHES_MAX;
         if member == 0 {
-            for turn in 0..TURNS {
-                outbox.push(1, turn);
+            for iteration in 0..ITERATIONS {
+                outbox.push(1, iteration);
                 outbox.flush();
             }
-            assert_eq!(inboxes[0].recv().await, Some(vec![TURNS]));
+            assert_eq!(inboxes[0].recv().await, Some(vec![ITERATIONS]));
         } else {
             sleep(Duration::from_millis(20)).await;
             let mut batches = Vec::new();
-            while batches.iter().map(Vec::len).sum::<usize>() < TURNS {
+            while batches.iter().map(Vec::len).sum::<usize>() < ITERATIONS {
                 batches.push(inboxes[0].recv().await.expect("a batch"));
             }
             assert!(batches.iter().all(|batch| !batch.is_empty()));
-            assert_eq!(batches.concat(), (0..TURNS).collect::<Vec<_>>());
-            outbox.push(0, TURNS);
+            assert_eq!(batches.concat(), (0..ITERATIONS).collect::<Vec<_>>());
+            outbox.push(0, ITERATIONS);
             assert_eq!(inboxes[0].recv().await, None);
         }
     });
@@ -215,7 +215,7 @@ fn a_member_does_not_send_to_itself() {
 }
 
 #[test]
-fn a_foreign_thread_reaches_a_sleeping_executor_through_its_lane() {
+fn a_foreign_thread_reaches_a_sleeping_executor_through_its_queue() {
     block_on(async {
         let (sender, mut receiver) = foreign_lane(4);
         let thread = std::thread::spawn(move || {
@@ -237,7 +237,7 @@ fn a_foreign_thread_reaches_a_sleeping_executor_through_its_lane() {
 }
 
 #[test]
-fn a_foreign_lane_is_bounded_and_knows_when_its_receiver_is_gone() {
+fn a_foreign_queue_is_bounded_and_detects_a_dropped_receiver() {
     let (sender, receiver) = foreign_lane(2);
     assert_eq!(sender.try_send(1), Ok(()));
     assert_eq!(sender.try_send(2), Ok(()));

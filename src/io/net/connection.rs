@@ -38,7 +38,7 @@ pub(super) enum Socket {
 }
 
 impl Drop for Stream {
-    /// The end of the stream reaches the peer now. Closing alone would wait until the ring has let go of its polls.
+    /// Shuts the socket down, so that the peer sees the end of the stream at once. A plain close would wait until the ring releases its polls.
     fn drop(&mut self) {
         self.socket.shutdown(Shutdown::Both);
     }
@@ -64,7 +64,7 @@ impl Socket {
         }
     }
 
-    /// Copies the start of `parts` into the socket.
+    /// Writes a prefix of `parts` to the socket.
     pub fn poll_copy(
         &self,
         cx: &mut Context<'_>,
@@ -77,7 +77,7 @@ impl Socket {
         }
     }
 
-    /// Copies what has arrived, without taking it, and returns how many bytes. `None`: the stream has ended.
+    /// Copies the bytes that have arrived without consuming them, and returns their number. `None`: the stream has ended.
     pub fn peek_now(&self, buffer: &mut [u8]) -> Option<usize> {
         let descriptor = match self {
             Self::Real(tcp) => tcp.as_raw_fd(),
@@ -103,7 +103,7 @@ impl Stream {
         })
     }
 
-    /// Completes when the kernel has all that was encrypted, so a connection holds no ciphertext between writes.
+    /// Completes when the kernel has accepted all the ciphertext, so a connection holds none between writes.
     async fn write_encrypted(
         &self,
         tls: &RefCell<TlsSession>,
@@ -177,7 +177,7 @@ impl Connection {
         )
     }
 
-    /// What decides how much must arrive before the reading half is woken.
+    /// Returns a handle that sets how many bytes must arrive before the read half is woken.
     pub fn low_water_mark(&self) -> LowWaterMark {
         LowWaterMark {
             stream: Rc::downgrade(&self.stream),
@@ -193,14 +193,14 @@ impl Connection {
     }
 }
 
-/// The half that receives.
+/// The read half of a connection.
 pub struct Reader {
     stream: Rc<Stream>,
 }
 
 impl Reader {
-    /// Takes the connection from this executor, so that another one may go on with what has not been read. Panics if `writer` is not its
-    /// other half.
+    /// Detaches the connection from this executor, so that another executor can continue with the unread bytes. Panics if `writer` belongs
+    /// to another connection.
     pub fn release(self, writer: Writer) -> io::Result<Accepted> {
         drop(writer);
         // Dropping the stream would end the connection.
@@ -218,9 +218,8 @@ impl Reader {
         }
     }
 
-    /// Waits for bytes and copies as many as there are and fit; 0 is the end of the stream. Large buffers are cheap:
-    /// what has arrived is taken by one call, and each call that empties the socket costs a poll. Panics if `buffer`
-    /// is empty.
+    /// Waits for bytes, and copies as many as fit into `buffer`. Returns 0 at the end of the stream. Prefer a large buffer: one call then takes
+    /// all that has arrived, and each call that empties the socket costs a poll. Panics if `buffer` is empty.
     pub async fn read(&mut self, buffer: &mut [u8]) -> Result<usize, NetError> {
         assert!(
             !buffer.is_empty(),
@@ -236,7 +235,7 @@ impl Reader {
             .map_err(|source| stream.error(ConnectionOperation::Read, source))
     }
 
-    /// Receives behind what the buffer holds. Panics if it is full.
+    /// Appends received bytes to `buffer`. Panics if the buffer is full.
     #[cfg(test)]
     pub(crate) async fn read_into(&mut self, buffer: &mut RecvBuf) -> Result<usize, NetError> {
         let received_bytes = self.read(buffer.unfilled()).await?;
@@ -245,7 +244,7 @@ impl Reader {
     }
 }
 
-/// The half that sends.
+/// The write half of a connection.
 pub struct Writer {
     stream: Rc<Stream>,
 }
@@ -254,8 +253,8 @@ impl Writer {
     #[deprecated(note = "has no effect: sockets copy what they send")]
     pub fn lend_pages(&mut self) {}
 
-    /// Sends all slices one after the other, without joining them first. `parts` is used up: where it stands after an
-    /// error is where sending stopped. `progressed` is called whenever the peer has made room for some of it.
+    /// Sends all slices in order, without concatenating them. Advances `parts`, so after an error they show where sending stopped.
+    /// Calls `progressed` each time the socket accepts some bytes.
     pub async fn write_all(
         &mut self,
         mut parts: &mut [IoSlice<'_>],
@@ -278,12 +277,12 @@ impl Writer {
             None => poll_fn(|cx| stream.socket.poll_copy(cx, parts)).await,
         };
         let sent_bytes = sent.map_err(|source| stream.error(ConnectionOperation::Write, source))?;
-        // A peer that reads as fast as this sends would otherwise keep the core.
+        // Without this yield, a peer that reads as fast as we send would let this task monopolize the core.
         yield_if_needed().await;
         Ok(sent_bytes)
     }
 
-    /// Tells the peer that nothing more will come; what was sent still arrives.
+    /// Shuts down the write side. Bytes that were already sent still arrive.
     pub fn finish(&mut self) {
         if let Some(tls) = self.stream.tls.get() {
             tls.borrow_mut().finish(&self.stream.socket);
@@ -292,8 +291,8 @@ impl Writer {
     }
 }
 
-/// How many bytes must have arrived before a wait for more of them ends (SO_RCVLOWAT of socket(7)). The end of the stream
-/// and an error always end it. Does not keep the connection open.
+/// Sets how many bytes must arrive before a waiting read is woken (SO_RCVLOWAT in socket(7)). The end of the stream or an error always
+/// wakes the read. This handle does not keep the connection open.
 pub struct LowWaterMark {
     stream: Weak<Stream>,
     mark_bytes: Cell<usize>,
@@ -304,8 +303,8 @@ impl LowWaterMark {
         self.mark_bytes.get()
     }
 
-    /// Lowering it below what has arrived ends a wait that is under way. The kernel makes room for twice as much, and takes
-    /// less where `net.ipv4.tcp_rmem` sets a limit; where it refuses, waits end as early as before.
+    /// Lowering the mark below the bytes that have arrived wakes a waiting read. The kernel grows the receive buffer to twice the mark, and caps
+    /// the mark by `net.ipv4.tcp_rmem`. If the kernel rejects the value, the previous mark stays in effect.
     pub fn set(&self, bytes: usize) {
         let bytes = bytes.max(1);
         if bytes == self.mark_bytes.get() {
@@ -314,7 +313,7 @@ impl LowWaterMark {
         let Some(stream) = self.stream.upgrade() else {
             return;
         };
-        // Up to one record of the awaited bytes may have left the socket already, and wait in the session for the record's end.
+        // With TLS, the session may already hold up to one incomplete record of the awaited bytes, which the socket no longer counts.
         let held_bytes = stream.tls.get().map_or(0, |_| RECORD_BYTES);
         let in_socket = |bytes: usize| bytes.saturating_sub(held_bytes).max(1);
         if in_socket(bytes) == in_socket(self.mark_bytes.get()) {
@@ -348,7 +347,7 @@ impl LowWaterMark {
     }
 }
 
-/// Ends a connection from outside its two tasks: both halves then see its end. Does not keep it open.
+/// Closes a connection from a third task. Both halves then see the end of the stream. This handle does not keep the connection open.
 #[derive(Clone)]
 pub struct Closer {
     stream: Weak<Stream>,

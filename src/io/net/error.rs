@@ -44,7 +44,7 @@ pub enum NetError {
 }
 
 impl NetError {
-    /// The peer went away, which is nobody's fault and not worth a line in the log.
+    /// Whether the peer disconnected. That is normal, and not worth logging.
     pub fn is_disconnect(&self) -> bool {
         use io::ErrorKind::{
             BrokenPipe, ConnectionAborted, ConnectionReset, NotConnected, TimedOut, UnexpectedEof,
@@ -63,7 +63,7 @@ impl NetError {
         )
     }
 
-    /// The peer's machine says that nobody listens there.
+    /// Whether the connection was refused, because no process listens at the peer's address.
     pub fn is_refused(&self) -> bool {
         matches!(self, Self::Connection { source, .. } if source.kind() == io::ErrorKind::ConnectionRefused)
     }

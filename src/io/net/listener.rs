@@ -14,13 +14,13 @@ use super::tls_session::TlsSession;
 #[cfg(feature = "simulation")]
 use crate::simulation::{self, SimulatedAccepted, SimulatedListener};
 
-/// Silence on a connection after which the kernel asks whether the peer still lives.
+/// The idle time after which the kernel starts to send TCP keepalive probes.
 const TCP_KEEPALIVE_AFTER_S: u64 = 300;
 
-/// Connections that one listener holds before they are accepted. Beyond it the kernel lets clients try again.
+/// The most connections that wait for `accept` on one listener. Beyond this, the kernel makes clients retry.
 const ACCEPT_BACKLOG: i32 = 1024;
 
-/// A listening socket that has yet to reach its executor.
+/// A listening socket that is not attached to an executor yet.
 #[derive(Debug)]
 pub struct BoundListener {
     socket: Bound,
@@ -34,11 +34,11 @@ enum Bound {
     Simulated(SimulatedListener),
 }
 
-/// Listens on `address` with `count` sockets, one per executor; the kernel spreads connections over them. With port 0
-/// all share the port that the first one got.
+/// Listens on `address` with `count` sockets, one per executor. The kernel spreads connections over them. With port 0, all sockets share
+/// the port that the first socket gets.
 ///
-/// Fails with `AddressInUse` if any other process listens there, another broker of the same user included: the first
-/// socket takes the address for itself alone, and only then opens it to its siblings (SO_REUSEPORT).
+/// Fails with `AddressInUse` if another process listens there, even another broker of the same user. The first socket binds the address
+/// exclusively, and only then enables SO_REUSEPORT for the other sockets.
 pub fn bind(address: SocketAddr, count: usize) -> Result<Vec<BoundListener>, NetError> {
     assert!(count > 0, "at least one listener is required");
     let failed = |error| NetError::bind(address, error);
@@ -87,7 +87,7 @@ fn new_socket(address: SocketAddr) -> io::Result<Socket> {
         Type::STREAM,
         Some(Protocol::TCP),
     )?;
-    // Connections of an earlier run that linger in TIME_WAIT do not keep a restart from its port.
+    // Connections of the previous process that linger in TIME_WAIT must not block the port after a restart.
     socket.set_reuse_address(true)?;
     socket.set_nonblocking(true)?;
     Ok(socket)
@@ -105,7 +105,7 @@ impl BoundListener {
         self.address
     }
 
-    /// Makes this the current executor's listener.
+    /// Attaches the listener to the current executor.
     pub fn open(self) -> Listener {
         let listener = match self.socket {
             Bound::Real(socket) => Listening::Real(TcpListener::new(socket)),
@@ -139,8 +139,8 @@ impl Listener {
         self.address
     }
 
-    /// The next connection. Every error is about one connection or a shortage of the system's (`NetError::shortage`), which leaves the
-    /// connection waiting; the listener goes on.
+    /// Accepts the next connection. The listener stays usable after any error. An error either concerns one connection, or is a resource
+    /// shortage (`NetError::shortage`), which leaves the connection in the backlog.
     pub async fn accept(&self) -> Result<Accepted, NetError> {
         let failed = |source| NetError::Accept {
             address: self.address,
@@ -184,7 +184,7 @@ impl Accepted {
 
     pub(super) fn new(socket: TcpStream, tls: Option<Box<TlsSession>>) -> io::Result<Self> {
         let peer = socket.peer_addr()?;
-        // Without it a reply in several segments waits for the client's delayed acknowledgement: 40 ms.
+        // Without TCP_NODELAY, a response of several segments waits 40 ms for the client's delayed ACK.
         socket.set_nodelay(true)?;
         let keepalive = TcpKeepalive::new().with_time(Duration::from_secs(TCP_KEEPALIVE_AFTER_S));
         socket2::SockRef::from(&socket.as_fd()).set_tcp_keepalive(&keepalive)?;
@@ -199,7 +199,7 @@ impl Accepted {
         }
     }
 
-    /// Makes this a connection of the current executor.
+    /// Attaches the connection to the current executor.
     pub fn into_connection(self) -> Connection {
         match self.0 {
             Arrived::Real { socket, peer, tls } => {

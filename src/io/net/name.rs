@@ -5,7 +5,7 @@ use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::sync::LazyLock;
 
-/// The addresses of a host, at least one. Blocks unless `host` is an address itself, which is all that a simulated world has.
+/// Resolves `host` to at least one address. Blocks unless `host` is an IP address. The simulation uses only IP addresses.
 pub fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     let addresses: Vec<_> = (host, port).to_socket_addrs()?.collect();
     if addresses.is_empty() {

@@ -29,7 +29,7 @@ async fn pair() -> (Connection, BlockingStream) {
     )
 }
 
-/// As many bytes as no pair of socket buffers holds, in a pattern that no page or slice boundary repeats.
+/// More bytes than a pair of socket buffers holds. The pattern's period is not aligned with any page or slice boundary.
 fn many_bytes() -> Vec<u8> {
     let pattern: Vec<u8> = (0..65_521u32).map(|i| (i ^ (i >> 7)) as u8).collect();
     pattern.repeat(512)
@@ -53,16 +53,16 @@ fn slices_arrive_whole_and_in_order_however_slowly_the_peer_reads() {
             );
         });
         let (_reader, mut writer) = connection.split();
-        // Sizes from none to a megabyte, and more slices than one call takes.
+        // The slices range from empty to a megabyte, and there are more than one system call accepts.
         let mut parts: Vec<&[u8]> = Vec::new();
         let mut rest = &sent[..];
         for len_bytes in [0, 1, 0, 4095, 1 << 20, 3, 0]
             .into_iter()
             .chain([700; 3000])
         {
-            let (part, behind) = rest.split_at(len_bytes);
+            let (part, after) = rest.split_at(len_bytes);
             parts.push(part);
-            rest = behind;
+            rest = after;
         }
         parts.push(rest);
         parts.push(b"");
@@ -169,7 +169,7 @@ fn both_halves_work_at_the_same_time() {
 }
 
 #[test]
-fn a_writer_waits_for_a_peer_that_does_not_read_while_its_reader_goes_on() {
+fn the_reader_continues_while_the_writer_waits_for_a_peer_that_does_not_read() {
     block_on(async {
         let (connection, mut peer) = pair().await;
         let (mut reader, mut writer) = connection.split();
@@ -192,7 +192,7 @@ fn dropping_both_halves_ends_the_stream_at_the_peer_at_once() {
         let (reader, writer) = connection.split();
         drop(reader);
         drop(writer);
-        // Within the same turn of the executor: nothing is left to a later one.
+        // This blocking read runs in the same event-loop iteration, so the drop must already have shut the socket down.
         assert_eq!(peer.read(&mut [0]).expect("an end"), 0);
     });
 }
@@ -258,11 +258,11 @@ fn an_executor_connects_to_a_listener() {
         let mut buffer = [0; 64];
         assert_eq!(reader.read(&mut buffer).await.expect("bytes"), 5);
         drop(listener);
-        let nobody = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
-        let error = Connection::connect(nobody)
+        let closed_port = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
+        let error = Connection::connect(closed_port)
             .await
             .err()
-            .expect("nobody listens");
+            .expect("no process listens");
         assert!(
             error
                 .to_string()

@@ -32,7 +32,7 @@ impl Connection {
         self.handshake(tls.into(), priority).await
     }
 
-    /// The client's side. With TLS 1.3, a server that refuses this side's certificate fails the first read instead.
+    /// Performs the client's handshake. With TLS 1.3, if the server rejects our certificate, the first read fails instead of this call.
     pub async fn connect_tls(
         &self,
         config: Arc<ClientConfig>,
@@ -49,7 +49,7 @@ impl Connection {
             .await
     }
 
-    /// Waits for the first bytes, without taking them, and tells whether they start a TLS handshake record.
+    /// Waits for the first bytes without consuming them, and returns whether they start a TLS handshake record.
     pub async fn starts_with_tls(&self) -> bool {
         let mut start = [0; 3];
         while self
@@ -104,7 +104,7 @@ impl Connection {
         let _closed = poll_fn(|cx| poll_flush(tls, cx, socket)).await;
         socket.shutdown(std::net::Shutdown::Write);
         let mut scrap = vec![0; 1024];
-        // An honest client sends little more before it reads the alert.
+        // Bound the reads: a well-behaved client sends little more before it reads the alert.
         for _ in 0..16 {
             if !matches!(
                 poll_fn(|cx| socket.poll_read(cx, &mut scrap)).await,

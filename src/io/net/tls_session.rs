@@ -20,17 +20,17 @@ const PLAINTEXT_BYTES_PER_RECORD_MAX: usize = 16 * 1024;
 /// More than the header, nonce and tag of any supported cipher suite.
 const RECORD_OVERHEAD_BYTES: usize = 32;
 
-/// No record carries more plaintext, and no ordinary record is longer.
+/// An upper bound on the plaintext of any record, and on the encrypted size of an ordinary record.
 pub(super) const RECORD_BYTES: usize = PLAINTEXT_BYTES_PER_RECORD_MAX + RECORD_OVERHEAD_BYTES;
 
-/// What the memory budget counts for each connection: four records and the session's state. A handshake buffers at most 64 KiB.
+/// The memory budget for each connection: four records and the session's state. A handshake buffers at most 64 KiB.
 pub const TLS_BYTES_PER_CONNECTION: usize = 80 * 1024;
 
-/// The most ciphertext of one read, and plaintext of one write. Both stay in the core's cache between the kernel and the cipher.
+/// The limits on the ciphertext of one read and on the plaintext of one write. Both fit into the CPU cache between the kernel and the cipher.
 const READ_BYTES_MAX: usize = 256 * 1024;
 const WRITE_BYTES_MAX: usize = 128 * 1024;
 
-/// While the connections of an executor hold this much that their sockets have not taken, each write encrypts only one record.
+/// While the connections of an executor hold this many unsent bytes, each write encrypts only one record.
 const UNSENT_BYTES_PER_EXECUTOR_MAX: usize = 4 * 1024 * 1024;
 
 thread_local! {
@@ -71,7 +71,7 @@ impl TlsSession {
         }
     }
 
-    /// 0 is the end of the stream, with or without a close_notify: frames have lengths, so a truncation is noticed anyway.
+    /// Returns 0 at the end of the stream, with or without a close_notify. Frames carry their length, so a truncation is detected anyway.
     pub fn poll_read(
         &mut self,
         cx: &mut Context<'_>,
@@ -186,7 +186,7 @@ impl TlsSession {
     }
 }
 
-/// Completes when the kernel has all that rustls wants to send.
+/// Completes when the kernel has accepted all bytes that rustls wants to send.
 pub(super) fn poll_flush(
     tls: &mut rustls::Connection,
     cx: &mut Context<'_>,
@@ -207,7 +207,7 @@ pub(super) fn poll_feed(
     as_poll(tls.read_tls(&mut Polled { cx, socket }))
 }
 
-/// A socket as rustls wants it. `WouldBlock` means that the task will be woken.
+/// Adapts a socket to the `Read` and `Write` interface of rustls. `WouldBlock` means that the task will be woken.
 struct Polled<'a, 'waker> {
     cx: &'a mut Context<'waker>,
     socket: &'a Socket,

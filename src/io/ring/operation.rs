@@ -16,7 +16,7 @@ use super::Ring;
 use crate::memory::chunk::Chunk;
 use crate::memory::page_memory::PageMemory;
 
-/// What the kernel uses during an operation. A descriptor is held so that its number cannot name another file by the time of the submission.
+/// The resources that the kernel uses during an operation. Holding the descriptor keeps its number from being reused before the submission.
 #[expect(dead_code, reason = "the fields are only kept alive")]
 pub(super) enum Held {
     /// A poll of the wrong file would do no harm.

@@ -26,7 +26,7 @@ const SHORTAGE_PAUSE: Duration = Duration::from_millis(1);
 /// The user data of entries whose completions are ignored.
 const NO_KEY: u64 = u64::MAX;
 
-/// What a ring uses if the kernel has it. Tests turn each one off.
+/// Optional io_uring features, which a ring uses if the kernel supports them. Tests turn each one off.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Features {
     /// A wait takes its timeout as an argument (5.11). Otherwise each wait submits a timeout operation.
@@ -101,7 +101,7 @@ impl Queues {
     }
 
     /// # Safety
-    /// What the entry refers to must stay valid until `next_completion` has returned its key.
+    /// All memory that the entry refers to must stay valid until `next_completion` has returned its key.
     pub unsafe fn push(&mut self, entry: squeue::Entry, key: usize) {
         self.queued.push_back(entry.user_data(key as u64));
     }

@@ -7,7 +7,7 @@ use super::{DiskFaults, NodeId, Outcome, World};
 
 const DISK_BYTES: u64 = 1 << 30;
 
-/// What a test can do to the disk of its node.
+/// Lets a test manipulate the disk of its node.
 pub struct TestDisk {
     world: Rc<World>,
     node: NodeId,
@@ -31,7 +31,7 @@ impl TestDisk {
     }
 }
 
-/// Runs `test` under a few seeds, each with another order of tasks. Panics if the test does, or if it still waits after ten virtual minutes.
+/// Runs `test` with a few seeds, each of which orders the tasks differently. Panics if the test panics or takes over ten simulated minutes.
 pub fn run_alone(test: impl AsyncFnOnce(TestDisk) + Copy + 'static) {
     for seed in 0..4 {
         let world = Rc::new(World::new(seed, false));

@@ -14,28 +14,28 @@ use rand::seq::SliceRandom;
 
 use super::context::{Here, enter, here, outside, world};
 use super::disks::DiskId;
-use super::node::Life;
+use super::node::ProcessState;
 use super::schedule::Due;
 use super::world::Shared;
 
-/// How long a call waits for its thread, and its caller for the answer.
+/// The usual maximum delay before a call starts, and again before its caller gets the result.
 const WAIT_NS_MAX: u64 = 300_000;
-/// Now and then one is late: the threads are few, and others have longer work.
+/// The share of those delays that are much longer, as when the few blocking threads are busy with other calls.
 const LATE_SHARE: f64 = 0.02;
 const LATE_NS_MAX: u64 = 50_000_000;
 
 /// How long after the end of a hang an operation may complete.
 const HANG_POLL_NS_MAX: u64 = 200_000_000;
 
-/// The share of a call's operations before which others run.
+/// The probability that other work runs before a file operation of a call.
 const INTERRUPTED_SHARE: f64 = 0.1;
-/// Calls that are interrupted at a time; each keeps its stack. At the limit a call runs whole.
+/// The most calls that are interrupted at once, because each keeps its stack. At the limit, a call runs without interruption.
 const INTERRUPTED_CALLS_MAX: usize = 3;
 
-/// How far calls that were under way at a kill may have come.
+/// The limit on the file operations that an in-flight call still performs after its process is killed.
 const OPERATIONS_AFTER_KILL_MAX: u64 = 12;
 
-/// Work that has not begun.
+/// A blocking call that has not started yet.
 pub(super) struct Call {
     pub here: Here,
     work: Box<dyn FnOnce()>,
@@ -46,7 +46,7 @@ struct Answer<T> {
     waker: Option<Waker>,
 }
 
-/// The panic of the work comes back as an error. Dropping the future leaves the work under way.
+/// Returns a panic in `work` as an error. Dropping the future does not cancel the work.
 pub(crate) fn on_blocking_thread<T: 'static>(
     work: impl FnOnce() -> T + 'static,
 ) -> impl Future<Output = Result<T, Box<dyn Any + Send>>> {
@@ -119,7 +119,7 @@ fn wait_ns(rng: &mut rand::rngs::StdRng) -> u64 {
     }
 }
 
-/// The call that runs now takes so much longer. What else happens meanwhile happens after it.
+/// Delays the result of the current blocking call by `duration`. No other work runs during this pause.
 pub(crate) fn pause(duration: Duration) {
     let world = world();
     let mut state = world.state.borrow_mut();
@@ -149,7 +149,7 @@ impl Shared {
         }
     }
 
-    /// Before a file operation of a blocking call: now and then its thread is off the core, and the rest of the world runs meanwhile.
+    /// Runs before each file operation of a blocking call. Sometimes simulates a preempted thread, by running the rest of the world for a while.
     pub(super) fn interrupt_call(self: &Rc<Self>) {
         let mut state = self.state.borrow_mut();
         let may = state.is_in_call && state.interrupted_count < INTERRUPTED_CALLS_MAX;
@@ -172,14 +172,14 @@ impl Shared {
         state.interrupted_count -= 1;
     }
 
-    /// Calls that a killed process had under way: each comes some operations further, or not at all.
-    pub(super) fn finish_calls_of_dead(self: &Rc<Self>, is_meant: impl Fn(Here) -> bool) {
+    /// Runs the in-flight calls of a killed process. Each call performs a random number of further file operations, possibly none.
+    pub(super) fn finish_calls_of_dead(self: &Rc<Self>, is_selected: impl Fn(Here) -> bool) {
         let calls: Vec<Call> = {
             let mut state = self.state.borrow_mut();
             let ids: Vec<u64> = state
                 .calls
                 .iter()
-                .filter(|(_, call)| is_meant(call.here))
+                .filter(|(_, call)| is_selected(call.here))
                 .map(|(id, _)| *id)
                 .collect();
             ids.iter().filter_map(|id| state.calls.remove(id)).collect()
@@ -200,8 +200,8 @@ impl Shared {
     }
 }
 
-/// Runs `work` for all items, in any order. Where the process dies in one of them, some others come some operations further, as
-/// those that run beside it do, and the results are not all.
+/// Runs `work` for all items, in random order. If the process dies during one item, up to `thread_count - 1` other items perform a few more
+/// file operations, as parallel threads would. Some results are then missing.
 pub(crate) fn run_parallel<T, R>(
     mut items: Vec<T>,
     thread_count: usize,
@@ -213,7 +213,7 @@ pub(crate) fn run_parallel<T, R>(
     let mut results = Vec::with_capacity(items.len());
     let mut after_death = None;
     for item in items {
-        let is_dying = world.state.borrow().node(here.node).life == Life::Dying;
+        let is_dying = world.state.borrow().node(here.node).process == ProcessState::Dying;
         if !is_dying {
             results.push(work(item));
             continue;

@@ -7,12 +7,12 @@ use super::node::NodeId;
 use super::world::Shared;
 use crate::test_hooks::planted::Planted;
 
-/// Where code runs: on a node, in one of its lives (a start begins a new one).
+/// Identifies where code runs: the node, the incarnation of its process, and the executor. Each process start is a new incarnation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Here {
     pub node: NodeId,
-    pub life: u32,
-    /// `None` in a blocking call, and in a start.
+    pub incarnation: u32,
+    /// `None` in a blocking call and during the node's startup.
     pub executor: Option<u32>,
 }
 
@@ -22,17 +22,17 @@ thread_local! {
     static HERE: Cell<Option<Here>> = const { Cell::new(None) };
 }
 
-/// Nothing outside a simulation.
+/// Returns `None` outside a simulation.
 pub(crate) fn here() -> Option<Here> {
     HERE.get()
 }
 
-/// What is planted in the world of the code that runs.
+/// Returns the deliberate bug that is enabled in the current world, if any.
 pub(crate) fn planted_here() -> Option<Planted> {
     here().and(PLANTED.get())
 }
 
-/// How often the machine of the code that runs has started anew.
+/// Returns how often the current node's machine has rebooted.
 pub(crate) fn boot_count() -> Option<u32> {
     let node = here()?.node;
     Some(world().state.borrow().node(node).boot_count)
@@ -42,14 +42,14 @@ pub(super) fn plant(planted: Option<Planted>) {
     PLANTED.set(planted);
 }
 
-/// The world of this thread. Panics where there is none: whoever asks was inside one.
+/// Returns this thread's world. Panics if there is none, because only simulated objects call this.
 pub(super) fn world() -> Rc<Shared> {
     WORLD
         .with_borrow(Clone::clone)
         .expect("what a simulation made is used inside it")
 }
 
-/// Nothing once the world is gone: what outlives it is dropped in peace.
+/// Returns `None` after the world is dropped, so that objects that outlive the world can be dropped without a panic.
 pub(super) fn world_if_any() -> Option<Rc<Shared>> {
     WORLD
         .try_with(|world| world.borrow().clone())
@@ -61,13 +61,13 @@ pub(super) fn set_world(world: Option<Rc<Shared>>) {
     WORLD.set(world);
 }
 
-/// Runs `work` as code of `here`.
+/// Runs `work` in the context `here`.
 pub(super) fn enter<T>(here: Here, work: impl FnOnce() -> T) -> T {
     let _back = Back(HERE.replace(Some(here)));
     work()
 }
 
-/// Runs `work` as code of no node.
+/// Runs `work` outside the context of any node.
 pub(super) fn outside(work: impl FnOnce()) {
     let _back = Back(HERE.take());
     work();

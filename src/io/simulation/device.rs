@@ -22,7 +22,7 @@ use super::world::{Shared, State};
 
 const REQUEST_NS_MIN: u64 = 10_000;
 const REQUEST_NS_MAX: u64 = 400_000;
-/// A flush takes longer.
+/// The maximum latency of a sync, which is slower than other requests.
 const SYNC_NS_MAX: u64 = 4_000_000;
 
 enum Request {
@@ -40,7 +40,7 @@ enum Request {
     Allocate {
         size_bytes: u64,
     },
-    /// Of the changes that had happened when it was asked for.
+    /// Syncs the changes that had completed when the request was submitted.
     Sync {
         mark: ChangeMark,
     },
@@ -71,7 +71,7 @@ impl Request {
     }
 }
 
-/// What a request answers: how much was done, or what was read.
+/// The result of a request: a byte count, or the bytes that were read.
 enum Done {
     Bytes(usize),
     Read(Vec<u8>),
@@ -79,7 +79,7 @@ enum Done {
 
 type Answer = Rc<RefCell<(Option<io::Result<Done>>, Option<Waker>)>>;
 
-/// A request under way.
+/// A request in flight.
 pub(super) struct DeviceCall {
     here: Here,
     disk: DiskId,
@@ -89,7 +89,7 @@ pub(super) struct DeviceCall {
     answer: Answer,
 }
 
-/// A file of an executor.
+/// A simulated file that an executor has opened for asynchronous I/O.
 #[derive(Debug)]
 pub(crate) struct DeviceFile {
     file: SimulatedFile,
@@ -120,7 +120,7 @@ impl DeviceFile {
         disk.capacity_bytes().saturating_sub(disk.used_bytes())
     }
 
-    /// How many bytes were written.
+    /// Returns the number of bytes written.
     pub async fn write(&self, position: u64, bytes: &[u8]) -> io::Result<usize> {
         let bytes = Arc::from(bytes);
         match self.ask(Request::Write { position, bytes }).await? {
@@ -179,7 +179,7 @@ impl DeviceFile {
                      durable"
                 ));
             }
-            // Like the kernel, a request keeps its file.
+            // As in the kernel, a request in flight keeps its file open.
             let disk = self.file.disk();
             state.node_mut(self.here.node).disks[disk].note_opened(self.inode);
             let longest_ns = match request {
@@ -271,13 +271,13 @@ impl Shared {
         }
     }
 
-    /// What the rings of a killed process had handed to the device.
-    pub(super) fn finish_device_calls_of_dead(&self, is_meant: impl Fn(Here) -> bool) {
+    /// Completes the requests that a killed process had already submitted to the device.
+    pub(super) fn finish_device_calls_of_dead(&self, is_selected: impl Fn(Here) -> bool) {
         let state = &mut *self.state.borrow_mut();
         let ids: Vec<u64> = state
             .device_calls
             .iter()
-            .filter(|(_, call)| is_meant(call.here))
+            .filter(|(_, call)| is_selected(call.here))
             .map(|(id, _)| *id)
             .collect();
         for id in ids {
@@ -303,7 +303,7 @@ impl DeviceCall {
         let half = match fate {
             Fate::Happens => return self.happen(state),
             Fate::FailsAfter(error) => return self.happen(state).and(Err(error)),
-            // A sync that fails leaves the bytes in the device: O_DIRECT has no page that the kernel could forget.
+            // After a failed sync the bytes stay in the device: with O_DIRECT, the kernel has no dirty page that it could discard.
             Fate::Fails(error) => return Err(error),
             Fate::FailsHalf(error) => Some(error),
             Fate::Short => None,
@@ -365,12 +365,12 @@ impl DeviceCall {
         }
     }
 
-    /// The process is dead: the device does what it got, or never got it.
+    /// Applies a request of a dead process fully, partly or not at all.
     fn happen_or_not(&self, state: &mut State) {
         match state.rng.random_range(0..3) {
             0 => {}
             1 => {
-                // Nobody hears of its end.
+                // The process is dead, so no task receives the result.
                 let _unheard = self.happen(state);
             }
             _ => {

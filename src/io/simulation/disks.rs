@@ -64,7 +64,7 @@ impl IndexMut<DiskId> for Disks {
 #[derive(Clone, Debug)]
 pub struct DiskSnapshot(Disk);
 
-/// What a test can do to one disk of a node.
+/// Lets a test manipulate one disk of a node.
 #[derive(Clone, Copy)]
 pub struct OneDisk<'a> {
     world: &'a World,

@@ -2,40 +2,40 @@
 
 use std::time::Duration;
 
-/// Of a node's disk; shares of its operations, from 0 to 1.
+/// The fault rates of a node's disk. Each rate is a share of the disk's operations, from 0 to 1.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct DiskFaults {
-    /// EIO, without effect or with part of it.
+    /// Operations that fail with EIO. Such an operation may still take effect, partly or fully.
     pub fails: f64,
-    /// The same, of syncs alone.
+    /// Like `fails`, but only for syncs.
     pub sync_fails: f64,
-    /// The same, of the changes whose description has these words, as in `World::kill_in`.
+    /// Like `fails`, but only for changes whose description contains this text, as in `World::kill_in`.
     pub fails_in: Option<(&'static str, f64)>,
-    /// A write that no space is found for although there is some (ENOSPC).
+    /// Operations that need space and fail with ENOSPC, although the disk has room.
     pub no_space: f64,
-    /// Less is written or read than was asked for.
+    /// Reads and writes that transfer fewer bytes than requested.
     pub short: f64,
-    /// It answers after `stall` instead of at once.
+    /// Operations that are delayed by `stall`.
     pub stalls: f64,
     pub stall: Duration,
     /// No asynchronous request and no blocking call completes while this is set.
     pub hangs: bool,
     /// The share of asynchronous writes to segment files that take up to `stall` longer, while the journal stays fast.
     pub segment_write_stalls: f64,
-    /// A file that is opened finds no descriptor (EMFILE).
+    /// Opens that fail because no file descriptor is left (EMFILE).
     pub no_descriptor: f64,
-    /// The same, of every file whose path contains these words.
+    /// Opening a file whose path contains this text always fails with EMFILE.
     pub no_descriptor_in: Option<&'static str>,
 }
 
-/// Of the network between all nodes.
+/// The fault rates of the network between all nodes.
 #[derive(Clone, Copy, Debug)]
 pub struct NetworkFaults {
     pub delay_max: Duration,
-    /// The share of pieces that arrive late, by `late` (a packet that was lost and sent again).
+    /// The share of packets that arrive up to `late` later, as if they were lost and retransmitted.
     pub late_share: f64,
     pub late: Duration,
-    /// The share of pieces whose connection is reset instead.
+    /// The share of packets that reset their connection instead of arriving.
     pub reset: f64,
 }
 

@@ -11,11 +11,11 @@ use rand::RngExt;
 use super::context::{Here, here, world, world_if_any};
 use super::disk::{Disk, Inode, Stat};
 use super::disks::DiskId;
-use super::node::{Life, Node};
+use super::node::{ProcessState, Node};
 use super::world::State;
 use crate::clock::Clock;
 
-/// What an operation does, as far as faults look at it.
+/// The kind of a file operation, which decides the faults that can affect it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Operation {
     Look,
@@ -34,7 +34,7 @@ pub(super) enum Operation {
 }
 
 impl Operation {
-    /// Whether it may need a block more.
+    /// Whether the operation may need more disk space.
     fn grows(self) -> bool {
         matches!(self, Self::Create | Self::Write | Self::Allocate)
     }
@@ -44,7 +44,7 @@ impl Operation {
     }
 }
 
-/// How a trace and `kill_in` name an operation.
+/// Builds the description of an operation, which the trace shows and `kill_in` matches.
 fn describe(operation: Operation, what: &dyn fmt::Display) -> String {
     format!("{operation:?} of {what}")
 }
@@ -53,21 +53,21 @@ fn os_error(number: i32) -> io::Error {
     io::Error::from_raw_os_error(number)
 }
 
-/// What a process that is being killed gets for everything that it still tries.
+/// The error for every operation that a killed process still attempts.
 fn dead() -> io::Error {
     io::Error::other("the process was killed")
 }
 
-/// What becomes of an operation.
+/// The simulated outcome of an operation.
 pub(super) enum Fate {
     Happens,
-    /// With an error, and without any effect.
+    /// The operation returns an error and has no effect.
     Fails(io::Error),
-    /// With an error, and with a part of its effect.
+    /// The operation returns an error and takes effect partly.
     FailsHalf(io::Error),
-    /// With an error, and with its effect.
+    /// The operation returns an error but takes effect fully.
     FailsAfter(io::Error),
-    /// Less of it than was asked for, without an error.
+    /// The operation transfers fewer bytes than requested, without an error.
     Short,
 }
 
@@ -79,7 +79,7 @@ impl State {
         }
     }
 
-    /// Decides what becomes of one operation.
+    /// Decides the outcome of one operation.
     pub(super) fn fate(
         &mut self,
         here: Here,
@@ -87,34 +87,34 @@ impl State {
         operation: Operation,
         what: &dyn fmt::Display,
     ) -> Fate {
-        self.count_turn_step();
+        self.count_io_call();
         self.note_use(here, disk);
         let number = self.node(here.node).disk_operations;
         self.trace.note((here.node.0, number, operation as u8));
         let rng = &mut self.rng;
         let node = &mut self.nodes[here.node.index()];
-        if node.lives != here.life {
+        if node.incarnation != here.incarnation {
             return Fate::Fails(dead());
         }
-        match node.life {
-            Life::Off => return Fate::Fails(dead()),
-            Life::Running => {}
-            Life::Dying => match node.operations_left {
+        match node.process {
+            ProcessState::Off => return Fate::Fails(dead()),
+            ProcessState::Running => {}
+            ProcessState::Dying => match node.operations_left {
                 Some(left) if left > 0 => node.operations_left = Some(left - 1),
                 _ => return Fate::Fails(dead()),
             },
         }
         node.disk_operations += 1;
         let is_struck = |node: &Node| {
-            let is_meant =
+            let is_selected =
                 |word: &str| operation.changes() && describe(operation, what).contains(word);
-            node.life == Life::Running
+            node.process == ProcessState::Running
                 && node.killed_at.is_some_and(|at| number >= at)
-                && node.killed_at_word.is_none_or(is_meant)
+                && node.killed_at_word.is_none_or(is_selected)
         };
         if is_struck(node) {
             node.killed_at = None;
-            node.life = Life::Dying;
+            node.process = ProcessState::Dying;
             node.operations_left = Some(0);
             node.killed_in = Some(describe(operation, what));
             return match rng.random_range(0..3) {
@@ -185,7 +185,7 @@ fn locate(path: &Path) -> (Here, DiskId) {
     )
 }
 
-/// One operation on a path of the current node. `effect` may be half done where it is a write.
+/// Performs one operation on a path of the current node. If the operation is a write, `effect` may be applied only partly.
 fn perform<T>(
     operation: Operation,
     path: &Path,
@@ -227,7 +227,7 @@ pub(crate) fn clock() -> Option<Clock> {
     Some(world().state.borrow().node(here.node).clock.clone())
 }
 
-/// Draws from the world's seed, for identities and the keys of maps.
+/// Returns a number from the world's seeded generator, for ids and hash map seeds.
 pub(crate) fn random_u64() -> u64 {
     world().state.borrow_mut().rng.random()
 }
@@ -247,7 +247,7 @@ pub(crate) fn stat(path: &Path) -> io::Result<Stat> {
     })
 }
 
-/// The names in a directory, in an order that is the seed's.
+/// Lists a directory, in an order that depends on the seed.
 pub(crate) fn list(path: &Path) -> io::Result<Vec<OsString>> {
     use rand::seq::SliceRandom;
     let mut names = perform(Operation::Open, path, |disk, _| disk.list(path))?;
@@ -261,7 +261,7 @@ pub(crate) fn create_dir(path: &Path) -> io::Result<()> {
     })
 }
 
-/// With those that are missing above it, one operation each.
+/// Creates a directory and its missing ancestors, with one operation for each.
 pub(crate) fn create_dir_all(path: &Path) -> io::Result<()> {
     if stat(path).is_ok_and(|it| it.is_directory) {
         return Ok(());
@@ -272,7 +272,7 @@ pub(crate) fn create_dir_all(path: &Path) -> io::Result<()> {
     create_dir(path)
 }
 
-/// With all that is in it, one operation each.
+/// Removes a directory and its contents, with one operation for each entry.
 pub(crate) fn remove_dir_all(path: &Path) -> io::Result<()> {
     for name in list(path)? {
         let path = path.join(name);
@@ -284,7 +284,7 @@ pub(crate) fn remove_dir_all(path: &Path) -> io::Result<()> {
     remove_dir(path)
 }
 
-/// The whole of a file.
+/// Reads a whole file.
 pub(crate) fn read(path: &Path) -> io::Result<Vec<u8>> {
     let file = SimulatedOpen::default().open(path)?;
     let size_bytes = file.stat()?.size_bytes;
@@ -327,7 +327,7 @@ pub(crate) fn hard_link(from: &Path, to: &Path) -> io::Result<()> {
     })
 }
 
-/// How a file is to be opened.
+/// The options for opening a simulated file.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct SimulatedOpen {
     pub write: bool,
@@ -549,7 +549,7 @@ fn close(here: Here, disk: DiskId, inode: Inode) {
         && let Ok(mut state) = world.state.try_borrow_mut()
     {
         let node = state.node_mut(here.node);
-        if node.lives == here.life && node.life != Life::Off {
+        if node.incarnation == here.incarnation && node.process != ProcessState::Off {
             node.disks[disk].note_closed(inode);
         }
     }

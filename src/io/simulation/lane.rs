@@ -13,16 +13,16 @@ struct Queue<T> {
     receiver: Option<Waker>,
 }
 
-/// Both ends; a clone is the same lane.
-pub(crate) struct SimulatedLane<T>(Arc<Mutex<Queue<T>>>);
+/// Serves as both ends of the queue. Clones share the queue.
+pub(crate) struct SimulatedQueue<T>(Arc<Mutex<Queue<T>>>);
 
-impl<T> Clone for SimulatedLane<T> {
+impl<T> Clone for SimulatedQueue<T> {
     fn clone(&self) -> Self {
         Self(Arc::clone(&self.0))
     }
 }
 
-impl<T> SimulatedLane<T> {
+impl<T> SimulatedQueue<T> {
     pub fn new(capacity: usize) -> Self {
         Self(Arc::new(Mutex::new(Queue {
             items: VecDeque::new(),
@@ -31,9 +31,9 @@ impl<T> SimulatedLane<T> {
         })))
     }
 
-    /// The item comes back where the lane is full.
+    /// Returns the item as the error if the queue is full.
     pub fn try_send(&self, item: T) -> Result<(), T> {
-        world().state.borrow_mut().count_turn_step();
+        world().state.borrow_mut().count_io_call();
         let receiver = {
             let mut queue = self.queue();
             if queue.items.len() >= queue.capacity {
@@ -48,7 +48,7 @@ impl<T> SimulatedLane<T> {
         Ok(())
     }
 
-    /// The next item. Both ends are of one process: neither outlives the other.
+    /// Waits for the next item. The queue never closes, because both ends belong to one process and end with it.
     pub async fn recv(&self) -> T {
         poll_fn(|cx| {
             let mut queue = self.queue();

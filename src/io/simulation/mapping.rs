@@ -36,7 +36,7 @@ impl SimulatedMapping {
             .random_bool(WRITTEN_BACK_SHARE)
     }
 
-    /// It takes time, and never completes on a hung disk.
+    /// Takes simulated time, and never completes on a hung disk.
     pub async fn touch(&self) -> io::Result<()> {
         let (here, disk) = (here().expect("files are used by a node"), self.0.disk());
         crate::blocking::run(move || world().state.borrow_mut().note_use(here, disk)).await;

@@ -42,7 +42,7 @@ pub(crate) use files::{
     SimulatedFile, SimulatedOpen, clock, create_dir, create_dir_all, hard_link, list, random_u64,
     read, remove_dir, remove_dir_all, remove_file, rename, space, stat,
 };
-pub(crate) use lane::SimulatedLane;
+pub(crate) use lane::SimulatedQueue;
 pub(crate) use mapping::SimulatedMapping;
 pub(crate) use network::{SimulatedAccepted, SimulatedListener, bind, connect};
 pub(crate) use schedule::{Spawned, sleep, spawn_executor, tick_event, yields_here};

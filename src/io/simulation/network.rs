@@ -22,15 +22,15 @@ use super::schedule::Due;
 use super::socket::SimulatedStream;
 use super::world::{Shared, State};
 
-/// After so long a piece on a cut way is tried again.
+/// The pause before a packet is retransmitted over a link that is down.
 const RETRY: Duration = Duration::from_millis(100);
 
 pub(super) type ConnectionId = u64;
 
-/// What travels.
-pub(super) enum Piece {
+/// A packet in flight.
+pub(super) enum Packet {
     Bytes(Vec<u8>),
-    /// Nothing more will come.
+    /// The end of the stream (FIN).
     End,
     Reset,
 }
@@ -38,16 +38,16 @@ pub(super) enum Piece {
 /// One end of a connection.
 pub(super) struct End {
     pub here: Here,
-    /// Its process has a handle of it.
+    /// Whether the owning process still has this end open.
     pub is_open: bool,
-    /// On their way to it.
-    under_way: VecDeque<Piece>,
-    pub under_way_bytes: usize,
+    /// The packets in flight to this end.
+    in_flight: VecDeque<Packet>,
+    pub in_flight_bytes: usize,
     last_due_ns: u64,
     pub arrived: VecDeque<u8>,
     pub has_ended: bool,
     pub is_reset: bool,
-    /// It sends nothing any more.
+    /// Whether this end has shut down its write side.
     pub is_finished: bool,
     pub low_water_bytes: usize,
     pub reader: Option<Waker>,
@@ -59,8 +59,8 @@ impl End {
         Self {
             here,
             is_open: true,
-            under_way: VecDeque::new(),
-            under_way_bytes: 0,
+            in_flight: VecDeque::new(),
+            in_flight_bytes: 0,
             last_due_ns: 0,
             arrived: VecDeque::new(),
             has_ended: false,
@@ -95,8 +95,8 @@ pub(super) struct Network {
     pub connections: BTreeMap<ConnectionId, Connection>,
     next: u64,
     faults: NetworkFaults,
-    /// From, to.
-    cut: BTreeSet<(NodeId, NodeId)>,
+    /// The links that are down, as (sender, receiver).
+    down_links: BTreeSet<(NodeId, NodeId)>,
 }
 
 impl Network {
@@ -106,8 +106,8 @@ impl Network {
 
     pub fn set_link(&mut self, from: NodeId, to: NodeId, is_up: bool) {
         match is_up {
-            true => self.cut.remove(&(from, to)),
-            false => self.cut.insert((from, to)),
+            true => self.down_links.remove(&(from, to)),
+            false => self.down_links.insert((from, to)),
         };
     }
 
@@ -118,23 +118,23 @@ impl Network {
 }
 
 impl State {
-    /// Sends a piece from the end `from` of a connection.
-    pub(super) fn send(&mut self, connection: ConnectionId, from: usize, piece: Piece) {
+    /// Sends a packet from the end `from` of a connection.
+    pub(super) fn send(&mut self, connection: ConnectionId, from: usize, packet: Packet) {
         let faults = self.network.faults;
         let delay_ns = |it: Duration| u64::try_from(it.as_nanos()).expect("a short delay").max(1);
         let mut after_ns = self.rng.random_range(0..delay_ns(faults.delay_max));
         if self.rng.random_bool(faults.late_share) {
             after_ns += self.rng.random_range(0..delay_ns(faults.late));
         }
-        let piece = match piece {
-            Piece::Bytes(_) if self.rng.random_bool(faults.reset) => {
+        let packet = match packet {
+            Packet::Bytes(_) if self.rng.random_bool(faults.reset) => {
                 self.trace.tell(
                     self.now_ns,
                     format_args!("connection {connection} is reset"),
                 );
-                Piece::Reset
+                Packet::Reset
             }
-            piece => piece,
+            packet => packet,
         };
         let Some(it) = self.network.connections.get_mut(&connection) else {
             return;
@@ -142,10 +142,10 @@ impl State {
         let to = &mut it.ends[1 - from];
         to.last_due_ns = to.last_due_ns.max(self.now_ns + after_ns);
         let due_ns = to.last_due_ns;
-        if let Piece::Bytes(bytes) = &piece {
-            to.under_way_bytes += bytes.len();
+        if let Packet::Bytes(bytes) = &packet {
+            to.in_flight_bytes += bytes.len();
         }
-        to.under_way.push_back(piece);
+        to.in_flight.push_back(packet);
         self.schedule.at(due_ns, arrival(connection, 1 - from));
     }
 }
@@ -157,7 +157,7 @@ fn arrival(connection: ConnectionId, at: usize) -> Due {
 }
 
 impl Shared {
-    /// The oldest piece that is under way to an end.
+    /// Delivers the oldest packet that is in flight to the end `at`.
     fn arrive(&self, connection: ConnectionId, at: usize) {
         let mut wakers = Vec::new();
         {
@@ -166,33 +166,33 @@ impl Shared {
                 return;
             };
             let (from, to) = (it.ends[1 - at].here.node, it.ends[at].here.node);
-            if state.network.cut.contains(&(from, to)) {
+            if state.network.down_links.contains(&(from, to)) {
                 let retry_ns = state.now_ns + RETRY.as_nanos() as u64;
                 state.schedule.at(retry_ns, arrival(connection, at));
                 return;
             }
             let end = &mut it.ends[at];
-            let Some(piece) = end.under_way.pop_front() else {
+            let Some(packet) = end.in_flight.pop_front() else {
                 return;
             };
             let mut is_refused = false;
-            match piece {
-                Piece::Bytes(bytes) => {
-                    end.under_way_bytes -= bytes.len();
+            match packet {
+                Packet::Bytes(bytes) => {
+                    end.in_flight_bytes -= bytes.len();
                     match end.is_open && !end.is_reset {
                         true => end.arrived.extend(bytes),
                         false => is_refused = true,
                     }
                 }
-                Piece::End => end.has_ended = true,
-                Piece::Reset => {
+                Packet::End => end.has_ended = true,
+                Packet::Reset => {
                     end.is_reset = true;
                     wakers.extend(end.writer.take());
                 }
             }
             wakers.extend(end.wake_reader_if_due());
             if is_refused && !it.ends[1 - at].is_reset {
-                state.send(connection, at, Piece::Reset);
+                state.send(connection, at, Packet::Reset);
             }
             state.network.forget_if_over(connection);
         }
@@ -201,29 +201,29 @@ impl Shared {
         }
     }
 
-    /// Of a process that has ended.
-    pub(super) fn close_sockets(&self, node: NodeId, life: u32) {
+    /// Closes the listeners and connections of a process that has exited.
+    pub(super) fn close_sockets(&self, node: NodeId, incarnation: u32) {
         let state = &mut *self.state.borrow_mut();
-        let is_meant = |here: Here| here.node == node && here.life == life;
-        state.network.listeners.retain(|_, it| !is_meant(it.here));
+        let is_selected = |here: Here| here.node == node && here.incarnation == incarnation;
+        state.network.listeners.retain(|_, it| !is_selected(it.here));
         let ends: Vec<(ConnectionId, usize)> = state
             .network
             .connections
             .iter()
             .flat_map(|(id, it)| [(*id, 0, &it.ends[0]), (*id, 1, &it.ends[1])])
-            .filter(|(_, _, end)| is_meant(end.here) && end.is_open)
+            .filter(|(_, _, end)| is_selected(end.here) && end.is_open)
             .map(|(id, at, _)| (id, at))
             .collect();
         for (id, at) in ends {
             let connection = state.network.connections.get_mut(&id);
             let end = &mut connection.expect("it was listed").ends[at];
             end.is_open = false;
-            // The kernel resets where something had not been read (RFC 2525, 2.17), and more may have reached it than has arrived here.
-            let piece = match state.rng.random_bool(0.5) || !end.arrived.is_empty() {
-                true => Piece::Reset,
-                false => Piece::End,
+            // The kernel sends a reset if bytes were unread (RFC 2525, 2.17). It may hold more than `arrived`, so also reset at random.
+            let packet = match state.rng.random_bool(0.5) || !end.arrived.is_empty() {
+                true => Packet::Reset,
+                false => Packet::End,
             };
-            state.send(id, at, piece);
+            state.send(id, at, packet);
         }
     }
 
@@ -253,7 +253,7 @@ impl Network {
         let is_over = self.connections.get(&connection).is_some_and(|it| {
             it.ends
                 .iter()
-                .all(|end| !end.is_open && end.under_way.is_empty())
+                .all(|end| !end.is_open && end.in_flight.is_empty())
         });
         if is_over {
             self.connections.remove(&connection);
@@ -292,7 +292,7 @@ impl SimulatedAccepted {
     }
 }
 
-/// So many listeners at one address of the current node; with port 0 at a free one.
+/// Binds `count` listeners to one address of the current node. Port 0 selects a free port.
 pub(crate) fn bind(
     address: SocketAddr,
     count: usize,
@@ -367,7 +367,7 @@ impl Drop for SimulatedListener {
     }
 }
 
-/// Connects to a listener of any node. It takes a moment, and fails where nobody listens.
+/// Connects to a listener on any node, after a simulated delay. Fails if no process listens at `peer`.
 pub(crate) async fn connect(peer: SocketAddr) -> io::Result<SimulatedStream> {
     let until_ns = {
         let world = world();
@@ -392,7 +392,7 @@ pub(crate) async fn connect(peer: SocketAddr) -> io::Result<SimulatedStream> {
         }
         let id = ids[state.rng.random_range(0..ids.len())];
         let there = state.network.listeners[&id].here;
-        if state.network.cut.contains(&(here.node, there.node)) {
+        if state.network.down_links.contains(&(here.node, there.node)) {
             return Err(os_error(libc::ETIMEDOUT));
         }
         let node = state.node_mut(here.node);

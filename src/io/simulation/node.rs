@@ -10,7 +10,7 @@ use super::faults::DiskFaults;
 use crate::clock::Clock;
 use corelog_base::model::TimestampMs;
 
-/// By the order in which they were added.
+/// Nodes are numbered in the order in which they were added.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeId(pub u16);
 
@@ -25,13 +25,13 @@ impl NodeId {
     }
 }
 
-/// Whether the process of a node runs.
+/// The state of a node's process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Life {
-    /// There is none.
+pub(super) enum ProcessState {
+    /// The node has no process.
     Off,
     Running,
-    /// Killed in the middle of something: no effect of what it still does is seen by anybody.
+    /// The process was killed in the middle of an operation. Its code may still run, but no other node or client sees the effects.
     Dying,
 }
 
@@ -41,27 +41,27 @@ pub(super) struct Node {
     /// These replace `faults`.
     pub faults_by_disk: BTreeMap<DiskId, DiskFaults>,
     pub clock: Clock,
-    /// Parts in a million by which its clock is fast.
+    /// How much too fast the node's clock runs, in parts per million.
     pub drift_ppm: i64,
-    /// What its clock has yet to show, in millionths of a nanosecond: without them many short steps would leave it behind.
+    /// The rounding remainder of the drift, in millionths of a nanosecond. Without it, many short steps would make the clock lag.
     clock_rest: u128,
-    pub life: Life,
-    /// How many lives there were.
-    pub lives: u32,
-    /// How often the machine has started anew.
+    pub process: ProcessState,
+    /// The number of processes that have started on this node, which is also the current incarnation.
+    pub incarnation: u32,
+    /// How often the machine has rebooted.
     pub boot_count: u32,
-    /// Operations of the disk since the node was added.
+    /// The number of disk operations since the node was added.
     pub disk_operations: u64,
-    /// The operation in which the process is killed.
+    /// The number of the disk operation during which the process will be killed.
     pub killed_at: Option<u64>,
-    /// And only in a change whose description has this word in it.
+    /// If set, the kill waits for the first change from `killed_at` on whose description contains this text.
     pub killed_at_word: Option<&'static str>,
-    /// What calls that were under way at a kill may still do.
+    /// How many more disk operations the in-flight calls of a killed process may perform.
     pub operations_left: Option<u64>,
-    /// Files whose sync has failed in this life: nobody may rely on another one.
+    /// Files whose sync has failed in this incarnation. The process must not rely on a later sync of these files.
     pub failed_syncs: BTreeSet<(DiskId, Inode)>,
     pub next_port: u16,
-    /// The name of the operation that a kill struck, for the trace.
+    /// The description of the operation during which the process was killed, for the trace.
     pub killed_in: Option<String>,
 }
 
@@ -74,8 +74,8 @@ impl Node {
             clock: Clock::manual(wall),
             drift_ppm: 0,
             clock_rest: 0,
-            life: Life::Off,
-            lives: 0,
+            process: ProcessState::Off,
+            incarnation: 0,
             boot_count: 0,
             disk_operations: 0,
             killed_at: None,
@@ -91,7 +91,7 @@ impl Node {
         *self.faults_by_disk.get(&disk).unwrap_or(&self.faults)
     }
 
-    /// Its clock goes on while so much of the world's time passes.
+    /// Advances the node's clock by `world_ns` of world time, adjusted for its drift.
     pub fn let_pass(&mut self, world_ns: u64) {
         if self.drift_ppm == 0 {
             return self.clock.advance(Duration::from_nanos(world_ns));
@@ -104,7 +104,7 @@ impl Node {
         self.clock.advance(Duration::from_nanos(own_ns));
     }
 
-    /// The world's nanoseconds in which so many of its own pass.
+    /// Converts a duration on the node's clock into world time.
     pub fn world_ns(&self, own_ns: u64) -> u64 {
         let rate = 1_000_000 + i128::from(self.drift_ppm);
         let ns = i128::from(own_ns) * 1_000_000 / rate.max(1);

@@ -11,7 +11,7 @@ impl<'a> Files<'a> {
         Self(disks)
     }
 
-    /// In the order of their names; none where there is no such directory.
+    /// Lists a directory, sorted by name. A missing directory gives an empty list.
     pub fn list(&self, directory: &Path) -> Vec<PathBuf> {
         self.0
             .of(directory)
@@ -33,7 +33,7 @@ impl<'a> Files<'a> {
         self.read(path, 0, self.size_bytes(path)? as usize)
     }
 
-    /// `None` unless the file has all of it.
+    /// Returns `None` unless the file contains the whole range.
     pub fn read(&self, path: &Path, position: u64, size_bytes: usize) -> Option<Vec<u8>> {
         let disk = self.0.of(path);
         let file = disk
@@ -44,7 +44,7 @@ impl<'a> Files<'a> {
         disk.read(file, position, &mut bytes).ok().map(|_| bytes)
     }
 
-    /// For good, and a directory with all that is in it. Does nothing where there is no such name.
+    /// Durably removes a file, or a directory with its contents. Does nothing if the path does not exist.
     pub fn remove(&mut self, path: &Path) {
         let Ok(found) = self.0.of(path).find(path) else {
             return;
@@ -81,7 +81,7 @@ impl<'a> Files<'a> {
         disk.sync_directory(parent.expect("the parent exists"));
     }
 
-    /// For good. Panics unless the file has that byte.
+    /// Durably flips one bit of the byte at `position`. Panics unless the file has that byte.
     pub fn flip_bit(&mut self, path: &Path, position: u64) {
         let byte = self.read(path, position, 1).expect("it is there")[0] ^ 1;
         self.overwrite(path, position, &[byte]);

@@ -14,15 +14,15 @@ use rand::RngExt;
 use rustc_hash::FxHashMap;
 
 use super::context::{self, Here, enter, here, world};
-use super::node::Life;
+use super::node::ProcessState;
 use super::world::Shared;
 use crate::sync::event::Event;
 use corelog_base::model::limits::TICK_MS;
 
-/// The longest that one turn of a task takes of the world's time.
-const TURN_NS_MAX: u64 = 10_000;
+/// The most simulated time that one poll of a task takes.
+const POLL_NS_MAX: u64 = 10_000;
 
-/// How often a task that asks whether it should give way does.
+/// The probability that `yield_if_needed` yields.
 const YIELDS: f64 = 0.2;
 
 pub(super) type TaskId = u64;
@@ -64,7 +64,7 @@ impl Wake for TaskWaker {
 }
 
 struct Slot {
-    /// Nothing while it is being polled.
+    /// `None` while the task is being polled.
     future: Option<AnyFuture>,
     here: Here,
     waker: Arc<TaskWaker>,
@@ -76,10 +76,10 @@ struct Executor {
     tick_is_due: bool,
 }
 
-/// Something that the world does.
+/// A callback that the world runs at a scheduled time.
 type Happening = Box<dyn FnOnce(&Rc<Shared>)>;
 
-/// What happens at a moment of the world's time.
+/// An event that is scheduled for a point in simulated time.
 pub(super) enum Due {
     Wake(Waker),
     Run(Happening),
@@ -144,12 +144,12 @@ impl Schedule {
         self.due.first_key_value().map(|((ns, _), _)| *ns)
     }
 
-    /// The tasks of a node's life, or of one executor of it, with which their futures are to be dropped.
-    fn take_tasks(&mut self, is_meant: impl Fn(Here) -> bool) -> Vec<(Here, Option<AnyFuture>)> {
+    /// Removes the tasks whose context matches `is_selected`. Returns each future with the context in which the caller must drop it.
+    fn take_tasks(&mut self, is_selected: impl Fn(Here) -> bool) -> Vec<(Here, Option<AnyFuture>)> {
         let mut ids: Vec<TaskId> = self
             .tasks
             .iter()
-            .filter(|(_, slot)| is_meant(slot.here))
+            .filter(|(_, slot)| is_selected(slot.here))
             .map(|(id, _)| *id)
             .collect();
         ids.sort_unstable();
@@ -161,7 +161,7 @@ impl Schedule {
 }
 
 impl Shared {
-    /// One turn of one task, or one thing that is due. Time passes by it. Panics where there is neither.
+    /// Runs one due event or polls one task, and advances the time. Panics if no event is scheduled and no task is runnable.
     pub(super) fn step(self: &Rc<Self>) {
         enum Next {
             Task(TaskId),
@@ -190,18 +190,18 @@ impl Shared {
             Next::Due(Due::Wake(waker)) => waker.wake(),
             Next::Due(Due::Run(run)) => run(self),
             Next::Task(id) => {
-                self.turn(id, true);
+                self.poll_task(id, true);
                 let mut state = self.state.borrow_mut();
-                let turn_ns = state.rng.random_range(1_000..=TURN_NS_MAX);
-                let now_ns = state.now_ns + turn_ns;
+                let poll_ns = state.rng.random_range(1_000..=POLL_NS_MAX);
+                let now_ns = state.now_ns + poll_ns;
                 state.advance_to(now_ns);
             }
         }
-        self.bury_the_dying();
+        self.reap_killed_processes();
     }
 
-    /// Polls a task once. A panic in it is the world's failure.
-    fn turn(self: &Rc<Self>, id: TaskId, is_guarded: bool) {
+    /// Polls a task once. A panic in the task fails the simulation run.
+    fn poll_task(self: &Rc<Self>, id: TaskId, is_guarded: bool) {
         let taken = {
             let state = &mut *self.state.borrow_mut();
             let Some(slot) = state.schedule.tasks.get_mut(&id) else {
@@ -248,11 +248,11 @@ impl Shared {
         self.guarded(here, || drop(future));
     }
 
-    /// Drops the tasks of a life, as the end of a process does.
-    pub(super) fn drop_tasks(self: &Rc<Self>, is_meant: impl Fn(Here) -> bool) {
-        // What is dropped may wake, spawn and drop others.
+    /// Drops the tasks whose context matches `is_selected`, as the exit of a process does.
+    pub(super) fn drop_tasks(self: &Rc<Self>, is_selected: impl Fn(Here) -> bool) {
+        // Dropping a task may wake, spawn or drop other tasks, so repeat until none is left.
         loop {
-            let tasks = self.state.borrow_mut().schedule.take_tasks(&is_meant);
+            let tasks = self.state.borrow_mut().schedule.take_tasks(&is_selected);
             if tasks.is_empty() {
                 return;
             }
@@ -263,7 +263,7 @@ impl Shared {
     }
 }
 
-/// An executor's main task under way, and its result.
+/// A handle to the result of an executor's main task.
 #[derive(Debug)]
 pub(crate) struct Spawned<T>(Arc<Mutex<Option<T>>>);
 
@@ -275,14 +275,14 @@ impl<T> Spawned<T> {
             .is_some()
     }
 
-    /// Panics where it has not ended: on this thread nothing could go on while somebody waits.
+    /// Panics if the main task has not completed. The simulation has only one thread, so waiting here would deadlock.
     pub fn join(self) -> T {
         let result = self.0.lock().unwrap_or_else(PoisonError::into_inner).take();
         result.expect("in a simulation an executor is joined after its end")
     }
 }
 
-/// Starts an executor of the current node. Its main task's first turn comes later; its other tasks end with it.
+/// Starts an executor on the current node. Its main task is first polled after this call, and its other tasks are dropped when that task ends.
 pub(crate) fn spawn_executor<T, F, M>(name: &str, main: F) -> Spawned<T>
 where
     T: 'static,
@@ -308,7 +308,7 @@ where
         *ended.lock().unwrap_or_else(PoisonError::into_inner) = Some(value);
         let world = context::world();
         let now_ns = world.state.borrow().now_ns;
-        // Not from inside the task that is one of them.
+        // Drop the executor's tasks in a separate event, because this code runs inside one of those tasks.
         let end: Happening = Box::new(move |world: &Rc<Shared>| world.drop_tasks(|it| it == here));
         world.state.borrow_mut().schedule.at(now_ns, Due::Run(end));
     };
@@ -317,7 +317,7 @@ where
     Spawned(result)
 }
 
-/// Adds a task of the executor that runs now. With `runs_now` it has its first turn inside this call.
+/// Adds a task to the current executor. With `runs_now`, the task is first polled inside this call.
 pub(super) fn add_task(future: AnyFuture, runs_now: bool) -> Option<TaskId> {
     let world = world();
     let here = here().expect("tasks are spawned from inside an executor");
@@ -326,9 +326,9 @@ pub(super) fn add_task(future: AnyFuture, runs_now: bool) -> Option<TaskId> {
         "tasks are spawned from inside an executor"
     );
     let mut state = world.state.borrow_mut();
-    state.count_turn_step();
+    state.count_io_call();
     if !state.runs(here) {
-        // Dropped once nothing is borrowed.
+        // Release the borrow first, because dropping the future may access the state.
         drop(state);
         drop(future);
         return None;
@@ -337,13 +337,13 @@ pub(super) fn add_task(future: AnyFuture, runs_now: bool) -> Option<TaskId> {
     let id = waker.id;
     drop(state);
     match runs_now {
-        true => world.turn(id, false),
+        true => world.poll_task(id, false),
         false => waker.wake_by_ref(),
     }
     Some(id)
 }
 
-/// The task's future is dropped in a later turn.
+/// Cancels a task. Its future is dropped in a later step.
 pub(super) fn cancel_task(id: TaskId) {
     let Some(world) = context::world_if_any() else {
         return;
@@ -359,22 +359,22 @@ pub(super) fn cancel_task(id: TaskId) {
     waker.wake_by_ref();
 }
 
-/// Whether a task that may give way should; `None` outside a simulation.
+/// Decides at random whether `yield_if_needed` yields. Returns `None` outside a simulation.
 pub(crate) fn yields_here() -> Option<bool> {
     here()?;
     let world = world();
     let mut state = world.state.borrow_mut();
-    state.begin_turn();
+    state.reset_io_calls();
     Some(state.rng.random_bool(YIELDS))
 }
 
-/// Waits until the node's own clock has gone on by `duration`, to the nanosecond: who waits for the rest of a time finds it over.
+/// Waits until the node's own clock has advanced by the full `duration`, so that a task that sleeps until a deadline never wakes early.
 pub(crate) async fn sleep(duration: Duration) {
     let here = here().expect("only tasks sleep");
     let until = {
         let world = world();
         let mut state = world.state.borrow_mut();
-        state.count_turn_step();
+        state.count_io_call();
         state.node(here.node).clock.monotonic() + duration
     };
     loop {
@@ -393,7 +393,7 @@ pub(crate) async fn sleep(duration: Duration) {
     }
 }
 
-/// Waits for a moment of the world's time.
+/// Waits until the world time reaches `until_ns`.
 pub(super) fn wait_until(until_ns: u64) -> impl Future<Output = ()> {
     let mut armed: Option<Waker> = None;
     poll_fn(move |cx| {
@@ -443,6 +443,6 @@ impl super::world::State {
     /// Whether the process that `here` belongs to is alive.
     pub(super) fn runs(&self, here: Here) -> bool {
         let node = self.node(here.node);
-        node.lives == here.life && node.life == Life::Running
+        node.incarnation == here.incarnation && node.process == ProcessState::Running
     }
 }

@@ -6,17 +6,17 @@ use std::task::{Context, Poll, Waker};
 use rand::RngExt;
 
 use super::context::{world, world_if_any};
-use super::network::{ConnectionId, End, Piece};
+use super::network::{ConnectionId, End, Packet};
 use super::world::State;
 
-/// What one way holds that has not been read.
-const WAY_BYTES_MAX: usize = 256 << 10;
+/// The most unread bytes in one direction of a connection.
+const UNREAD_BYTES_MAX: usize = 256 << 10;
 
 /// Dropping it closes the connection's end.
 #[derive(Debug)]
 pub(crate) struct SimulatedStream {
     connection: ConnectionId,
-    /// Which of the two ends.
+    /// The index of this end in the connection: 0 or 1.
     at: usize,
 }
 
@@ -29,8 +29,8 @@ impl SimulatedStream {
         let world = world();
         let (result, woken) = {
             let state = &mut *world.state.borrow_mut();
-            state.count_turn_step();
-            // Now and then less than has arrived, as the kernel's moment may be.
+            state.count_io_call();
+            // Sometimes return fewer bytes than have arrived, as a real read may.
             let is_short = state.rng.random_bool(0.1);
             let part: f64 = state.rng.random();
             let Some(it) = state.network.connections.get_mut(&self.connection) else {
@@ -60,7 +60,7 @@ impl SimulatedStream {
         result
     }
 
-    /// How many bytes of the slices left; waits only where none can.
+    /// Returns the number of bytes sent. Waits only if no byte can be sent.
     pub fn poll_write(
         &self,
         cx: &mut Context<'_>,
@@ -68,7 +68,7 @@ impl SimulatedStream {
     ) -> Poll<io::Result<usize>> {
         let world = world();
         let state = &mut *world.state.borrow_mut();
-        state.count_turn_step();
+        state.count_io_call();
         let all_bytes: usize = parts.iter().map(|part| part.len()).sum();
         let is_short = state.rng.random_bool(0.1);
         let part: f64 = state.rng.random();
@@ -81,7 +81,7 @@ impl SimulatedStream {
             return Poll::Ready(Err(io::Error::from_raw_os_error(libc::EPIPE)));
         }
         let peer = &it.ends[1 - self.at];
-        let room = WAY_BYTES_MAX.saturating_sub(peer.arrived.len() + peer.under_way_bytes);
+        let room = UNREAD_BYTES_MAX.saturating_sub(peer.arrived.len() + peer.in_flight_bytes);
         if room == 0 {
             it.ends[self.at].writer = Some(cx.waker().clone());
             return Poll::Pending;
@@ -90,7 +90,7 @@ impl SimulatedStream {
         if is_short {
             len = ((len as f64 * part) as usize).max(1);
         }
-        // A process that was killed a moment ago sends nothing, whatever it believes.
+        // A process that was just killed sends nothing, although its write reports success.
         if state.runs(here) {
             let mut bytes = Vec::with_capacity(len);
             for part in parts {
@@ -98,12 +98,12 @@ impl SimulatedStream {
                 bytes.extend_from_slice(&part[..left.min(part.len())]);
             }
             state.trace.note((self.connection, self.at, &bytes));
-            state.send(self.connection, self.at, Piece::Bytes(bytes));
+            state.send(self.connection, self.at, Packet::Bytes(bytes));
         }
         Poll::Ready(Ok(len))
     }
 
-    /// Nothing more is sent.
+    /// Shuts down the write side.
     pub fn finish(&self) {
         if let Some(world) = world_if_any()
             && let Ok(mut state) = world.state.try_borrow_mut()
@@ -112,7 +112,7 @@ impl SimulatedStream {
         }
     }
 
-    /// Both halves see the end, this side at once.
+    /// Closes the connection. The local reader and writer see the end at once.
     pub fn close(&self) {
         let Some(world) = world_if_any() else { return };
         let mut woken = [None, None];
@@ -126,13 +126,13 @@ impl SimulatedStream {
         woken.into_iter().for_each(wake);
     }
 
-    /// So many bytes must have arrived before a wait for some ends.
+    /// Sets how many bytes must arrive before a waiting read is woken.
     pub fn set_low_water(&self, bytes: usize) {
         let world = world();
         let woken = {
             let mut state = world.state.borrow_mut();
             self.end(&mut state).and_then(|end| {
-                end.low_water_bytes = bytes.clamp(1, WAY_BYTES_MAX / 2);
+                end.low_water_bytes = bytes.clamp(1, UNREAD_BYTES_MAX / 2);
                 if end.arrived.is_empty() {
                     None
                 } else {
@@ -156,7 +156,7 @@ impl SimulatedStream {
         end.is_finished = true;
         let here = end.here;
         if state.runs(here) {
-            state.send(self.connection, self.at, Piece::End);
+            state.send(self.connection, self.at, Packet::End);
         }
     }
 }
@@ -174,7 +174,7 @@ impl Drop for SimulatedStream {
         if state.runs(here) {
             self.send_end(state);
             if has_unread {
-                state.send(self.connection, self.at, Piece::Reset);
+                state.send(self.connection, self.at, Packet::Reset);
             }
             if let Some(end) = self.end(state) {
                 end.is_open = false;

@@ -12,11 +12,11 @@ use super::schedule::{self, TaskId};
 struct Join<T> {
     result: Option<T>,
     waker: Option<Waker>,
-    /// The future was dropped, with a result or without.
+    /// Whether the future has been dropped, with or without a result.
     is_over: bool,
 }
 
-/// Dropped without `detach`, it cancels the task.
+/// Dropping this handle cancels the task, unless it was detached.
 #[derive(Debug)]
 pub(crate) struct SimulatedTask<T> {
     id: Option<TaskId>,
@@ -24,7 +24,7 @@ pub(crate) struct SimulatedTask<T> {
     is_detached: bool,
 }
 
-/// Says that the future is gone.
+/// A guard that sets `is_over` when the task's future is dropped.
 struct Over<T>(Rc<RefCell<Join<T>>>);
 
 impl<T> Drop for Over<T> {

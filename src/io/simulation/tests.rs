@@ -16,7 +16,7 @@ use corelog_base::model::FilePosition;
 const MINUTE: Duration = Duration::from_secs(60);
 const DISK_BYTES: u64 = 64 << 20;
 
-/// A world with one node that runs.
+/// Creates a world with one running node.
 fn world(seed: u64) -> (World, NodeId) {
     let world = World::new(seed, true);
     let node = world.add_node(DISK_BYTES);
@@ -24,7 +24,7 @@ fn world(seed: u64) -> (World, NodeId) {
     (world, node)
 }
 
-/// Runs `main` on the node to its end.
+/// Runs `main` on the node until it completes.
 fn run<T: 'static, M: Future<Output = T> + 'static>(
     world: &World,
     node: NodeId,
@@ -62,7 +62,7 @@ fn a_local_task_runs_to_its_first_wait_at_once_and_a_background_task_later() {
 }
 
 #[test]
-fn time_is_virtual_and_waits_are_as_long_as_they_say() {
+fn time_is_virtual_and_sleeps_last_their_duration() {
     let (world, node) = world(2);
     let clock = world.clock(node);
     let began = clock.monotonic();
@@ -86,8 +86,8 @@ fn a_fast_clock_is_fast_for_sleeps_too() {
     assert!((9_990..10_010).contains(&world.now().as_millis()));
 }
 
-/// Some tasks that note the order of their turns.
-fn order_of_turns(seed: u64) -> (Vec<u32>, u64) {
+/// Runs several tasks that record the order in which they are polled.
+fn poll_order(seed: u64) -> (Vec<u32>, u64) {
     let (world, node) = world(seed);
     let order = run(&world, node, || async {
         let order = Rc::new(RefCell::new(Vec::new()));
@@ -111,9 +111,9 @@ fn order_of_turns(seed: u64) -> (Vec<u32>, u64) {
 }
 
 #[test]
-fn one_seed_is_one_order_and_another_is_another() {
-    assert_eq!(order_of_turns(7), order_of_turns(7));
-    assert_ne!(order_of_turns(7), order_of_turns(8));
+fn the_seed_determines_the_order_of_tasks() {
+    assert_eq!(poll_order(7), poll_order(7));
+    assert_ne!(poll_order(7), poll_order(8));
 }
 
 #[test]
@@ -272,7 +272,7 @@ fn a_kill_inside_a_blocking_call_fails_the_rest_of_it() {
         let _running = world.spawn_on(node, "main", move || async move {
             let work = || {
                 for name in ["/a", "/b", "/c"] {
-                    // The process is dead, and does not know it.
+                    // The process has been killed, but its code continues to run.
                     let _ = fs::create_dir(name);
                 }
             };
@@ -302,7 +302,7 @@ fn a_panic_fails_the_world_and_says_where_it_was() {
 }
 
 #[test]
-fn a_disk_that_fails_says_so_and_one_that_is_full_too() {
+fn a_failing_disk_and_a_full_disk_return_errors() {
     let (world, node) = world(10);
     world.set_disk_faults(
         node,
@@ -330,7 +330,7 @@ fn a_disk_that_fails_says_so_and_one_that_is_full_too() {
 }
 
 #[test]
-fn an_executor_ends_with_its_main_task_and_takes_the_others_with_it() {
+fn an_executor_exits_with_its_main_task_and_drops_its_other_tasks() {
     let (world, node) = world(11);
     let went_on = Rc::new(Cell::new(false));
     let flag = Rc::clone(&went_on);

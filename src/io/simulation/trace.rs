@@ -6,10 +6,10 @@ use std::hash::{Hash, Hasher};
 
 use siphasher::sip::SipHasher13;
 
-/// The lines that are kept for a reader.
+/// The most trace lines that are kept for debugging.
 const LINES_KEPT_MAX: usize = 1_000_000;
 
-/// A digest of everything that was told, and the last lines of it.
+/// A digest of all events, and the most recent lines of text.
 pub(super) struct Trace {
     digest: SipHasher13,
     lines: VecDeque<String>,
@@ -27,7 +27,7 @@ impl Trace {
         }
     }
 
-    /// Something that two runs of a seed must agree on, and that no reader wants to see.
+    /// Adds an event to the digest without a line of text. Two runs with the same seed must produce the same events.
     pub fn note(&mut self, what: impl Hash) {
         self.event_count += 1;
         what.hash(&mut self.digest);
@@ -37,7 +37,7 @@ impl Trace {
         self.event_count += 1;
         now_ns.hash(&mut self.digest);
         if !self.keeps_lines {
-            // The text too: two runs that tell different things are different.
+            // Hash the text even if lines are not kept, so that two runs with different lines get different digests.
             HashText(&mut self.digest).write(line);
             return;
         }

@@ -21,7 +21,7 @@ use super::disk::PowerLoss;
 use super::disks::{DiskId, Disks};
 use super::faults::{DiskFaults, NetworkFaults};
 use super::network::Network;
-use super::node::{Life, Node, NodeId};
+use super::node::{ProcessState, Node, NodeId};
 use super::schedule::{Due, Ready, Schedule, Spawned, spawn_executor};
 use super::trace::Trace;
 use crate::clock::Clock;
@@ -29,10 +29,10 @@ use crate::test_hooks::planted::Planted;
 use crate::test_hooks::reached::Reached;
 use corelog_base::model::TimestampMs;
 
-/// 2026-01-01, when every world begins.
+/// Every simulation starts on 2026-01-01.
 const WALL_AT_START: TimestampMs = TimestampMs(1_767_225_600_000);
 
-/// What everything inside the world shares.
+/// The state that all simulated objects of a world share.
 pub(super) struct Shared {
     pub state: RefCell<State>,
     pub ready: Arc<Ready>,
@@ -44,22 +44,22 @@ pub(super) struct State {
     pub schedule: Schedule,
     pub network: Network,
     pub trace: Trace,
-    /// Blocking calls that have not begun.
+    /// Blocking calls that have not started yet.
     pub calls: BTreeMap<u64, Call>,
     pub next_call: u64,
-    /// What the blocking call that runs now has waited for its disk.
+    /// How long the current blocking call has been stalled by its disk.
     pub stalled_ns: u64,
     /// The hung disk that this call has used.
     pub hung_on: Option<DiskId>,
-    /// The code that runs now is that of a blocking call.
+    /// Whether a blocking call is currently running.
     pub is_in_call: bool,
     pub interrupted_count: usize,
     pub device_calls: BTreeMap<u64, DeviceCall>,
-    /// Calls of io since the turn that runs now began or could have ended, and the most that there were.
-    turn_steps: u64,
+    /// The `io` calls since the current poll began or last had a chance to yield. `turn_steps_max` is the highest count so far.
+    io_calls: u64,
     turn_steps_max: u64,
-    /// More of them are a failure.
-    turn_steps_limit: u64,
+    /// The run fails if `io_calls` exceeds this limit.
+    io_calls_limit: u64,
     truncation_interval: Option<Duration>,
     reached_counts: [u64; Reached::ALL.len() + Reached::LATER.len()],
     pub nodes: Vec<Node>,
@@ -90,15 +90,15 @@ impl State {
         }
     }
 
-    /// A task's code does one more thing before others have their turn. Panics where it does too many, since it may go on for ever.
-    pub fn count_turn_step(&mut self) {
+    /// Counts one `io` call of the current task. Panics if the task makes too many calls without yielding, because it may be in an endless loop.
+    pub fn count_io_call(&mut self) {
         if context::here().is_none_or(|here| here.executor.is_none()) {
             return;
         }
-        self.turn_steps += 1;
-        self.turn_steps_max = self.turn_steps_max.max(self.turn_steps);
-        if self.turn_steps > self.turn_steps_limit && !self.has_failed() {
-            let (steps, trace) = (self.turn_steps, Backtrace::force_capture());
+        self.io_calls += 1;
+        self.turn_steps_max = self.turn_steps_max.max(self.io_calls);
+        if self.io_calls > self.io_calls_limit && !self.has_failed() {
+            let (steps, trace) = (self.io_calls, Backtrace::force_capture());
             self.fail(format!(
                 "an event-loop iteration is still running after {steps} steps:\n{trace}"
             ));
@@ -106,9 +106,9 @@ impl State {
         }
     }
 
-    /// Others may have their turn here.
-    pub fn begin_turn(&mut self) {
-        self.turn_steps = 0;
+    /// Resets the count of `io` calls, at a point where other tasks could run.
+    pub fn reset_io_calls(&mut self) {
+        self.io_calls = 0;
     }
 
     fn has_failed(&self) -> bool {
@@ -121,7 +121,7 @@ impl State {
     }
 }
 
-/// A line for the trace, from inside a world; nothing elsewhere.
+/// Adds a line to the trace. Does nothing outside a simulation.
 pub fn tell(line: fmt::Arguments<'_>) {
     if context::here().is_some()
         && let Some(world) = context::world_if_any()
@@ -146,21 +146,21 @@ pub(crate) fn truncation_interval() -> Option<Duration> {
 /// How a run ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// What was waited for came true.
+    /// The awaited condition became true.
     Done,
-    /// The time was over first.
+    /// The time limit expired first.
     TimedOut,
-    /// A panic, or what the driver called a failure.
+    /// A node panicked, or the test reported a failure.
     Failed,
 }
 
-/// Nodes, their disks and networks, and the time that passes for all of them. One at a time on a thread.
+/// The simulated nodes, with their disks, network and time. A thread can have only one world at a time.
 pub struct World {
     pub(super) shared: Rc<Shared>,
 }
 
 impl World {
-    /// Panics in it are printed nowhere: they are its failure.
+    /// A panic inside the world is not printed, but recorded as the failure of the run.
     pub fn new(seed: u64, keeps_trace: bool) -> Self {
         catch_panics_of_worlds();
         let state = State {
@@ -176,9 +176,9 @@ impl World {
             is_in_call: false,
             interrupted_count: 0,
             device_calls: BTreeMap::new(),
-            turn_steps: 0,
+            io_calls: 0,
             turn_steps_max: 0,
-            turn_steps_limit: u64::MAX,
+            io_calls_limit: u64::MAX,
             truncation_interval: None,
             reached_counts: Default::default(),
             nodes: Vec::new(),
@@ -192,17 +192,17 @@ impl World {
         Self { shared }
     }
 
-    /// Shards that start from now on put a partition through a role that ends with a truncation, about once in this time.
+    /// Shards that start after this call put a partition into a test role that truncates its log, about once per `interval`.
     pub fn set_truncation_interval(&self, interval: Option<Duration>) {
         self.shared.state.borrow_mut().truncation_interval = interval;
     }
 
-    /// Has its nodes make a mistake.
+    /// Enables a deliberate bug on all nodes.
     pub fn plant(&self, planted: Option<Planted>) {
         context::plant(planted);
     }
 
-    /// A machine without a process.
+    /// Adds a machine on which no process runs yet.
     pub fn add_node(&self, capacity_bytes: u64) -> NodeId {
         let mut state = self.shared.state.borrow_mut();
         let id = NodeId(u16::try_from(state.nodes.len()).expect("a world of few nodes"));
@@ -212,24 +212,24 @@ impl World {
         id
     }
 
-    /// A process begins on the node, which has none.
+    /// Starts a new process on the node. Panics if the node already has one.
     pub fn begin_life(&self, node: NodeId) {
         let mut state = self.shared.state.borrow_mut();
         state.tell(format_args!("node {} begins", node.0));
         let node = state.node_mut(node);
-        assert!(node.life == Life::Off, "a node has one process");
-        node.life = Life::Running;
-        node.lives += 1;
+        assert!(node.process == ProcessState::Off, "a node has one process");
+        node.process = ProcessState::Running;
+        node.incarnation += 1;
         node.operations_left = None;
         node.failed_syncs.clear();
     }
 
-    /// Runs `work` as code of the node's process that blocks. `None` if the process died or panicked in it.
+    /// Runs `work` as blocking code of the node's process. Returns `None` if the process died or panicked during `work`.
     pub fn run_on<T>(&self, node: NodeId, work: impl FnOnce() -> T) -> Option<T> {
         let here = self.here(node);
         let result = self.shared.guarded(here, work);
         let is_alive = self.shared.state.borrow().runs(here);
-        self.shared.bury_the_dying();
+        self.shared.reap_killed_processes();
         result.filter(|_| is_alive)
     }
 
@@ -248,18 +248,18 @@ impl World {
         let state = self.shared.state.borrow();
         Here {
             node,
-            life: state.node(node).lives,
+            incarnation: state.node(node).incarnation,
             executor: None,
         }
     }
 
-    /// Lets things happen until `is_done` or so much time has passed.
+    /// Runs the simulation until `is_done` returns true, the run fails, or `limit` has passed.
     pub fn run_until(&self, limit: Duration, mut is_done: impl FnMut() -> bool) -> Outcome {
         let limit_ns = u64::try_from(limit.as_nanos()).expect("less than 584 years");
         let until_ns = {
             let mut state = self.shared.state.borrow_mut();
             let until_ns = state.now_ns + limit_ns;
-            // Something is due then, so that time gets there.
+            // Schedule an empty event at the deadline, so that the time advances to it even if nothing else is due.
             state.schedule.at(until_ns, Due::Run(Box::new(|_| {})));
             until_ns
         };
@@ -277,7 +277,7 @@ impl World {
         }
     }
 
-    /// Whether nothing failed in that time.
+    /// Runs the simulation for `time`. Returns `Done` unless the run fails.
     pub fn run_for(&self, time: Duration) -> Outcome {
         match self.run_until(time, || false) {
             Outcome::TimedOut => Outcome::Done,
@@ -285,13 +285,13 @@ impl World {
         }
     }
 
-    /// Ends the process at once, as `kill -9` does. The machine and its disk's cache go on.
+    /// Kills the process at once, as `kill -9` does. The machine keeps running, so unsynced writes survive.
     pub fn kill(&self, node: NodeId) {
-        self.shared.state.borrow_mut().node_mut(node).life = Life::Dying;
-        self.shared.bury_the_dying();
+        self.shared.state.borrow_mut().node_mut(node).process = ProcessState::Dying;
+        self.shared.reap_killed_processes();
     }
 
-    /// Has the process killed in its `after`th operation of the disk from now.
+    /// Kills the process during a future disk operation, after `after` more operations.
     pub fn kill_at_operation(&self, node: NodeId, after: u64) {
         let mut state = self.shared.state.borrow_mut();
         let node = state.node_mut(node);
@@ -299,25 +299,25 @@ impl World {
         node.killed_at_word = None;
     }
 
-    /// The same, but in the first change from there on whose description has `word` in it: "Rename of /data/orders-0/..." and so on.
+    /// Like `kill_at_operation`, but then waits for a change whose description contains `word`. A description reads "Rename of /data/orders-0/...".
     pub fn kill_in(&self, node: NodeId, word: &'static str, after: u64) {
         self.kill_at_operation(node, after);
         let mut state = self.shared.state.borrow_mut();
         state.node_mut(node).killed_at_word = Some(word);
     }
 
-    /// Nothing strikes at a later operation any more.
+    /// Cancels a pending `kill_at_operation` or `kill_in`.
     pub fn spare(&self, node: NodeId) {
         self.shared.state.borrow_mut().node_mut(node).killed_at = None;
     }
 
-    /// The process, if there is one, and with it what was not synced, as far as `loss` says. Open files are closed.
+    /// Simulates a power loss: kills the process if there is one, closes its files, and discards unsynced changes at the rates in `loss`.
     pub fn lose_power(&self, node: NodeId, loss: PowerLoss) {
         self.fail_volume(node, loss);
         self.shared.state.borrow_mut().node_mut(node).boot_count += 1;
     }
 
-    /// The same without a reboot, so the boot id stays.
+    /// Like `lose_power`, but without a reboot, so the boot id does not change.
     pub fn fail_volume(&self, node: NodeId, loss: PowerLoss) {
         if self.is_alive(node) {
             self.kill(node);
@@ -335,24 +335,24 @@ impl World {
         DiskCopy(self.shared.state.borrow().node(node).disks.clone())
     }
 
-    /// The files of a node, for whoever looks on; no fault strikes that.
+    /// Gives a test direct access to a node's files. Injected faults do not affect this access.
     pub fn with_files<T>(&self, node: NodeId, work: impl FnOnce(super::Files<'_>) -> T) -> T {
         work(super::Files::of(
             &mut self.shared.state.borrow_mut().node_mut(node).disks,
         ))
     }
 
-    /// Puts another disk into a node that has no process.
+    /// Replaces the disks of a node. Panics if the node's process is running.
     pub fn replace_disk(&self, node: NodeId, disk: &DiskCopy) {
         assert!(!self.is_alive(node), "a disk is replaced at rest");
         self.shared.state.borrow_mut().node_mut(node).disks = disk.0.clone();
     }
 
     pub fn is_alive(&self, node: NodeId) -> bool {
-        self.shared.state.borrow().node(node).life == Life::Running
+        self.shared.state.borrow().node(node).process == ProcessState::Running
     }
 
-    /// In what the last kill of the node struck, where it was at an operation.
+    /// Returns the description of the disk operation during which the node was last killed, if the kill hit an operation.
     pub fn take_killed_in(&self, node: NodeId) -> Option<String> {
         self.shared
             .state
@@ -366,7 +366,7 @@ impl World {
         self.shared.state.borrow().node(node).clock.clone()
     }
 
-    /// Parts in a million by which the node's clock is fast from now on.
+    /// Makes the node's clock run fast by `ppm` parts per million.
     pub fn set_clock_drift(&self, node: NodeId, ppm: i64) {
         self.shared.state.borrow_mut().node_mut(node).drift_ppm = ppm;
     }
@@ -383,7 +383,7 @@ impl World {
         state.network.set_faults(faults);
     }
 
-    /// Whether what `from` sends reaches `to`.
+    /// Brings the link from `from` to `to` up or down. The opposite direction is not affected.
     pub fn set_link(&self, from: NodeId, to: NodeId, is_up: bool) {
         let mut state = self.shared.state.borrow_mut();
         let word = if is_up { "up" } else { "cut" };
@@ -409,12 +409,12 @@ impl World {
         state.node_mut(node).disks[DiskId::ROOT].set_capacity_bytes(bytes);
     }
 
-    /// Since the world's beginning.
+    /// The simulated time since the world was created.
     pub fn now(&self) -> Duration {
         Duration::from_nanos(self.shared.state.borrow().now_ns)
     }
 
-    /// A generator for the driver, so that what it draws does not depend on what the world has drawn.
+    /// Returns a separate generator for the test, so that the test's random numbers do not depend on how many the world uses later.
     pub fn fork_rng(&self) -> StdRng {
         StdRng::seed_from_u64(self.shared.state.borrow_mut().rng.random())
     }
@@ -431,7 +431,7 @@ impl World {
         self.shared.state.borrow().failure.clone()
     }
 
-    /// Two runs of one seed have the same one.
+    /// The digest of the trace. Two runs with the same seed have the same digest.
     pub fn digest(&self) -> u64 {
         self.shared.state.borrow().trace.digest()
     }
@@ -445,17 +445,17 @@ impl World {
         state.trace.lines().map(str::to_owned).collect()
     }
 
-    /// A turn of a task that makes more calls of io than that is a failure.
+    /// Fails the run if a task makes more than `most` calls to `io` without a chance to yield.
     pub fn limit_turn_steps(&self, most: u64) {
-        self.shared.state.borrow_mut().turn_steps_limit = most;
+        self.shared.state.borrow_mut().io_calls_limit = most;
     }
 
-    /// The most calls of io that one turn of a task has made.
+    /// The most calls to `io` that any task has made without a chance to yield.
     pub fn turn_steps_max(&self) -> u64 {
         self.shared.state.borrow().turn_steps_max
     }
 
-    /// In the order of [`Reached::ALL`].
+    /// How often each rare code path was reached, in the order of [`Reached::ALL`].
     pub fn reached_counts(&self) -> [u64; Reached::ALL.len()] {
         Reached::ALL.map(|path| self.reached_count(path))
     }
@@ -465,7 +465,7 @@ impl World {
         self.shared.state.borrow().reached_counts[path as usize]
     }
 
-    /// It changes with each power loss.
+    /// The number of reboots of the node. Each power loss causes one.
     pub fn boot_count(&self, node: NodeId) -> u32 {
         self.shared.state.borrow().node(node).boot_count
     }
@@ -477,7 +477,7 @@ impl World {
 
 impl Drop for World {
     fn drop(&mut self) {
-        // What the tasks hold refers to the world: first they, then it.
+        // Drop the tasks before the world, because their destructors access the world.
         self.shared.drop_tasks(|_| true);
         let left = {
             let mut state = self.shared.state.borrow_mut();
@@ -497,7 +497,7 @@ impl Drop for World {
 #[derive(Debug)]
 pub struct DiskCopy(Disks);
 
-/// An executor under way.
+/// A handle to a running executor.
 #[derive(Debug)]
 pub struct Running<T>(Spawned<T>);
 
@@ -506,51 +506,51 @@ impl<T> Running<T> {
         self.0.is_finished()
     }
 
-    /// Panics before its end.
+    /// Panics if the executor's main task has not completed.
     pub fn join(self) -> T {
         self.0.join()
     }
 }
 
 impl Shared {
-    /// Runs code of a node. A panic is a failure of the world, but for what a process does that is dead already.
+    /// Runs `work` in the context of a node. A panic fails the run, unless the process had already been killed.
     pub fn guarded<T>(&self, here: Here, work: impl FnOnce() -> T) -> Option<T> {
-        self.state.borrow_mut().begin_turn();
+        self.state.borrow_mut().reset_io_calls();
         let result = panic::catch_unwind(AssertUnwindSafe(|| enter(here, work)));
         let mut state = self.state.borrow_mut();
         match result {
             Ok(value) => Some(value),
             Err(payload) => {
-                let told = PANIC.take();
+                let message = PANIC.take();
                 if state.runs(here) {
-                    let told = told.unwrap_or_else(|| message_of(payload.as_ref()).to_owned());
-                    state.fail(format!("panic on node {}: {told}", here.node.0));
+                    let message = message.unwrap_or_else(|| message_of(payload.as_ref()).to_owned());
+                    state.fail(format!("panic on node {}: {message}", here.node.0));
                 }
                 None
             }
         }
     }
 
-    /// Removes what is left of processes that were killed.
-    pub fn bury_the_dying(self: &Rc<Self>) {
+    /// Cleans up after killed processes: their in-flight calls, tasks, files and sockets.
+    pub fn reap_killed_processes(self: &Rc<Self>) {
         loop {
             let dying = {
                 let state = self.state.borrow();
-                let is_dying = |node: &&Node| node.life == Life::Dying;
+                let is_dying = |node: &&Node| node.process == ProcessState::Dying;
                 let index = state.nodes.iter().position(|node| is_dying(&node));
-                index.map(|index| (NodeId(index as u16), state.nodes[index].lives))
+                index.map(|index| (NodeId(index as u16), state.nodes[index].incarnation))
             };
-            let Some((node, life)) = dying else { return };
-            let is_meant = move |here: Here| here.node == node && here.life == life;
-            self.finish_calls_of_dead(is_meant);
-            self.finish_device_calls_of_dead(is_meant);
-            self.drop_tasks(is_meant);
-            // What was dropped may have made new ones.
+            let Some((node, incarnation)) = dying else { return };
+            let is_selected = move |here: Here| here.node == node && here.incarnation == incarnation;
+            self.finish_calls_of_dead(is_selected);
+            self.finish_device_calls_of_dead(is_selected);
+            self.drop_tasks(is_selected);
+            // Dropping the tasks may have started new blocking calls. Discard those calls.
             let mut state = self.state.borrow_mut();
             let dropped: Vec<u64> = state
                 .calls
                 .iter()
-                .filter(|(_, call)| is_meant(call.here))
+                .filter(|(_, call)| is_selected(call.here))
                 .map(|(id, _)| *id)
                 .collect();
             let dropped: Vec<_> = dropped.iter().map(|id| state.calls.remove(id)).collect();
@@ -561,13 +561,13 @@ impl Shared {
                 killed_in.map_or_else(String::new, |it| format!(", struck in {it}"))
             ));
             let it = state.node_mut(node);
-            it.life = Life::Off;
+            it.process = ProcessState::Off;
             it.killed_at = None;
             it.operations_left = None;
             it.disks.iter_mut().for_each(|disk| disk.close_all());
             drop(state);
             drop(dropped);
-            self.close_sockets(node, life);
+            self.close_sockets(node, incarnation);
         }
     }
 }
@@ -579,7 +579,7 @@ fn message_of(payload: &(dyn Any + Send)) -> &str {
 }
 
 thread_local! {
-    /// The last panic inside a world of this thread, with its trace.
+    /// The message and backtrace of the last panic inside this thread's world.
     static PANIC: RefCell<Option<String>> = const { RefCell::new(None) };
 }
 

@@ -10,7 +10,7 @@ use super::oneshot::Dropped;
 #[derive(Debug)]
 struct Slot<T> {
     state: Mutex<State<T>>,
-    /// For a thread that waits.
+    /// Wakes a thread that blocks in `Answer::wait`.
     filled: Condvar,
 }
 
@@ -18,22 +18,22 @@ struct Slot<T> {
 struct State<T> {
     value: Option<T>,
     waiter: Option<Waker>,
-    /// The sender is gone; no value comes any more.
+    /// Whether the sender is gone, with or without sending a value.
     is_closed: bool,
 }
 
 impl<T> Slot<T> {
-    /// A slot is whole between any two statements, so that a panic elsewhere while it was locked leaves nothing half done.
+    /// Ignores poisoning: the state is consistent after every statement, so a panic under the lock leaves nothing half done.
     fn lock(&self) -> MutexGuard<'_, State<T>> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// Dropped without a value, it tells the other side that there will be none.
+/// The sending end. If it is dropped without a value, the receiver gets `Dropped`.
 #[derive(Debug)]
 pub struct AnswerSender<T>(Arc<Slot<T>>);
 
-/// A future of the value.
+/// The receiving end, which is a future of the value.
 #[derive(Debug)]
 #[must_use = "dropping the receiver discards the value"]
 pub struct Answer<T>(Arc<Slot<T>>);
@@ -51,7 +51,7 @@ pub fn answer<T>() -> (AnswerSender<T>, Answer<T>) {
 }
 
 impl<T> AnswerSender<T> {
-    /// Hands the value over; it is dropped where nobody waits any more.
+    /// Sends the value. If the receiver is gone, the value is dropped.
     pub fn send(self, value: T) {
         self.0.lock().value = Some(value);
     }
@@ -72,7 +72,7 @@ impl<T> Drop for AnswerSender<T> {
 }
 
 impl<T> Answer<T> {
-    /// Blocks until the value is there or will never be; for threads that run no executor.
+    /// Blocks until the value arrives or the sender is dropped. Use it only on threads that run no executor.
     pub fn wait(self) -> Result<T, Dropped> {
         let state = self.0.lock();
         let waited = self.0.filled.wait_while(state, |it| !it.is_closed);
@@ -80,7 +80,7 @@ impl<T> Answer<T> {
         state.value.take().ok_or(Dropped)
     }
 
-    /// Whether the value is there, or will never be.
+    /// Whether the value has arrived or the sender was dropped.
     pub fn is_ready(&self) -> bool {
         self.0.lock().is_closed
     }
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn a_dropped_sender_is_an_answer_too() {
+    fn a_dropped_sender_completes_the_receiver() {
         let (sender, waiting) = answer::<u8>();
         thread::spawn(move || drop(sender));
         assert_eq!(block_on(waiting), Err(Dropped));

@@ -10,7 +10,7 @@ use std::task::{Context, Poll, Waker};
 
 use slab::Slab;
 
-/// Something that happens again and again. A clone is the same event.
+/// A notification that can fire repeatedly. Clones share the event.
 #[derive(Clone, Debug, Default)]
 pub struct Event(Rc<EventState>);
 
@@ -25,27 +25,27 @@ impl Event {
         Self::default()
     }
 
-    /// Wakes every task that waits now.
+    /// Wakes every task that is currently waiting.
     pub fn notify(&self) {
         self.0
             .occurrences
             .set(self.0.occurrences.get().wrapping_add(1));
-        // Taken out first: a waker may run code that waits on this event again.
+        // Take the list before waking, because a waker may run code that waits on this event again.
         let waiters = self.0.waiters.take();
         for (_, waiter) in waiters {
             waiter.wake();
         }
     }
 
-    /// Ready at the first `notify` after this call, even one before the first poll. So "check a condition, then wait"
-    /// misses nothing as long as no await lies between.
+    /// Completes at the first `notify` after this call, even if that comes before the first poll. So a task that checks a condition and then
+    /// calls `wait` misses no notification, as long as it does not await in between.
     pub fn wait(&self) -> impl Future<Output = ()> + use<> {
-        let mut seat = Seat {
+        let mut waiting = Waiter {
             event: Rc::clone(&self.0),
             seen: self.0.occurrences.get(),
             key: None,
         };
-        poll_fn(move |cx| seat.poll(cx))
+        poll_fn(move |cx| waiting.poll(cx))
     }
 
     #[cfg(feature = "simulation")]
@@ -54,15 +54,15 @@ impl Event {
     }
 }
 
-/// A waiter's place; given up when its future is dropped before the event.
-struct Seat {
+/// One task's registration with an event. Dropping the future before the event fires removes the registration.
+struct Waiter {
     event: Rc<EventState>,
-    /// The occurrences when the wait began. A later `notify` has emptied the slab, and `key` means nothing any more.
+    /// The event's `occurrences` when the wait began. If the count has changed, `notify` has emptied the slab and `key` is stale.
     seen: u64,
     key: Option<usize>,
 }
 
-impl Seat {
+impl Waiter {
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         if self.event.occurrences.get() != self.seen {
             return Poll::Ready(());
@@ -76,7 +76,7 @@ impl Seat {
     }
 }
 
-impl Drop for Seat {
+impl Drop for Waiter {
     fn drop(&mut self) {
         if let Some(key) = self.key
             && self.event.occurrences.get() == self.seen
@@ -86,7 +86,7 @@ impl Drop for Seat {
     }
 }
 
-/// "There is work": a flag with one task that sleeps on it. A clone is the same flag.
+/// A flag that wakes one task when there is work for it. Clones share the flag.
 #[derive(Clone, Debug, Default)]
 pub struct Signal(Rc<SignalState>);
 
@@ -114,8 +114,8 @@ impl Signal {
         self.0.raised.get()
     }
 
-    /// Sleeps until the flag is raised (or returns at once if it is) and lowers it. Of two tasks that wait at the
-    /// same time only the later one is woken.
+    /// Waits until the flag is raised, and then lowers it. Completes at once if the flag is already raised. If two tasks wait at the same
+    /// time, only the later task is woken.
     pub fn wait(&self) -> impl Future<Output = ()> + use<> {
         let state = Rc::clone(&self.0);
         poll_fn(move |cx| {
@@ -137,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_event_wakes_all_who_wait_and_not_who_come_later() {
+    fn an_event_wakes_all_current_waiters_and_no_later_waiter() {
         block_on(async {
             let event = Event::new();
             let (mut first, mut second) = (pin!(event.wait()), pin!(event.wait()));
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn a_dropped_waiter_leaves_no_trace_and_takes_nobody_elses_place() {
+    fn a_dropped_waiter_removes_only_its_own_registration() {
         block_on(async {
             let event = Event::new();
             let mut early = Box::pin(event.wait());

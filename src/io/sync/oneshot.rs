@@ -6,39 +6,39 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
-/// The sender went away without a value.
+/// The sender was dropped without sending a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the sender was dropped without an answer")]
 pub struct Dropped;
 
 struct Slot<T> {
     value: Cell<Option<T>>,
-    sender_lives: Cell<bool>,
+    is_sender_alive: Cell<bool>,
     receiver: RefCell<Option<Waker>>,
 }
 
 pub struct OneshotSender<T>(Rc<Slot<T>>);
 
-/// A future of the value.
+/// The receiving end, which is a future of the value.
 #[must_use = "dropping the receiver discards the value"]
 pub struct OneshotReceiver<T>(Rc<Slot<T>>);
 
 pub fn oneshot<T>() -> (OneshotSender<T>, OneshotReceiver<T>) {
     let slot = Rc::new(Slot {
         value: Cell::new(None),
-        sender_lives: Cell::new(true),
+        is_sender_alive: Cell::new(true),
         receiver: RefCell::new(None),
     });
     (OneshotSender(Rc::clone(&slot)), OneshotReceiver(slot))
 }
 
 impl<T> OneshotSender<T> {
-    /// Hands the value over; it is dropped with the channel where nobody waits any more.
+    /// Sends the value. If the receiver is gone, the value is dropped.
     pub fn send(self, value: T) {
         self.0.value.set(Some(value));
     }
 
-    /// True once the receiver is gone: the value is of no use to anyone.
+    /// Whether the receiver has been dropped.
     pub fn is_abandoned(&self) -> bool {
         Rc::strong_count(&self.0) == 1
     }
@@ -46,7 +46,7 @@ impl<T> OneshotSender<T> {
 
 impl<T> Drop for OneshotSender<T> {
     fn drop(&mut self) {
-        self.0.sender_lives.set(false);
+        self.0.is_sender_alive.set(false);
         let receiver = self.0.receiver.take();
         if let Some(receiver) = receiver {
             receiver.wake();
@@ -60,7 +60,7 @@ impl<T> Future for OneshotReceiver<T> {
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         match self.0.value.take() {
             Some(value) => Poll::Ready(Ok(value)),
-            None if self.0.sender_lives.get() => {
+            None if self.0.is_sender_alive.get() => {
                 *self.0.receiver.borrow_mut() = Some(cx.waker().clone());
                 Poll::Pending
             }
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sender_sees_that_nobody_waits() {
+    fn a_sender_detects_a_dropped_receiver() {
         let (sender, receiver) = oneshot::<u8>();
         assert!(!sender.is_abandoned());
         drop(receiver);

@@ -16,7 +16,7 @@ struct Shared {
     waiters: RefCell<VecDeque<OneshotSender<Slot>>>,
 }
 
-/// A slot that is taken, until it is dropped.
+/// A permit of the semaphore. Dropping it frees the slot.
 pub struct Slot(Slots);
 
 impl Slots {
@@ -27,7 +27,7 @@ impl Slots {
         }))
     }
 
-    /// A slot, if one is free.
+    /// Takes a slot without waiting, if one is free.
     pub fn try_take(&self) -> Option<Slot> {
         let left_count = self.0.free_count.get().checked_sub(1)?;
         self.0.free_count.set(left_count);
@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_slot_that_is_given_back_goes_to_who_waits_longest() {
+    fn a_freed_slot_goes_to_the_oldest_waiter() {
         block_on(async {
             let slots = Slots::new(2);
             let mut taken: Vec<_> = std::iter::from_fn(|| slots.try_take()).collect();

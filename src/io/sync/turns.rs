@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use super::oneshot::{OneshotSender, oneshot};
 
-/// The queue.
+/// An async lock that is granted in the order of the requests.
 #[derive(Default)]
 pub struct Turns(Rc<Queue>);
 
@@ -14,16 +14,16 @@ pub struct Turns(Rc<Queue>);
 struct Queue {
     is_taken: Cell<bool>,
     is_closed: Cell<bool>,
-    /// Each is handed the turn itself.
+    /// The waiting tasks, oldest first. A release sends the guard directly to the next task.
     waiting: RefCell<VecDeque<OneshotSender<Turn>>>,
 }
 
-/// The proof that nobody else has a turn, until it is dropped.
+/// The guard of a [`Turns`]. Dropping it releases the lock.
 #[must_use = "the lock is released when this guard is dropped"]
 pub struct Turn(Rc<Queue>);
 
 impl Turns {
-    /// Completes when everybody who asked before is done. `None` once the queue is closed.
+    /// Acquires the lock after all tasks that requested it earlier. Returns `None` once the lock is closed.
     pub async fn take(&self) -> Option<Turn> {
         if self.0.is_closed.get() {
             return None;
@@ -31,20 +31,20 @@ impl Turns {
         self.wait().await
     }
 
-    /// The turn now, if nobody has it.
+    /// Acquires the lock without waiting, if it is free and not closed.
     pub fn try_take(&self) -> Option<Turn> {
         let is_free = !self.0.is_closed.get() && !self.0.is_taken.replace(true);
         is_free.then(|| Turn(self.0.clone()))
     }
 
-    /// From this call on nobody gets a turn any more, whoever waits included. The future is the last one, which comes when the present one
-    /// is over. To be called once.
+    /// Closes the lock: all waiting and future calls of `take` return `None`. The returned future acquires the lock one last time, after the
+    /// current holder releases it. Panics if the lock is already closed.
     pub fn close(&self) -> impl Future<Output = Turn> + use<'_> {
         assert!(
             !self.0.is_closed.replace(true),
             "the lock is closed only once"
         );
-        // Outside the borrow: whoever is told may look at the queue.
+        // Drop the senders outside the borrow, because a woken task may access the queue.
         let refused = self.0.waiting.take();
         drop(refused);
         async { self.wait().await.expect("the lock is not closed twice") }
@@ -54,9 +54,9 @@ impl Turns {
         if !self.0.is_taken.replace(true) {
             return Some(Turn(self.0.clone()));
         }
-        let (next, turn) = oneshot();
+        let (next, guard) = oneshot();
         self.0.waiting.borrow_mut().push_back(next);
-        turn.await.ok()
+        guard.await.ok()
     }
 }
 
@@ -83,19 +83,19 @@ mod tests {
     const A_MOMENT: Duration = Duration::from_millis(2);
 
     #[test]
-    fn turns_are_taken_one_at_a_time_in_the_order_of_asking() {
+    fn the_lock_is_granted_to_one_task_at_a_time_in_fifo_order() {
         block_on(async {
-            let turns = Rc::new(Turns::default());
+            let lock = Rc::new(Turns::default());
             let seen = Rc::new(RefCell::new(Vec::new()));
             let tasks: Vec<_> = (0..5)
                 .map(|number| {
-                    let (turns, seen) = (turns.clone(), seen.clone());
+                    let (lock, seen) = (lock.clone(), seen.clone());
                     spawn_local(async move {
-                        let turn = turns.take().await;
+                        let guard = lock.take().await;
                         seen.borrow_mut().push(number);
                         sleep(A_MOMENT).await;
                         seen.borrow_mut().push(number);
-                        drop(turn);
+                        drop(guard);
                     })
                 })
                 .collect();
@@ -107,34 +107,34 @@ mod tests {
     }
 
     #[test]
-    fn who_gave_up_waiting_holds_up_nobody() {
+    fn a_cancelled_waiter_does_not_block_later_waiters() {
         block_on(async {
-            let turns = Rc::new(Turns::default());
-            let held = turns.try_take().expect("it is free");
-            assert!(turns.try_take().is_none());
-            assert!(timeout(A_MOMENT, turns.take()).await.is_err());
-            let waits = turns.clone();
+            let lock = Rc::new(Turns::default());
+            let held = lock.try_take().expect("it is free");
+            assert!(lock.try_take().is_none());
+            assert!(timeout(A_MOMENT, lock.take()).await.is_err());
+            let waits = lock.clone();
             let next = spawn_local(async move { waits.take().await.is_some() });
             drop(held);
             assert!(next.await);
-            assert!(turns.try_take().is_some());
+            assert!(lock.try_take().is_some());
         });
     }
 
     #[test]
-    fn after_the_last_turn_was_asked_for_nobody_gets_one() {
+    fn a_closed_lock_refuses_current_and_later_waiters() {
         block_on(async {
-            let turns = Rc::new(Turns::default());
-            let held = turns.try_take();
-            let waits = turns.clone();
+            let lock = Rc::new(Turns::default());
+            let held = lock.try_take();
+            let waits = lock.clone();
             let refused = spawn_local(async move { waits.take().await.is_none() });
             sleep(A_MOMENT).await;
-            let closes = turns.clone();
+            let closes = lock.clone();
             let last = spawn_local(async move { closes.close().await });
-            assert!(refused.await, "also before the last turn has come");
+            assert!(refused.await, "a waiter is refused before the current holder releases the lock");
             drop(held);
             drop(last.await);
-            assert!(turns.take().await.is_none());
+            assert!(lock.take().await.is_none());
         });
     }
 }

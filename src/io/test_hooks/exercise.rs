@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-/// The mean time between two truncations on a shard, if the world asks for any.
+/// The mean time between two test truncations on a shard, or `None` if the simulation has not enabled them.
 #[inline(always)]
 pub fn truncation_interval() -> Option<Duration> {
     #[cfg(feature = "simulation")]

@@ -7,7 +7,7 @@ use std::io;
 
 use crate::fs::File;
 
-/// Makes one change of a file or a directory for which a full disk has room too.
+/// Performs a change to a file or directory that needs no new disk space.
 pub fn change<T>(make: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
     #[cfg(feature = "simulation")]
     return planned::make(planned::Space::NotNeeded, make);
@@ -15,7 +15,7 @@ pub fn change<T>(make: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
     make()
 }
 
-/// Makes one change that may need a block more: a new name, a longer file.
+/// Performs a change that may need new disk space, such as creating or extending a file.
 pub fn growth<T>(make: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
     #[cfg(feature = "simulation")]
     return planned::make(planned::Space::Needed, make);
@@ -23,7 +23,7 @@ pub fn growth<T>(make: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
     make()
 }
 
-/// Writes all of `bytes` at `position`; where that is to fail, a part of it is written.
+/// Writes all of `bytes` at `position`. If a test injects a failure here, only the first half is written.
 pub fn write_all_at(file: &File, bytes: &[u8], position: u64) -> io::Result<()> {
     #[cfg(feature = "simulation")]
     if let Err(error) = planned::meet(planned::Space::Needed) {
@@ -38,16 +38,16 @@ pub mod planned {
     use std::cell::Cell;
     use std::io;
 
-    /// What happens at a change.
+    /// The fault that a test injects at one change.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub enum Fault {
-        /// It alone fails, with this error.
+        /// Only this change fails, with the given error.
         Fails(io::ErrorKind),
-        /// It alone is made and fails all the same, as on a disk that answers with an error too late.
+        /// This change takes effect but still returns the error, as on a disk that reports an error too late.
         FailsAfter(io::ErrorKind),
-        /// From it on the disk is full: what needs a block more fails.
+        /// The disk is full from this change on, so every change that needs new space fails.
         DiskFull,
-        /// The process is no more: neither it nor a later one happens.
+        /// The process crashes: neither this change nor any later change happens.
         Dies,
     }
 
@@ -62,7 +62,7 @@ pub mod planned {
         NotNeeded,
     }
 
-    /// What becomes of a change that does not fail outright.
+    /// The outcome of a change that takes effect.
     pub(super) enum Change {
         Made,
         MadeAndFails(io::ErrorKind),
@@ -90,7 +90,7 @@ pub mod planned {
         }
     }
 
-    /// Runs `step` with a fault at its change number `at`, from 0. Returns what it returned, and whether it came so far.
+    /// Runs `step` and injects `fault` at its change number `at`, counted from 0. Returns the result, and whether `step` reached that change.
     pub fn with<T>(at: usize, fault: Fault, step: impl FnOnce() -> T) -> (T, bool) {
         PLAN.set(Some((at, fault)));
         MADE.set(0);
@@ -99,7 +99,7 @@ pub mod planned {
         (result, MADE.get() > at)
     }
 
-    /// Runs `try_at` with 0, 1, 2 ... until it says that the step has no change of that number. Returns how many it has.
+    /// Calls `try_at` with 0, 1, 2 and so on, until it returns false because the step has no such change. Returns the number of changes.
     pub fn for_each_change(mut try_at: impl FnMut(usize) -> bool) -> usize {
         const MORE_THAN_ANY_STEP_HAS: usize = 1_000;
         (0..MORE_THAN_ANY_STEP_HAS)

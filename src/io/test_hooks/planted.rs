@@ -1,64 +1,64 @@
 //! Deliberate bugs that a test can enable to show that the simulation detects them. In release builds all of them are disabled at compile
 //! time.
 
-/// A mistake that somebody could make.
+/// A deliberate bug. Each variant describes the wrong behaviour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Planted {
-    /// A batch is confirmed when its write has begun.
+    /// A batch is acknowledged as soon as its write starts.
     AckBeforeWrite,
-    /// A write that failed counts as one that was made.
+    /// A failed write is acknowledged as if it had succeeded.
     FailedWriteConfirmed,
     /// A checkpoint is written before the log is synced up to it.
     CheckpointAhead,
-    /// A recovery believes what it read and never synced.
+    /// Recovery trusts the bytes that it read, without syncing them.
     RecoveryWithoutSync,
-    /// A file is put in the place of another one, and its directory is not synced.
+    /// A file is replaced by a rename, and its directory is not synced.
     RenameWithoutSync,
-    /// A recovery takes a batch whose checksum is wrong.
+    /// Recovery accepts a batch whose checksum is wrong.
     TornTailTaken,
-    /// A snapshot of producers knows more than the log up to its offset.
+    /// A producer snapshot includes batches after the snapshot's offset.
     ProducerSnapshotAhead,
-    /// A shard follows a newer change of the metadata before an older one.
+    /// A shard applies a newer metadata change before an older one.
     MetadataOutOfOrder,
-    /// A long poll is not woken by what it waits for.
+    /// A long poll is not woken when the data that it waits for arrives.
     LongPollSleepsOn,
-    /// The directory of a deleted topic becomes that of a new one with its name.
+    /// A new topic reuses the directory of a deleted topic with the same name.
     DirectoryTakenOver,
-    /// The empty file of a roll that failed stays.
+    /// A failed segment roll leaves its empty file on disk.
     FailedRollStays,
-    /// A full disk counts as a broken one.
+    /// A full disk is treated as a failed disk.
     FullDiskIsBroken,
-    /// A tombstone goes without waiting for `delete.retention.ms`.
+    /// Compaction removes a tombstone without waiting for `delete.retention.ms`.
     TombstoneTooEarly,
     /// A replica removes tombstones although another replica has not compacted its log that far.
     LaggingCleanerIgnored,
     /// A metadata log that may have been emptied is appended to at its old end.
     MetadataBehindHole,
-    /// The name of a data directory that is there already is not synced.
+    /// The name of a data directory that already exists is not synced.
     DirectoryNameUnsynced,
-    /// A committed offset is confirmed before it is written.
+    /// An offset commit is acknowledged before it is written.
     CommitBeforeWrite,
-    /// After a truncation producers are still remembered with the batches that were cut off.
+    /// After a truncation, the producer state still includes the truncated batches.
     TruncationKeepsProducers,
-    /// One shard makes a topic while another still has the deleted topic of that name.
+    /// One shard creates a topic while another shard still has the deleted topic of that name.
     NameReusedEarly,
-    /// A directory that was never created counts as a lost one.
+    /// A replica directory that was never created is treated as lost.
     UncreatedReplicaCountsAsLost,
     /// Clients see a new leader only when the directories of earlier changes are created.
     MetadataAfterDirectories,
     /// Metadata names a leader whose connections have just closed.
     MetadataBeforeElection,
-    /// A voter that starts does not remember whom it voted for.
+    /// A restarted voter forgets its vote.
     VoteForgotten,
-    /// The controller takes an entry for committed that only it has.
+    /// The controller commits an entry that no other voter has.
     CommitWithoutMajority,
     /// A snapshot claims one entry more than it holds.
     SnapshotSkipsEntry,
-    /// A node that does not lead applies a change twice.
+    /// A node that is not the active controller applies a metadata change twice.
     DeltaAppliedTwice,
     /// An empty node forms a cluster although the other voters have one.
     TwoClustersFormed,
-    /// A broker that returns registers with the epoch that it had.
+    /// A restarted broker registers with its previous broker epoch.
     BrokerEpochReused,
     /// A starting broker accepts clients before its shards have the ACLs.
     ServedBeforeAcls,
@@ -68,33 +68,33 @@ pub enum Planted {
     RecordBeforeLevel,
     /// The cluster level rises although a member is down.
     LevelRisesWithoutMember,
-    /// A follower cuts its log at its own high watermark before it subscribes.
+    /// A follower truncates its log to its own high watermark before it subscribes.
     TruncateToHighWatermark,
-    /// A follower keeps what its leader does not have.
+    /// A follower keeps records that its leader does not have.
     TruncationSkipped,
-    /// A follower acknowledges what it has received and not written.
+    /// A follower acknowledges records that it has received but not written.
     AckBeforeFollowerWrite,
-    /// A broker that is fenced stays in sync.
+    /// A fenced broker stays in the ISR.
     FencedReplicaCounted,
-    /// Where no copy may lead, any copy does.
+    /// If no replica is eligible, the controller elects any replica.
     ElectedOutsideIsr,
-    /// The high watermark moves while too few copies are in sync.
+    /// The high watermark advances while the ISR is smaller than `min.insync.replicas`.
     HighWatermarkUnderMinIsr,
-    /// A batch that waited under one leader is confirmed under the next.
+    /// A batch whose ack was pending in one leader epoch is acknowledged when that epoch ends.
     AckKeptOverEpoch,
-    /// A lease counts from the answer to a heartbeat.
+    /// A lease starts when the heartbeat's response arrives, instead of when the heartbeat was sent.
     LeaseFromAnswer,
-    /// A leader without a lease acknowledges acks=1 alone.
+    /// A leader without a lease acknowledges acks=1 requests without waiting for its followers.
     LoneAckWithoutLease,
     /// A leader without a lease reports the latest offsets without asking its followers.
     LeaderCheckSkipped,
-    /// A follower takes all that it has for confirmed, and shows it once it leads.
+    /// A follower treats its whole log as committed, and exposes those records once it becomes the leader.
     FollowerBeyondHighWatermark,
     /// A follower serves consumers up to the end of its log.
     FollowerServesUncommitted,
     /// A follower reports an offset above its high watermark as out of range.
     FollowerRejectsLaterOffset,
-    /// A broker that has lost power may lead like one that was killed.
+    /// A broker that lost power stays eligible to lead, as if only its process had been killed.
     PowerLostStaysElectable,
     /// A replica that restarted after a kill leads without a comparison with a second log.
     RestartedReplicaTrusted,
@@ -124,7 +124,7 @@ pub enum Planted {
     RecoveryPointByJournalSync,
     /// A missing journal ring counts as an empty one.
     MissingRingIgnored,
-    /// A start ignores the mark of a replica that acknowledged records from memory.
+    /// Startup ignores the mark that shows that a replica acknowledged records from memory.
     CachingMarkIgnored,
     /// A reassignment completes before its target replicas are in sync.
     OldReplicaDroppedEarly,
@@ -134,7 +134,7 @@ pub enum Planted {
     StaleReplicaReused,
     /// A removed replica's journal entries stay valid.
     RemovedReplicaNotRevoked,
-    /// A `read_committed` fetch is not told of the aborted transactions in its records.
+    /// The response to a `read_committed` fetch omits the aborted transactions in its records.
     AbortedRecordRead,
     /// A `read_committed` fetch reads up to the high watermark.
     ReadBeyondLastStableOffset,
@@ -164,13 +164,13 @@ pub enum Planted {
     RestoredReplicaContinues,
     /// A move between log directories leaves the replica's entries in the source's journal.
     MovedReplicaNotRevoked,
-    /// A move commits a copy whose segments are not synced.
+    /// A move between log directories commits its new copy before that copy's segments are synced.
     MovedCopyUnsynced,
     /// The replicas of a log directory that returns from a snapshot stay eligible.
     StaleDiskTrusted,
     /// The empty mount point of a missing disk is formatted as a new log directory.
     MissingDiskFormatted,
-    /// A share group confirms an acknowledgement before its coordinator has stored it.
+    /// A share group responds to an acknowledgement before its coordinator has stored it.
     AcceptanceNotStored,
     /// A share group's snapshot counts a locked record as finished.
     LockedRecordFinished,
@@ -273,7 +273,7 @@ impl Planted {
         Self::RevokedPartitionNotAssigned,
     ];
 
-    /// Whether it is planted in the world that asks.
+    /// Whether this bug is enabled in the current simulation.
     #[inline(always)]
     pub fn is_here(self) -> bool {
         #[cfg(feature = "simulation")]

@@ -16,11 +16,11 @@ pub enum Reached {
     FileSystemSynced,
     /// Journal entries were written into a partition's segments.
     JournalReplayed,
-    /// A start found entries in the rings of another number of shards.
+    /// Startup found journal entries that were written with a different number of shards.
     ReplayedWithOtherShardCount,
-    /// A start kept the entries of partitions that it could not open.
+    /// Startup kept the journal entries of partitions that it could not open.
     EntriesHeld,
-    /// Bytes counted as durable in memory.
+    /// Write caching counted bytes as durable while they were only in memory.
     WriteCached,
     /// Background work waited for its configured rate.
     BackgroundWorkWaited,
@@ -30,7 +30,7 @@ pub enum Reached {
     CacheShrunkOnDemand,
     /// A running broker deleted a replica that a reassignment had removed.
     ReplicaRemoved,
-    /// A start deleted such a replica.
+    /// Startup deleted a replica that a reassignment had removed.
     ReplicaRemovedAtStart,
     /// A new replica found the directory of a removed one.
     StaleDirectoryReplaced,
@@ -50,9 +50,9 @@ pub enum Reached {
     MoveRestarted,
     /// A disk error cancelled a move.
     MoveFailed,
-    /// A start renamed the copy of a move that the table had committed.
+    /// Startup finished a move between log directories that the directory table had committed, by renaming the new copy.
     MoveCompletedAtStart,
-    /// A start found a second copy of a replica.
+    /// Startup found a second directory for the same replica.
     SurplusCopyFound,
     /// A start found a log directory that was older than the broker had left it.
     StaleDiskFound,

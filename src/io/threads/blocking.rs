@@ -8,8 +8,8 @@ use crate::executor;
 #[cfg(feature = "simulation")]
 use crate::simulation;
 
-/// Runs `work` on one of the executor's few blocking threads (`BLOCKING_THREADS_PER_EXECUTOR`); calls beyond that
-/// queue. A panic in it is a panic of the caller. Dropping the future does not stop the work, and the executor ends after it.
+/// Runs `work` on one of the executor's blocking threads (`BLOCKING_THREADS_PER_EXECUTOR`). Calls queue while all threads are busy. If `work`
+/// panics, the caller panics. Dropping the future does not stop the work, and the executor waits for the work before it exits.
 pub async fn run<T, F>(work: F) -> T
 where
     T: Send + 'static,
@@ -19,12 +19,12 @@ where
     if simulation::here().is_some() {
         return unwind_here(simulation::on_blocking_thread(work).await);
     }
-    // Caught, because a panic would otherwise end the blocking thread and leave the caller waiting for ever.
+    // Catch a panic, or it would end the blocking thread and the caller would wait forever.
     let call = move || panic::catch_unwind(AssertUnwindSafe(work));
     unwind_here(executor::on_blocking_thread(call).await)
 }
 
-/// Lets some time pass inside a call that blocks.
+/// Sleeps inside a blocking call.
 pub fn pause(duration: Duration) {
     #[cfg(feature = "simulation")]
     if simulation::here().is_some() {
@@ -36,7 +36,7 @@ pub fn pause(duration: Duration) {
 fn unwind_here<T>(outcome: Result<T, Box<dyn Any + Send>>) -> T {
     match outcome {
         Ok(result) => result,
-        // A new panic and not the old one resumed, which no hook would see: a shard ends the process here.
+        // Start a new panic, because resuming the old one would skip the panic hook that aborts the process on a shard.
         Err(payload) => panic!("a blocking call panicked: {}", message_of(payload.as_ref())),
     }
 }

@@ -7,8 +7,8 @@ use crossbeam::queue::SegQueue;
 #[cfg(feature = "simulation")]
 use crate::simulation;
 
-/// Does `work` for all items on `thread_count` threads and returns the results, in no order. Blocks until all is done; after the first
-/// error no thread begins another item. A panic in one of them is the caller's.
+/// Runs `work` for all items on `thread_count` threads, and returns the results in no particular order. Blocks until all threads finish.
+/// After the first error, no thread starts another item. If a thread panics, the caller panics.
 pub fn for_all<T, R, E>(
     items: Vec<T>,
     thread_count: usize,
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_ends_it() {
+    fn an_error_stops_the_remaining_items() {
         let begun = AtomicUsize::new(0);
         let result: Result<Vec<()>, usize> = for_all((0..1000).collect(), 2, |it| {
             begun.fetch_add(1, Ordering::Relaxed);

@@ -6,7 +6,7 @@ use crossbeam::channel::{self, Sender};
 
 use crate::sync::answer::{Answer, answer};
 
-/// A busy shard on the same core gets about nine times the share of a worker.
+/// At this nice value, a busy shard on the same core gets about nine times as much CPU time as a worker.
 const NICENESS: i32 = 10;
 
 type Job = Box<dyn FnOnce() + Send>;

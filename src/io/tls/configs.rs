@@ -28,7 +28,7 @@ pub fn client_config(settings: &TlsSettings) -> Result<Arc<ClientConfig>, TlsErr
     Materials::load(settings)?.client_config(settings)
 }
 
-/// For a client with default settings whose trust store holds `certificates`.
+/// Builds a client configuration with default settings, whose trust store holds `certificates`.
 pub(crate) fn client_config_trusting(
     certificates: Vec<CertificateDer<'static>>,
 ) -> Result<Arc<ClientConfig>, TlsError> {
@@ -42,7 +42,7 @@ pub(crate) fn client_config_trusting(
     materials.client_config(&settings)
 }
 
-/// What the settings name, loaded and checked.
+/// The keys, certificates and protocol choices of the settings, loaded and checked.
 pub(super) struct Materials {
     provider: Arc<CryptoProvider>,
     versions: Vec<&'static SupportedProtocolVersion>,
@@ -136,7 +136,7 @@ fn system_trust() -> Result<Arc<Trust>, TlsError> {
         .ok_or(TlsError::NoSystemRoots)
 }
 
-/// Both lists say what is allowed, so an entry that rustls lacks is left out.
+/// `allowed` is an allow list, like the list of cipher suites, so an entry that rustls does not support is ignored.
 fn versions(allowed: &[String]) -> Result<Vec<&'static SupportedProtocolVersion>, TlsError> {
     let is_allowed = |name: &str| {
         allowed.is_empty() || allowed.iter().any(|other| other.eq_ignore_ascii_case(name))
@@ -152,7 +152,7 @@ fn versions(allowed: &[String]) -> Result<Vec<&'static SupportedProtocolVersion>
     Ok(versions)
 }
 
-/// In the order of `allowed`. Without a list AES-128 comes first, because it is the fastest.
+/// Returns the suites in the order of `allowed`. If that list is empty, AES-128 comes first, because it is the fastest.
 fn cipher_suites(
     mut supported: Vec<SupportedCipherSuite>,
     allowed: &[String],

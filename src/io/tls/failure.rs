@@ -11,7 +11,7 @@ pub enum FailureCause {
     /// The other side does not speak TLS.
     Plaintext,
     NoCertificate,
-    /// Or not valid yet.
+    /// The certificate has expired, or is not valid yet.
     Expired,
     UnknownCa,
     WrongHost,
@@ -85,7 +85,7 @@ impl TlsFailure {
     }
 }
 
-/// The cause in plain words. It reads correctly on a client and on a server.
+/// Describes the cause in plain words. The text fits both the client's and the server's log.
 pub fn explain(error: &Error) -> String {
     TlsFailure::from(error).message
 }

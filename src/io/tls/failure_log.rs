@@ -39,7 +39,7 @@ impl FailureLog {
         tracing::warn!(listener, %peer, unlogged_before, "TLS handshake failed: {failure}");
     }
 
-    /// Includes the causes that have not occurred, so that a rate sees the first failure.
+    /// Also lists causes with a count of 0, so that a Prometheus `rate` detects the first failure.
     pub fn counts(&self) -> Vec<(FailureCause, u64)> {
         let count = |cause| {
             (

@@ -38,11 +38,11 @@ pub enum HandshakePriority {
 type Processed = (Box<rustls::Connection>, Result<(), rustls::Error>);
 type Step = (Box<rustls::Connection>, ForeignSender<Processed>);
 
-/// Holds one step for each executor, and those that were abandoned at their deadline. `None` if the system refused every thread.
+/// The queue to the threads. It holds one step per executor, plus steps that were abandoned at their deadline. `None` if no thread could start.
 static STEPS: OnceLock<Option<Sender<Step>>> = OnceLock::new();
 
 thread_local! {
-    static TURNS: Rc<Turns> = Rc::default();
+    static STEP_LOCK: Rc<Turns> = Rc::default();
     static WORK_SINCE_PAUSE: Cell<Duration> = const { Cell::new(Duration::ZERO) };
 }
 
@@ -81,8 +81,8 @@ pub(crate) async fn process(
         HandshakePriority::Paced => None,
         HandshakePriority::Immediate => return process_here(tls),
     };
-    let turns = TURNS.with(Rc::clone);
-    let _turn = turns.take().await;
+    let step_lock = STEP_LOCK.with(Rc::clone);
+    let _guard = step_lock.take().await;
     let Some(steps) = threads else {
         let started = Instant::now();
         let processed = process_here(tls);

@@ -15,7 +15,7 @@ use super::usage::Role;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Outlook {
     Accepted,
-    /// It depends on the trust stores and configs of the other nodes.
+    /// Whether the other nodes accept the certificate depends on their trust stores and configs.
     Doubtful,
     Refused,
 }

@@ -23,12 +23,12 @@ use corelog_base::model::{Principal, TlsSettings};
 /// Shared by all threads. A reload affects new connections only.
 pub struct ServerTls {
     name: String,
-    /// What those who connect to the listener are.
+    /// The role that the certificates of connecting peers must allow.
     client_role: Role,
     rules: PrincipalRules,
     /// Locked once for each handshake.
     in_use: Mutex<InUse>,
-    /// Locked during a reload, so never by an executor.
+    /// Held during a whole reload, so an executor must never lock it.
     attempt: Mutex<Attempt>,
     handshake_count: AtomicU64,
     failures: Mutex<FailureLog>,
@@ -51,7 +51,7 @@ struct InUse {
     is_stale: bool,
 }
 
-/// What was last tried, whether or not it loaded. A bad store is therefore logged once.
+/// The settings and files of the last load attempt, successful or not. Remembering them means that a bad store is logged only once.
 #[derive(PartialEq)]
 struct Attempt {
     settings: TlsSettings,
@@ -144,7 +144,7 @@ impl ServerTls {
         Self::load_for(name, settings, Role::Client)
     }
 
-    /// For the peer listener, which also accepts certificates that allow only server authentication.
+    /// Like `load`, for the peer listener, which also accepts certificates that allow only server authentication.
     #[doc(hidden)]
     pub fn load_for_nodes(name: &str, settings: TlsSettings) -> Result<Arc<Self>, TlsError> {
         Self::load_for(name, settings, Role::ConnectingNode)
@@ -194,12 +194,12 @@ impl ServerTls {
         &self.name
     }
 
-    /// For one new connection.
+    /// Returns the current configuration, for one new connection.
     pub fn config(&self) -> Arc<ServerConfig> {
         lock(&self.in_use).server.clone()
     }
 
-    /// For a connection to another node, with the same certificate. `None` without a trust store.
+    /// Returns the configuration for connecting to another node with the same certificate. `None` without a trust store.
     pub fn client_config(&self) -> Option<Arc<ClientConfig>> {
         lock(&self.in_use).client.clone()
     }
@@ -219,7 +219,7 @@ impl ServerTls {
         self.follow(settings);
     }
 
-    /// The same, with settings that may name other files. If they do not load, the previous stores stay in use.
+    /// Like `reload_if_changed`, with new settings that may name other files. If those fail to load, the previous stores stay in use.
     pub fn follow(&self, settings: TlsSettings) {
         let mut latest = lock(&self.attempt);
         let attempt = Attempt::new(settings);

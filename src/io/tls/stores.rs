@@ -58,7 +58,7 @@ fn in_trust_store(store: &TrustStore, problem: StoreProblem) -> TlsError {
     TlsError::Store { store, problem }
 }
 
-/// Changes when one of the files changes, appears or disappears. Times would miss a swapped symbolic link, which Kubernetes uses.
+/// Changes when one of the files changes, appears or disappears. Modification times would miss a swapped symbolic link, which Kubernetes uses.
 pub(super) fn fingerprint(settings: &TlsSettings) -> Vec<Option<u32>> {
     let mut paths = match &settings.key_store {
         Some(KeyStore::File { path, .. }) => vec![path],

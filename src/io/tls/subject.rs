@@ -25,7 +25,7 @@ pub struct CertificateFacts {
     pub subject: String,
     /// Unix time.
     pub expires_at_s: i64,
-    /// It has a subject alternative name, and its extended key usage allows a server.
+    /// Whether the certificate has a subject alternative name, and its extended key usage allows server authentication.
     pub can_serve: bool,
 }
 

@@ -34,7 +34,7 @@ struct Entry {
     constrains_subjects: bool,
 }
 
-/// What the extended key usage of an intermediate CA must allow.
+/// The purposes that the extended key usage of an intermediate CA must allow.
 #[derive(Clone, Copy, Debug)]
 enum IssuerPurposes {
     /// As in Java and RFC 5280.
@@ -204,8 +204,8 @@ fn intermediates_may_sign(path: &VerifiedPath<'_>) -> Result<(), webpki::Error> 
         .ok_or(webpki::Error::EndEntityUsedAsCa)
 }
 
-/// Java's rule for trust anchors, except that Java takes every certificate of version 1 for a CA. Version 1 has no extensions, so an old
-/// root CA cannot be told from a client's self-signed certificate.
+/// Follows Java's rule for trust anchors, except that Java treats every version 1 certificate as a CA. Version 1 has no extensions, so an
+/// old root CA is indistinguishable from a client's self-signed certificate.
 fn is_authority(certificate: &X509Certificate<'_>) -> bool {
     if certificate.version() != X509Version::V1 {
         return usage::is_ca(certificate);

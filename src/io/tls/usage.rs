@@ -8,7 +8,7 @@ use super::defect::Defect;
 /// Microsoft's and Netscape's server-gated cryptography, which Java accepts in place of serverAuth.
 const OLD_SERVER_PURPOSES: [&str; 2] = ["1.3.6.1.4.1.311.10.3.3", "2.16.840.1.113730.4.1"];
 
-/// What the owner of a certificate is in a handshake.
+/// The role of a certificate's owner in a handshake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Role {
     Server,
@@ -34,7 +34,7 @@ impl Role {
     }
 }
 
-/// For a certificate that a CA vouches for. An extension that is absent allows everything, and a malformed one nothing.
+/// Checks the usage of a certificate that a CA signed. A missing extension allows every usage, and a malformed extension allows none.
 pub(super) fn check(certificate: &X509Certificate<'_>, role: Role) -> Result<(), Defect> {
     check_purpose(certificate, role)?;
     let usage = certificate.key_usage();

@@ -16,7 +16,7 @@ struct Access {
 }
 
 thread_local! {
-    /// It needs neither lazy initialization nor a destructor, so the handler may read it.
+    /// This variable needs neither lazy initialization nor a destructor, so the signal handler may read it.
     static ACCESS: Cell<Option<Access>> = const { Cell::new(None) };
 }
 

@@ -72,7 +72,7 @@ impl Mapping {
         Ok(mapping)
     }
 
-    /// True if the kernel does not tell.
+    /// Also returns true if the kernel cannot report the state of the pages.
     pub fn is_dirty(&self, range: Range<u64>) -> bool {
         let page_bytes = rustix::param::page_size() as u64;
         let page_count = range.end.div_ceil(page_bytes) - range.start / page_bytes;

@@ -18,7 +18,7 @@ pub struct Block {
     pub order: usize,
 }
 
-/// The first bytes of a free block.
+/// The links of a free list. They are stored in the first bytes of each free block.
 struct Links {
     next: *mut Links,
     before: *mut Links,

@@ -45,7 +45,7 @@ pub unsafe fn huge_page_of(address: usize) -> &'static HugePage {
 /// Returns the address of a new region, which is not resident. `None`: no address space is left.
 pub fn map() -> Option<usize> {
     let mapped_bytes = HEADER_BYTES + 2 * REGION_BYTES;
-    // SAFETY: a new anonymous mapping disturbs nothing.
+    // SAFETY: a new anonymous mapping affects no existing memory.
     let mapped = unsafe {
         libc::mmap(
             ptr::null_mut(),

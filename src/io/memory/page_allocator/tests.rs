@@ -128,7 +128,7 @@ fn threads_that_free_each_others_blocks_never_share_or_lose_one() {
 }
 
 #[test]
-fn as_much_is_touched_ahead_as_is_in_use_within_the_limits() {
+fn prefaulted_memory_matches_the_memory_in_use_within_its_limits() {
     let allocator = PageAllocator::new();
     let spare_with = |ahead_bytes_max: usize| {
         allocator.ahead_bytes_max.store(ahead_bytes_max, Relaxed);

@@ -27,19 +27,19 @@ pub(super) enum Change {
     Resize {
         size_bytes: u64,
     },
-    /// Longer at the least, with space behind all of it.
+    /// Extends the file to at least `size_bytes`, and allocates disk space for all of it.
     Allocate {
         size_bytes: u64,
     },
 }
 
 impl Change {
-    /// Of a write.
-    pub fn begins_at_or_behind(&self, at: u64) -> bool {
+    /// Whether this change is a write that starts at or after `at`.
+    pub fn begins_at_or_after(&self, at: u64) -> bool {
         matches!(self, Self::Write { position, .. } if *position >= at)
     }
 
-    /// Of two writes.
+    /// Whether both changes are writes that touch a common page.
     pub fn shares_page(&self, other: &Self) -> bool {
         let pages = |it: &Self| match it {
             Self::Write { position, bytes } if !bytes.is_empty() => {
@@ -59,12 +59,12 @@ impl Content {
         self.size_bytes
     }
 
-    /// The space that it takes.
+    /// The disk space that the file occupies.
     pub fn allocated_bytes(&self) -> u64 {
         self.allocated_bytes
     }
 
-    /// The space that it would take after `change`.
+    /// The disk space that the file would occupy after `change`.
     pub fn allocated_after(&self, change: &Change) -> u64 {
         match change {
             Change::Write { position, bytes } => self
@@ -106,7 +106,7 @@ impl Content {
             }
             Change::Resize { size_bytes } => {
                 if *size_bytes < self.size_bytes {
-                    self.cut(*size_bytes);
+                    self.truncate(*size_bytes);
                 }
                 self.size_bytes = *size_bytes;
             }
@@ -116,7 +116,7 @@ impl Content {
         }
     }
 
-    /// Of a write, those sectors alone that `is_kept` picks; the length follows the last of them.
+    /// Applies only those sectors of a write that `is_kept` selects. The file grows to the end of the last kept sector.
     pub fn apply_torn(&mut self, change: &Change, mut is_kept: impl FnMut() -> bool) {
         let Change::Write { position, bytes } = change else {
             return self.apply(change);
@@ -158,7 +158,7 @@ impl Content {
         }
     }
 
-    fn cut(&mut self, size_bytes: u64) {
+    fn truncate(&mut self, size_bytes: u64) {
         let first_gone = size_bytes.div_ceil(PAGE);
         self.pages.split_off(&first_gone);
         let in_page = (size_bytes % PAGE) as usize;
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read_and_holes_are_zeros() {
+    fn written_bytes_read_back_and_holes_are_zeros() {
         let mut content = Content::default();
         content.apply(&write(4094, b"abcd"));
         let bytes = all_of(&content);
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_was_cut_and_extended_reads_as_zeros_behind_the_cut() {
+    fn a_truncated_and_extended_file_reads_as_zeros_after_the_truncation_point() {
         let mut content = Content::default();
         content.apply(&write(0, &[7; 5000]));
         content.apply(&Change::Resize { size_bytes: 10 });

@@ -27,7 +27,7 @@ use content::{Change, Content};
 
 pub use power_loss::PowerLoss;
 
-/// A file or a directory, whatever its names are.
+/// Identifies a file or a directory, independently of its names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Inode(u64);
 
@@ -39,9 +39,9 @@ type Names = BTreeMap<OsString, Inode>;
 struct Node {
     body: Body,
     link_count: u64,
-    /// Handles of the running process.
+    /// The number of handles that the running process has open.
     open_count: usize,
-    /// By the node's wall clock.
+    /// The modification time, by the node's wall clock.
     modified_ms: i64,
 }
 
@@ -72,11 +72,11 @@ struct FileBody {
 }
 
 impl FileBody {
-    /// A write makes its pages dirty as a whole, with what a failed sync had given up in them; what is cut off is gone for good.
-    fn take_up_again(&mut self, change: &Change, number: u64) {
+    /// A write dirties whole pages, so the next sync also covers abandoned writes to those pages. A truncation discards those past the end.
+    fn redirty_abandoned(&mut self, change: &Change, number: u64) {
         if let Change::Resize { size_bytes } = change {
             self.unsynced
-                .retain(|it| it.number != ABANDONED || !it.change.begins_at_or_behind(*size_bytes));
+                .retain(|it| it.number != ABANDONED || !it.change.begins_at_or_after(*size_bytes));
         }
         for unsynced in &mut self.unsynced {
             if unsynced.number == ABANDONED && unsynced.change.shares_page(change) {
@@ -86,7 +86,7 @@ impl FileBody {
     }
 }
 
-/// The number of a change that no later sync covers.
+/// The change number of a write whose sync failed. No later sync covers such a write.
 const ABANDONED: u64 = u64::MAX;
 
 #[derive(Clone, Debug)]
@@ -95,17 +95,17 @@ struct Unsynced {
     change: Change,
 }
 
-/// One operation on names. It is kept or lost as a whole.
+/// One change to directory entries, such as a rename. A power loss keeps or loses it as a whole.
 #[derive(Clone, Debug)]
 struct NameChange {
     sets: Vec<(Inode, OsString, Option<Inode>)>,
 }
 
-/// How far a file had been changed at some moment.
+/// A position in a file's sequence of changes. A sync covers the changes before its mark.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ChangeMark(u64);
 
-/// What the file system says of a file.
+/// The metadata of a simulated file.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Stat {
     pub size_bytes: u64,
@@ -307,14 +307,14 @@ impl Disk {
     }
 
     pub fn note_closed(&mut self, inode: Inode) {
-        // After a power loss it may be gone.
+        // A power loss may have removed the inode.
         if let Some(node) = self.nodes.get_mut(&inode) {
             node.open_count = node.open_count.saturating_sub(1);
         }
         self.forget_if_unused(inode);
     }
 
-    /// The process is no more: nothing is open.
+    /// Closes all files, because the process has exited.
     pub fn close_all(&mut self) {
         for inode in self.inodes() {
             self.node_mut(inode).open_count = 0;
@@ -338,7 +338,7 @@ impl Disk {
         self.change(inode, Change::Write { position, bytes }, now_ms)
     }
 
-    /// A part of a write of which not all happens.
+    /// Applies a torn write: only the sectors that `is_kept` selects are written.
     pub fn write_torn(
         &mut self,
         inode: Inode,
@@ -351,7 +351,7 @@ impl Disk {
             bytes: Arc::from(bytes),
         };
         if let Ok(file) = self.file_mut(inode) {
-            // As one change that may be lost whole: what lands of it is in no order anyway.
+            // Record one unsynced write, which a power loss may lose entirely. Its sectors reach the disk in no particular order anyway.
             let before = file.now.allocated_bytes();
             file.now.apply_torn(&change, is_kept);
             let mut now = vec![0; bytes.len()];
@@ -390,20 +390,20 @@ impl Disk {
         file.now.apply(&change);
         let number = file.change_count;
         file.change_count += 1;
-        file.take_up_again(&change, number);
+        file.redirty_abandoned(&change, number);
         file.unsynced.push(Unsynced { number, change });
         self.used_bytes = self.used_bytes - before + after;
         self.node_mut(inode).modified_ms = now_ms;
         Ok(())
     }
 
-    /// All changes of the file so far.
+    /// Returns a mark that covers all changes to the file so far.
     pub fn mark(&self, inode: Inode) -> ChangeMark {
         let count = self.file(inode).map_or(0, |file| file.change_count);
         ChangeMark(count)
     }
 
-    /// What was changed before `mark` survives a power loss from now on.
+    /// Makes the changes before `mark` survive a power loss.
     pub fn sync_file(&mut self, inode: Inode, mark: ChangeMark) {
         let Ok(file) = self.file_mut(inode) else {
             return;
@@ -420,11 +420,11 @@ impl Disk {
         }
     }
 
-    /// Like a file's fsync that fails: what was to be synced is never tried again.
+    /// Simulates a failed fsync. As in Linux, later syncs do not retry the writes before `mark`.
     pub fn abandon(&mut self, inode: Inode, mark: ChangeMark) {
         if let Ok(file) = self.file_mut(inode) {
             for unsynced in &mut file.unsynced {
-                // Lengths are in the file system's journal, which goes on.
+                // Only writes are abandoned. Changes of the length are in the file system's journal, which a later sync still commits.
                 let is_write = matches!(unsynced.change, Change::Write { .. });
                 if is_write && unsynced.number < mark.0 {
                     unsynced.number = ABANDONED;
@@ -443,7 +443,7 @@ impl Disk {
         }
     }
 
-    /// Everything that was changed so far.
+    /// Syncs all files and directories.
     pub fn sync_all(&mut self) {
         for inode in self.inodes() {
             match self.is_directory(inode) {
@@ -453,7 +453,6 @@ impl Disk {
         }
     }
 
-    /// Of a directory's or a file's fsync.
     pub fn is_directory(&self, inode: Inode) -> bool {
         matches!(self.node(inode).body, Body::Directory { .. })
     }
@@ -495,7 +494,7 @@ impl Disk {
         }
     }
 
-    /// A file without a name that is not open frees its space; its bytes stay where a power loss may give it its name back.
+    /// Frees the space of a file that has no name and is not open. Keeps its durable content if a power loss could restore its name.
     fn forget_if_unused(&mut self, inode: Inode) {
         let Some(node) = self.nodes.get(&inode) else {
             return;
@@ -518,7 +517,7 @@ impl Disk {
         if !may_come_back {
             self.nodes.remove(&inode);
         } else if let Body::File(file) = &mut self.node_mut(inode).body {
-            // Freed for others: what is read of it after a power loss is what was durable.
+            // Free the space for other files. If a power loss restores this file, it has only its durable content.
             file.now = Content::default();
         }
     }

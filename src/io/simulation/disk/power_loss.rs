@@ -8,18 +8,18 @@ use rand::rngs::StdRng;
 
 use super::{Body, Disk, Inode, ROOT};
 
-/// How much of what was not synced a power loss takes.
+/// The rates at which unsynced changes survive a power loss.
 #[derive(Clone, Copy, Debug)]
 pub struct PowerLoss {
-    /// The share of changes of names that are kept, from 0 to 1.
+    /// The share of changes to directory entries that survive, from 0 to 1.
     pub names_kept: f64,
     pub changes_kept: f64,
-    /// The share of what is not kept of which some sectors are.
+    /// The share of the lost writes that are torn instead, so that some of their sectors survive.
     pub changes_torn: f64,
 }
 
 impl PowerLoss {
-    /// Now and then nothing or all of it is kept, which no mean rate would show.
+    /// Picks random rates. Each rate is often exactly 0 or 1, because intermediate rates would almost never keep nothing or everything.
     pub fn random(rng: &mut StdRng) -> Self {
         let share = |rng: &mut StdRng| match rng.random_range(0..4) {
             0 => 0.0,
@@ -35,7 +35,7 @@ impl PowerLoss {
 }
 
 impl Disk {
-    /// From here on the file system is as it is found when the power is back. Nothing is open.
+    /// Puts the file system into the state that it has after a power loss and a reboot. All files are closed.
     pub fn lose_power(&mut self, loss: PowerLoss, rng: &mut StdRng) {
         for change in mem::take(&mut self.unsynced_names) {
             if rng.random_bool(loss.names_kept) {
@@ -48,7 +48,7 @@ impl Disk {
             match &mut node.body {
                 Body::Directory { now, durable } => now.clone_from(durable),
                 Body::File(file) => {
-                    // In their order: of two writes to one place no device keeps the older one. But any of them may be missing.
+                    // Apply the changes in order, because no device lets an older write overwrite a newer one. Any change may be lost, though.
                     for lost in mem::take(&mut file.unsynced) {
                         if rng.random_bool(loss.changes_kept) {
                             file.durable.apply(&lost.change);
@@ -67,7 +67,7 @@ impl Disk {
         self.used_bytes = self.count_used_bytes();
     }
 
-    /// Names of things that are not there any more go, and things without a name.
+    /// Removes directory entries whose inode no longer exists, and inodes that no entry refers to.
     fn drop_unreachable(&mut self) {
         let mut links: BTreeMap<Inode, u64> = BTreeMap::from([(ROOT, 1)]);
         let mut seen = BTreeSet::from([ROOT]);
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_that_a_failed_sync_gave_up_is_not_saved_by_the_next_one() {
+    fn a_write_abandoned_by_a_failed_sync_is_not_saved_by_the_next_sync() {
         let (mut disk, file) = disk_with_file("/a", "one");
         disk.sync_directory(ROOT);
         disk.abandon(file, disk.mark(file));

@@ -69,7 +69,7 @@ impl Identity {
             .unwrap()
     }
 
-    /// Without line breaks, as a properties file gives them.
+    /// Returns settings with inline PEM text that has no line breaks, as in a properties file.
     fn settings(&self) -> TlsSettings {
         let chain = self.certificate.pem().replace('\n', " ");
         TlsSettings {

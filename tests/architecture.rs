@@ -1,5 +1,5 @@
-//! The architecture as a test: `architecture/rules.rs` holds the rules that Cargo cannot enforce;
-//! here they are applied to the repository, and the documents are held to what exists.
+//! Checks the repository against the rules in `architecture/rules.rs`, which Cargo cannot enforce, and checks that the paths named in the documents
+//! exist.
 
 #[path = "architecture/build_commit.rs"]
 mod build_commit;
@@ -22,7 +22,7 @@ use std::path::Path;
 use one_world::{REAL_WORLD_EXCEPTIONS, real_world_uses};
 use rules::{FILE_LINES_MAX, LONGER_FILES, Source, UNSAFE_PLACES, Violation, check};
 
-/// The way of a write: the files a newcomer reads, in this order.
+/// The files that a produce request passes through, in the order in which a newcomer should read them.
 const READING_ORDER: [&str; 7] = [
     "src/server/connection.rs",
     "src/api/records/produce.rs",
@@ -140,7 +140,7 @@ fn every_exception_is_still_needed() {
     }
 }
 
-/// The paths between backticks that start at one of the repository's folders.
+/// Returns the paths in backticks that start with one of the repository's top-level folders.
 fn named_paths(text: &str) -> Vec<(usize, String)> {
     let folders = [
         "src/", "perf/", "tests/", "scripts/", "results/", "fuzz/", "docs/", ".ci/",

@@ -9,7 +9,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-/// What a checkout carries of reports.
+/// The size limit for all stored reports in a checkout.
 const RESULTS_BYTES_MAX: u64 = 4 * 1000 * 1000;
 
 /// The manual is `docs/` without the generated references.
@@ -69,7 +69,7 @@ fn every_folder_of_results_is_explained_and_all_are_small() {
                 "results/README.md does not say what {folder} shows"
             );
         }
-        // A file that was just removed is not committed yet.
+        // Git still lists a deleted file until the deletion is committed.
         bytes += fs::metadata(root().join(file)).map_or(0, |it| it.len());
     }
     assert!(

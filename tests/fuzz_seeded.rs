@@ -1,4 +1,4 @@
-//! Good input, broken at random: what `fuzz/` asserts by coverage, on stable Rust.
+//! Runs the checks of `fuzz/` on stable Rust, with random mutations of valid input instead of coverage-guided fuzzing.
 //!
 //! `CORELOG_SEED` chooses the inputs. Each parser gets a fixed number of them, or as many as fit into `CORELOG_FUZZ_SECONDS`.
 
@@ -36,7 +36,7 @@ use rand::{RngExt, SeedableRng};
 
 const INPUT_COUNT_DEFAULT: u64 = 10_000;
 
-/// What a good input may grow to by insertions.
+/// Insertions may grow an input up to this size.
 const INPUT_BYTES_MAX: usize = 64 * 1024;
 
 #[test]
@@ -97,7 +97,7 @@ fn record_batches() {
     let corpus: Vec<Vec<u8>> = Codec::ALL
         .iter()
         .flat_map(|&codec| choices().map(|choice| [&[choice], &batch(codec)[..]].concat()))
-        // Records that are compressed after they were garbled, with each codec.
+        // One input per codec whose records are mutated first and compressed afterwards.
         .chain((0..4).map(|codec| [&[33 | codec << 6], &batch(Codec::None)[..]].concat()))
         .collect();
     fuzz("record batches", |_| corpus.clone(), fuzzed::record_batch);
@@ -258,7 +258,7 @@ fn certificates() {
     );
 }
 
-/// Breaks inputs of the corpus at random. A failure shows the input.
+/// Runs `target` on random mutations of the corpus. A failure prints the input.
 fn fuzz(name: &str, corpus: impl FnOnce(&mut StdRng) -> Vec<Vec<u8>>, target: fn(&[u8])) {
     let seed = corelog_io::random::test_seed();
     let mut rng = StdRng::seed_from_u64(seed);
@@ -296,7 +296,7 @@ fn variable<T: std::str::FromStr>(name: &str) -> Option<T> {
     std::env::var(name).ok()?.parse().ok()
 }
 
-/// Numbers at which lengths and counts go wrong.
+/// Boundary values for lengths and counts.
 const EDGES: [u64; 12] = [
     0,
     1,

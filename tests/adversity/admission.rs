@@ -1,5 +1,5 @@
-//! Many connections that each send thousands of small requests at once: all are answered, in order, and nobody else waits for ever. And
-//! requests that are larger than what a connection may have under way.
+//! Many connections each pipeline thousands of small requests: the broker answers all of them in order and starves no other client. Also covers
+//! requests that exceed a connection's limit of bytes in flight.
 
 use bytes::{BufMut, BytesMut};
 use corelog_base::model::limits::REQUEST_BYTES_IN_FLIGHT_PER_CONNECTION_MAX;
@@ -14,7 +14,7 @@ const VERSION: i16 = 1;
 const MESSAGE_TOO_LARGE: i16 = 10;
 
 #[test]
-fn every_small_request_of_many_full_buffers_is_answered_in_its_order() {
+fn many_pipelined_small_requests_are_all_answered_in_order() {
     const CONNECTIONS: usize = 24;
     const REQUESTS: i32 = 1_500;
     let data = new_directory();
@@ -24,7 +24,7 @@ fn every_small_request_of_many_full_buffers_is_answered_in_its_order() {
     produce(&mut bystander, "t", batch_of(&[b"a", b"b"])).unwrap();
     let mut bytes = BytesMut::new();
     for correlation_id in 0..REQUESTS {
-        // Every partition in turn, so that both shards are asked.
+        // Cycle through the partitions, so that both shards get requests.
         let request = list_offsets_request("t", correlation_id % 4, -1);
         bytes.put(frame_of(
             ApiKey::ListOffsets as i16,
@@ -52,7 +52,7 @@ fn every_small_request_of_many_full_buffers_is_answered_in_its_order() {
 }
 
 #[test]
-fn a_request_that_is_larger_than_what_a_connection_may_have_under_way_is_answered() {
+fn a_request_above_the_in_flight_limit_of_a_connection_is_answered() {
     let data = new_directory();
     let broker = Broker::start(data.path(), &[]);
     let mut client = broker.client();

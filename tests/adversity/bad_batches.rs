@@ -1,5 +1,4 @@
-//! Produce requests whose frame is right and whose records are not, and names that are no names. Each gets its own error, and the
-//! log stays as it was.
+//! Well-framed produce requests with invalid records, and invalid topic names. Each case gets its specific error code and leaves the log unchanged.
 
 use bytes::{Bytes, BytesMut};
 use corelog_base::model::TimestampMs;
@@ -19,7 +18,7 @@ use crate::produce::{
 };
 use crate::settings::{alter_brokers, alter_topic};
 
-/// Places in a record batch header, and of its first record.
+/// Byte positions of the fields in a record batch header, and of the first record.
 const BASE_OFFSET_AT: usize = 0;
 const BATCH_LENGTH_AT: usize = 8;
 const LEADER_EPOCH_AT: usize = 12;
@@ -29,7 +28,7 @@ const LAST_OFFSET_DELTA_AT: usize = 23;
 const RECORD_COUNT_AT: usize = 57;
 const FIRST_RECORD_AT: usize = RECORD_BATCH_HEADER_BYTES;
 
-/// A good batch of three records with some bytes overwritten. The CRC is made to fit again, so that nothing hides behind it.
+/// A valid batch of three records with some bytes overwritten. The CRC is recomputed, so that a CRC error does not mask the defect.
 fn patched(patches: &[(usize, &[u8])]) -> Bytes {
     let mut batch = BytesMut::from(&batch_of(&[b"one", b"two", b"three"])[..]);
     for (at, bytes) in patches {
@@ -141,7 +140,7 @@ fn lying_batches() -> Vec<(&'static str, Bytes, ResponseError)> {
             patched(&[(LAST_OFFSET_DELTA_AT, &9_i32.to_be_bytes())]),
             InvalidRecord,
         ),
-        // Length, attributes and timestamp delta take a byte each, then comes the offset delta, zigzag: 2 is 1.
+        // The offset delta follows the length, the attributes and the timestamp delta, which take one byte each. Zigzag encodes 1 as 2.
         (
             "an offset delta of 1 first",
             patched(&[(FIRST_RECORD_AT + 3, &[2])]),
@@ -190,7 +189,7 @@ fn lying_batches() -> Vec<(&'static str, Bytes, ResponseError)> {
 }
 
 #[test]
-fn every_lying_batch_gets_its_own_error_and_leaves_no_trace() {
+fn every_invalid_batch_gets_its_own_error_and_leaves_the_log_unchanged() {
     let data = new_directory();
     let broker = Broker::start(data.path(), &[]);
     let mut client = broker.client();
@@ -206,13 +205,13 @@ fn every_lying_batch_gets_its_own_error_and_leaves_no_trace() {
         InvalidRecord.code(),
         "null records: {answer:?}"
     );
-    // The connection and the partition are as good as before.
+    // The connection and the partition still work.
     assert_eq!(produce(&mut client, "t", batch_of(&[b"good"])).unwrap(), 0);
     assert_eq!(log_end(&mut client, "t"), 1);
 }
 
-/// A batch of three records whose records are compressed and then not what they should be.
-fn lying_compressed_batches() -> Vec<(String, Bytes, ResponseError)> {
+/// Compressed batches of three records, each with one defect, and the expected errors.
+fn invalid_compressed_batches() -> Vec<(String, Bytes, ResponseError)> {
     let plain = batch_of(&[b"one", b"two", b"three"]);
     let records = &plain[FIRST_RECORD_AT..];
     let mut lies = Vec::new();
@@ -270,12 +269,12 @@ fn lying_compressed_batches() -> Vec<(String, Bytes, ResponseError)> {
 }
 
 #[test]
-fn every_compressed_batch_that_lies_gets_its_own_error_unless_the_topic_leaves_it_to_producers() {
+fn every_invalid_compressed_batch_gets_its_own_error_unless_only_headers_are_validated() {
     let data = new_directory();
     let broker = Broker::start(data.path(), &[]);
     let mut client = broker.client();
     create_topic(&mut client, "t", 1, &[]);
-    let lies = lying_compressed_batches();
+    let lies = invalid_compressed_batches();
     for (what, batch, error) in &lies {
         let answer = produce(&mut client, "t", batch.clone()).expect_err(what);
         assert_eq!(answer.error_code, error.code(), "{what}: {answer:?}");
@@ -284,7 +283,7 @@ fn every_compressed_batch_that_lies_gets_its_own_error_unless_the_topic_leaves_i
     alter_topic(&mut client, "t", &[("corelog.record.validation", "header")]);
     let (what, lie, error) = &lies[0];
     assert_eq!(produce(&mut client, "t", lie.clone()).expect(what), 0);
-    // The topic's own setting goes before the brokers'.
+    // The topic config overrides the broker config.
     alter_brokers(&mut client, &[("corelog.record.validation", "header")]);
     alter_topic(&mut client, "t", &[("corelog.record.validation", "full")]);
     let answer = produce(&mut client, "t", lie.clone()).expect_err(what);
@@ -390,7 +389,7 @@ fn zstd_is_refused_before_the_version_that_knows_it() {
 }
 
 #[test]
-fn a_batch_that_would_inflate_without_end_is_refused_at_the_cap() {
+fn a_decompression_bomb_is_refused_at_the_size_limit() {
     let data = new_directory();
     let broker = Broker::start(data.path(), &["cores=0"]);
     let mut client = broker.client();
@@ -420,7 +419,7 @@ fn a_batch_that_would_inflate_without_end_is_refused_at_the_cap() {
 }
 
 #[test]
-fn names_that_are_no_names_create_nothing() {
+fn invalid_topic_names_create_nothing() {
     let parent = new_directory();
     let data = parent.path().join("data");
     let broker = Broker::start(&data, &[]);
@@ -432,7 +431,7 @@ fn names_that_are_no_names_create_nothing() {
     for name in names {
         let code = try_create_topic(&mut client, name, 1, &[]);
         assert_eq!(code, InvalidTopicException.code(), "{name:?}");
-        // Metadata creates topics too, where it may.
+        // A Metadata request can also create topics, if it allows auto-creation.
         let asked = MetadataRequestTopic::default().with_name(Some(topic_name(name)));
         let request = MetadataRequest::default()
             .with_topics(Some(vec![asked]))
@@ -458,7 +457,7 @@ fn names_that_are_no_names_create_nothing() {
 }
 
 #[test]
-fn acks_that_do_not_exist_are_refused() {
+fn invalid_acks_values_are_refused() {
     let data = new_directory();
     let broker = Broker::start(data.path(), &[]);
     let mut client = broker.client();

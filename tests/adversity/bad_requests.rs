@@ -1,4 +1,4 @@
-//! Frames and requests that no client should send. Each costs its sender the connection and nobody else anything.
+//! Malformed frames and requests. The broker closes the sender's connection, and other clients are not affected.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -17,7 +17,7 @@ use crate::broker::{Broker, WAIT_MAX, new_directory};
 use crate::produce::{batch_of, create_topic, fetch, fetch_request, log_end, produce};
 use crate::wire::{Client, frame_of, raw_frame};
 
-/// Demands that the broker serves a connection that was open before, and a new one.
+/// Asserts that the broker serves both an existing connection and a new connection.
 fn expect_others_are_served(broker: &Broker, bystander: &mut Client) {
     for client in [bystander, &mut broker.client()] {
         let answer = client.ask(2, &ApiVersionsRequest::default());
@@ -25,7 +25,8 @@ fn expect_others_are_served(broker: &Broker, bystander: &mut Client) {
     }
 }
 
-/// Well-formed up to an array that declares more elements than there are bytes, of every served API that has an array early on.
+/// Requests that are well-formed up to an array that declares more elements than the frame has bytes. Covers the supported APIs that have an array
+/// near the start of the request.
 fn huge_arrays() -> Vec<(ApiKey, Bytes)> {
     let count = i32::MAX.to_be_bytes();
     let compact_count = [0xff, 0xff, 0xff, 0xff, 0x0f];
@@ -74,7 +75,7 @@ fn a_tiny_frame_with_a_huge_array_costs_no_memory_and_only_its_own_connection() 
             }
         }
     };
-    // What the first connections and the first refusals touch for good is not what the frames cost.
+    // Warm up: the first connections and rejections make memory resident once, which must not count as the cost of the frames.
     send_all(3);
     let before_bytes = broker.settled_resident_bytes();
     send_all(10);
@@ -126,7 +127,7 @@ fn a_declared_length_costs_memory_only_as_its_bytes_arrive() {
 }
 
 #[test]
-fn a_request_that_trickles_in_is_cut_off_and_an_idle_connection_is_not() {
+fn a_request_that_trickles_in_times_out_and_an_idle_connection_does_not() {
     let data = new_directory();
     let broker = Broker::start(data.path(), &["socket.request.timeout.ms=500"]);
     let mut idle = broker.client();
@@ -135,7 +136,7 @@ fn a_request_that_trickles_in_is_cut_off_and_an_idle_connection_is_not() {
     let mut slow = broker.client();
     let frame = frame_of(ApiKey::Metadata as i16, 1, 1, &MetadataRequest::default());
     let started = Instant::now();
-    // Over and over the first half, so that it never gets there: bytes keep coming, the request does not.
+    // Declare 1000 bytes and send them too slowly: bytes keep arriving, but the request does not complete in time.
     slow.send(&1000_i32.to_be_bytes());
     slow.send(&frame[4..]);
     while !slow.is_closed() {
@@ -191,7 +192,7 @@ fn an_unknown_key_or_version_closes_the_connection() {
     let broker = Broker::start(data.path(), &[]);
     let mut bystander = broker.client();
     let mut refused: Vec<(i16, i16)> = vec![(-1, 0), (9_999, 0), (i16::MAX, 0), (i16::MIN, 0)];
-    // What only brokers may say to each other: LeaderAndIsr, StopReplica, AlterPartition, Vote, BeginQuorumEpoch.
+    // Inter-broker APIs: LeaderAndIsr, StopReplica, AlterPartition, Vote, BeginQuorumEpoch.
     refused.extend([(4, 0), (5, 0), (56, 0), (52, 0), (53, 0)]);
     let of_served = SERVED
         .iter()
@@ -214,7 +215,7 @@ fn an_unknown_key_or_version_closes_the_connection() {
 }
 
 #[test]
-fn an_unknown_version_of_api_versions_is_answered_with_what_is_served() {
+fn an_unknown_version_of_api_versions_is_answered_with_the_supported_versions() {
     let data = new_directory();
     let broker = Broker::start(data.path(), &[]);
     for version in [5, 99, i16::MAX, -1] {
@@ -243,13 +244,13 @@ fn an_unknown_version_of_api_versions_is_answered_with_what_is_served() {
             own.map(|api| (api.min_version, api.max_version)),
             Some((0, 4))
         );
-        // It learned what to ask, on the same connection.
+        // The client retries with a supported version on the same connection.
         let named = ApiVersionsRequest::default()
             .with_client_software_name(StrBytes::from_static_str("test"))
             .with_client_software_version(StrBytes::from_static_str("1.0"));
         let again = client.ask(4, &named);
         assert_eq!((again.error_code, again.api_keys.len()), (0, SERVED.len()));
-        // One that does not say what it is has made a mistake, and may ask again too (KIP-511).
+        // A request without the client's software name is invalid (KIP-511), but the client may retry that too.
         let nameless = client.ask(4, &ApiVersionsRequest::default());
         assert_eq!(nameless.error_code, ResponseError::InvalidRequest.code());
         assert_eq!(client.ask(4, &named).error_code, 0);
@@ -264,7 +265,7 @@ fn a_fetch_that_claims_to_be_a_replica_is_refused_and_moves_nothing() {
     create_topic(&mut client, "t", 1, &[]);
     produce(&mut client, "t", batch_of(&[b"a", b"b"])).unwrap();
     for version in [4, 6, 7, 12, 14, 15, 18] {
-        // Far ahead: a leader that believed it would move its high watermark there.
+        // The offset is far past the log end. A leader that trusted this fetch would advance its high watermark.
         let mut request: FetchRequest = fetch_request(&mut client, version, "t", 1_000_000);
         match version {
             ..15 => request.replica_id = BrokerId(2),
@@ -325,7 +326,7 @@ fn tagged_fields_out_of_order_or_twice_close_the_connection() {
     let ordered = [&[2][..], &field(100), &field(101)].concat();
     let twice = [&[2][..], &field(100), &field(100)].concat();
     let descending = [&[2][..], &field(101), &field(100)].concat();
-    // Metadata 12 of no topics: the header ends in tagged fields, and so does the body.
+    // Metadata v12 without topics. Both the header and the body end in tagged fields.
     let frame = |in_header: &[u8], in_body: &[u8]| {
         let request = [
             &[0, 3, 0, 12, 0, 0, 0, 7, 0xff, 0xff],

@@ -1,4 +1,4 @@
-//! The process under test.
+//! Starts and controls the broker process under test.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -13,15 +13,15 @@ use tempfile::{NamedTempFile, TempDir};
 
 use crate::wire::Client;
 
-/// Only so that a broker which never gets there fails the test in place of hanging it.
+/// The timeout that makes a stuck broker fail the test instead of hanging it.
 pub const WAIT_MAX: Duration = Duration::from_secs(60);
 
-/// A directory beside the build's own files: tests need a file system with O_DIRECT, which /tmp may not be.
+/// Creates a directory in Cargo's target directory. Tests need O_DIRECT, which /tmp may not support.
 pub fn new_directory() -> TempDir {
     tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap()
 }
 
-/// Waits until `is_so`, and fails after `WAIT_MAX`.
+/// Waits until `is_so` returns true. Panics after `WAIT_MAX`.
 pub fn until(what: &str, mut is_so: impl FnMut() -> bool) {
     let deadline = Instant::now() + WAIT_MAX;
     while !is_so() {
@@ -30,7 +30,7 @@ pub fn until(what: &str, mut is_so: impl FnMut() -> bool) {
     }
 }
 
-/// A running broker, which is killed if the test ends before it stops it.
+/// A running broker. It is killed on drop unless the test has stopped it.
 pub struct Broker {
     process: Child,
     clients: SocketAddr,
@@ -43,12 +43,12 @@ impl Broker {
         Self::try_start(data, settings).unwrap_or_else(|refused| panic!("not ready: {refused:?}"))
     }
 
-    /// The broker once it is ready, or how it ended and what it said.
+    /// Returns the broker once it is ready, or its exit code and log if it fails to start.
     pub fn try_start(data: &Path, settings: &[&str]) -> Result<Self, Refused> {
         Self::try_start_with(data, settings, &[])
     }
 
-    /// The same with variables in its environment.
+    /// Like `try_start`, with extra environment variables.
     pub fn try_start_with(
         data: &Path,
         settings: &[&str],
@@ -59,7 +59,7 @@ impl Broker {
         Self::try_start_as(program, data, settings)
     }
 
-    /// The broker with a limit of its own, set by a line of shell in front of it.
+    /// Like `try_start`, but first runs the shell command `limits`, such as a `ulimit`.
     pub fn try_start_limited(
         limits: &str,
         data: &Path,
@@ -71,7 +71,7 @@ impl Broker {
         Self::try_start_as(program, data, settings)
     }
 
-    /// Another one in its place and at its addresses, as after a kill.
+    /// Kills the broker, calls `between`, and starts a new broker on the same addresses.
     pub fn kill_and_start_again(mut self, data: &Path, between: impl FnOnce()) -> Self {
         self.process.kill().unwrap();
         self.process.wait().unwrap();
@@ -160,7 +160,7 @@ impl Broker {
         values.iter().sum()
     }
 
-    /// What it has said so far.
+    /// Returns everything that the broker has logged so far.
     pub fn log(&self) -> String {
         fs::read_to_string(self.log.path()).unwrap()
     }
@@ -170,13 +170,13 @@ impl Broker {
         until(text, || self.log().contains(text));
     }
 
-    /// A page of the admin listener.
+    /// Fetches a page from the admin listener.
     pub fn page(&self, path: &str) -> String {
         ask(self.admin, path).unwrap()
     }
 
-    /// The sum, over all its labels that contain `label`, of a figure on the metrics page.
-    pub fn figure(&self, name: &str, label: &str) -> f64 {
+    /// Sums the samples of the metric `name` whose line contains `label`.
+    pub fn metric_sum(&self, name: &str, label: &str) -> f64 {
         let page = self.page("/metrics");
         let lines = page.lines().filter(|line| {
             line.strip_prefix(name)
@@ -189,7 +189,7 @@ impl Broker {
         values.sum()
     }
 
-    /// Once it stands still for a while: a thread makes memory resident that comes next.
+    /// Returns the resident memory once it has stopped changing. A background thread pre-faults memory that the broker will use next.
     pub fn settled_resident_bytes(&self) -> u64 {
         let deadline = Instant::now() + WAIT_MAX;
         let mut last_bytes = self.resident_bytes();
@@ -207,13 +207,13 @@ impl Broker {
         last_bytes
     }
 
-    /// What its process really has open.
+    /// Counts the process's open file descriptors in `/proc`.
     pub fn open_descriptors(&self) -> usize {
         let directory = format!("/proc/{}/fd", self.process.id());
         fs::read_dir(directory).unwrap().count()
     }
 
-    /// Takes descriptors away from the running process, or gives them back: from now on it may have so many.
+    /// Lowers or raises the file descriptor limit of the running process.
     pub fn limit_descriptors(&self, count: u64) {
         let limit = Rlimit {
             current: Some(count),
@@ -223,7 +223,7 @@ impl Broker {
         prlimit(process, Resource::Nofile, limit).unwrap();
     }
 
-    /// Without the pages of the program's own file, which come as they are run.
+    /// Returns the resident memory without the pages of the executable, which are loaded on demand.
     pub fn resident_bytes(&self) -> u64 {
         let status = fs::read_to_string(format!("/proc/{}/status", self.process.id())).unwrap();
         let lines = status
@@ -254,7 +254,7 @@ impl Broker {
         self.process.wait().unwrap();
     }
 
-    /// Stops it as an operator does.
+    /// Stops the broker with SIGTERM and waits for it to exit.
     pub fn stop(mut self) {
         kill_process(Pid::from_child(&self.process), Signal::TERM).unwrap();
         let deadline = Instant::now() + WAIT_MAX;
@@ -275,7 +275,7 @@ impl Broker {
 
 impl Drop for Broker {
     fn drop(&mut self) {
-        // Both fail where it has ended already.
+        // Both calls fail if the process has already exited.
         let _ = self.process.kill();
         let _ = self.process.wait();
         if thread::panicking() {
@@ -284,7 +284,7 @@ impl Drop for Broker {
     }
 }
 
-/// A broker that ended at its start.
+/// The exit code and log of a broker that failed to start.
 #[derive(Debug)]
 pub struct Refused {
     pub code: Option<i32>,
@@ -314,7 +314,7 @@ fn ask(admin: SocketAddr, path: &str) -> std::io::Result<String> {
     Ok(reply)
 }
 
-/// Two addresses of loopback that nobody listens on; both are held until both are known, so that they differ.
+/// Returns two unused loopback addresses. The first port stays bound until the second is chosen, so they differ.
 fn free_addresses() -> [SocketAddr; 2] {
     let held = [0, 1].map(|_| TcpListener::bind("127.0.0.1:0").unwrap());
     held.map(|listener| listener.local_addr().unwrap())

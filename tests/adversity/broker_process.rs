@@ -1,4 +1,4 @@
-//! A broker as its operator sees it: it becomes ready, shows its figures, stops when it is asked to, and starts again.
+//! A broker from its operator's view: it becomes ready, exposes metrics, stops on a signal and restarts.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-/// Only so that a broker which never gets there fails the test in place of hanging it.
+/// The timeout that makes a stuck broker fail the test instead of hanging it.
 const WAIT_MAX: Duration = Duration::from_secs(30);
 
 struct Broker {
@@ -65,7 +65,7 @@ impl Broker {
         broker
     }
 
-    /// The whole reply, or none while nobody listens.
+    /// Returns the whole HTTP response, or `None` if the admin listener is not up.
     fn get(&self, path: &str) -> Option<String> {
         let mut stream = TcpStream::connect(self.admin).ok()?;
         write!(
@@ -83,14 +83,14 @@ impl Broker {
         self.output()
     }
 
-    /// Waits for the end. A broker that does not come to one is killed, so that its test fails in place of hanging.
+    /// Waits for the process to exit. Kills it after a timeout, so that the test fails instead of hanging.
     fn output(&mut self) -> Output {
         let process = self.process.take().unwrap();
         let pid = Pid::from_child(&process);
         let (ended, end) = mpsc::channel::<()>();
         thread::spawn(move || {
             if end.recv_timeout(WAIT_MAX) == Err(RecvTimeoutError::Timeout) {
-                // It may have ended just now; then there is nobody to kill.
+                // The kill fails if the process has just exited.
                 let _ = kill_process(pid, Signal::KILL);
             }
         });
@@ -109,7 +109,7 @@ impl Drop for Broker {
     }
 }
 
-/// Two addresses of loopback that nobody listens on; both are held until both are known, so that they differ.
+/// Returns two unused loopback addresses. The first port stays bound until the second is chosen, so they differ.
 fn free_addresses() -> [SocketAddr; 2] {
     let held = [0, 1].map(|_| TcpListener::bind("127.0.0.1:0").unwrap());
     held.map(|listener| listener.local_addr().unwrap())
@@ -130,12 +130,12 @@ fn a_broker_becomes_ready_stops_when_asked_and_starts_again() {
         );
         let (clients, admin) = (broker.clients, broker.admin);
         let stopped = broker.stop(signal);
-        let told = text(&stopped.stderr);
-        assert_eq!(stopped.status.code(), Some(0), "{told}");
-        let ready = told
+        let log = text(&stopped.stderr);
+        assert_eq!(stopped.status.code(), Some(0), "{log}");
+        let ready = log
             .lines()
             .find(|line| line.contains("ready: "))
-            .expect(told);
+            .expect(log);
         for named in [
             clients.to_string(),
             format!("http://{admin}/"),
@@ -145,8 +145,8 @@ fn a_broker_becomes_ready_stops_when_asked_and_starts_again() {
         ] {
             assert!(ready.contains(&named), "{named}: {ready}");
         }
-        assert!(told.trim_end().ends_with("stopped cleanly"), "{told}");
-        // The kernel takes rings down after the process has ended, and the listening sockets with them.
+        assert!(log.trim_end().ends_with("stopped cleanly"), "{log}");
+        // The kernel tears down io_uring instances after the process has exited, and only then closes the listening sockets.
         let deadline = Instant::now() + WAIT_MAX;
         while TcpStream::connect(clients).is_ok() {
             assert!(
@@ -159,7 +159,7 @@ fn a_broker_becomes_ready_stops_when_asked_and_starts_again() {
 }
 
 #[test]
-fn the_admin_listener_shows_figures_and_health_of_a_running_broker() {
+fn the_admin_listener_shows_metrics_and_health_of_a_running_broker() {
     let data = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let broker = Broker::start_and_wait(data.path(), &["--set", "cores=0"]);
     let metrics = broker.get("/metrics").unwrap();
@@ -186,7 +186,7 @@ fn the_admin_listener_shows_figures_and_health_of_a_running_broker() {
 }
 
 #[test]
-fn a_second_broker_on_the_same_data_is_refused_and_the_first_goes_on() {
+fn a_second_broker_on_the_same_data_is_refused_and_the_first_continues() {
     let data = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let first = Broker::start_and_wait(data.path(), &[]);
     let refused = Broker::start(data.path(), &[]).output();
@@ -220,7 +220,7 @@ fn an_address_in_use_ends_the_start_and_is_named() {
 }
 
 #[test]
-fn a_kill_is_told_in_one_line_however_many_partitions_there_are() {
+fn a_kill_is_logged_in_one_line_however_many_partitions_there_are() {
     let data = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let mut broker = Broker::start_and_wait(data.path(), &[]);
     let bootstrap = broker.clients.to_string();
@@ -250,21 +250,21 @@ fn a_kill_is_told_in_one_line_however_many_partitions_there_are() {
     broker.process.as_mut().unwrap().kill().unwrap();
     broker.output();
     let stopped = Broker::start_and_wait(data.path(), &[]).stop(Signal::TERM);
-    let told = text(&stopped.stderr);
-    let warned: Vec<&str> = told
+    let log = text(&stopped.stderr);
+    let warned: Vec<&str> = log
         .lines()
         .filter(|line| line.contains(" WARN ") && !line.contains("preflight"))
         .collect();
-    assert_eq!(warned.len(), 1, "{told}");
+    assert_eq!(warned.len(), 1, "{log}");
     assert!(warned[0].contains("logs_read_whole=6"), "{}", warned[0]);
-    assert!(!told.contains("loaded groups"), "{told}");
+    assert!(!log.contains("loaded groups"), "{log}");
 }
 
 #[test]
 fn kafkas_own_server_properties_start_a_broker() {
     let data = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let file = data.path().join("server.properties");
-    // What Kafka 4 ships as config/server.properties, with ports and a directory of its own.
+    // Kafka 4's default config/server.properties, with this test's ports and directory.
     let [clients, controller] = free_addresses();
     let kafkas = format!(
         "process.roles=broker,controller\nnode.id=1\ncontroller.quorum.bootstrap.servers={controller}\n\
@@ -288,17 +288,17 @@ fn kafkas_own_server_properties_start_a_broker() {
         "the controller listener is the peer listener"
     );
     let stopped = broker.stop(Signal::TERM);
-    let told = text(&stopped.stderr);
-    let warned: Vec<&str> = told
+    let log = text(&stopped.stderr);
+    let warned: Vec<&str> = log
         .lines()
         .filter(|line| line.contains("have no effect in Corelog"))
         .collect();
-    assert_eq!(warned.len(), 1, "{told}");
+    assert_eq!(warned.len(), 1, "{log}");
     assert!(warned[0].contains("num.network.threads"), "{}", warned[0]);
 }
 
 #[test]
-fn logs_are_json_where_that_was_asked_for() {
+fn logs_are_json_if_configured() {
     let data = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let broker = Broker::start_and_wait(data.path(), &["--log-format", "json"]);
     let stopped = broker.stop(Signal::TERM);
@@ -314,7 +314,7 @@ fn logs_are_json_where_that_was_asked_for() {
 }
 
 #[test]
-fn a_data_directory_may_be_named_from_where_the_broker_is_started() {
+fn the_data_directory_may_be_a_relative_path() {
     let above = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let name = Path::new(above.path().file_name().unwrap());
     for data in [name.join("new/data"), name.to_owned()] {

@@ -8,7 +8,7 @@ use crate::produce::{batch_of, create_topic, expect_value, produce};
 
 const MIB: u64 = 1024 * 1024;
 
-/// One record, and about 1 MB.
+/// A record value of 1 MB.
 fn value(offset: i64) -> Vec<u8> {
     vec![offset as u8; 1_000_000]
 }
@@ -26,7 +26,7 @@ fn read(broker: &Broker, offsets: Range<i64>) {
 }
 
 fn sum(broker: &Broker, name: &str) -> u64 {
-    broker.figure(&format!("corelog_{name}"), "") as u64
+    broker.metric_sum(&format!("corelog_{name}"), "") as u64
 }
 
 #[test]

@@ -53,7 +53,7 @@ fn a_broker_is_refused_where_it_cannot_work() {
 }
 
 #[test]
-fn a_wrong_setting_exits_with_2_and_is_named_with_its_place() {
+fn an_invalid_config_exits_with_2_and_is_reported_with_its_location() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("broker.properties");
     std::fs::write(&file, "num.partitions=3\nlog.segment.bytes=many\n").unwrap();
@@ -88,7 +88,7 @@ fn a_wrong_setting_exits_with_2_and_is_named_with_its_place() {
 }
 
 #[test]
-fn everything_wrong_in_a_file_is_told_in_one_go() {
+fn all_errors_in_a_config_file_are_reported_together() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("server.properties");
     std::fs::write(
@@ -98,13 +98,13 @@ fn everything_wrong_in_a_file_is_told_in_one_go() {
     .unwrap();
     let refused = corelog(&["broker", "--config", file.to_str().unwrap()]);
     assert_eq!(refused.status.code(), Some(2));
-    let told = stderr(&refused);
+    let errors = stderr(&refused);
     for part in [
         "2 configs are invalid",
         "line 1: num.partitions=x",
         "line 3: unknown config",
     ] {
-        assert!(told.contains(part), "{part}: {told}");
+        assert!(errors.contains(part), "{part}: {errors}");
     }
 }
 
@@ -190,7 +190,7 @@ fn a_peer_that_speaks_another_protocol_is_no_broker() {
     let address = listener.local_addr().unwrap().to_string();
     std::thread::spawn(move || {
         let (mut stream, _) = listener.accept().unwrap();
-        // It may have gone by now.
+        // The client may already have disconnected.
         let _ = std::io::Write::write_all(&mut stream, b"HTTP/1.1 400 Bad Request\r\n\r\n");
     });
     let refused = corelog(&["topic", "list", "--bootstrap", &address]);

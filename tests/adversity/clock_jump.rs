@@ -1,4 +1,4 @@
-//! A wall clock that is set wrong, and set right again: nothing goes that would not be due without it.
+//! The wall clock jumps and is then corrected. Nothing expires that would not have expired without the jump.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,14 +11,14 @@ use tempfile::TempDir;
 use crate::broker::{Broker, WAIT_MAX, new_directory};
 use crate::groups::{commit, commit_for, committed, find_coordinator};
 use crate::produce::create_topic;
-use crate::retention::{LOOK_OFTEN, await_log_start, log_start, produce_aged};
+use crate::retention::{FREQUENT_RETENTION_CHECKS, await_log_start, log_start, produce_aged};
 use crate::settings::{alter_brokers, alter_topic};
 use crate::wire::Client;
 
 const DAY_S: i64 = 24 * 3_600;
 const SMALLEST_SEGMENT: (&str, &str) = ("segment.bytes", "1048576");
 
-/// The wall clock of a broker, and of that alone.
+/// A fake wall clock that affects only one broker process.
 struct WallClock {
     library: PathBuf,
     off_by: PathBuf,
@@ -68,26 +68,26 @@ impl WallClock {
 
 fn await_held_ms(broker: &Broker, is_held: bool) {
     let deadline = Instant::now() + WAIT_MAX;
-    while (broker.figure("corelog_clock_held_ms", "") > 0.0) != is_held {
+    while (broker.metric_sum("corelog_clock_held_ms", "") > 0.0) != is_held {
         assert!(Instant::now() < deadline, "{}", broker.log());
         thread::sleep(Duration::from_millis(20));
     }
 }
 
-/// Every shard sees a jump by itself; one of them tells.
-fn await_log(broker: &Broker, told: &str) {
+/// Waits for a log line. Each shard detects a clock jump separately, and one of them logs it.
+fn await_log(broker: &Broker, text: &str) {
     let deadline = Instant::now() + WAIT_MAX;
-    while !broker.log().contains(told) {
+    while !broker.log().contains(text) {
         assert!(Instant::now() < deadline, "{}", broker.log());
         thread::sleep(Duration::from_millis(20));
     }
 }
 
 #[test]
-fn a_clock_that_jumps_days_ahead_deletes_nothing_by_age_until_it_is_believed() {
+fn a_clock_that_jumps_days_ahead_deletes_nothing_by_age_until_the_hold_time_ends() {
     let clock = WallClock::new();
     let data = new_directory();
-    let broker = clock.start(data.path(), &[LOOK_OFTEN]);
+    let broker = clock.start(data.path(), &[FREQUENT_RETENTION_CHECKS]);
     let mut client = broker.client();
     let by_age = [SMALLEST_SEGMENT, ("retention.ms", "86400000")];
     create_topic(&mut client, "t", 1, &by_age);
@@ -105,7 +105,7 @@ fn a_clock_that_jumps_days_ahead_deletes_nothing_by_age_until_it_is_believed() {
     clock.set(3 * DAY_S);
     await_held_ms(&broker, true);
     await_log(&broker, "the wall clock jumped forward");
-    // Retention goes on meanwhile: by size at once, and by age for what is old without the jump.
+    // Retention continues meanwhile: by size as usual, and by age for records that have expired even without the jump.
     alter_topic(&mut client, "by-size", &[("retention.bytes", "600000")]);
     await_log_start(&broker, &mut client, "by-size", 3);
     create_topic(&mut client, "old", 1, &by_age);
@@ -113,7 +113,7 @@ fn a_clock_that_jumps_days_ahead_deletes_nothing_by_age_until_it_is_believed() {
     await_log_start(&broker, &mut client, "old", 1);
     assert_eq!(log_start(&mut client, "t"), 0);
 
-    // Set right again, there is nothing to hold back any more.
+    // Once the clock is corrected, retention has no jump left to ignore.
     clock.set(0);
     await_held_ms(&broker, false);
     await_log(&broker, "the wall clock jumped backward");
@@ -121,7 +121,7 @@ fn a_clock_that_jumps_days_ahead_deletes_nothing_by_age_until_it_is_believed() {
     await_log_start(&broker, &mut client, "by-size", 4);
     assert_eq!(log_start(&mut client, "t"), 0);
 
-    // A jump that lasts is believed in the end.
+    // The broker accepts a jump that outlasts the hold time.
     clock.set(3 * DAY_S);
     await_held_ms(&broker, true);
     alter_brokers(&mut client, &[("log.retention.clock.jump.hold.ms", "0")]);
@@ -137,7 +137,7 @@ fn await_expired(broker: &Broker, client: &mut Client, group: &str) {
     }
 }
 
-/// Waits until a sweep that began from now on has looked at all groups.
+/// Waits until an offset expiration sweep that starts after this call has covered all groups.
 fn await_sweep(broker: &Broker, client: &mut Client) {
     for _ in 0..2 {
         commit_for(client, "probe", "t", 1);
@@ -150,7 +150,7 @@ fn a_clock_that_jumps_ahead_or_back_expires_no_committed_offset() {
     let clock = WallClock::new();
     let data = new_directory();
     let settings = [
-        LOOK_OFTEN,
+        FREQUENT_RETENTION_CHECKS,
         "cores=0",
         "offsets.topic.num.partitions=1",
         "offsets.retention.minutes=10080",
@@ -163,7 +163,7 @@ fn a_clock_that_jumps_ahead_or_back_expires_no_committed_offset() {
     assert_eq!(commit(&mut client, "before", "t", 0, 7), 0);
     await_held_ms(&broker, false);
 
-    // What is due by the time that has passed goes meanwhile, and nothing else.
+    // Only offsets whose retention has really elapsed expire meanwhile.
     commit_for(&mut client, "due", "t", 2_000);
     clock.set(10 * DAY_S);
     await_held_ms(&broker, true);
@@ -172,7 +172,7 @@ fn a_clock_that_jumps_ahead_or_back_expires_no_committed_offset() {
     clock.set(0);
     await_held_ms(&broker, false);
 
-    // An offset that is committed while the clock is set back is not ten days old when it is set right.
+    // An offset committed while the clock is ten days behind must not count as ten days old after the correction.
     clock.set(-10 * DAY_S);
     await_log(&broker, "the wall clock jumped backward");
     assert_eq!(commit(&mut client, "meanwhile", "t", 0, 8), 0);

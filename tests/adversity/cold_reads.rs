@@ -1,4 +1,4 @@
-//! Fetches of many partitions that lie on the disk, of which a response holds but a few.
+//! Fetches of many partitions whose records are on disk, when only a few of the partitions fit into one response.
 
 use std::thread;
 
@@ -96,7 +96,7 @@ fn a_fetch_that_is_full_reads_no_more_from_the_disk_and_starves_no_partition() {
             }
         }
         assert!(delivered_bytes > 0, "{fetches} fetches came to {offsets:?}");
-        // What is fetched ahead of those delivered, and one more of each shard, which did not fit.
+        // Allow for read-ahead beyond the delivered partitions, and for one more partition per shard that was read but did not fit.
         let allowed_bytes = delivered_bytes + 3 * PARTITION_BYTES * cores() as u64;
         assert!(
             read_bytes <= allowed_bytes,
@@ -107,9 +107,9 @@ fn a_fetch_that_is_full_reads_no_more_from_the_disk_and_starves_no_partition() {
     broker.stop();
 }
 
-/// The disk gives a mebibyte of a partition at once: a client that takes more of each is not answered with one partition's.
+/// One disk read returns 1 MiB of a partition. If the fetch allows more per partition, the broker must fill the response from several partitions.
 #[test]
-fn a_fetch_is_filled_with_what_many_partitions_have_on_the_disk() {
+fn a_fetch_from_disk_is_filled_from_many_partitions() {
     const BATCHES: i64 = 40;
     const PARTITION_READ_BYTES: usize = 1024 * 1024;
     let data = new_directory();

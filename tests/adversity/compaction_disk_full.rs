@@ -1,4 +1,4 @@
-//! A disk without room for a cleaned segment: the log stays as it was, and is compacted once there is room.
+//! The disk has no room for a cleaned segment. The log stays unchanged, and is compacted once there is room.
 
 use std::fs::File;
 use std::io::Write;
@@ -18,18 +18,18 @@ const DISK_BYTES: u64 = 64 * 1024 * 1024;
 const SEGMENT_BYTES: usize = 4 * 1024 * 1024;
 const VALUE_BYTES: usize = 200_000;
 const RECORD_COUNT: i64 = 60;
-/// Longer than a log is left alone after a failure.
+/// Longer than the cleaner's back-off after a failure.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
 const FAILURES: &str = "corelog_cleaner_failures_total";
 const RUNS: &str = "corelog_cleaner_runs_total";
 
-fn wait_for(broker: &Broker, figure: &str) {
+fn wait_for(broker: &Broker, metric: &str) {
     let deadline = Instant::now() + WAIT_MAX;
-    while broker.figure(figure, "") == 0.0 {
+    while broker.metric_sum(metric, "") == 0.0 {
         assert!(
             Instant::now() < deadline,
-            "{figure} stays 0\n{}",
+            "{metric} stays 0\n{}",
             broker.log()
         );
         thread::sleep(Duration::from_millis(50));
@@ -82,7 +82,7 @@ fn a_log_stays_whole_where_the_disk_has_no_room_to_compact_it_and_is_compacted_l
     assert_eq!(offsets(&mut client), all);
     broker.stop();
 
-    // Too little for a segment, enough for a checkpoint.
+    // Leave too little space for a segment, but enough for a checkpoint.
     let mut file = File::create(&ballast).unwrap();
     while disk.free_bytes() > SEGMENT_BYTES as u64 / 2 {
         file.write_all(&[0x5a; 256 * 1024]).unwrap();
@@ -103,7 +103,7 @@ fn a_log_stays_whole_where_the_disk_has_no_room_to_compact_it_and_is_compacted_l
     drop(file);
     std::fs::remove_file(&ballast).unwrap();
     wait_for(&broker, RUNS);
-    // 20 records fill a segment: of the two sealed ones only the newest record stays, and the active one is whole.
+    // A segment holds 20 records. Only the newest record of the two sealed segments remains, and the active segment is untouched.
     let left: Vec<i64> = (39..RECORD_COUNT).collect();
     assert_eq!(offsets(&mut client), left);
     broker.stop();

@@ -1,4 +1,4 @@
-//! A control group of version 1 for one test, as a container runtime would make it.
+//! A cgroup v1 for one test, like those that a container runtime creates.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,7 +15,7 @@ pub struct ControlGroup {
 }
 
 impl ControlGroup {
-    /// `None` where the machine has only version 2, in which only the service manager may make groups.
+    /// Returns `None` if the machine has only cgroup v2, where only the service manager may create groups.
     pub fn new(controller: &str, name: &str) -> Option<Self> {
         let mounts = fs::read_to_string("/proc/self/mountinfo").unwrap();
         let mount = mounts.lines().find_map(|line| {

@@ -1,5 +1,5 @@
-//! Files that were damaged while the broker was away: never served as good, never a silent empty broker, and never a reason to refuse
-//! what is whole.
+//! Files are damaged while the broker is down. The broker must never serve damaged data as valid, silently start empty, or refuse to serve intact
+//! data.
 
 use std::fs::{self, OpenOptions};
 use std::io::{Read, Seek, SeekFrom, Write};
@@ -17,7 +17,7 @@ use crate::wire::Client;
 const BATCHES: i64 = 60;
 const VALUE_BYTES: usize = 100_000;
 
-/// Kafka's smallest: ten batches fill one.
+/// Kafka's minimum segment size. Ten batches fill a segment.
 const SEGMENT_BYTES: &str = "log.segment.bytes=1048576";
 
 fn value(number: i64) -> Vec<u8> {
@@ -64,7 +64,7 @@ fn flip_bit(path: &Path, position: u64) {
     file.write_all(&byte).unwrap();
 }
 
-/// The metadata log keeps zeros ready behind its end.
+/// Returns the file's length without the zeros that the metadata log preallocates after its end.
 fn used_bytes(file: &[u8]) -> usize {
     file.iter().rposition(|byte| *byte != 0).unwrap() + 1
 }
@@ -90,7 +90,7 @@ fn a_damaged_batch_near_the_end_costs_only_its_own_records_and_the_log_says_so()
         .unwrap()
         .parse()
         .unwrap();
-    // In the value of the last batch but one: behind every recovery point, and with a good batch behind it.
+    // Damage the value of the second-to-last batch. It lies after every recovery point, and a valid batch follows it.
     let damaged = BATCHES - 2;
     assert!(base < damaged, "the last segment starts at {base}");
     let batch_bytes = batch_of(&[&value(0)]).len() as u64;
@@ -186,7 +186,7 @@ fn a_damaged_batch_in_a_closed_segment_is_found_by_verify_and_its_neighbours_are
     for number in (0..BATCHES).filter(|number| *number != base) {
         expect_batch(&mut client, number);
     }
-    // The batch itself is either refused or sent with the CRC that its bytes no longer have: a client sees that either way.
+    // The broker either refuses the damaged batch or sends it with its original CRC. In both cases the client notices the damage.
     if let Ok(data) = fetch(&mut client, "t", base) {
         let records = data.records.unwrap();
         let (header, batch) = batch_at(&records);
@@ -202,7 +202,7 @@ fn a_damaged_batch_in_a_closed_segment_is_found_by_verify_and_its_neighbours_are
 #[test]
 fn a_damaged_batch_in_the_last_page_is_not_served_after_an_append() {
     let small = |number: u8| batch_of(&[&[number; 20]]);
-    // In the base offset, and in the value.
+    // Damage the base offset in one round, and the value in the other.
     for byte in [7, 70] {
         let data = new_directory();
         let broker = Broker::start(data.path(), &[]);
@@ -225,9 +225,9 @@ fn a_damaged_batch_in_the_last_page_is_not_served_after_an_append() {
     }
 }
 
-/// Its last batch, or all of them.
+/// One segment lacks its last batch, and another lacks all its batches.
 #[test]
-fn a_reader_goes_on_after_what_is_missing_at_the_end_of_a_closed_segment() {
+fn a_consumer_skips_batches_that_are_missing_at_the_end_of_a_closed_segment() {
     let data = new_directory();
     start_with_batches(data.path()).stop();
     let logs = files(data.path(), ".log");
@@ -246,7 +246,7 @@ fn a_reader_goes_on_after_what_is_missing_at_the_end_of_a_closed_segment() {
     }
     let broker = Broker::start(data.path(), &[]);
     let mut client = broker.client();
-    // From the disk, and then from where an earlier read has left it in memory.
+    // The first round reads from disk, and the second from the cache.
     for _ in 0..2 {
         for (missing, next) in [(bases[1] - 1, bases[1]), (bases[2], bases[3])] {
             assert_eq!(next_record(&mut client, missing), next, "{}", broker.log());
@@ -259,7 +259,7 @@ fn a_reader_goes_on_after_what_is_missing_at_the_end_of_a_closed_segment() {
 }
 
 #[test]
-fn damaged_and_missing_indexes_are_made_anew() {
+fn damaged_and_missing_indexes_are_rebuilt() {
     let data = new_directory();
     let before = now().0;
     start_with_batches(data.path()).stop();
@@ -298,7 +298,7 @@ fn damaged_and_missing_indexes_are_made_anew() {
 }
 
 #[test]
-fn a_cut_short_metadata_log_is_named_and_is_no_empty_broker() {
+fn a_truncated_metadata_log_is_reported_and_the_broker_does_not_start_empty() {
     let data = new_directory();
     start_with_batches(data.path()).stop();
     let metadata_log = data.path().join("__metadata/metadata.log");
@@ -321,7 +321,7 @@ fn a_cut_short_metadata_log_is_named_and_is_no_empty_broker() {
         Broker::try_start(data.path(), &[SEGMENT_BYTES]).is_err(),
         "it became ready without a metadata log"
     );
-    // The file is put back, and nothing was lost by the refusals.
+    // Restore the file. The failed starts must not have destroyed anything.
     fs::write(&metadata_log, &whole).unwrap();
     let broker = Broker::start(data.path(), &[SEGMENT_BYTES]);
     let mut client = broker.client();

@@ -1,4 +1,4 @@
-//! Damage in the topic of committed offsets: what cannot be read is skipped, counted and named by its offset, and all the rest is there.
+//! Damage in `__consumer_offsets`. The coordinator skips and counts unreadable records, logs their offsets, and loads the rest.
 
 use std::fs::{self, OpenOptions};
 use std::io::{Seek, SeekFrom, Write};
@@ -23,7 +23,7 @@ use crate::wire::Client;
 
 const PARTITIONS: i32 = 20;
 
-/// All groups are in one partition, so that the damage and what is whole stand in one log.
+/// All groups share one partition, so that damaged and intact records are in the same log.
 const ONE_PARTITION: &str = "offsets.topic.num.partitions=1";
 
 const COORDINATOR_LOAD_IN_PROGRESS: i16 = 14;
@@ -31,7 +31,7 @@ const COORDINATOR_NOT_AVAILABLE: i16 = 15;
 
 type KeyAndValue<'a> = (Option<&'a [u8]>, Option<&'a [u8]>);
 
-/// What group `g` committed for each partition of topic `t`, one batch of the log for each.
+/// Starts a broker and commits an offset of group `g` for each partition of topic `t`. Each commit is one batch.
 fn start_with_commits(data: &Path) -> Broker {
     let broker = Broker::start(data, &[ONE_PARTITION]);
     let mut client = broker.client();
@@ -80,7 +80,7 @@ fn commit(client: &mut Client, partition: i32) {
     assert_eq!(answer.topics[0].partitions[0].error_code, 0);
 }
 
-/// The partitions that have the offset and the metadata that were committed for them, once the coordinator is loaded.
+/// Waits for the coordinator to load. Returns the partitions that still have their committed offset and metadata.
 fn committed(client: &mut Client) -> Vec<i32> {
     let request = OffsetFetchRequest::default()
         .with_group_id(group())
@@ -111,14 +111,14 @@ fn committed(client: &mut Client) -> Vec<i32> {
     partitions
 }
 
-/// The only segment of the only partition, and its bytes.
+/// Returns the path and the bytes of the only segment of `__consumer_offsets`.
 fn segment(data: &Path) -> (PathBuf, Vec<u8>) {
     let path = data.join("__consumer_offsets-0/00000000000000000000.log");
     let bytes = fs::read(&path).unwrap();
     (path, bytes)
 }
 
-/// Where each batch stands. Behind the last one there may be room that is kept ready.
+/// Returns the position and header of each batch. Preallocated space may follow the last batch.
 fn batches(segment: &[u8]) -> Vec<(usize, RecordBatchHeader)> {
     let mut found = Vec::new();
     let mut position = 0;
@@ -150,7 +150,7 @@ fn expect_skipped(broker: &Broker, offsets: &[i64]) {
     }
 }
 
-/// The fields of a string in Kafka's records: its length and its bytes.
+/// Encodes a string as Kafka's coordinator records do: its length, then its bytes.
 fn string(text: &str) -> Vec<u8> {
     let mut bytes = (text.len() as i16).to_be_bytes().to_vec();
     bytes.extend_from_slice(text.as_bytes());
@@ -169,7 +169,7 @@ fn commit_key(partition: i32) -> Vec<u8> {
     .concat()
 }
 
-/// The key of group `g` itself.
+/// The key of group `g`'s metadata record.
 fn group_key() -> Vec<u8> {
     [&2_i16.to_be_bytes()[..], &string("g")].concat()
 }
@@ -212,7 +212,7 @@ fn nonsense_in_valid_batches_of_commits_is_skipped_and_the_rest_loads() {
     }
     let end = last + header.size_bytes();
     let mut written = batch.build();
-    // And a good one behind it, which is the newest for its partition.
+    // Append a valid record after the invalid records. It is the newest record for its partition.
     let newest = BatchBuilder::new()
         .base_offset(Offset(first_bad.0 + records.len() as i64))
         .leader_epoch(header.leader_epoch)
@@ -247,7 +247,7 @@ fn a_damaged_batch_of_commits_is_skipped_and_those_around_it_load() {
     let (position, header) = found[found.len() / 2];
     let damaged = position + header.size_bytes() - 3;
     write_at(&path, damaged, &[bytes[damaged] ^ 0x10]);
-    // The newest of its partition is gone, whichever that is; each batch holds one.
+    // Each batch holds one commit, so exactly one partition has lost its offset.
     let broker = Broker::start(data.path(), &[ONE_PARTITION]);
     let left = committed(&mut broker.client());
     assert_eq!(left.len(), PARTITIONS as usize - 1, "{left:?}");

@@ -1,5 +1,4 @@
-//! Topics that are deleted while the broker dies: what a crash leaves of their directories is never a partition of a later topic, and
-//! never a reason not to start.
+//! The broker crashes while it deletes topics. A leftover directory must never become a partition of a later topic, and never prevent a start.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -36,7 +35,7 @@ fn copy_directory(from: &Path, to: &Path) {
     }
 }
 
-/// The directories in the data directory whose names end so, sorted.
+/// Returns the subdirectories of `data` whose names end in `suffix`, sorted.
 fn directories(data: &Path, suffix: &str) -> Vec<PathBuf> {
     let entries = fs::read_dir(data).unwrap();
     let mut paths: Vec<PathBuf> = entries.map(|entry| entry.unwrap().path()).collect();
@@ -45,7 +44,7 @@ fn directories(data: &Path, suffix: &str) -> Vec<PathBuf> {
     paths
 }
 
-/// How the broker that wrote the deleted topic ended, and so whether there is a checkpoint in what is left of it.
+/// How the broker that wrote the deleted topic exited. This decides whether the leftover directory has a checkpoint.
 #[derive(Clone, Copy)]
 enum End {
     Killed,
@@ -77,7 +76,7 @@ fn delete_and_die_before_the_rename(data: &Path, end: End) {
 }
 
 #[test]
-fn a_directory_left_of_a_deleted_topic_is_never_the_next_ones_of_that_name() {
+fn a_recreated_topic_never_adopts_the_leftover_directory_of_the_deleted_topic() {
     for end in [End::Killed, End::Stopped] {
         let data = new_directory();
         let data = data.path();
@@ -87,9 +86,9 @@ fn a_directory_left_of_a_deleted_topic_is_never_the_next_ones_of_that_name() {
         let mut client = broker.client();
         assert_eq!(directories(data, "-stray").len(), 1, "{}", broker.log());
         broker.await_log("ready: ");
-        let told: Vec<_> = broker.log().lines().map(str::to_owned).collect();
-        let told = told.iter().filter(|line| line.contains("stray")).count();
-        assert_eq!(told, 1, "told once\n{}", broker.log());
+        let stray_lines: Vec<_> = broker.log().lines().map(str::to_owned).collect();
+        let stray_lines = stray_lines.iter().filter(|line| line.contains("stray")).count();
+        assert_eq!(stray_lines, 1, "told once\n{}", broker.log());
         create_topic(&mut client, "t", 1, &[]);
         assert_eq!(log_end(&mut client, "t"), 0);
         assert_eq!(produce(&mut client, "t", batch_of(&[b"new"])).unwrap(), 0);
@@ -113,7 +112,7 @@ fn a_directory_of_another_topic_is_displaced_at_start_and_at_creation() {
     copy_directory(&data.join("t-0"), aside.path());
     fs::remove_dir_all(data.join("t-0")).unwrap();
 
-    // At creation: it comes to lie there while the broker runs.
+    // At topic creation: the foreign directory appears while the broker runs.
     let broker = Broker::start(data, &[]);
     let mut client = broker.client();
     copy_directory(aside.path(), &data.join("t-0"));
@@ -123,7 +122,7 @@ fn a_directory_of_another_topic_is_displaced_at_start_and_at_creation() {
     assert_eq!(produce(&mut client, "t", batch_of(&[b"new"])).unwrap(), 0);
     broker.stop();
 
-    // At start: it has the name of a topic that is there.
+    // At startup: the foreign directory has the name of an existing partition.
     fs::remove_dir_all(data.join("t-0")).unwrap();
     copy_directory(aside.path(), &data.join("t-0"));
     let broker = Broker::start(data, &[]);
@@ -136,11 +135,11 @@ fn a_directory_of_another_topic_is_displaced_at_start_and_at_creation() {
 }
 
 #[test]
-fn stray_directories_go_after_the_delay_and_nothing_else_does() {
+fn only_stray_directories_are_removed_after_the_delay() {
     let data = new_directory();
     let data = data.path();
     delete_and_die_before_the_rename(data, End::Stopped);
-    // A copy that somebody made by hand, and a directory that was never a partition's.
+    // A manual copy of a partition, and a directory that never belonged to a partition.
     copy_directory(&data.join("other-0"), &data.join("other-copy-1"));
     fs::create_dir(data.join("backup-2024")).unwrap();
     fs::write(data.join("backup-2024/notes.txt"), "precious").unwrap();
@@ -158,9 +157,9 @@ fn stray_directories_go_after_the_delay_and_nothing_else_does() {
     assert_eq!(notes.unwrap(), "precious");
 }
 
-/// Whoever put them back in the wrong places finds the records of both topics again.
+/// An operator who has swapped two partition directories by mistake can still recover the records of both topics.
 #[test]
-fn a_stray_directory_of_a_topic_that_is_there_is_never_removed() {
+fn a_stray_directory_of_an_existing_topic_is_never_removed() {
     let data = new_directory();
     let data = data.path();
     let broker = Broker::start(data, &[]);
@@ -178,7 +177,7 @@ fn a_stray_directory_of_a_topic_that_is_there_is_never_removed() {
     };
     swap("a-0", "b-0");
 
-    // A stray of no topic shows that the time of all three has come.
+    // Add a stray directory of a deleted topic. Its removal shows that the deletion delay has passed for all three strays.
     let aside = new_directory();
     copy_directory(&data.join("gone-0"), aside.path());
     let broker = Broker::start(data, &[]);
@@ -241,12 +240,12 @@ fn an_older_directory_gets_its_topics_id_at_the_next_start() {
 }
 
 #[test]
-fn a_directory_that_a_crash_left_half_made_becomes_a_whole_one() {
+fn a_directory_that_a_crash_left_half_created_is_completed() {
     let data = new_directory();
     let broker = Broker::start(data.path(), &[]);
     create_topic(&mut broker.client(), "t", 3, &[]);
     broker.kill();
-    // Not there at all, empty, and with what was to become its metadata.
+    // The directory is missing, is empty, or holds only a partial `partition.metadata.tmp`.
     for (partition, left) in [(0, None), (1, Some(None)), (2, Some(Some("version")))] {
         let directory = data.path().join(format!("t-{partition}"));
         fs::remove_dir_all(&directory).unwrap();
@@ -270,7 +269,7 @@ fn a_directory_that_a_crash_left_half_made_becomes_a_whole_one() {
     assert_eq!(directories(data.path(), "-stray").len(), 0);
 }
 
-/// Produces one record to each partition, and demands that it is the first.
+/// Produces one record to each partition, and asserts that it gets offset 0.
 fn produce_firsts(client: &mut Client, topic: &str, partitions: i32) {
     let records = (0..partitions).map(|partition| {
         PartitionProduceData::default()
@@ -291,7 +290,7 @@ fn produce_firsts(client: &mut Client, topic: &str, partitions: i32) {
 }
 
 #[test]
-fn a_broker_that_is_killed_while_it_deletes_a_topic_gives_its_name_to_an_empty_one() {
+fn a_topic_recreated_after_a_kill_during_its_deletion_is_empty() {
     const PARTITIONS: i32 = 40;
     let data = new_directory();
     let mut broker = Broker::start(data.path(), &[]);
@@ -310,7 +309,7 @@ fn a_broker_that_is_killed_while_it_deletes_a_topic_gives_its_name_to_an_empty_o
         broker.kill();
         broker = Broker::start(data.path(), &[]);
         let mut client = broker.client();
-        // Whether the deletion was stored before the end is not known. If it was, all of the topic is gone.
+        // The deletion may or may not have been committed before the kill. If it was, the whole topic must be gone.
         if try_create_topic(&mut client, "t", PARTITIONS, &[]) == 0 {
             produce_firsts(&mut client, "t", PARTITIONS);
         } else {

@@ -1,5 +1,5 @@
-//! A broker with few file descriptors: connections beyond their share are refused, segment files take turns, and whoever is connected
-//! notices nothing. A shortage is never taken for a broken disk.
+//! A broker with few file descriptors refuses connections beyond their budget, and closes and reopens segment files as needed. Connected clients are
+//! not affected, and the broker never mistakes the shortage for a disk failure.
 
 use std::net::TcpStream;
 use std::thread;
@@ -14,13 +14,13 @@ use crate::broker::{Broker, WAIT_MAX, new_directory};
 use crate::produce::{batch_of, create_topic, fetch, log_end, produce, topic_data};
 use crate::wire::Client;
 
-/// Two shards, so that what they keep for themselves does not depend on the machine.
+/// Two shards, so that the number of descriptors reserved for shards does not depend on the machine.
 const CORES: &str = "cores=0,1";
 
-/// The least that a topic may have.
+/// The minimum of `segment.bytes`.
 const SMALL_SEGMENT: &str = "1048576";
 
-/// One record to each partition in one request; the answers.
+/// Produces one record to each partition in one request, and returns the partition responses.
 fn produce_to_all(
     client: &mut Client,
     topic: &str,
@@ -44,7 +44,7 @@ fn produce_to_all(
         .partition_responses
 }
 
-/// Each partition takes one record, some perhaps only when asked again as a client does; then it does so once more.
+/// Creates a topic and produces to all its partitions twice, retrying after storage errors as a client does.
 fn expect_every_partition_works(broker: &Broker, client: &mut Client, partitions: i32) {
     create_topic(client, "many", partitions, &[]);
     for round in 0..2 {
@@ -72,12 +72,12 @@ fn expect_sound(broker: &Broker) {
 }
 
 #[test]
-fn connections_beyond_their_share_are_refused_and_those_that_are_there_notice_nothing() {
+fn connections_beyond_the_budget_are_refused_and_existing_ones_are_unaffected() {
     let directory = new_directory();
     let broker = Broker::try_start_limited("ulimit -n 256", directory.path(), &[CORES]).unwrap();
     let mut client = broker.client();
     create_topic(&mut client, "t", 1, &[]);
-    let share = broker.figure("corelog_descriptor_budget", "part=\"connections\"") as usize;
+    let share = broker.metric_sum("corelog_descriptor_budget", "part=\"connections\"") as usize;
     assert!((8..256).contains(&share), "{share}");
 
     let idle: Vec<_> = (0..300)
@@ -101,12 +101,12 @@ fn connections_beyond_their_share_are_refused_and_those_that_are_there_notice_no
     }
     broker.await_log("connection refused");
     expect_sound(&broker);
-    let figure = broker.figure("process_open_fds", "") as usize;
+    let reported = broker.metric_sum("process_open_fds", "") as usize;
     let really = broker.open_descriptors();
-    // Besides these two the page's own connection comes and goes.
-    assert!(figure.abs_diff(really) <= 4, "{figure} and {really}");
-    assert!(figure > share && figure < 256, "{figure}");
-    assert_eq!(broker.figure("process_max_fds", ""), 256.0);
+    // The two counts may differ slightly: the connection for the metrics page opens and closes in between.
+    assert!(reported.abs_diff(really) <= 4, "{reported} and {really}");
+    assert!(reported > share && reported < 256, "{reported}");
+    assert_eq!(broker.metric_sum("process_max_fds", ""), 256.0);
 
     drop(idle);
     let deadline = Instant::now() + WAIT_MAX;
@@ -137,7 +137,7 @@ fn connections_and_partitions_that_together_exceed_the_limit() {
     let directory = new_directory();
     let broker = Broker::try_start_limited("ulimit -n 256", directory.path(), &[CORES]).unwrap();
     let mut client = broker.client();
-    // Its connection is taken before all others.
+    // This request ensures that the broker accepts the client's connection before the idle connections.
     create_topic(&mut client, "first", 1, &[]);
     let _idle: Vec<_> = (0..200)
         .map(|_| TcpStream::connect(broker.address()).unwrap())
@@ -148,7 +148,7 @@ fn connections_and_partitions_that_together_exceed_the_limit() {
 }
 
 #[test]
-fn a_process_without_descriptors_asks_its_clients_to_try_again_and_goes_on_once_it_has_some() {
+fn a_broker_without_descriptors_returns_retriable_errors_and_recovers_once_it_has_some() {
     let directory = new_directory();
     let limits = "ulimit -n 20000";
     let broker = Broker::try_start_limited(limits, directory.path(), &[CORES]).unwrap();
@@ -158,18 +158,18 @@ fn a_process_without_descriptors_asks_its_clients_to_try_again_and_goes_on_once_
         produce(&mut client, topic, batch_of(&[b"v"])).unwrap();
     }
     create_topic(&mut client, "new", 1, &[]);
-    // Fewer than are open, whatever it closes.
+    // The limit is below the number of descriptors that the broker cannot close.
     broker.limit_descriptors(8);
     let refusal = produce(&mut client, "new", batch_of(&[b"v"])).unwrap_err();
     assert_eq!(refusal.error_code, KafkaStorageError.code(), "{refusal:?}");
     broker.limit_descriptors(20_000);
 
     assert_eq!(produce(&mut client, "new", batch_of(&[b"v"])).unwrap(), 0);
-    // Rolls, and so seals and checkpoints.
+    // These batches roll the segment, which seals it and writes a checkpoint.
     for _ in 0..4 {
         produce(&mut client, "open", batch_of(&[&[b'v'; 600_000]])).unwrap();
     }
-    // A shard counts its refusals when it next looks after its partitions.
+    // A shard updates this counter only in its next periodic check of its partitions.
     let deadline = std::time::Instant::now() + std::time::Duration::from_secs(30);
     while broker.metric("corelog_descriptor_refusals_total") == 0 {
         assert!(std::time::Instant::now() < deadline, "nothing is counted");
@@ -184,13 +184,13 @@ fn the_soft_limit_is_raised_to_the_hard_one() {
     let directory = new_directory();
     let limits = "ulimit -Sn 64 && ulimit -Hn 512";
     let broker = Broker::try_start_limited(limits, directory.path(), &[CORES]).unwrap();
-    assert_eq!(broker.figure("process_max_fds", ""), 512.0);
-    assert!(broker.figure("corelog_descriptor_budget", "") <= 512.0);
+    assert_eq!(broker.metric_sum("process_max_fds", ""), 512.0);
+    assert!(broker.metric_sum("corelog_descriptor_budget", "") <= 512.0);
     broker.stop();
 }
 
 #[test]
-fn a_limit_that_is_too_low_for_a_broker_is_refused_with_what_is_needed() {
+fn a_descriptor_limit_that_is_too_low_is_refused_with_the_required_minimum() {
     let directory = new_directory();
     let refused = Broker::try_start_limited("ulimit -n 80", directory.path(), &[CORES]);
     let refused = refused.err().expect("80 descriptors are too few");

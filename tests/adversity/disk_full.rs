@@ -1,4 +1,4 @@
-//! A disk without room: producers are told, readers notice nothing, and what was confirmed is there before, during and after.
+//! The disk fills up. Producers get errors, consumers are not affected, and acknowledged records stay readable throughout.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -23,14 +23,14 @@ const DISK_BYTES: u64 = 64 * 1024 * 1024;
 const BALLAST_BYTES: usize = 16 * 1024 * 1024;
 const VALUE_BYTES: usize = 200_000;
 
-/// The nth batch's value: told apart from every other's.
+/// Returns a unique value for batch `number`.
 fn value(number: i64) -> Vec<u8> {
     let mut value = vec![number as u8; VALUE_BYTES];
     value[..8].copy_from_slice(&number.to_be_bytes());
     value
 }
 
-/// Produces one record after the other until one is refused; the number of the first that was.
+/// Produces records until the broker refuses one, and returns that record's number.
 fn fill(client: &mut Client, topic: &str, mut next: i64) -> i64 {
     loop {
         match produce(client, topic, batch_of(&[&value(next)])) {
@@ -48,7 +48,7 @@ fn fill(client: &mut Client, topic: &str, mut next: i64) -> i64 {
     }
 }
 
-/// Reads the whole partition and demands exactly the records 0 to `count`.
+/// Reads the whole partition and asserts that it holds exactly the records `0..count`.
 fn expect_records(client: &mut Client, topic: &str, count: i64) {
     assert_eq!(log_end(client, topic), count);
     let mut next = 0;
@@ -89,17 +89,17 @@ fn a_full_disk_refuses_producers_serves_readers_and_recovers_when_space_returns(
     create_topic(&mut client, "other", 1, &[]);
     produce(&mut client, "other", batch_of(&[&value(0)])).unwrap();
 
-    let confirmed = fill(&mut client, "t", 0);
-    assert!(confirmed > 100, "only {confirmed} records fit");
-    expect_records(&mut client, "t", confirmed);
+    let acked = fill(&mut client, "t", 0);
+    assert!(acked > 100, "only {acked} records fit");
+    expect_records(&mut client, "t", acked);
     expect_records(&mut client, "other", 1);
-    // Version 3 does not know the error, and reads it as fatal; this one it tries again.
-    let old = produce_with_version(&mut client, 3, "t", Some(batch_of(&[&value(confirmed)])));
+    // Produce v3 clients do not know KAFKA_STORAGE_ERROR and treat it as fatal, so they get the retriable NOT_LEADER_OR_FOLLOWER.
+    let old = produce_with_version(&mut client, 3, "t", Some(batch_of(&[&value(acked)])));
     assert_eq!(old.error_code, NotLeaderOrFollower.code());
 
     fs::remove_file(&ballast).unwrap();
     let deadline = Instant::now() + WAIT_MAX;
-    while let Err(refusal) = produce(&mut client, "t", batch_of(&[&value(confirmed)])) {
+    while let Err(refusal) = produce(&mut client, "t", batch_of(&[&value(acked)])) {
         assert!(
             Instant::now() < deadline,
             "still refused: {refusal:?}\n{}",
@@ -107,13 +107,13 @@ fn a_full_disk_refuses_producers_serves_readers_and_recovers_when_space_returns(
         );
         thread::sleep(Duration::from_millis(50));
     }
-    let confirmed = fill(&mut client, "t", confirmed + 1);
-    expect_records(&mut client, "t", confirmed);
+    let acked = fill(&mut client, "t", acked + 1);
+    expect_records(&mut client, "t", acked);
 
     broker.kill();
     let broker = Broker::start(&data, &["log.segment.bytes=8388608"]);
     let mut client = broker.client();
-    expect_records(&mut client, "t", confirmed);
+    expect_records(&mut client, "t", acked);
     expect_records(&mut client, "other", 1);
     broker.stop();
 }
@@ -129,7 +129,7 @@ fn topics_can_be_deleted_on_a_full_disk_and_their_space_is_used_again() {
     for number in 0..100 {
         produce(&mut client, "large", batch_of(&[&value(number)])).unwrap();
     }
-    let confirmed = fill(&mut client, "small", 0);
+    let acked = fill(&mut client, "small", 0);
     let request = DeleteTopicsRequest::default()
         .with_topic_names(vec![topic_name("large")])
         .with_timeout_ms(30_000);
@@ -140,7 +140,7 @@ fn topics_can_be_deleted_on_a_full_disk_and_their_space_is_used_again() {
         broker.log()
     );
     let deadline = Instant::now() + WAIT_MAX;
-    while let Err(refusal) = produce(&mut client, "small", batch_of(&[&value(confirmed)])) {
+    while let Err(refusal) = produce(&mut client, "small", batch_of(&[&value(acked)])) {
         assert!(
             Instant::now() < deadline,
             "still refused: {refusal:?}\n{}",
@@ -148,8 +148,8 @@ fn topics_can_be_deleted_on_a_full_disk_and_their_space_is_used_again() {
         );
         thread::sleep(Duration::from_millis(50));
     }
-    let confirmed = fill(&mut client, "small", confirmed + 1);
-    expect_records(&mut client, "small", confirmed);
+    let acked = fill(&mut client, "small", acked + 1);
+    expect_records(&mut client, "small", acked);
     assert_eq!(
         try_create_topic(&mut client, "large", 1, &[]),
         0,
@@ -159,20 +159,20 @@ fn topics_can_be_deleted_on_a_full_disk_and_their_space_is_used_again() {
 }
 
 #[test]
-fn a_broker_starts_on_a_full_disk_and_serves_what_is_there() {
+fn a_broker_starts_on_a_full_disk_and_serves_its_records() {
     let disk = SmallDisk::new(DISK_BYTES);
     let data = disk.path().join("data");
     let broker = Broker::start(&data, &[]);
     let mut client = broker.client();
     create_topic(&mut client, "t", 1, &[]);
-    let confirmed = fill(&mut client, "t", 0);
+    let acked = fill(&mut client, "t", 0);
     broker.kill();
-    // What the killed broker had prepared ahead is free again; take that too.
+    // The killed broker's preallocated space is free again, so fill that too.
     let ballast = disk.path().join("ballast");
     let mut file = File::create(&ballast).unwrap();
     while file.write_all(&[0x5a; 4096]).is_ok() {}
     let broker = Broker::start(&data, &[]);
-    expect_records(&mut broker.client(), "t", confirmed);
+    expect_records(&mut broker.client(), "t", acked);
     broker.stop();
 }
 

@@ -1,4 +1,4 @@
-//! A disk that fills up: produce is refused before it is full, everything that frees space goes on, and it recovers by itself.
+//! The disk guard refuses produce requests before the disk is full. Work that frees space continues, and the broker recovers by itself.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -15,7 +15,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use crate::broker::{Broker, WAIT_MAX, new_directory};
 use crate::produce::{batch_of, create_topic, expect_value, log_end, produce, topic_name};
-use crate::retention::{LOOK_OFTEN, await_log_start};
+use crate::retention::{FREQUENT_RETENTION_CHECKS, await_log_start};
 use crate::settings::{alter_brokers, alter_topic};
 use crate::small_disk::SmallDisk;
 use crate::wire::Client;
@@ -23,7 +23,7 @@ use crate::wire::Client;
 const DISK_BYTES: u64 = 96 * 1024 * 1024;
 const VALUE_BYTES: usize = 200_000;
 const SMALLEST_SEGMENT: (&str, &str) = ("segment.bytes", "1048576");
-const EVERYTHING: (&str, &str) = ("retention.ms", "-1");
+const KEEP_FOREVER: (&str, &str) = ("retention.ms", "-1");
 
 fn value(number: i64) -> Vec<u8> {
     let mut value = vec![number as u8; VALUE_BYTES];
@@ -31,7 +31,7 @@ fn value(number: i64) -> Vec<u8> {
     value
 }
 
-/// Produces until it is refused; the refusal. The pace leaves the guard the time to look.
+/// Produces until the broker refuses, and returns the error response. The pace gives the disk guard time to check the disk.
 fn produce_until_refused(client: &mut Client, topic: &str) -> PartitionProduceResponse {
     loop {
         let number = log_end(client, topic);
@@ -63,50 +63,50 @@ fn await_produce(broker: &Broker, client: &mut Client, topic: &str) {
 }
 
 #[test]
-fn produce_is_refused_at_the_mark_and_retention_makes_room_for_it_again() {
+fn produce_is_refused_at_the_disk_watermark_until_retention_frees_space() {
     let disk = SmallDisk::new(DISK_BYTES);
     let data = disk.path().join("data");
     let marks = [
         "log.dirs.high.watermark=0.6",
         "log.dirs.reserve.watermark=0.9",
     ];
-    // Rare looks: while the guard refuses, it looks more often by itself.
+    // A long retention interval: while the disk guard refuses writes, retention must run more often by itself.
     let rarely = "log.retention.check.interval.ms=3600000";
     let broker = Broker::start(&data, &[marks[0], marks[1], rarely]);
     let mut client = broker.client();
-    create_topic(&mut client, "t", 1, &[SMALLEST_SEGMENT, EVERYTHING]);
-    assert_eq!(broker.figure("corelog_disk_guard_level", ""), 0.0);
+    create_topic(&mut client, "t", 1, &[SMALLEST_SEGMENT, KEEP_FOREVER]);
+    assert_eq!(broker.metric_sum("corelog_disk_guard_level", ""), 0.0);
     assert!(broker.page("/").contains("time until full"));
 
     let refusal = produce_until_refused(&mut client, "t");
     let message = refusal.error_message.expect("a reason").to_string();
     assert!(message.contains("log.dirs.high.watermark"), "{message}");
-    let used = broker.figure("corelog_log_directory_used_ratio", "");
+    let used = broker.metric_sum("corelog_log_directory_used_ratio", "");
     assert!((0.6..0.9).contains(&used), "{used} of the disk is used");
-    assert_eq!(broker.figure("corelog_disk_guard_level", ""), 1.0);
-    assert_eq!(broker.figure("corelog_seconds_until_full", ""), 0.0);
+    assert_eq!(broker.metric_sum("corelog_disk_guard_level", ""), 1.0);
+    assert_eq!(broker.metric_sum("corelog_seconds_until_full", ""), 0.0);
     assert!(broker.page("/").contains("rejecting produce requests"));
     let end = log_end(&mut client, "t");
     for offset in [0, end / 2, end - 1] {
         expect_value(&mut client, "t", offset, &value(offset));
     }
 
-    // The files go without the delay of a minute, since their space is needed.
+    // The broker skips the one-minute deletion delay, because it needs the space.
     alter_topic(&mut client, "t", &[("retention.bytes", "10000000")]);
     await_produce(&broker, &mut client, "t");
     broker.await_log("disk space is available again");
 
-    // And a mark that is moved counts at once.
+    // A changed watermark takes effect at once.
     alter_brokers(&mut client, &[("log.dirs.high.watermark", "0.001")]);
     produce_until_refused(&mut client, "t");
     alter_brokers(&mut client, &[("log.dirs.high.watermark", "0.95")]);
     await_produce(&broker, &mut client, "t");
 }
 
-/// Commits an offset of topic `t` for a group without members; the error code.
+/// Commits an offset of topic `t` for a group without members, and returns the error code.
 fn commit(client: &mut Client, offset: i64) -> i16 {
     let group = StrBytes::from_static_str("g");
-    // It makes the topic of committed offsets, where that is not there yet.
+    // FindCoordinator creates `__consumer_offsets` if it does not exist yet.
     client.ask(
         3,
         &FindCoordinatorRequest::default().with_key(group.clone()),
@@ -138,21 +138,21 @@ fn await_commit(broker: &Broker, client: &mut Client, offset: i64) {
 
 fn await_guard_level(broker: &Broker, level: f64) {
     let deadline = Instant::now() + WAIT_MAX;
-    while broker.figure("corelog_disk_guard_level", "") != level {
+    while broker.metric_sum("corelog_disk_guard_level", "") != level {
         assert!(Instant::now() < deadline, "{}", broker.log());
         thread::sleep(Duration::from_millis(20));
     }
 }
 
 #[test]
-fn offsets_are_committed_up_to_the_second_mark() {
+fn offsets_are_committed_up_to_the_reserve_watermark() {
     let data = new_directory();
     let broker = Broker::start(data.path(), &[]);
     let mut client = broker.client();
     create_topic(&mut client, "t", 1, &[]);
     await_commit(&broker, &mut client, 1);
 
-    // The disk that the tests are on is not empty, so that these marks are passed.
+    // The disk that holds the tests is not empty, so its usage exceeds such a low watermark.
     let [high, reserve] = ["log.dirs.high.watermark", "log.dirs.reserve.watermark"];
     alter_brokers(&mut client, &[(high, "0.00001"), (reserve, "1")]);
     await_guard_level(&broker, 1.0);
@@ -173,13 +173,13 @@ fn offsets_are_committed_up_to_the_second_mark() {
 fn retention_frees_a_disk_on_which_not_a_page_is_left() {
     let disk = SmallDisk::new(DISK_BYTES);
     let data = disk.path().join("data");
-    let broker = Broker::start(&data, &["log.dirs.high.watermark=1", LOOK_OFTEN]);
+    let broker = Broker::start(&data, &["log.dirs.high.watermark=1", FREQUENT_RETENTION_CHECKS]);
     let mut client = broker.client();
-    create_topic(&mut client, "t", 1, &[SMALLEST_SEGMENT, EVERYTHING]);
+    create_topic(&mut client, "t", 1, &[SMALLEST_SEGMENT, KEEP_FOREVER]);
     for number in 0..40 {
         produce(&mut client, "t", batch_of(&[&value(number)])).unwrap();
     }
-    // Somebody else takes all that is left.
+    // Another process fills the remaining space.
     let mut ballast = File::create(disk.path().join("ballast")).unwrap();
     for block_bytes in [1 << 20, 4096, 1] {
         while ballast.write_all(&vec![0x5a; block_bytes]).is_ok() {}
@@ -192,7 +192,7 @@ fn retention_frees_a_disk_on_which_not_a_page_is_left() {
     broker.kill();
 
     fs::remove_file(disk.path().join("ballast")).unwrap();
-    let broker = Broker::start(&data, &["log.dirs.high.watermark=1", LOOK_OFTEN]);
+    let broker = Broker::start(&data, &["log.dirs.high.watermark=1", FREQUENT_RETENTION_CHECKS]);
     let mut client = broker.client();
     expect_value(&mut client, "t", end, &value(end));
     alter_topic(&mut client, "t", &[("retention.bytes", "0")]);

@@ -28,7 +28,7 @@ type Listed = (i32, i16, i64, bool);
 struct Consumer {
     client: Client,
     version: i16,
-    /// Names the topic, and has the limits of every fetch.
+    /// The topic and the limits that every fetch of this consumer uses.
     template: FetchRequest,
     id: i32,
     epoch: i32,
@@ -46,7 +46,7 @@ impl Consumer {
         }
     }
 
-    /// A session over `count` empty partitions, which their owners watch.
+    /// Opens a session over `count` empty partitions. The owning shards then watch them for changes.
     fn idle(broker: &Broker, version: i16, count: i32) -> Self {
         let mut consumer = Self::new(broker, version);
         let positions: Vec<_> = (0..count).map(|index| (index, 0)).collect();
@@ -104,7 +104,7 @@ impl Consumer {
         listed(&self.ask(&request))
     }
 
-    /// Starts a fetch that never times out, and returns when it waits.
+    /// Starts a fetch that never times out, and returns once the broker has parked it.
     fn start_long_poll(&mut self, broker: &Broker, min_bytes: i32) {
         let request = self.request(&[]).with_max_wait_ms(i32::MAX);
         self.send(&request.with_min_bytes(min_bytes));
@@ -214,7 +214,7 @@ fn a_fetch_looks_only_at_the_partitions_that_changed() {
 }
 
 #[test]
-fn a_consumer_that_keeps_up_reads_only_the_partition_with_news() {
+fn a_consumer_that_keeps_up_reads_only_the_partition_with_new_records() {
     with_topic(8, &[], |broker, client| {
         let mut consumer = Consumer::idle(broker, BY_ID, 8);
         let (checks, mut moved) = (broker.metric(CHECKS), Vec::new());
@@ -247,7 +247,7 @@ fn a_long_poll_adds_up_the_bytes_of_watched_partitions() {
 }
 
 #[test]
-fn partitions_take_turns_when_max_bytes_allows_only_one() {
+fn partitions_are_served_round_robin_when_max_bytes_allows_only_one() {
     with_topic(3, &[], |broker, client| {
         let mut consumer = Consumer::idle(broker, BY_ID, 3);
         consumer.template.max_bytes = 1;

@@ -1,4 +1,4 @@
-//! Fetches that wait for many bytes, that ask for several partitions within one bound, or that meet very many small batches.
+//! Fetches with a large `min_bytes`, fetches of several partitions under one `max_bytes`, and fetches over very many small batches.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -27,10 +27,10 @@ const FETCH_KEY: i16 = 1;
 const PRODUCE_VERSION: i16 = 9;
 const PRODUCE_KEY: i16 = 0;
 const MIB: i32 = 1024 * 1024;
-/// The bytes of records that owners have read for fetches out of memory.
+/// Counts the record bytes that shards have read from memory for fetches.
 const READ_BYTES: &str = "corelog_tail_read_bytes_total";
 
-/// A fetch of partitions, each from its offset and within its bound.
+/// Builds a fetch request from `(partition, offset, partition_max_bytes)` tuples.
 fn fetch_of(client: &mut Client, partitions: &[(i32, i64, i32)]) -> FetchRequest {
     let mut request = fetch_request(client, FETCH_VERSION, TOPIC, 0);
     let partitions = partitions.iter().map(|&(index, offset, max_bytes)| {
@@ -59,7 +59,7 @@ pub fn produce_to(client: &mut Client, partition: i32, value_bytes: usize) {
     assert_eq!(answer.responses[0].partition_responses[0].error_code, 0);
 }
 
-/// The sizes of the records of each partition, in the order of the answer.
+/// Returns the size of each partition's records, in response order.
 fn sizes(answer: &FetchResponse) -> Vec<usize> {
     let partitions = answer.responses.iter().flat_map(|it| &it.partitions);
     let sizes = partitions.map(|it| {
@@ -69,7 +69,7 @@ fn sizes(answer: &FetchResponse) -> Vec<usize> {
     sizes.collect()
 }
 
-/// The base offsets of whole batches, one after the other, and the offset after them.
+/// Returns the base offset of each batch, and the offset after the last batch.
 fn walk(mut records: Bytes) -> (Vec<i64>, i64) {
     let (mut offsets, mut next) = (Vec::new(), 0);
     while !records.is_empty() {
@@ -90,7 +90,7 @@ fn wait_until(what: &str, mut is_so: impl FnMut() -> bool) {
 }
 
 fn waits(broker: &Broker) -> f64 {
-    broker.figure(
+    broker.metric_sum(
         "corelog_request_duration_seconds_count",
         "api=\"Fetch\",stage=\"wait\"",
     )
@@ -107,7 +107,7 @@ fn a_long_poll_counts_bytes_of_all_its_partitions_and_reads_once_when_they_are_e
     let request = fetch_of(&mut poller, &partitions)
         .with_min_bytes(min_bytes)
         .with_max_wait_ms(i32::MAX);
-    // One that asks for more than will come, and so sees every append too.
+    // This consumer waits for more bytes than will ever arrive, so it also sees every append.
     let mut hungry = broker.client();
     let more = request.clone().with_min_bytes(2 * min_bytes);
     hungry.send(&frame_of(FETCH_KEY, FETCH_VERSION, 1, &more));
@@ -132,7 +132,7 @@ fn a_long_poll_counts_bytes_of_all_its_partitions_and_reads_once_when_they_are_e
 }
 
 #[test]
-fn min_bytes_that_are_there_are_not_waited_for() {
+fn a_fetch_does_not_wait_if_min_bytes_are_available() {
     let data = new_directory();
     let broker = Broker::start(data.path(), &[]);
     let mut client = broker.client();
@@ -145,7 +145,8 @@ fn min_bytes_that_are_there_are_not_waited_for() {
     let cases: &[&[i32]] = &[&[0], &[0, 1], &[0, 1, 2, 3]];
     for &partitions in cases {
         let partitions: Vec<_> = partitions.iter().map(|&it| (it, 0, MIB)).collect();
-        // Whole batches of one partition are less than what is asked for, and so are equal shares of the whole.
+        // Whole batches never add up to exactly `min_bytes`, whether they come from one partition or in equal shares from all. The broker must not
+        // wait.
         let request = fetch_of(&mut client, &partitions)
             .with_min_bytes(MIB)
             .with_max_bytes(MIB)
@@ -153,7 +154,7 @@ fn min_bytes_that_are_there_are_not_waited_for() {
         let answer = client.ask(FETCH_VERSION, &request);
         let sum: usize = sizes(&answer).iter().sum();
         assert!((900_000..=MIB as usize).contains(&sum), "{sum} bytes");
-        // More than its partitions may give is no reason to wait either.
+        // The broker must not wait either if `min_bytes` exceeds what the partition limits allow.
         let request = request.with_min_bytes(i32::MAX).with_max_bytes(i32::MAX);
         let answer = client.ask(FETCH_VERSION, &request);
         assert!(sizes(&answer).iter().all(|&size| size > 900_000));
@@ -163,7 +164,7 @@ fn min_bytes_that_are_there_are_not_waited_for() {
 }
 
 #[test]
-fn a_long_poll_that_ends_by_its_time_gives_what_there_is() {
+fn a_long_poll_that_times_out_returns_the_available_records() {
     let data = new_directory();
     let broker = Broker::start(data.path(), &[]);
     let mut client = broker.client();
@@ -185,7 +186,7 @@ fn a_long_poll_that_ends_by_its_time_gives_what_there_is() {
 }
 
 #[test]
-fn only_the_first_partition_that_has_something_exceeds_the_bounds_of_a_fetch() {
+fn only_the_first_partition_with_records_may_exceed_the_limits_of_a_fetch() {
     let mut rng = StdRng::seed_from_u64(corelog_io::random::test_seed());
     let data = new_directory();
     let partition_count = 6;
@@ -255,7 +256,7 @@ fn only_the_first_partition_that_has_something_exceeds_the_bounds_of_a_fetch() {
 }
 
 #[test]
-fn what_several_owners_have_is_filled_into_one_answer_up_to_its_bound() {
+fn records_from_several_shards_fill_one_response_up_to_max_bytes() {
     let data = new_directory();
     let broker = Broker::start(data.path(), &[]);
     let mut client = broker.client();
@@ -263,7 +264,7 @@ fn what_several_owners_have_is_filled_into_one_answer_up_to_its_bound() {
     for partition in 0..8 {
         produce_to(&mut client, partition, 10_000);
     }
-    // One partition has all the rest of what is asked for.
+    // One partition has enough records to fill the rest of the response.
     for _ in 0..50 {
         produce_to(&mut client, 5, 10_000);
     }
@@ -278,8 +279,8 @@ fn what_several_owners_have_is_filled_into_one_answer_up_to_its_bound() {
 }
 
 #[test]
-fn an_answer_of_many_partitions_leaves_the_room_that_clients_count_with() {
-    // librdkafka takes up to `fetch.max.bytes` + 512 if it is told nothing else.
+fn a_response_of_many_partitions_stays_within_the_size_that_clients_accept() {
+    // By default, librdkafka accepts responses of up to `fetch.max.bytes` + 512 bytes.
     const OVERHEAD_BYTES: usize = 512;
     let data = new_directory();
     let broker = Broker::start(data.path(), &[]);
@@ -304,7 +305,7 @@ fn an_answer_of_many_partitions_leaves_the_room_that_clients_count_with() {
 }
 
 #[test]
-fn a_read_in_memory_goes_on_in_the_next_segment() {
+fn a_read_from_memory_continues_in_the_next_segment() {
     let data = new_directory();
     let broker = Broker::start(data.path(), &[]);
     let mut client = broker.client();
@@ -367,7 +368,7 @@ fn a_long_read_while_its_records_are_deleted_gives_batches_in_order_or_says_out_
     let data = new_directory();
     let broker = Broker::start(data.path(), &[]);
     let mut client = broker.client();
-    // Small segments and little memory: what is deleted really goes.
+    // With small segments and little memory, deleted records really disappear.
     create_topic(&mut client, TOPIC, 1, &[("segment.bytes", "1048576")]);
     produce_small(&mut client, COUNT);
     let deleter = {

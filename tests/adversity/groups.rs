@@ -1,5 +1,4 @@
-//! Groups that are treated badly: damaged records of theirs, blobs of megabytes, topics that are deleted under them, members that wait when
-//! the broker goes.
+//! Consumer groups under stress: damaged offset records, megabytes of member metadata, deleted topics, and a broker that stops during a rebalance.
 
 use std::fs::{self, OpenOptions};
 use std::os::unix::fs::FileExt;
@@ -29,10 +28,10 @@ use crate::broker::{Broker, new_directory};
 use crate::produce::{batch_of, create_topic, produce, topic_name, try_create_topic};
 use crate::wire::{Client, frame_of};
 
-/// The only versions in which a commit says how long it is to be kept.
+/// The last OffsetCommit version that has a retention time.
 const COMMIT_VERSION_WITH_RETENTION: i16 = 4;
 
-/// The last version without tagged fields, so that a response is decoded behind its correlation id.
+/// The last version without tagged fields, so the response body directly follows the correlation id.
 const JOIN_VERSION: i16 = 5;
 const COMMIT_VERSION: i16 = 7;
 const FETCH_VERSION: i16 = 5;
@@ -46,13 +45,13 @@ pub fn find_coordinator(client: &mut Client, group: &str) {
     assert_eq!(client.ask(2, &request).error_code, 0);
 }
 
-/// The error code.
+/// Commits an offset and returns the error code.
 pub fn commit(client: &mut Client, group: &str, topic: &str, partition: i32, offset: i64) -> i16 {
     let request = commit_request(group, topic, partition, offset);
     client.ask(COMMIT_VERSION, &request).topics[0].partitions[0].error_code
 }
 
-/// Commits an offset for partition 0 that is due after `retention_ms`.
+/// Commits an offset for partition 0 that expires after `retention_ms`.
 pub fn commit_for(client: &mut Client, group: &str, topic: &str, retention_ms: i64) {
     let request = commit_request(group, topic, 0, 1).with_retention_time_ms(retention_ms);
     let answer = client.ask(COMMIT_VERSION_WITH_RETENTION, &request);
@@ -89,7 +88,7 @@ pub fn committed(client: &mut Client, group: &str, topic: &str) -> i64 {
     }
 }
 
-/// A new member, which is given its id when the group has gathered.
+/// The JoinGroup request of a new member. The member gets its id when the join phase completes.
 fn join_request(group: &str, metadata_bytes: usize) -> JoinGroupRequest {
     let protocol = JoinGroupRequestProtocol::default()
         .with_name(string("range"))
@@ -140,7 +139,7 @@ fn batch_positions(segment: &Path) -> Vec<usize> {
 }
 
 #[test]
-fn a_confirmed_commit_is_there_after_kill_9() {
+fn an_acked_commit_survives_kill_9() {
     let directory = new_directory();
     let data = directory.path().join("data");
     let mut offset = 0;
@@ -185,7 +184,7 @@ fn damaged_offset_records_are_skipped_and_named_and_the_rest_loads() {
     }
     broker.stop();
 
-    // One batch for each commit; in one of them a byte of the record changes, which its checksum sees.
+    // Each commit is one batch. Change a byte in one record, so that its batch fails the CRC check.
     let segment = offsets_segment(&data, "any", 1);
     let positions = batch_positions(&segment);
     assert_eq!(positions.len(), GROUPS.len());
@@ -205,14 +204,14 @@ fn damaged_offset_records_are_skipped_and_named_and_the_rest_loads() {
         log.contains("damaged") && log.contains(&format!("offset={DAMAGED}")),
         "{log}"
     );
-    // What was lost is committed anew.
+    // The group can commit the lost offset again.
     assert_eq!(commit(&mut client, GROUPS[DAMAGED], "t", 0, 99), 0);
     assert_eq!(committed(&mut client, GROUPS[DAMAGED], "t"), 99);
     broker.stop();
 }
 
 #[test]
-fn offsets_of_a_deleted_topic_are_gone_for_the_next_one_of_its_name() {
+fn a_recreated_topic_does_not_inherit_committed_offsets() {
     let directory = new_directory();
     let broker = Broker::start(&directory.path().join("data"), &[]);
     let mut client = broker.client();
@@ -235,7 +234,7 @@ fn offsets_of_a_deleted_topic_are_gone_for_the_next_one_of_its_name() {
 }
 
 #[test]
-fn clients_write_nothing_into_the_topic_of_offsets() {
+fn clients_cannot_produce_to_the_offsets_topic() {
     let directory = new_directory();
     let broker = Broker::start(&directory.path().join("data"), &[]);
     let mut client = broker.client();
@@ -246,7 +245,7 @@ fn clients_write_nothing_into_the_topic_of_offsets() {
 }
 
 #[test]
-fn a_member_that_waits_is_told_when_the_broker_stops() {
+fn a_waiting_member_gets_a_response_when_the_broker_stops() {
     let directory = new_directory();
     let settings = &["group.initial.rebalance.delay.ms=600000"];
     let broker = Broker::start(&directory.path().join("data"), settings);
@@ -263,7 +262,7 @@ fn a_member_that_waits_is_told_when_the_broker_stops() {
 }
 
 #[test]
-fn members_with_megabytes_of_metadata_keep_nobody_else_from_being_served() {
+fn members_with_megabytes_of_metadata_do_not_block_other_clients() {
     const MEMBERS: usize = 300;
     const METADATA_BYTES: usize = 1000 * 1000;
     const MEMBERS_WITH_ROOM_MAX: usize = GROUP_BYTES_PER_PARTITION_MAX / METADATA_BYTES;
@@ -274,7 +273,7 @@ fn members_with_megabytes_of_metadata_keep_nobody_else_from_being_served() {
     let mut client = broker.client();
     create_topic(&mut client, "t", 1, &[]);
     find_coordinator(&mut client, "greedy");
-    // More than a shard lets requests in flight have, and than a partition of groups has room for.
+    // Together these requests exceed both a shard's memory for requests in flight and the memory limit of one coordinator partition.
     let mut members: Vec<Client> = (0..MEMBERS).map(|_| broker.client()).collect();
     for (number, member) in members.iter_mut().enumerate() {
         let request = join_request("greedy", METADATA_BYTES)

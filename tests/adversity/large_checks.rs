@@ -1,4 +1,4 @@
-//! Batches whose check takes long: others are served meanwhile, and the batches that came after them wait for them.
+//! Batches that take long to validate. The broker serves other clients meanwhile, and later batches of the same partition wait.
 
 use bytes::{Bytes, BytesMut};
 use corelog_base::model::{ProducerEpoch, ProducerId, Sequence};
@@ -19,7 +19,7 @@ use crate::wire::{Client, frame_of};
 
 const PRODUCE_VERSION: i16 = 9;
 
-/// One record that inflates to this much.
+/// The decompressed size of the record in `slow_batch`.
 const LARGE_BYTES: usize = 24 * 1024 * 1024;
 
 const PRODUCER: ProducerId = ProducerId(77);
@@ -76,7 +76,7 @@ fn an_idempotent_producers_batches_keep_their_order_while_a_slow_one_is_checked(
     create_topic(&mut client, "t", 1, &[]);
     let slow = slow_batch();
     let mut pipeline = broker.client();
-    // Five in flight, as such producers have them; one sequence number is one record here.
+    // Five requests in flight, the maximum for an idempotent producer. Each batch has one record, so it takes one sequence number.
     for sequence in 0..5 {
         let batch = match sequence {
             0 | 3 => with_sequence(&slow, sequence),
@@ -92,7 +92,7 @@ fn an_idempotent_producers_batches_keep_their_order_while_a_slow_one_is_checked(
             "{answer:?}"
         );
     }
-    // A repeat of one that was checked slowly is known.
+    // The broker recognizes a retry of a slow batch as a duplicate.
     send(&mut pipeline, 9, "t", with_sequence(&slow, 3));
     assert_eq!(receive(&mut pipeline, 9).base_offset, 3);
     assert_eq!(log_end(&mut client, "t"), 5);
@@ -103,7 +103,7 @@ fn others_are_served_while_slow_batches_are_checked() {
     let data = new_directory();
     let broker = Broker::start(data.path(), &["cores=0"]);
     let mut client = broker.client();
-    // More partitions than checks that a shard has under way at a time.
+    // Use more partitions than a shard validates batches concurrently.
     for topic in ["a", "b", "c", "d", "other"] {
         create_topic(&mut client, topic, 1, &[]);
     }
@@ -182,7 +182,7 @@ fn a_topic_may_be_deleted_or_changed_while_its_batches_are_checked() {
 }
 
 #[test]
-fn a_broker_stops_while_batches_are_checked_and_keeps_what_it_confirmed() {
+fn a_broker_that_stops_during_validation_keeps_the_acked_batches() {
     let data = new_directory();
     let broker = Broker::start(data.path(), &["cores=0"]);
     let mut client = broker.client();
@@ -193,7 +193,7 @@ fn a_broker_stops_while_batches_are_checked_and_keeps_what_it_confirmed() {
         send(&mut pipeline, id, "t", with_sequence(&slow, id));
     }
     broker.stop();
-    let mut confirmed_count = 0;
+    let mut acked_count = 0;
     while let Some(frame) = pipeline.receive() {
         let mut frame = frame;
         let header_version = ProduceResponse::header_version(PRODUCE_VERSION);
@@ -201,14 +201,14 @@ fn a_broker_stops_while_batches_are_checked_and_keeps_what_it_confirmed() {
         let answer = ProduceResponse::decode(&mut frame, PRODUCE_VERSION).unwrap();
         let answer = &answer.responses[0].partition_responses[0];
         if answer.error_code == 0 {
-            assert_eq!(answer.base_offset, confirmed_count);
-            confirmed_count += 1;
+            assert_eq!(answer.base_offset, acked_count);
+            acked_count += 1;
         }
     }
     let broker = Broker::start(data.path(), &["cores=0"]);
     let end = log_end(&mut broker.client(), "t");
     assert!(
-        end >= confirmed_count,
-        "{confirmed_count} confirmed, {end} there"
+        end >= acked_count,
+        "{acked_count} confirmed, {end} there"
     );
 }

@@ -1,4 +1,4 @@
-//! Which offset belongs to a time, where records were deleted or do not read.
+//! ListOffsets by timestamp, in logs with deleted or unreadable records.
 
 use bytes::{Bytes, BytesMut};
 use corelog_base::model::TimestampMs;
@@ -9,12 +9,12 @@ use crate::broker::{Broker, new_directory};
 use crate::produce::{create_topic, list_offset, produce};
 use crate::retention::delete_records;
 
-/// The special time of the newest record (KIP-734).
+/// The special timestamp that asks for the record with the largest timestamp (KIP-734).
 const NEWEST: i64 = -3;
 
 const NONE: i64 = -1;
 
-/// Nothing but DeleteRecords deletes here.
+/// Retention is off, so only DeleteRecords removes records.
 const SETTINGS: &[(&str, &str)] = &[("retention.ms", "-1"), ("segment.bytes", "1048576")];
 
 fn batch_at(timestamps: &[i64], value_bytes: usize) -> Bytes {
@@ -57,7 +57,7 @@ fn the_newest_record_is_the_newest_of_those_that_were_not_deleted() {
     let broker = Broker::start(data.path(), &[]);
     let mut client = broker.client();
     create_topic(&mut client, "t", 1, SETTINGS);
-    // Offsets 0 to 2 in one batch, then one each.
+    // Offsets 0 to 2 are in one batch. Each later offset has its own batch.
     produce(&mut client, "t", batch_at(&[9_000, 8_000, 100], 10)).unwrap();
     for timestamp in [5_000, 7_000, 6_000, 7_000] {
         produce(&mut client, "t", batch_at(&[timestamp], 10)).unwrap();
@@ -78,7 +78,7 @@ fn the_newest_record_is_found_over_segments_of_which_the_first_is_deleted_in_par
     let broker = Broker::start(data.path(), &[]);
     let mut client = broker.client();
     create_topic(&mut client, "t", 1, SETTINGS);
-    // Three batches of 400,000 bytes fill a segment: the times of the second lie between those of the first.
+    // Three batches of 400,000 bytes fill a segment. The second segment's timestamps lie within the range of the first segment's.
     let timestamps = [9_000, 4_000, 7_000, 5_000, 6_500, 5_500, 100, 200];
     for timestamp in timestamps {
         produce(&mut client, "t", batch_at(&[timestamp], 400_000)).unwrap();
@@ -93,11 +93,11 @@ fn the_newest_record_is_found_over_segments_of_which_the_first_is_deleted_in_par
 }
 
 #[test]
-fn a_lookup_by_time_passes_over_a_batch_that_does_not_read() {
+fn a_lookup_by_time_skips_an_unreadable_batch() {
     let data = new_directory();
     let broker = Broker::start(data.path(), &[]);
     let mut client = broker.client();
-    // Where the records are not looked at, as older versions did not.
+    // Validate only the headers, as older versions did, so that the broker accepts these batches.
     let settings = [
         ("retention.ms", "-1"),
         ("corelog.record.validation", "header"),

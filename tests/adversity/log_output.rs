@@ -1,4 +1,4 @@
-//! A broker whose stderr is full, closed or not read, and one that has the same warning for many partitions.
+//! Logging when stderr is full, closed or not read, and when many partitions cause the same warning.
 
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Write};
@@ -17,7 +17,7 @@ fn start_with_stderr(redirection: &str, data: &Path) -> Broker {
 }
 
 fn expect_dropped_lines(broker: &Broker) {
-    until("lines are dropped", || broker.figure(DROPPED, "") > 0.0);
+    until("lines are dropped", || broker.metric_sum(DROPPED, "") > 0.0);
 }
 
 /// A named pipe that is open at both ends, and the redirection of stderr into it.
@@ -101,7 +101,7 @@ fn a_line_for_each_of_many_partitions_is_rate_limited_and_the_rest_is_counted() 
     }
 
     let broker = start_with_stderr(&format!("2>{}", log.display()), &data);
-    let suppressed = broker.figure("corelog_log_lines_suppressed_total", "");
+    let suppressed = broker.metric_sum("corelog_log_lines_suppressed_total", "");
     broker.stop();
     let log = fs::read_to_string(log).unwrap();
     let (summaries, warnings): (Vec<&str>, Vec<&str>) = log

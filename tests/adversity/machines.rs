@@ -53,7 +53,7 @@ impl Mount {
 
 impl Drop for Mount {
     fn drop(&mut self) {
-        // It fails where the test has failed before the mount.
+        // Unmounting fails if the test failed before the mount.
         let _ = as_root("umount").arg("--lazy").arg(self.path()).output();
         if let Some(device) = &self.loop_device {
             run(as_root("losetup").args(["--detach", device]));

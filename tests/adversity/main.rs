@@ -1,5 +1,4 @@
-//! A broker process that is treated badly: by its clients, who send what no client should, and by its machine, whose disk is full,
-//! read-only or damaged. Whoever did nothing wrong must not notice.
+//! Tests of a real broker process with misbehaving clients and with full, read-only or damaged disks. Well-behaved clients must not be affected.
 
 mod acls;
 mod admission;

@@ -1,4 +1,4 @@
-//! A broker in a control group with little memory, as in a container: it lives, whatever is written and read.
+//! A broker in a cgroup with little memory, as in a container. It must survive any amount of produce and fetch traffic.
 
 use std::thread;
 
@@ -15,7 +15,7 @@ pub fn memory_group(name: &str, limit_bytes: u64) -> Option<ControlGroup> {
 }
 
 #[test]
-fn a_broker_in_a_small_container_lives_however_much_is_written_and_read() {
+fn a_broker_in_a_small_container_survives_however_much_is_written_and_read() {
     const LIMIT_BYTES: u64 = 400 * MIB;
     const WRITTEN_BYTES: u64 = 600 * MIB;
     const BATCH_BYTES: usize = 1_000_000;
@@ -46,8 +46,8 @@ fn a_broker_in_a_small_container_lives_however_much_is_written_and_read() {
         let records = fetch(&mut client, "t", offset).unwrap().records.unwrap();
         assert!(records.len() > BATCH_BYTES / 2);
     }
-    assert!(broker.figure("corelog_memory_budget_bytes", "") <= LIMIT_BYTES as f64);
-    let tail_bytes = broker.figure("corelog_memory_budget_bytes", "part=\"tail_cache\"");
+    assert!(broker.metric_sum("corelog_memory_budget_bytes", "") <= LIMIT_BYTES as f64);
+    let tail_bytes = broker.metric_sum("corelog_memory_budget_bytes", "part=\"tail_cache\"");
     assert!(
         tail_bytes > 0.0 && tail_bytes < LIMIT_BYTES as f64 / 2.0,
         "{tail_bytes}"
@@ -56,7 +56,7 @@ fn a_broker_in_a_small_container_lives_however_much_is_written_and_read() {
 }
 
 #[test]
-fn a_container_that_is_too_small_for_a_broker_is_refused_with_what_is_needed() {
+fn a_container_that_is_too_small_is_refused_with_the_required_minimum() {
     let Some(group) = memory_group("small", 128 * MIB) else {
         eprintln!("not tested: this machine has no control groups of version 1");
         return;
@@ -65,13 +65,13 @@ fn a_container_that_is_too_small_for_a_broker_is_refused_with_what_is_needed() {
     let refused = group.start(directory.path(), &["cores=0,1"]);
     let refused = refused.err().expect("128 MiB are too little");
     assert_eq!(refused.code, Some(1), "{}", refused.log);
-    for told in ["128 MiB", "memory.limit_in_bytes", "at least"] {
-        assert!(refused.log.contains(told), "{}", refused.log);
+    for text in ["128 MiB", "memory.limit_in_bytes", "at least"] {
+        assert!(refused.log.contains(text), "{}", refused.log);
     }
 }
 
 #[test]
-fn a_tail_cache_that_does_not_fit_into_the_memory_is_told() {
+fn a_tail_cache_that_does_not_fit_into_memory_is_reported() {
     let directory = new_directory();
     let setting = "log.tail.cache.bytes=9000000000000";
     let broker = Broker::start(directory.path(), &[setting]);
@@ -80,11 +80,11 @@ fn a_tail_cache_that_does_not_fit_into_the_memory_is_told() {
 }
 
 #[test]
-fn preflight_tells_how_memory_and_descriptors_are_divided() {
+fn preflight_shows_how_memory_and_descriptors_are_divided() {
     let directory = new_directory();
     let output = corelog(&["preflight", "--data", directory.path().to_str().unwrap()]);
-    let told = String::from_utf8(output.stdout).unwrap();
+    let text = String::from_utf8(output.stdout).unwrap();
     for part in ["cache", "requests", "responses", "for segment files"] {
-        assert!(told.contains(part), "{told}");
+        assert!(text.contains(part), "{text}");
     }
 }

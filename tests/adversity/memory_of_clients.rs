@@ -85,7 +85,7 @@ fn stalled_consumers_of_many_partitions_neither_kill_the_broker_nor_starve_other
 }
 
 #[test]
-fn what_a_request_names_many_times_is_described_once() {
+fn a_resource_that_a_request_names_many_times_is_described_once() {
     const REPEATS: usize = 1_000;
     const TOPIC_RESOURCE: i8 = 2;
     let data = new_directory();

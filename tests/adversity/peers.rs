@@ -1,4 +1,4 @@
-//! What arrives on the peer port is met with the client port's suspicion.
+//! The peer port must treat its input as untrusted, like the client port.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -46,7 +46,7 @@ impl Scene {
                 .try_into()
                 .unwrap(),
         ));
-        // Nobody ever reads there.
+        // The test never reads from this port.
         let member_port = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = HostPort::parse(&member_port.local_addr().unwrap().to_string()).unwrap();
         let member = Identity {
@@ -97,10 +97,10 @@ impl Scene {
     }
 
     fn refused_count(&self, reason: &str) -> u64 {
-        self.broker.figure("corelog_peer_refusals_total", reason) as u64
+        self.broker.metric_sum("corelog_peer_refusals_total", reason) as u64
     }
 
-    /// Its controller still commits.
+    /// Asserts that the controller can still commit a change, and stops the broker.
     fn finish(self) {
         let request = InitProducerIdRequest::default().with_transactional_id(None);
         assert_eq!(self.broker.client().ask(2, &request).error_code, 0);
@@ -149,7 +149,7 @@ fn a_wrong_hello_is_refused_and_counted_each_time_and_logged_once() {
 }
 
 #[test]
-fn a_connection_for_a_shard_is_passed_on_with_what_follows_its_hello() {
+fn a_connection_for_a_shard_is_passed_on_with_the_bytes_after_its_hello() {
     let scene = Scene::new();
     let (verdict, mut stream) =
         scene.greet(&[scene.hello(Target::Shard(0)), frame(FrameKind::Piece, &[])].concat());
@@ -166,7 +166,7 @@ fn a_connection_for_a_shard_is_passed_on_with_what_follows_its_hello() {
 }
 
 #[test]
-fn a_message_without_end_is_cut_off() {
+fn an_endless_message_closes_the_connection() {
     let scene = Scene::new();
     let piece = frame(FrameKind::Piece, &[7; PIECE_BYTES]);
     for round in 1..=2 {

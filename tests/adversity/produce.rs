@@ -1,4 +1,4 @@
-//! Topics, batches and reading back, for tests that need some around what they are about.
+//! Helpers that create topics, produce batches and read them back.
 
 use bytes::Bytes;
 use corelog_base::model::TimestampMs;
@@ -29,13 +29,13 @@ pub fn topic_name(name: &str) -> TopicName {
     TopicName(StrBytes::from_string(name.to_owned()))
 }
 
-/// Creates a topic; panics where it is refused.
+/// Creates a topic. Panics if the broker refuses.
 pub fn create_topic(client: &mut Client, name: &str, partitions: i32, settings: &[(&str, &str)]) {
     let code = try_create_topic(client, name, partitions, settings);
     assert_eq!(code, 0, "creating {name}");
 }
 
-/// The error code.
+/// Tries to create a topic, and returns the error code.
 pub fn try_create_topic(
     client: &mut Client,
     name: &str,
@@ -80,7 +80,7 @@ pub fn batch_of(values: &[&[u8]]) -> Bytes {
     batch.build().into()
 }
 
-/// The base offset, or the whole refusal.
+/// Produces to partition 0. Returns the base offset, or the partition response on an error.
 pub fn produce(
     client: &mut Client,
     topic: &str,
@@ -109,7 +109,7 @@ pub fn produce_with_version(
     answer.responses.remove(0).partition_responses.remove(0)
 }
 
-/// What a produce request holds for partition 0 of a topic.
+/// The produce request data for partition 0 of a topic.
 pub fn topic_data(topic: &str, records: Option<Bytes>) -> TopicProduceData {
     let data = PartitionProduceData::default()
         .with_index(0)
@@ -119,7 +119,7 @@ pub fn topic_data(topic: &str, records: Option<Bytes>) -> TopicProduceData {
         .with_partition_data(vec![data])
 }
 
-/// A fetch of partition 0, by name or by id as the version has it.
+/// A fetch request for partition 0. The version decides whether it names the topic by name or by id.
 pub fn fetch_request(client: &mut Client, version: i16, topic: &str, offset: i64) -> FetchRequest {
     let partition = FetchPartition::default()
         .with_fetch_offset(offset)
@@ -143,7 +143,7 @@ pub fn fetch_request(client: &mut Client, version: i16, topic: &str, offset: i64
         .with_topics(vec![fetched])
 }
 
-/// What a fetch of partition 0 gives at once, or its error code.
+/// Fetches partition 0 without waiting. Returns its data or the error code.
 pub fn fetch(client: &mut Client, topic: &str, offset: i64) -> Result<PartitionData, i16> {
     let request = fetch_request(client, FETCH_VERSION, topic, offset);
     let mut answer = client.ask(FETCH_VERSION, &request);
@@ -175,7 +175,7 @@ pub fn list_offsets_request(topic: &str, partition: i32, timestamp: i64) -> List
         .with_topics(vec![topic])
 }
 
-/// The offset of a time, or of one of the special times.
+/// Returns the offset for a timestamp, which may be a special value such as -1 (latest).
 pub fn list_offset(client: &mut Client, topic: &str, timestamp: i64) -> i64 {
     let request = list_offsets_request(topic, 0, timestamp);
     let answer = client.ask(7, &request);
@@ -184,7 +184,7 @@ pub fn list_offset(client: &mut Client, topic: &str, timestamp: i64) -> i64 {
     partition.offset
 }
 
-/// Demands that the batch at `offset` holds this value.
+/// Asserts that the batch at `offset` holds `value`.
 pub fn expect_value(client: &mut Client, topic: &str, offset: i64, value: &[u8]) {
     let data =
         fetch(client, topic, offset).unwrap_or_else(|code| panic!("offset {offset}: error {code}"));

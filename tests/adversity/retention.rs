@@ -1,4 +1,4 @@
-//! Data leaves by age and by size, whole segments, oldest first; the log start offset says what is left, before, during and after.
+//! Retention by age and by size deletes whole segments, oldest first. The log start offset always matches the remaining records.
 
 use std::fs;
 use std::path::Path;
@@ -26,14 +26,14 @@ const EARLIEST: i64 = -2;
 const HOUR_MS: i64 = 3_600_000;
 const DAY_MS: i64 = 24 * HOUR_MS;
 
-/// Two of these fill the smallest segment.
+/// The smallest segment has no room for two values of this size.
 const VALUE_BYTES: usize = 600_000;
 const SMALLEST_SEGMENT: (&str, &str) = ("segment.bytes", "1048576");
-const EVERYTHING: (&str, &str) = ("retention.ms", "-1");
+const KEEP_FOREVER: (&str, &str) = ("retention.ms", "-1");
 
-pub const LOOK_OFTEN: &str = "log.retention.check.interval.ms=100";
+pub const FREQUENT_RETENTION_CHECKS: &str = "log.retention.check.interval.ms=100";
 
-/// With one shard a look of the broker is one over all partitions.
+/// With one shard, each retention check covers all partitions.
 const ONE_SHARD: &str = "cores=0";
 
 fn value(number: i64) -> Vec<u8> {
@@ -51,7 +51,7 @@ fn aged(age_ms: i64, value: &[u8]) -> Bytes {
         .into()
 }
 
-/// Produces a record of each age, each in a segment of its own; the last is in the active one.
+/// Produces one record of each age, each into its own segment. The last record is in the active segment.
 pub fn produce_aged(client: &mut Client, topic: &str, ages_ms: &[i64]) {
     for age_ms in ages_ms {
         let number = log_end(client, topic);
@@ -64,7 +64,7 @@ pub fn log_start(client: &mut Client, topic: &str) -> i64 {
     list_offset(client, topic, EARLIEST)
 }
 
-/// Waits until the log starts there; it may never start behind it.
+/// Waits until the log start offset is `offset`, and asserts that it never exceeds `offset`.
 pub fn await_log_start(broker: &Broker, client: &mut Client, topic: &str, offset: i64) {
     let deadline = Instant::now() + WAIT_MAX;
     loop {
@@ -86,8 +86,8 @@ pub fn await_log_start(broker: &Broker, client: &mut Client, topic: &str, offset
     }
 }
 
-/// Waits until a broker of one shard has looked for what is due, twice over all its partitions: what is left then may stay.
-pub fn await_two_looks(broker: &Broker, client: &mut Client) {
+/// Waits until a single-shard broker has run two retention checks. Segments that remain afterwards have not expired.
+pub fn await_two_retention_checks(broker: &Broker, client: &mut Client) {
     for number in 0..2 {
         let probe = format!("probe-{}-{number}", now().0);
         create_topic(
@@ -101,12 +101,12 @@ pub fn await_two_looks(broker: &Broker, client: &mut Client) {
     }
 }
 
-/// Deletes what lies below `before`; where the log starts then.
+/// Deletes the records below offset `before`, and returns the new log start offset.
 pub fn delete_records(client: &mut Client, topic: &str, before: i64) -> i64 {
     try_delete_records(client, topic, before).unwrap()
 }
 
-/// Where the log starts then, or the error code.
+/// Returns the new log start offset, or the error code.
 fn try_delete_records(client: &mut Client, topic: &str, before: i64) -> Result<i64, i16> {
     let partition = DeleteRecordsPartition::default().with_offset(before);
     let topic = DeleteRecordsTopic::default()
@@ -123,7 +123,7 @@ fn try_delete_records(client: &mut Client, topic: &str, before: i64) -> Result<i
     }
 }
 
-/// The files of partition 0 with this ending.
+/// Returns the names of partition 0's files that end in `ending`.
 fn files_with(data: &Path, topic: &str, ending: &str) -> Vec<String> {
     let entries = fs::read_dir(data.join(format!("{topic}-0"))).unwrap();
     let names = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap());
@@ -133,17 +133,17 @@ fn files_with(data: &Path, topic: &str, ending: &str) -> Vec<String> {
 }
 
 #[test]
-fn segments_leave_when_their_newest_record_is_too_old_and_the_limit_is_changed_online() {
+fn segments_are_deleted_when_their_newest_record_expires_and_retention_changes_online() {
     let data = new_directory();
-    let broker = Broker::start(data.path(), &[LOOK_OFTEN, ONE_SHARD]);
+    let broker = Broker::start(data.path(), &[FREQUENT_RETENTION_CHECKS, ONE_SHARD]);
     let mut client = broker.client();
-    create_topic(&mut client, "t", 1, &[SMALLEST_SEGMENT, EVERYTHING]);
+    create_topic(&mut client, "t", 1, &[SMALLEST_SEGMENT, KEEP_FOREVER]);
     produce_aged(
         &mut client,
         "t",
         &[9 * DAY_MS, 5 * DAY_MS, 2 * DAY_MS, HOUR_MS, 0],
     );
-    await_two_looks(&broker, &mut client);
+    await_two_retention_checks(&broker, &mut client);
     assert_eq!(log_start(&mut client, "t"), 0);
 
     for (limit_ms, start) in [
@@ -162,18 +162,18 @@ fn segments_leave_when_their_newest_record_is_too_old_and_the_limit_is_changed_o
         expect_value(&mut client, "t", start, &value(start));
     }
     assert_eq!(
-        broker.figure("corelog_segments_deleted_total", "retention_ms") as i64,
+        broker.metric_sum("corelog_segments_deleted_total", "retention_ms") as i64,
         4 + 2
     );
     assert!(
-        broker.figure("corelog_deleted_bytes_total", "retention_ms") >= 6.0 * VALUE_BYTES as f64
+        broker.metric_sum("corelog_deleted_bytes_total", "retention_ms") >= 6.0 * VALUE_BYTES as f64
     );
 }
 
 #[test]
-fn a_log_that_is_old_to_its_end_goes_on_empty_where_it_ended() {
+fn a_fully_expired_log_continues_empty_at_its_end_offset() {
     let data = new_directory();
-    let broker = Broker::start(data.path(), &[LOOK_OFTEN]);
+    let broker = Broker::start(data.path(), &[FREQUENT_RETENTION_CHECKS]);
     let mut client = broker.client();
     create_topic(&mut client, "t", 1, &[SMALLEST_SEGMENT]);
     produce_aged(&mut client, "t", &[20 * DAY_MS, 10 * DAY_MS, 8 * DAY_MS]);
@@ -188,7 +188,7 @@ fn a_log_that_is_old_to_its_end_goes_on_empty_where_it_ended() {
     );
     broker.kill();
 
-    let broker = Broker::start(data.path(), &[LOOK_OFTEN]);
+    let broker = Broker::start(data.path(), &[FREQUENT_RETENTION_CHECKS]);
     let mut client = broker.client();
     assert_eq!(
         (log_start(&mut client, "t"), log_end(&mut client, "t")),
@@ -197,7 +197,7 @@ fn a_log_that_is_old_to_its_end_goes_on_empty_where_it_ended() {
     produce_aged(&mut client, "t", &[0]);
     expect_value(&mut client, "t", 3, &value(3));
     broker.stop();
-    let broker = Broker::start(data.path(), &[LOOK_OFTEN]);
+    let broker = Broker::start(data.path(), &[FREQUENT_RETENTION_CHECKS]);
     let mut client = broker.client();
     assert_eq!(
         (log_start(&mut client, "t"), log_end(&mut client, "t")),
@@ -207,9 +207,9 @@ fn a_log_that_is_old_to_its_end_goes_on_empty_where_it_ended() {
 }
 
 #[test]
-fn a_timestamp_in_the_future_keeps_its_segment_and_all_behind_it_unless_they_go_by_size() {
+fn a_future_timestamp_keeps_its_segment_and_all_later_ones_unless_size_retention_applies() {
     let data = new_directory();
-    let broker = Broker::start(data.path(), &[LOOK_OFTEN, ONE_SHARD]);
+    let broker = Broker::start(data.path(), &[FREQUENT_RETENTION_CHECKS, ONE_SHARD]);
     let mut client = broker.client();
     let after_max = ("message.timestamp.after.max.ms", "9223372036854775807");
     create_topic(
@@ -219,29 +219,29 @@ fn a_timestamp_in_the_future_keeps_its_segment_and_all_behind_it_unless_they_go_
         &[SMALLEST_SEGMENT, ("retention.ms", "1000"), after_max],
     );
     produce_aged(&mut client, "t", &[-DAY_MS, 9 * DAY_MS, 8 * DAY_MS]);
-    await_two_looks(&broker, &mut client);
+    await_two_retention_checks(&broker, &mut client);
     assert_eq!(log_start(&mut client, "t"), 0);
     broker.await_log("timestamp in the future");
     alter_topic(&mut client, "t", &[("retention.bytes", "1200000")]);
-    // What is behind it is old, so that it follows at once.
+    // The later segments have expired by age, so they are deleted right after the first.
     await_log_start(&broker, &mut client, "t", 3);
-    let by_size = broker.figure("corelog_segments_deleted_total", "retention_bytes");
+    let by_size = broker.metric_sum("corelog_segments_deleted_total", "retention_bytes");
     assert_eq!(by_size, 1.0);
 }
 
 #[test]
-fn segments_leave_by_size_while_the_rest_is_still_as_large_as_the_limit() {
+fn segments_are_deleted_by_size_while_the_rest_still_reaches_the_limit() {
     let data = new_directory();
-    let broker = Broker::start(data.path(), &[LOOK_OFTEN]);
+    let broker = Broker::start(data.path(), &[FREQUENT_RETENTION_CHECKS]);
     let mut client = broker.client();
-    create_topic(&mut client, "t", 1, &[SMALLEST_SEGMENT, EVERYTHING]);
+    create_topic(&mut client, "t", 1, &[SMALLEST_SEGMENT, KEEP_FOREVER]);
     produce_aged(&mut client, "t", &[0; 6]);
     for (segments, start) in [(3, 3), (1, 5)] {
         let limit_bytes = (segments * VALUE_BYTES).to_string();
         alter_topic(&mut client, "t", &[("retention.bytes", &limit_bytes)]);
         await_log_start(&broker, &mut client, "t", start);
     }
-    // The active segment is never too much, but with nothing at all to be kept.
+    // Size-based retention deletes the active segment only if `retention.bytes` is 0.
     alter_topic(&mut client, "t", &[("retention.bytes", "0")]);
     await_log_start(&broker, &mut client, "t", 6);
 }
@@ -249,7 +249,7 @@ fn segments_leave_by_size_while_the_rest_is_still_as_large_as_the_limit() {
 #[test]
 fn only_the_policy_delete_deletes_by_age_or_size_and_compaction_alone_lets_no_records_be_deleted() {
     let data = new_directory();
-    let broker = Broker::start(data.path(), &[LOOK_OFTEN, ONE_SHARD]);
+    let broker = Broker::start(data.path(), &[FREQUENT_RETENTION_CHECKS, ONE_SHARD]);
     let mut client = broker.client();
     let limits = [
         SMALLEST_SEGMENT,
@@ -259,7 +259,7 @@ fn only_the_policy_delete_deletes_by_age_or_size_and_compaction_alone_lets_no_re
     for policy in ["", "compact", "compact,delete", "delete"] {
         let name = format!("t{}", policy.replace(',', "-"));
         let cleanup = ("cleanup.policy", policy);
-        // No compaction meanwhile: it would remove records too.
+        // Prevent compaction, which would also remove records.
         let dirty = ("min.compaction.lag.ms", "9223372036854775807");
         let settings: Vec<_> = limits.iter().copied().chain([cleanup, dirty]).collect();
         create_topic(&mut client, &name, 1, &settings);
@@ -268,7 +268,7 @@ fn only_the_policy_delete_deletes_by_age_or_size_and_compaction_alone_lets_no_re
             await_log_start(&broker, &mut client, &name, 3);
             continue;
         }
-        await_two_looks(&broker, &mut client);
+        await_two_retention_checks(&broker, &mut client);
         assert_eq!(log_start(&mut client, &name), 0, "{policy}");
         if policy == "compact" {
             let refused = try_delete_records(&mut client, &name, 2);
@@ -278,29 +278,29 @@ fn only_the_policy_delete_deletes_by_age_or_size_and_compaction_alone_lets_no_re
             assert_eq!(delete_records(&mut client, &name, 2), 2, "{policy}");
             await_log_start(&broker, &mut client, &name, 2);
         }
-        // Switched on, it takes what is left.
+        // Once the policy is `delete`, retention removes the remaining records.
         alter_topic(&mut client, &name, &[("cleanup.policy", "delete")]);
         await_log_start(&broker, &mut client, &name, 3);
     }
 }
 
 #[test]
-fn records_of_long_ago_do_not_share_a_segment_with_todays() {
+fn old_records_do_not_share_a_segment_with_new_records() {
     let data = new_directory();
-    let broker = Broker::start(data.path(), &[LOOK_OFTEN]);
+    let broker = Broker::start(data.path(), &[FREQUENT_RETENTION_CHECKS]);
     let mut client = broker.client();
     create_topic(
         &mut client,
         "t",
         1,
-        &[EVERYTHING, ("segment.ms", "3600000")],
+        &[KEEP_FOREVER, ("segment.ms", "3600000")],
     );
-    // Far from full: what rolls the segment is the time between its records, also over a restart.
+    // The segment is far from full. It rolls because of the time between its records, also across a restart.
     for age_ms in [9 * DAY_MS, 9 * DAY_MS - 1_000, 8 * DAY_MS] {
         produce(&mut client, "t", aged(age_ms, b"value")).unwrap();
     }
     broker.kill();
-    let broker = Broker::start(data.path(), &[LOOK_OFTEN]);
+    let broker = Broker::start(data.path(), &[FREQUENT_RETENTION_CHECKS]);
     let mut client = broker.client();
     for age_ms in [8 * DAY_MS - 1_000, 0] {
         produce(&mut client, "t", aged(age_ms, b"value")).unwrap();
@@ -319,7 +319,7 @@ fn records_of_long_ago_do_not_share_a_segment_with_todays() {
 fn the_log_start_survives_a_kill_before_the_files_are_gone() {
     let data = new_directory();
     let delay = "log.segment.delete.delay.ms=3600000";
-    let broker = Broker::start(data.path(), &[LOOK_OFTEN, delay]);
+    let broker = Broker::start(data.path(), &[FREQUENT_RETENTION_CHECKS, delay]);
     let mut client = broker.client();
     create_topic(&mut client, "t", 1, &[SMALLEST_SEGMENT]);
     produce_aged(&mut client, "t", &[9 * DAY_MS, 8 * DAY_MS, 0]);
@@ -339,7 +339,7 @@ fn the_log_start_survives_a_kill_before_the_files_are_gone() {
     let directory = data.path().join("t-0");
     let renamed = directory.join("00000000000000000001.log.deleted");
     fs::rename(renamed, directory.join("00000000000000000001.log")).unwrap();
-    let broker = Broker::start(data.path(), &[LOOK_OFTEN, delay]);
+    let broker = Broker::start(data.path(), &[FREQUENT_RETENTION_CHECKS, delay]);
     let mut client = broker.client();
     assert_eq!(
         (log_start(&mut client, "t"), log_end(&mut client, "t")),
@@ -354,9 +354,9 @@ fn the_log_start_survives_a_kill_before_the_files_are_gone() {
 }
 
 #[test]
-fn without_a_delay_the_files_go_at_once() {
+fn without_a_delay_the_files_are_deleted_at_once() {
     let data = new_directory();
-    let broker = Broker::start(data.path(), &[LOOK_OFTEN]);
+    let broker = Broker::start(data.path(), &[FREQUENT_RETENTION_CHECKS]);
     let mut client = broker.client();
     create_topic(
         &mut client,
@@ -378,16 +378,16 @@ fn without_a_delay_the_files_go_at_once() {
 }
 
 #[test]
-fn who_reads_what_is_being_deleted_gets_data_or_out_of_range_and_keeps_the_connection() {
+fn a_fetch_during_deletion_gets_data_or_out_of_range_and_keeps_its_connection() {
     let data = new_directory();
     let cache = "log.tail.cache.bytes=16777216";
     let no_delay = "log.segment.delete.delay.ms=0";
-    let broker = Broker::start(data.path(), &[LOOK_OFTEN, cache, no_delay]);
+    let broker = Broker::start(data.path(), &[FREQUENT_RETENTION_CHECKS, cache, no_delay]);
     let mut client = broker.client();
-    create_topic(&mut client, "t", 1, &[SMALLEST_SEGMENT, EVERYTHING]);
+    create_topic(&mut client, "t", 1, &[SMALLEST_SEGMENT, KEEP_FOREVER]);
     const RECORDS: i64 = 80;
     produce_aged(&mut client, "t", &[0; RECORDS as usize]);
-    // Far more than memory holds, so that the readers are on disk.
+    // The log is far larger than the cache, so the readers read from disk.
     let readers: Vec<_> = (0..3)
         .map(|reader| {
             let mut client = broker.client();
@@ -427,18 +427,18 @@ fn who_reads_what_is_being_deleted_gets_data_or_out_of_range_and_keeps_the_conne
 }
 
 #[test]
-fn the_brokers_limit_in_minutes_goes_before_the_one_in_hours_and_the_one_in_ms_before_both() {
+fn retention_in_ms_overrides_minutes_and_minutes_override_hours() {
     let data = new_directory();
     let [hours, minutes] = ["log.retention.hours=24", "log.retention.minutes=2880"];
-    let broker = Broker::start(data.path(), &[LOOK_OFTEN, ONE_SHARD, hours, minutes]);
+    let broker = Broker::start(data.path(), &[FREQUENT_RETENTION_CHECKS, ONE_SHARD, hours, minutes]);
     let mut client = broker.client();
     create_topic(&mut client, "t", 1, &[SMALLEST_SEGMENT]);
-    create_topic(&mut client, "own", 1, &[SMALLEST_SEGMENT, EVERYTHING]);
+    create_topic(&mut client, "own", 1, &[SMALLEST_SEGMENT, KEEP_FOREVER]);
     for topic in ["t", "own"] {
         produce_aged(&mut client, topic, &[3 * DAY_MS, 36 * HOUR_MS, HOUR_MS, 0]);
     }
     await_log_start(&broker, &mut client, "t", 1);
-    await_two_looks(&broker, &mut client);
+    await_two_retention_checks(&broker, &mut client);
     assert_eq!(
         log_start(&mut client, "t"),
         1,
@@ -446,7 +446,7 @@ fn the_brokers_limit_in_minutes_goes_before_the_one_in_hours_and_the_one_in_ms_b
     );
     alter_brokers(&mut client, &[("log.retention.ms", "7200000")]);
     await_log_start(&broker, &mut client, "t", 2);
-    await_two_looks(&broker, &mut client);
+    await_two_retention_checks(&broker, &mut client);
     assert_eq!(
         log_start(&mut client, "own"),
         0,

@@ -1,4 +1,4 @@
-//! A roll to the next segment that fails for want of space: what is confirmed after it in the old segment is there after a restart.
+//! A segment roll fails for lack of space. Records acknowledged afterwards in the old segment must survive a restart.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -20,14 +20,14 @@ const ROLLING_BYTES: usize = 10_000_000;
 /// More than the disk guard keeps free, and less than `ROLLING_BYTES`.
 const LEFT_BYTES: u64 = 7 * 1024 * 1024;
 
-/// The nth record's value: told apart from every other's.
+/// Returns a unique value for record `number`.
 fn value(number: i64, size_bytes: usize) -> Vec<u8> {
     let mut value = vec![number as u8; size_bytes];
     value[..8].copy_from_slice(&number.to_be_bytes());
     value
 }
 
-fn confirm(client: &mut Client, next: &mut i64, size_bytes: usize) -> Result<(), i16> {
+fn produce_next(client: &mut Client, next: &mut i64, size_bytes: usize) -> Result<(), i16> {
     match produce(client, "t", batch_of(&[&value(*next, size_bytes)])) {
         Ok(offset) => {
             assert_eq!(offset, *next);
@@ -38,7 +38,7 @@ fn confirm(client: &mut Client, next: &mut i64, size_bytes: usize) -> Result<(),
     }
 }
 
-/// Reads from `from` on and demands every record up to `end`, each with its own value.
+/// Reads the log from offset 0 and asserts that every record below `end` has its expected value.
 fn expect_records(client: &mut Client, end: i64) {
     assert_eq!(log_end(client, "t"), end);
     let mut next = 0;
@@ -62,13 +62,13 @@ fn expect_records(client: &mut Client, end: i64) {
     }
 }
 
-/// A broker whose active segment holds small batches that were confirmed after a large one found no room for the next segment.
+/// A broker that had no space to roll for a large batch, and then acknowledged small batches in the same active segment.
 struct FailedRoll {
     disk: SmallDisk,
     data: PathBuf,
     ballast: PathBuf,
     broker: Broker,
-    confirmed: i64,
+    acked: i64,
 }
 
 impl FailedRoll {
@@ -80,17 +80,17 @@ impl FailedRoll {
         create_topic(&mut client, "t", 1, &[("max.message.bytes", "16000000")]);
         let mut next = 0;
         for _ in 0..35 {
-            confirm(&mut client, &mut next, LARGE_BYTES).unwrap();
+            produce_next(&mut client, &mut next, LARGE_BYTES).unwrap();
         }
         leave_free(&disk, &ballast, LEFT_BYTES);
-        let refusal = confirm(&mut client, &mut next, ROLLING_BYTES);
+        let refusal = produce_next(&mut client, &mut next, ROLLING_BYTES);
         assert_eq!(refusal, Err(KafkaStorageError.code()));
         let names = std::fs::read_dir(data.join("t-0")).unwrap();
         let names = names.map(|entry| entry.unwrap().file_name().into_string().unwrap());
         let segments: Vec<_> = names.filter(|name| name.ends_with(".log")).collect();
         assert_eq!(segments.len(), 1, "{segments:?}");
         for _ in 0..20 {
-            let small = confirm(&mut client, &mut next, SMALL_BYTES);
+            let small = produce_next(&mut client, &mut next, SMALL_BYTES);
             assert_eq!(small, Ok(()), "{}", broker.log());
         }
         Self {
@@ -98,12 +98,12 @@ impl FailedRoll {
             data,
             ballast,
             broker,
-            confirmed: next,
+            acked: next,
         }
     }
 }
 
-/// Takes what is free of the disk but for `left_bytes`.
+/// Fills the disk until only `left_bytes` are free.
 fn leave_free(disk: &SmallDisk, ballast: &Path, left_bytes: u64) {
     let file = File::create(ballast).unwrap();
     let take_bytes = disk.free_bytes() - left_bytes;
@@ -112,22 +112,22 @@ fn leave_free(disk: &SmallDisk, ballast: &Path, left_bytes: u64) {
 }
 
 #[test]
-fn what_is_confirmed_after_a_roll_that_failed_outlives_a_clean_restart() {
+fn records_acked_after_a_failed_roll_survive_a_clean_restart() {
     let roll = FailedRoll::new();
-    expect_records(&mut roll.broker.client(), roll.confirmed);
+    expect_records(&mut roll.broker.client(), roll.acked);
     roll.broker.stop();
     let broker = Broker::start(&roll.data, &[SEGMENT_SETTING]);
-    expect_records(&mut broker.client(), roll.confirmed);
+    expect_records(&mut broker.client(), roll.acked);
     broker.stop();
     drop(roll.disk);
 }
 
 #[test]
-fn what_is_confirmed_after_a_roll_that_failed_outlives_a_kill() {
+fn records_acked_after_a_failed_roll_survive_a_kill() {
     let roll = FailedRoll::new();
     roll.broker.kill();
     let broker = Broker::start(&roll.data, &[SEGMENT_SETTING]);
-    expect_records(&mut broker.client(), roll.confirmed);
+    expect_records(&mut broker.client(), roll.acked);
     broker.stop();
     drop(roll.disk);
 }
@@ -139,20 +139,20 @@ fn a_roll_that_follows_one_that_failed_leaves_every_offset_readable() {
         data,
         ballast,
         broker,
-        confirmed,
+        acked,
     } = FailedRoll::new();
     std::fs::remove_file(&ballast).unwrap();
     let mut client = broker.client();
-    let mut next = confirmed;
+    let mut next = acked;
     for size_bytes in [ROLLING_BYTES, LARGE_BYTES, LARGE_BYTES] {
-        confirm(&mut client, &mut next, size_bytes).unwrap();
+        produce_next(&mut client, &mut next, size_bytes).unwrap();
     }
     expect_records(&mut client, next);
     broker.stop();
     let broker = Broker::start(&data, &[SEGMENT_SETTING]);
     let mut client = broker.client();
     expect_records(&mut client, next);
-    confirm(&mut client, &mut next, SMALL_BYTES).unwrap();
+    produce_next(&mut client, &mut next, SMALL_BYTES).unwrap();
     broker.stop();
     drop(disk);
 }

@@ -18,17 +18,17 @@ use crate::wire::Client;
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
 
-/// Sets these for a topic; panics where one is refused.
+/// Sets topic configs. Panics if the broker refuses.
 pub fn alter_topic(client: &mut Client, topic: &str, settings: &[(&str, &str)]) {
     alter(client, TOPIC, topic, settings);
 }
 
-/// Sets these for all brokers.
+/// Sets cluster-wide broker configs.
 pub fn alter_brokers(client: &mut Client, settings: &[(&str, &str)]) {
     alter(client, BROKER, "", settings);
 }
 
-/// Asks to set these for a topic.
+/// Tries to set topic configs, and returns the response.
 pub fn try_alter_topic(
     client: &mut Client,
     topic: &str,

@@ -1,4 +1,4 @@
-//! A file system of its own for one broker: small enough to fill, and it can be made read-only or broken.
+//! A private file system for one broker. It is small enough to fill, and can be made read-only or broken.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -8,7 +8,7 @@ use tempfile::TempDir;
 
 use crate::broker::new_directory;
 
-/// An ext4 in a file, mounted over a loop device; unmounted when dropped. Mounting takes root, or a sudo that does not ask.
+/// An ext4 image mounted through a loop device, and unmounted on drop. Mounting needs root or passwordless sudo.
 pub struct SmallDisk {
     image: PathBuf,
     mount: PathBuf,
@@ -22,7 +22,7 @@ impl SmallDisk {
         let (image, mount) = (parent.path().join("image"), parent.path().join("mount"));
         File::create(&image).unwrap().set_len(size_bytes).unwrap();
         fs::create_dir(&mount).unwrap();
-        // No blocks kept back for root, who runs the tests.
+        // Reserve no blocks for root, because the tests may run as root.
         run(Command::new("mkfs.ext4")
             .args(["-q", "-F", "-m", "0"])
             .arg(&image));
@@ -40,19 +40,19 @@ impl SmallDisk {
         &self.mount
     }
 
-    /// What may still be written.
+    /// Returns the space that is still available for writes.
     pub fn free_bytes(&self) -> u64 {
         let stat = rustix::fs::statvfs(&self.mount).unwrap();
         stat.f_bavail * stat.f_frsize
     }
 
-    /// From now on the device has no blocks behind `sound_bytes`, and every write there fails. What was there is lost.
+    /// Shrinks the device to `sound_bytes`. Data beyond that position is lost, and every write there fails.
     pub fn fail_behind(&self, sound_bytes: u64) {
         let image = File::options().write(true).open(&self.image).unwrap();
         let mut find = as_root("losetup");
         find.args(["--noheadings", "--output", "NAME", "--associated"]);
         let device = run(find.arg(&self.image));
-        // What is written before the device knows of it makes the file longer again.
+        // A write that arrives before the device sees the new size extends the file again, so repeat until the size holds.
         loop {
             image.set_len(sound_bytes).unwrap();
             run(as_root("losetup").args(["--set-capacity", device.trim()]));
@@ -69,7 +69,7 @@ impl SmallDisk {
 
 impl Drop for SmallDisk {
     fn drop(&mut self) {
-        // Lazily: a broker that a failed test leaves to its own Drop may still have files open.
+        // Unmount lazily: after a failed test, the broker may still have files open until it is dropped.
         run(as_root("umount").arg("--lazy").arg(&self.mount));
     }
 }
@@ -83,7 +83,7 @@ pub fn as_root(program: &str) -> Command {
     command
 }
 
-/// What it printed.
+/// Runs the command and returns its stdout.
 pub fn run(command: &mut Command) -> String {
     let output = command
         .stdin(Stdio::null())

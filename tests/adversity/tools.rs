@@ -1,4 +1,4 @@
-//! The commands that read and write records, while what they talk to goes away or turns against them.
+//! `corelog produce` and `corelog consume` when the broker dies, freezes or removes them from their group.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::process::{Child, ChildStdin, Command, Stdio};
@@ -38,7 +38,7 @@ impl Tool {
         let stdout = BufReader::new(process.stdout.take().unwrap());
         thread::spawn(move || {
             for line in stdout.lines().map_while(Result::ok) {
-                let _nobody_reads_any_more = printed.send(line);
+                let _unread_output = printed.send(line);
             }
         });
         let stdin = process.stdin.take();
@@ -64,7 +64,7 @@ impl Tool {
         }
     }
 
-    /// Its exit code and what it said on stderr, once it has ended; killed where it does not.
+    /// Waits for the command to exit, and kills it after a timeout. Returns its exit code and stderr.
     fn end(&mut self) -> (Option<i32>, String) {
         drop(self.stdin.take());
         let deadline = Instant::now() + WAIT_MAX;
@@ -99,7 +99,7 @@ fn string(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
 }
 
-/// The ids of the members of a group that shares its partitions.
+/// Returns the member ids of a stable group, or an empty list if the group is in another state.
 fn members_of(client: &mut Client, group: &str) -> Vec<String> {
     let request = DescribeGroupsRequest::default().with_groups(vec![GroupId(string(group))]);
     let described = client.ask(4, &request).groups.remove(0);
@@ -113,7 +113,7 @@ fn members_of(client: &mut Client, group: &str) -> Vec<String> {
 }
 
 #[test]
-fn produce_and_consume_live_through_a_kill_of_the_broker_and_nothing_is_doubled() {
+fn produce_and_consume_survive_a_broker_kill_without_duplicates() {
     let data = new_directory();
     let broker = Broker::start(data.path(), &[]);
     let mut client = broker.client();
@@ -153,7 +153,7 @@ fn produce_and_consume_live_through_a_kill_of_the_broker_and_nothing_is_doubled(
 }
 
 #[test]
-fn consume_takes_no_outage_for_the_end_of_what_comes() {
+fn consume_does_not_count_an_outage_as_idle_time() {
     let data = new_directory();
     let broker = Broker::start(data.path(), &[]);
     let mut client = broker.client();
@@ -161,7 +161,7 @@ fn consume_takes_no_outage_for_the_end_of_what_comes() {
     produce(&mut client, "t", batch_of(&[b"before"])).unwrap();
     let mut reader = Tool::start(&broker, &["consume", "t", "--idle-timeout", "3s"]);
     assert_eq!(reader.next_line(), "before");
-    // Longer than it waits for records.
+    // The outage lasts longer than the consumer's idle timeout.
     let outage = || thread::sleep(Duration::from_secs(4));
     let broker = broker.kill_and_start_again(data.path(), outage);
     produce(&mut broker.client(), "t", batch_of(&[b"after"])).unwrap();
@@ -173,7 +173,7 @@ fn consume_takes_no_outage_for_the_end_of_what_comes() {
 }
 
 #[test]
-fn a_member_that_was_thrown_out_commits_nothing_as_a_stranger() {
+fn a_removed_member_does_not_commit_its_old_position() {
     let data = new_directory();
     let broker = Broker::start(data.path(), &[]);
     let mut client = broker.client();
@@ -187,7 +187,7 @@ fn a_member_that_was_thrown_out_commits_nothing_as_a_stranger() {
             members => break members,
         }
     };
-    // An operator removes it and sets the group back, which is empty then.
+    // An operator removes the member, and then resets the offsets of the empty group.
     let members = members
         .iter()
         .map(|id| MemberIdentity::default().with_member_id(string(id)));
@@ -196,7 +196,7 @@ fn a_member_that_was_thrown_out_commits_nothing_as_a_stranger() {
         .with_members(members.collect());
     assert_eq!(client.ask(3, &request).error_code, 0);
     assert_eq!(commit(&mut client, "g", "t", 0, 0), 0);
-    // It comes back as a new member and reads from there, in place of committing what it had read before.
+    // The consumer rejoins as a new member and reads from the reset offset, instead of committing its old position.
     assert_eq!(member.next_line(), "first");
 }
 
@@ -207,7 +207,7 @@ fn no_partition_starves_while_others_are_behind() {
     let data = new_directory();
     let broker = Broker::start(data.path(), &[]);
     let mut client = broker.client();
-    // A fetch takes 1 MiB of a partition and 8 MiB in all, so that three rounds come to each of them once.
+    // A fetch returns at most 1 MiB per partition and 8 MiB in total, so three fetches should cover every partition once.
     let value = vec![b'v'; 700_000];
     let topic_of = |number: usize| format!("t{number:02}");
     for partition in 0..PARTITIONS {
@@ -282,7 +282,7 @@ fn a_member_that_waits_for_a_rebalance_times_out_or_stops_at_the_first_signal() 
 }
 
 #[test]
-fn consume_stops_at_the_first_signal_while_nobody_reads_its_output() {
+fn consume_stops_at_the_first_signal_while_its_output_is_blocked() {
     let data = new_directory();
     let broker = Broker::start(data.path(), &[]);
     let mut client = broker.client();
@@ -313,7 +313,7 @@ fn consume_stops_at_the_first_signal_while_nobody_reads_its_output() {
 }
 
 #[test]
-fn produce_reads_windows_text_unless_it_is_told_to_keep_raw_bytes() {
+fn produce_reads_windows_text_unless_raw_bytes_are_requested() {
     let data = new_directory();
     let broker = Broker::start(data.path(), &[]);
     create_topic(&mut broker.client(), "t", 1, &[]);

@@ -1,5 +1,5 @@
-//! Topics that are created on a disk without room for a directory: clients are told, nothing else suffers, and the partitions are made
-//! by themselves when there is space.
+//! Topics are created on a disk without room for a directory. Clients get an error, other topics keep working, and the broker creates the partitions
+//! by itself once there is space.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -27,7 +27,7 @@ use crate::wire::Client;
 
 const DISK_BYTES: u64 = 64 * 1024 * 1024;
 
-/// Takes the last block of the disk.
+/// Fills the disk to its last block.
 fn fill(ballast: &Path) {
     let mut file = File::create(ballast).unwrap();
     for piece_bytes in [1 << 20, 1 << 16, 1 << 12] {
@@ -56,8 +56,8 @@ fn start_and_fill(data: &Path, ballast: &Path, settings: &[&str]) -> Broker {
     broker
 }
 
-/// A topic that is stored and whose only partition could not be made. What the broker gives back of its prepared space may be just enough
-/// for one: then the disk is filled again, and another topic is tried.
+/// Creates a topic that is in the metadata, but whose only partition has no room on disk. The broker may release just enough preallocated space for
+/// one partition. In that case this fills the disk again and tries another topic.
 fn create_without_room(client: &mut Client, ballast: &Path, name: &str) -> String {
     for attempt in 0..20 {
         let topic = format!("{name}-{attempt}");
@@ -81,13 +81,13 @@ fn empty(ballast: &Path) {
 }
 
 #[test]
-fn a_topic_without_directories_is_no_success_and_is_made_when_space_returns() {
+fn a_topic_without_directories_reports_an_error_and_is_created_when_space_returns() {
     let disk = SmallDisk::new(DISK_BYTES);
     let (data, ballast) = (disk.path().join("data"), disk.path().join("ballast"));
     let broker = start_and_fill(&data, &ballast, &[]);
     let mut client = broker.client();
     let second = create_without_room(&mut client, &ballast, "second");
-    // Who tries again is told that there is nothing left to do.
+    // A client that retries gets TOPIC_ALREADY_EXISTS.
     let again = try_create_topic(&mut client, &second, 1, &[]);
     assert_eq!(again, TopicAlreadyExists.code());
     let refused = produce(&mut client, &second, batch_of(&[b"x"])).unwrap_err();
@@ -112,7 +112,7 @@ fn a_topic_without_directories_is_no_success_and_is_made_when_space_returns() {
         produce(&mut client, &second, batch_of(&[b"new"])).is_ok()
     });
     assert_eq!(log_end(&mut client, &second), 1);
-    // The image was not left behind: what is created next is there at once.
+    // The broker still applies metadata changes: a new topic is usable at once.
     create_topic(&mut client, "third", 2, &[]);
     assert_eq!(produce(&mut client, "third", batch_of(&[b"x"])).unwrap(), 0);
     until(&broker, || {
@@ -125,8 +125,8 @@ fn a_topic_without_directories_is_no_success_and_is_made_when_space_returns() {
     broker.stop();
 }
 
-/// A topic can be deleted on a full disk, which may be what makes room again; so the zeros ahead in the metadata log outlast a change that
-/// is too large for them.
+/// Deleting a topic must work on a full disk, because it may be the way to free space. So the metadata log must keep its preallocated space after a
+/// change that was too large for it.
 #[test]
 fn a_change_that_finds_no_room_leaves_room_for_a_deletion() {
     let was_full = (0..5).any(|_| delete_after_refused_change());
@@ -160,7 +160,7 @@ fn delete_after_refused_change() -> bool {
     }
     assert_eq!(answer.error_code, KafkaStorageError.code(), "{answer:?}");
     fill(&ballast.with_extension("more"));
-    // It takes more than what is left of the log's last block.
+    // This change needs more than the rest of the metadata log's last block.
     alter_topic(&mut client, "first", &settings[..1]);
     let request = DeleteTopicsRequest::default()
         .with_topic_names(vec![topic_name("first")])
@@ -182,7 +182,7 @@ fn a_broker_starts_though_the_disk_has_no_room_for_a_topics_directories() {
         .map(|number| create_without_room(&mut client, &ballast, &format!("t{number}")))
         .collect();
     broker.kill();
-    // What the killed broker had prepared ahead is free again; take that too.
+    // The killed broker's preallocated space is free again, so fill that too.
     fill(&ballast.with_extension("more"));
     let broker = Broker::start(&data, &[]);
     let mut client = broker.client();
@@ -201,7 +201,7 @@ fn a_broker_starts_though_the_disk_has_no_room_for_a_topics_directories() {
 }
 
 #[test]
-fn groups_wait_for_the_topic_of_offsets_on_a_full_disk_and_go_on_when_space_returns() {
+fn groups_wait_for_the_offsets_topic_on_a_full_disk_and_continue_when_space_returns() {
     let disk = SmallDisk::new(DISK_BYTES);
     let (data, ballast) = (disk.path().join("data"), disk.path().join("ballast"));
     let broker = start_and_fill(&data, &ballast, &["offsets.topic.num.partitions=4"]);

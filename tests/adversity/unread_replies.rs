@@ -1,4 +1,4 @@
-//! Clients that ask for much and read nothing of it: what they are to be sent is bounded, and they lose their connection in the end.
+//! Clients that fetch a lot and never read the responses. The broker bounds the memory for their responses, and eventually closes their connections.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -19,10 +19,10 @@ use crate::wire::{Client, frame_of};
 const FETCH_VERSION: i16 = 11;
 const BATCH_BYTES: usize = 900_000;
 
-/// What the sockets of both sides may hold.
+/// An upper bound for the socket buffers of both ends together.
 const SOCKET_BYTES_MAX: usize = 32 * 1024 * 1024;
 
-/// Fetches of all that is in the topic, one after the other, none of whose answers is read.
+/// Pipelines `count` fetches of the whole topic, and reads no response.
 fn send_fetches(client: &mut Client, topic: &str, count: i32) {
     let mut request = fetch_request(client, FETCH_VERSION, topic, 0);
     request.max_bytes = 50 * 1024 * 1024;
@@ -54,7 +54,7 @@ fn correlation_id(answer: &mut Bytes, header_version: i16) -> i32 {
 }
 
 #[test]
-fn pipelined_fetches_read_no_more_than_the_bound_until_their_answers_are_taken() {
+fn pipelined_fetches_stay_within_the_memory_limit_until_their_responses_are_read() {
     const FETCHES: i32 = 100;
     const BATCHES: usize = 4;
     let data = new_directory();
@@ -76,7 +76,7 @@ fn pipelined_fetches_read_no_more_than_the_bound_until_their_answers_are_taken()
         assert_eq!(fetch(&mut bystander, "t", 0).unwrap().error_code, 0);
     }
     assert_eq!(log_end(&mut bystander, "t"), BATCHES as i64 + 3);
-    let read_bytes = broker.figure("corelog_tail_read_bytes_total", "") as usize;
+    let read_bytes = broker.metric_sum("corelog_tail_read_bytes_total", "") as usize;
     let bound_bytes = REPLY_BYTES_PER_CONNECTION_MAX + SOCKET_BYTES_MAX;
     assert!(read_bytes <= bound_bytes, "{read_bytes} bytes were read");
     let held_bytes = held_bytes() as usize;
@@ -101,7 +101,7 @@ fn pipelined_fetches_read_no_more_than_the_bound_until_their_answers_are_taken()
 }
 
 #[test]
-fn a_client_that_takes_nothing_for_the_idle_time_is_closed_and_its_replies_are_freed() {
+fn a_client_that_reads_nothing_for_the_idle_time_is_closed_and_its_responses_are_freed() {
     let data = new_directory();
     let broker = Broker::start(data.path(), &["connections.max.idle.ms=2000"]);
     let mut producer = broker.client();
@@ -118,7 +118,7 @@ fn a_client_that_takes_nothing_for_the_idle_time_is_closed_and_its_replies_are_f
     wait_until("it is closed", || {
         broker.metric("corelog_reply_bytes_in_flight") == 0
     });
-    // What the sockets held still arrives; then the connection ends, inside an answer.
+    // The broker has dropped the closed connection's requests, and still serves other clients.
     assert_eq!(broker.metric("corelog_requests_in_flight"), 0);
     let mut other = broker.client();
     assert_eq!(fetch(&mut other, "t", 0).unwrap().error_code, 0);

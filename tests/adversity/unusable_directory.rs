@@ -1,4 +1,4 @@
-//! Data directories that a broker cannot have: it says which and why, and changes nothing.
+//! Data directories that a broker cannot use. It names the directory and the reason, and changes nothing.
 
 use std::fs;
 
@@ -35,7 +35,7 @@ fn a_read_only_file_system_is_named() {
 }
 
 #[test]
-fn a_second_broker_is_told_that_the_first_has_the_directory() {
+fn a_second_broker_reports_that_the_directory_is_in_use() {
     let data = new_directory();
     let first = Broker::start(data.path(), &[]);
     let log = expect_refused(

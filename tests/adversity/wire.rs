@@ -1,4 +1,4 @@
-//! A client that sends whatever bytes it is told to, and well-formed requests where a test needs them.
+//! A raw client that sends arbitrary bytes or well-formed requests.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -28,7 +28,7 @@ impl Client {
         }
     }
 
-    /// A request as the codec writes it, and its answer.
+    /// Encodes and sends a request, and returns the decoded response.
     pub fn ask<R: Request>(&mut self, version: i16, request: &R) -> R::Response {
         self.correlation_id += 1;
         let frame = frame_of(R::KEY, version, self.correlation_id, request);
@@ -42,12 +42,13 @@ impl Client {
         response
     }
 
-    /// Any bytes. What the broker refuses it may also stop reading, so an error here is no failure: the answer tells.
+    /// Sends arbitrary bytes. Write errors are ignored, because the broker may stop reading a request that it rejects. Tests check the response
+    /// instead.
     pub fn send(&mut self, bytes: &[u8]) {
         let _ = self.stream.write_all(bytes);
     }
 
-    /// One frame without its length prefix; none if the connection was closed in place of an answer.
+    /// Reads one frame and strips its length prefix. Returns `None` if the broker has closed the connection.
     pub fn receive(&mut self) -> Option<Bytes> {
         let mut size = [0; SIZE_PREFIX_BYTES];
         if !self.read_exact(&mut size) {
@@ -74,7 +75,7 @@ impl Client {
         }
     }
 
-    /// Waits until the broker closes the connection, and demands that it says nothing before.
+    /// Waits until the broker closes the connection, and asserts that no response arrives first.
     pub fn expect_closed(&mut self) {
         assert_eq!(
             self.receive(),
@@ -96,7 +97,7 @@ impl Client {
         }
     }
 
-    /// False at the end of the connection, however it came.
+    /// Returns false if the connection was closed or reset.
     fn read_exact(&mut self, buffer: &mut [u8]) -> bool {
         match self.stream.read_exact(buffer) {
             Ok(()) => true,
@@ -115,7 +116,7 @@ pub fn frame_of<R: Encodable>(key: i16, version: i16, correlation_id: i32, reque
     raw_frame(key, version, correlation_id, &body)
 }
 
-/// A frame whose header is right, whatever its body is.
+/// Builds a frame with a valid request header and an arbitrary body.
 pub fn raw_frame(key: i16, version: i16, correlation_id: i32, body: &[u8]) -> Bytes {
     let is_flexible =
         ApiKey::try_from(key).is_ok_and(|key| key.request_header_version(version) >= 2);

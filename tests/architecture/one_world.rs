@@ -1,10 +1,10 @@
-//! The rule that everything above `src/io` lives in the world that it is given: a simulated one replays a run from its seed only if no time,
-//! randomness, thread, socket or order of iteration comes from anywhere else.
+//! Code above `src/io` must get time, randomness, threads and sockets from `src/io`, and must not depend on hash order. Otherwise the simulation
+//! cannot replay a run from its seed.
 
 use super::rules::{Source, Violation};
 use super::scanner::{Token, named_paths, tokens};
 
-/// What of the real world is whose. A path stands for everything below it too; a single word for itself, wherever it stands.
+/// The forbidden names, each with its replacement. A path also covers everything below it. A single word matches anywhere.
 const REAL_WORLD: &[(&str, &str)] = &[
     ("std::time::Instant", "time comes from io::clock"),
     ("std::time::SystemTime", "time comes from io::clock"),
@@ -33,7 +33,7 @@ const REAL_WORLD: &[(&str, &str)] = &[
 const ORDER_DIFFERS: &str = "its order differs from run to run: take io::random::KeyedMap for keys that clients choose, \
      rustc_hash for others, or a tree";
 
-/// What belongs to the process and not to a world, and what measures or reads from outside.
+/// Paths that are exempt: process-level code, and code that measures or inspects a broker from outside.
 const OUTSIDE_THE_WORLD: &[&str] = &[
     "src/io/",
     "src/admin/",
@@ -45,7 +45,7 @@ const OUTSIDE_THE_WORLD: &[&str] = &[
     "src/schema/",
 ];
 
-/// Who may name what of the real world, and why.
+/// The exceptions: a file, the forbidden name that it may use, and the reason.
 pub const REAL_WORLD_EXCEPTIONS: &[(&str, &str, &str)] = &[
     (
         "src/base/metrics/shard.rs",
@@ -59,9 +59,9 @@ pub const REAL_WORLD_EXCEPTIONS: &[(&str, &str, &str)] = &[
     ),
 ];
 
-/// Something of the real world that a file names.
+/// One use of a forbidden name in a file.
 pub struct RealWorldUse {
-    /// As REAL_WORLD has it.
+    /// The matching entry of `REAL_WORLD`.
     pub name: &'static str,
     line: usize,
     reason: String,
@@ -80,7 +80,7 @@ pub fn one_world(source: Source<'_>) -> Vec<Violation> {
         .collect()
 }
 
-/// What the product's part of a file names of the real world, excepted or not.
+/// Finds the forbidden names in a file's non-test code, including those that have an exception.
 pub fn real_world_uses(source: Source<'_>) -> Vec<RealWorldUse> {
     let is_in_the_world = source.path.starts_with("src/")
         && !OUTSIDE_THE_WORLD
@@ -91,22 +91,22 @@ pub fn real_world_uses(source: Source<'_>) -> Vec<RealWorldUse> {
     }
     let tokens = tokens(source.product_text());
     let mut found = Vec::new();
-    for &(name, whose) in REAL_WORLD {
+    for &(name, advice) in REAL_WORLD {
         let parts: Vec<&str> = name.split("::").collect();
         if let [word] = parts[..] {
             let placed = tokens.iter().filter(|it| it.token == Token::Ident(word));
             found.extend(placed.map(|it| RealWorldUse {
                 name,
                 line: it.line,
-                reason: format!("{word} is named outside src/io: {whose}"),
+                reason: format!("{word} is named outside src/io: {advice}"),
             }));
             continue;
         }
         for path in named_paths(&tokens, parts[0]) {
             let reason = if path.parts.starts_with(&parts) {
-                format!("{name} is named outside src/io: {whose}")
+                format!("{name} is named outside src/io: {advice}")
             } else if parts.starts_with(&path.parts) {
-                // By its module's name it could be reached unseen.
+                // Importing the parent module would let the code use the forbidden name undetected.
                 let module = path.parts.join("::");
                 format!("all of {module} is taken, and with it {name}: name what is used")
             } else {
@@ -146,7 +146,7 @@ mod planted {
     }
 
     #[test]
-    fn time_that_passes_by_io_is_found() {
+    fn time_that_bypasses_io_is_found() {
         for text in [
             "use std::time::Instant;",
             "use std::{io, time::{Duration, Instant}};",
@@ -165,7 +165,7 @@ mod planted {
     }
 
     #[test]
-    fn a_thread_that_passes_by_io_is_found() {
+    fn a_thread_that_bypasses_io_is_found() {
         for text in [
             "use std::thread;",
             "use std::thread::{self, };",
@@ -176,7 +176,7 @@ mod planted {
     }
 
     #[test]
-    fn a_socket_that_passes_by_io_is_found() {
+    fn a_socket_that_bypasses_io_is_found() {
         assert_found("use std::net::{IpAddr, TcpStream};", "std::net::TcpStream");
         assert_found("use std::net::TcpListener;", "std::net::TcpListener");
         assert_found("fn f(s: std::net::UdpSocket) {}", "std::net::UdpSocket");
@@ -185,7 +185,7 @@ mod planted {
     }
 
     #[test]
-    fn randomness_that_passes_by_io_is_found() {
+    fn randomness_that_bypasses_io_is_found() {
         assert_found(
             "fn f() { uuid::Uuid::new_v4(); }",
             "new_v4 is named outside src/io",
@@ -224,7 +224,7 @@ mod planted {
     }
 
     #[test]
-    fn a_lane_that_passes_by_io_is_found() {
+    fn a_channel_that_bypasses_io_is_found() {
         let path = "src/storage/scan.rs";
         for (text, expected) in [
             ("use crossbeam::channel::Sender;", "crossbeam::channel"),
@@ -237,7 +237,7 @@ mod planted {
     }
 
     #[test]
-    fn a_module_that_is_taken_as_a_whole_is_found() {
+    fn an_import_of_a_whole_module_is_found() {
         for text in [
             "use std::time;",
             "use std::time::*;",
@@ -250,7 +250,7 @@ mod planted {
     }
 
     #[test]
-    fn an_exception_is_for_one_thing_of_one_file() {
+    fn an_exception_covers_one_name_in_one_file() {
         let thread = "use std::thread::ThreadId;";
         assert!(reasons("src/base/metrics/shard.rs", thread).is_empty());
         assert_eq!(reasons("src/base/metrics/api.rs", thread).len(), 1);
@@ -259,7 +259,7 @@ mod planted {
     }
 
     #[test]
-    fn the_process_and_tests_know_the_real_world() {
+    fn process_level_code_and_tests_are_exempt() {
         let text = "use std::time::Instant;";
         for path in [
             "src/io/clock.rs",

@@ -1,4 +1,4 @@
-//! The rules of the architecture: each a function from a source file to violations, and tested with planted ones.
+//! The architecture rules. Each rule is a function from a source file to its violations, and is tested with deliberate violations.
 
 use std::fmt;
 
@@ -17,7 +17,7 @@ const UPPER_MODULES: &[(&str, &[&str])] = &[
     ("partition", &["replication"]),
 ];
 
-/// Where `unsafe` may stand, each with what it is for.
+/// The paths that may contain `unsafe`, each with the reason.
 pub const UNSAFE_PLACES: &[(&str, &str)] = &[
     (
         "src/io/",
@@ -29,13 +29,13 @@ pub const UNSAFE_PLACES: &[(&str, &str)] = &[
     ),
 ];
 
-/// From here on a file is read twice: is it still one noun?
+/// A longer file probably has more than one responsibility.
 pub const FILE_LINES_MAX: usize = 600;
 
 /// The files that may be longer, each with its own bound and the reason.
 pub const LONGER_FILES: &[(&str, usize, &str)] = &[];
 
-/// Names that say nothing, and so collect everything.
+/// Catch-all module names, which attract unrelated code.
 const CATCH_ALL_NAMES: &[&str] = &[
     "util", "utils", "helper", "helpers", "manager", "managers", "types", "common", "misc",
 ];
@@ -72,7 +72,7 @@ impl<'a> Source<'a> {
         }
     }
 
-    /// What of the file goes into the product: nothing of a file of tests, and not the tests beside the code.
+    /// Returns the file's non-test code: nothing for a test file, and otherwise the text without its inline tests.
     pub fn product_text(&self) -> &'a str {
         let is_of_tests = FILES_OF_TESTS.iter().any(|name| self.path.ends_with(name));
         if is_of_tests || self.path.contains("/tests/") {
@@ -93,7 +93,7 @@ impl<'a> Source<'a> {
     }
 }
 
-/// Folders whose files and directories are those of `io::fs`.
+/// Folders that must access files and directories through `io::fs`.
 const FILES_THROUGH_IO: [&str; 8] = [
     "src/api/",
     "src/broker/",
@@ -206,7 +206,7 @@ fn main_only_calls_cli(source: Source<'_>) -> Vec<Violation> {
         .collect()
 }
 
-/// What the product does with files goes through `io::fs`. Tests beside the code may look at files by themselves.
+/// Non-test code must access files through `io::fs`. Inline tests are exempt.
 fn files_through_io(source: Source<'_>) -> Vec<Violation> {
     let is_above_io = FILES_THROUGH_IO
         .iter()
@@ -317,7 +317,7 @@ fn catch_all_names(source: Source<'_>) -> Vec<Violation> {
 }
 
 fn unfinished_code(source: Source<'_>) -> Vec<Violation> {
-    // Put together here, so that this file does not accuse itself.
+    // The markers are assembled from pieces, so that this file does not match them.
     let marks = [
         ["TO", "DO"],
         ["FIX", "ME"],
@@ -410,7 +410,7 @@ mod planted {
     }
 
     #[test]
-    fn files_that_pass_by_io_are_found() {
+    fn file_access_that_bypasses_io_is_found() {
         let expected = "std::fs is named outside src/io";
         for text in [
             "use std::fs;",
@@ -459,7 +459,7 @@ mod planted {
     }
 
     #[test]
-    fn a_name_that_says_nothing_is_found() {
+    fn a_catch_all_name_is_found() {
         assert_found("src/storage/utils.rs", "", "utils says nothing");
         assert_found("src/api/helpers/fetch.rs", "", "helpers says nothing");
     }

@@ -24,7 +24,7 @@ pub struct RootModule {
     pub line: usize,
 }
 
-/// Cuts `source` into tokens; comments, strings, characters, lifetimes and spaces are left out.
+/// Splits `source` into tokens, skipping comments, strings, characters, lifetimes and whitespace.
 pub fn tokens(source: &str) -> Vec<Placed<'_>> {
     let mut tokens = Vec::new();
     let mut line = 1;
@@ -64,7 +64,7 @@ pub fn tokens(source: &str) -> Vec<Placed<'_>> {
     tokens
 }
 
-/// The length of what stands at the start of `rest` and is no code: a comment, a string, a character or a lifetime.
+/// Returns the length of the comment, string, character or lifetime at the start of `rest`, if there is one.
 fn skipped(rest: &str) -> Option<usize> {
     if rest.starts_with("//") {
         return Some(rest.find('\n').unwrap_or(rest.len()));
@@ -115,7 +115,7 @@ fn block_comment_length(rest: &str) -> usize {
     rest.len()
 }
 
-/// From behind the opening quote to behind the closing one.
+/// Returns the length of a string's body, including the closing quote. `body` starts after the opening quote.
 fn string_length(body: &str, quote: char) -> usize {
     let mut escaped = false;
     for (at, letter) in body.char_indices() {
@@ -149,9 +149,9 @@ fn word_length(rest: &str) -> usize {
         .unwrap_or(rest.len())
 }
 
-/// The root modules that a file names by `root_word::` (`crate`, or the package's name from another package), or by as many
-/// `super::` as lead to the root. `depth` is how many modules deep the file itself is: 0 for `lib.rs`, 1 for `disk/mod.rs`; `None` where
-/// the root in question is another package's, which no `super::` reaches.
+/// Returns the root modules that a file names through `root_word::` (`crate`, or a package name), or through enough `super::` to reach the root.
+/// `depth` is the file's module depth: 0 for `lib.rs`, 1 for `disk/mod.rs`. It is `None` if the root belongs to another package, which `super::`
+/// cannot reach.
 pub fn root_modules(
     tokens: &[Placed<'_>],
     root_word: &str,
@@ -197,15 +197,15 @@ pub fn root_modules(
     found
 }
 
-/// A path that a file names, from its first word on.
+/// A full path that a file names, split into its segments.
 #[derive(Debug, PartialEq, Eq)]
 pub struct NamedPath<'a> {
     pub parts: Vec<&'a str>,
     pub line: usize,
 }
 
-/// The paths that start with `root_word::`, each of a use tree by itself. What a path takes as a whole ends at the module's name:
-/// `root::a`, `root::a::*` and `root::a::{self}` are one and the same.
+/// Returns the paths that start with `root_word::`, with use trees expanded. An import of a whole module ends at the module's name, so `root::a`,
+/// `root::a::*` and `root::a::{self}` give the same path.
 pub fn named_paths<'a>(tokens: &[Placed<'a>], root_word: &str) -> Vec<NamedPath<'a>> {
     let mut found = Vec::new();
     for at in 0..tokens.len() {
@@ -220,7 +220,7 @@ pub fn named_paths<'a>(tokens: &[Placed<'a>], root_word: &str) -> Vec<NamedPath<
     found
 }
 
-/// The paths of the use tree that starts at `start` and stands below `above`.
+/// Collects the paths of the use tree that starts at token `start`. `above` is their common prefix.
 fn collect_paths<'a>(
     tokens: &[Placed<'a>],
     start: usize,
@@ -238,7 +238,7 @@ fn collect_paths<'a>(
             }
             return;
         }
-        // The end of the braces, behind a last comma.
+        // The closing brace after a trailing comma.
         Token::Other('}') => return,
         Token::Ident("self") => {}
         Token::Ident(word) => {
@@ -247,7 +247,7 @@ fn collect_paths<'a>(
                 return collect_paths(tokens, start + 2, &parts, found);
             }
         }
-        // A star, or the types of a generic.
+        // A glob, or generic arguments.
         _ => {}
     }
     found.push(NamedPath {
@@ -256,7 +256,7 @@ fn collect_paths<'a>(
     });
 }
 
-/// Where the branches of a use tree begin, whose brace stands at `start`.
+/// Returns the first token index of each branch of the use tree whose opening brace is at `start`.
 fn heads_of_braces(tokens: &[Placed<'_>], start: usize) -> Vec<usize> {
     let mut heads = Vec::new();
     let mut depth = 0;

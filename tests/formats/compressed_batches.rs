@@ -24,10 +24,10 @@ const BATCH_LENGTH: usize = 8;
 const ATTRIBUTES: usize = 21;
 const LAST_OFFSET_DELTA: usize = 23;
 const RECORD_COUNT: usize = 57;
-/// Where the records begin.
+/// The byte position of the first record in a batch.
 pub const RECORDS: usize = 61;
 
-/// A batch that declares `record_count` records and has these bytes for them, compressed already where it says so.
+/// A batch that declares `record_count` records and has `records` as its payload. The caller has already compressed `records` with `codec`.
 pub fn batch_of(codec: Codec, record_count: i32, records: &[u8]) -> Vec<u8> {
     let mut batch = BatchBuilder::new()
         .record(TimestampMs(1_000), None, None)
@@ -48,7 +48,7 @@ pub fn refused(batch: &[u8]) -> InvalidBatch {
     validate(batch, &RULES, NOW).expect_err("the batch breaks a rule")
 }
 
-/// The check in steps, and how many there were.
+/// Validates the batch incrementally. Returns the result and the number of steps.
 pub fn in_steps(
     batch: &[u8],
     rules: ValidationRules,
@@ -82,7 +82,7 @@ pub fn varint(value: usize) -> Vec<u8> {
     bytes
 }
 
-/// A record of these fields behind its length, which is the right one.
+/// Builds a record from raw fields, prefixed with their correct length.
 pub fn record(fields: &[&[u8]]) -> Vec<u8> {
     let body = fields.concat();
     [varint(body.len()), body].concat()

@@ -1,4 +1,4 @@
-//! What is asked of the records of compressed batches: the same as of all others, and that their bytes end where the records do.
+//! Records in compressed batches must pass the same validation as uncompressed records, and no bytes may follow the last record.
 
 use corelog_base::model::TimestampMs;
 use corelog_base::model::limits::INFLATE_BUFFER_BYTES;
@@ -25,7 +25,7 @@ const MAX_TIMESTAMP: usize = 35;
 const RECORD_COUNT: usize = 57;
 
 #[test]
-fn the_records_of_a_compressed_batch_must_be_records() {
+fn the_records_of_a_compressed_batch_must_be_valid() {
     use RecordProblem::*;
     let broken: [(&[u8], RecordProblem); 11] = [
         (&[], Length),
@@ -52,9 +52,9 @@ fn the_records_of_a_compressed_batch_must_be_records() {
     }
 }
 
-/// Records that are larger than the buffer they are inflated into, whose fields come one by one.
+/// A record that is larger than the decompression buffer is validated field by field.
 #[test]
-fn a_large_record_of_a_compressed_batch_must_be_one() {
+fn a_large_record_of_a_compressed_batch_must_be_valid() {
     use RecordProblem::*;
     let large = vec![7; 3 * INFLATE_BUFFER_BYTES];
     let length = &varint(large.len())[..];
@@ -157,7 +157,7 @@ fn a_compressed_batch_has_as_many_records_as_it_declares() {
 }
 
 #[test]
-fn noise_and_what_follows_the_compressed_bytes_are_corrupt() {
+fn noise_and_trailing_bytes_after_the_compressed_data_are_corrupt() {
     for codec in CODECS {
         let noise: Vec<u8> = (0..200u8).map(|n| n.wrapping_mul(151) ^ 0xee).collect();
         let inflate = refused(&batch_of(codec, 1, &noise));
@@ -188,7 +188,7 @@ fn noise_and_what_follows_the_compressed_bytes_are_corrupt() {
     }
 }
 
-/// What clients send beside what `Codec::compress` makes.
+/// Covers the compression formats that clients send and that `Codec::compress` does not produce.
 #[test]
 fn every_clients_way_to_compress_passes() {
     let mut builder = BatchBuilder::new();
@@ -232,7 +232,7 @@ fn every_clients_way_to_compress_passes() {
 }
 
 #[test]
-fn by_the_header_only_batches_of_compacted_topics_are_looked_into() {
+fn header_validation_checks_records_only_for_compacted_topics() {
     for codec in CODECS {
         let lying = compressed(codec, 2, &RECORD);
         assert!(validate(&lying, &BY_HEADER, NOW).is_ok());
@@ -245,7 +245,7 @@ fn by_the_header_only_batches_of_compacted_topics_are_looked_into() {
             Err(InvalidBatch::NullKeys { indexes })
         );
     }
-    // Without the records only the header's time can be held against the clock.
+    // Header-only validation can check only the header's max timestamp against the clock.
     let mut late = compressed(Codec::Lz4, 1, &RECORD);
     late[MAX_TIMESTAMP..MAX_TIMESTAMP + 8].copy_from_slice(&i64::MAX.to_be_bytes());
     seal(&mut late);
@@ -257,7 +257,7 @@ fn by_the_header_only_batches_of_compacted_topics_are_looked_into() {
 }
 
 #[test]
-fn timestamps_of_a_compressed_batch_are_its_records() {
+fn timestamps_of_a_compressed_batch_come_from_its_records() {
     for codec in CODECS {
         let batch = |timestamps: [i64; 3]| {
             let mut builder = BatchBuilder::new().codec(codec);
@@ -313,8 +313,8 @@ prop_compose! {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(96))]
 
-    /// Bytes of the records are changed before they are compressed: the walk then judges as the one over uncompressed records does, in one go
-    /// or in steps.
+    /// Mutates the records before compression. Validation must give the same result as for the uncompressed batch, both in one step and
+    /// incrementally.
     #[test]
     fn a_compressed_batch_is_judged_as_the_same_batch_uncompressed(
         mut plain in any_records(),
@@ -324,7 +324,7 @@ proptest! {
     ) {
         let record_count = i32::from_be_bytes(plain[RECORD_COUNT..RECORDS].try_into().unwrap());
         for (at, byte) in changes {
-            // The front of a record is where its fields are.
+            // Aim at the start of the first record, where its structural fields are.
             let at = RECORDS + at.index((plain.len() - RECORDS).min(60));
             plain[at] = byte;
         }
@@ -332,7 +332,7 @@ proptest! {
         let as_plain = validate(&plain, &RULES, NOW);
         let batch = compressed(codec, record_count, &plain[RECORDS..]);
         let batch = {
-            // The header has the same times.
+            // Give both headers the same timestamps.
             let mut batch = batch;
             batch[27..43].copy_from_slice(&plain[27..43]);
             seal(&mut batch);

@@ -1,4 +1,4 @@
-//! What it costs to inflate a batch, in memory and in time at a stretch, is bounded, whatever the batch is.
+//! Decompressing any batch takes bounded memory, and bounded time per step.
 
 use std::collections::HashMap;
 use std::io::Write;
@@ -23,8 +23,8 @@ const BY_HEADER: ValidationRules = ValidationRules {
 };
 
 #[test]
-fn what_inflates_beyond_the_cap_is_too_large() {
-    // One record that is larger than everything may be.
+fn a_record_that_decompresses_beyond_the_limit_is_too_large() {
+    // One record that alone exceeds the limit for a decompressed batch.
     let value = vec![0; INFLATED_BATCH_BYTES_MAX];
     let plain = record(&[&[0, 0, 0, 1], &varint(value.len()), &value, &[0]]);
     let too_large = InvalidBatch::InflatesTooLarge {
@@ -43,9 +43,9 @@ fn what_inflates_beyond_the_cap_is_too_large() {
     }
 }
 
-/// Of a window only what was inflated is held: a batch of a high level that inflates to little takes little.
+/// Only the filled part of the window takes memory, so a small batch needs little memory even at a high compression level.
 #[test]
-fn what_takes_too_much_memory_to_inflate_is_too_large_and_smaller_batches_do() {
+fn a_batch_that_needs_too_much_memory_to_decompress_is_refused_and_smaller_batches_pass() {
     let bounds = InflateBounds::holding(1 << 20);
     let check = |batch: &[u8]| {
         let mut validation = Validation::begin(batch, RULES, bounds, NOW)?;
@@ -90,7 +90,7 @@ fn what_takes_too_much_memory_to_inflate_is_too_large_and_smaller_batches_do() {
     }
 }
 
-/// The window is what a decoder must keep: one of 2 GiB is refused before it is there.
+/// A decoder must keep the window in memory, so a 2 GiB window is refused before it is allocated.
 #[test]
 fn a_zstd_frame_that_asks_for_a_huge_window_is_corrupt() {
     let magic = [0x28, 0xb5, 0x2f, 0xfd];
@@ -101,7 +101,7 @@ fn a_zstd_frame_that_asks_for_a_huge_window_is_corrupt() {
 }
 
 #[test]
-fn a_check_in_steps_does_its_share_in_each() {
+fn incremental_validation_does_bounded_work_per_step() {
     let mut builder = BatchBuilder::new();
     for n in 0..2_000u32 {
         let value: Vec<u8> = (0..250).flat_map(|at| (n ^ at).to_be_bytes()).collect();
@@ -114,7 +114,7 @@ fn a_check_in_steps_does_its_share_in_each() {
         let step_bytes = 50_000;
         let (valid, step_count) = in_steps(&batch, RULES, step_bytes);
         assert_eq!(valid, validate(&batch, &RULES, NOW));
-        // A step ends at the first full buffer after its share.
+        // A step ends at the first full buffer after `step_bytes`.
         let least_count = inflated_bytes / (step_bytes + INFLATE_BUFFER_BYTES);
         assert!(step_count >= least_count, "{codec:?}: {step_count} steps");
     }
@@ -123,11 +123,11 @@ fn a_check_in_steps_does_its_share_in_each() {
     assert!(step_count >= plain.len() / 50_000, "{step_count} steps");
 }
 
-/// A part of a compressed stream with nothing in it.
+/// Returns an empty gzip member, zstd frame, or snappy or lz4 block.
 fn empty_part(codec: Codec) -> Vec<u8> {
     match codec {
         Codec::Gzip | Codec::Zstd => codec.compress(&[]).unwrap(),
-        // Behind its length: snappy's block of 0 bytes, and lz4's of a literal of 0 bytes.
+        // A length prefix, then an empty snappy block or an lz4 block with an empty literal.
         Codec::Snappy => vec![0, 0, 0, 1, 0],
         Codec::Lz4 => vec![1, 0, 0, 0, 0],
         Codec::None => unreachable!("it has no parts"),
@@ -170,7 +170,7 @@ fn a_batch_of_many_empty_parts_is_corrupt() {
     }
 }
 
-/// One gzip member, or one frame of zstd, of stored blocks: before each of these pieces `empty_count` that hold nothing.
+/// Builds one gzip member or zstd frame of uncompressed blocks, with `empty_count` empty blocks before each of `pieces`.
 fn with_empty_blocks(codec: Codec, pieces: &[&[u8]], empty_count: usize) -> Vec<u8> {
     let (head, empty): (&[u8], &[u8]) = match codec {
         Codec::Gzip => (
@@ -217,7 +217,7 @@ fn assert_corrupt(codec: Codec, record_count: i32, stream: &[u8]) {
     );
 }
 
-/// `count` records with a value of so many bytes each.
+/// Returns `count` records, each with a value of `value_bytes` bytes.
 fn records_of(count: usize, value_bytes: usize) -> Vec<Vec<u8>> {
     let value = vec![7; value_bytes];
     let of = |n| {
@@ -250,7 +250,7 @@ fn many_blocks_that_hold_nothing_are_corrupt_or_checked_in_many_steps() {
     }
 }
 
-/// A block of gzip that holds nothing may take no more than 10 bits.
+/// An empty gzip block can be as short as 10 bits.
 #[test]
 fn empty_blocks_of_gzips_fixed_code_are_corrupt() {
     let (mut bits, mut bit_count) = (0u64, 0);
@@ -290,7 +290,7 @@ fn a_batch_in_many_small_parts_is_corrupt() {
             });
             parts.collect::<Vec<_>>().concat()
         };
-        // Many records, or one that fits into a buffer, or one that does not.
+        // Three cases: many records, one record that fits into the decompression buffer, and one record that does not.
         for (count, value_bytes) in [(2_000, 1), (1, 16_300), (1, 100_000)] {
             let plain = records_of(count, value_bytes).concat();
             assert_corrupt(codec, count as i32, &in_parts(&plain, 1));

@@ -92,7 +92,7 @@ impl Segment {
     }
 }
 
-/// What the tool printed. Every complaint of its goes to stderr.
+/// The output of Kafka's dump tool, which reports problems on stderr.
 struct Dump {
     stdout: String,
     stderr: String,
@@ -133,7 +133,7 @@ impl Dump {
         self.stdout.matches(text).count()
     }
 
-    /// `expected` are lines on stderr that stand for no fault of ours.
+    /// `expected` lists the stderr lines that do not indicate a defect in our files.
     fn assert_no_complaint(&self, expected: &[String]) {
         let is_expected = |line: &&str| expected.iter().any(|expected| expected == line);
         let logger = |line: &&str| line.starts_with("SLF4J: ");
@@ -143,7 +143,7 @@ impl Dump {
             .filter(|line| !logger(line) && !is_expected(line))
             .collect();
         assert_eq!(complaints, [""; 0]);
-        // Trailing bytes are told on stdout.
+        // The tool reports trailing bytes on stdout.
         for complaint in ["Found ", "isvalid: false"] {
             assert_eq!(self.count(complaint), 0, "{complaint:?} in {}", self.stdout);
         }
@@ -154,7 +154,7 @@ impl Dump {
 fn kafkas_dump_tool_reads_segments_and_indexes_without_a_complaint() {
     let dir = tempfile::tempdir().unwrap();
     let random = &mut StdRng::seed_from_u64(44);
-    // The second starts where relative offsets matter.
+    // The second segment's base offset exceeds 32 bits, which tests the relative offsets in the indexes.
     let segments = [
         Segment::write(dir.path(), 0, random),
         Segment::write(dir.path(), 7_000_000_000, random),
@@ -166,7 +166,7 @@ fn kafkas_dump_tool_reads_segments_and_indexes_without_a_complaint() {
         .collect();
 
     let dump = Dump::of(&logs, &["--deep-iteration", "--print-data-log"]);
-    // The tool takes every segment that does not start at 0 for one with a gap in front, Kafka's own too.
+    // The tool reports a gap before every segment that does not start at offset 0, also for segments that Kafka wrote.
     dump.assert_no_complaint(&[
         format!("Non-consecutive offsets in {}", logs[1].display()),
         format!("  -1 is followed by {}", segments[1].base_offset),

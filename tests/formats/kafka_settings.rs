@@ -1,4 +1,4 @@
-//! Every setting of Apache Kafka's broker is known here: served, without effect, or refused with a reason. Kafka's own class lists them.
+//! Corelog knows every broker config that Kafka's `KafkaConfig` lists: each is supported, has no effect, or is refused with a reason.
 //!
 //! Needs `CORELOG_KAFKA_LIBS`, a directory with the jars of Kafka 4.4 (`scripts/test` installs them), and Java.
 
@@ -89,7 +89,7 @@ fn properties_are_parsed_as_java_parses_them() {
         let pieces: String = (0..random.random_range(0..16))
             .map(|_| PIECES[random.random_range(0..PIECES.len())])
             .collect();
-        // Java makes an entry without a name of a lone backslash at the very end.
+        // Java would parse a lone backslash at the very end as an entry with an empty name.
         pieces + "\n\n"
     };
     let documents: Vec<String> = (0..5_000).map(&mut document).collect();
@@ -113,9 +113,9 @@ fn no_setting_of_apache_kafka_is_unknown() {
     for name in names {
         let given = Loaded::from_command_line(None, &[format!("{name}=x")], None);
         if let Err(error) = given {
-            let told = error.to_string();
-            assert!(!told.contains("unknown config"), "{told}");
-            assert!(told.starts_with(&format!("{name}=x: ")), "{told}");
+            let message = error.to_string();
+            assert!(!message.contains("unknown config"), "{message}");
+            assert!(message.starts_with(&format!("{name}=x: ")), "{message}");
         }
     }
     let unknown = Loaded::from_command_line(None, &["num.network.thread=x".to_owned()], None);

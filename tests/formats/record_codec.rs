@@ -1,4 +1,4 @@
-//! Batches that are built here against the batches of another implementation, in both directions, and what walking their records finds.
+//! Checks our record batch encoder and reader against an independent implementation, in both directions, and tests iteration over records.
 
 use bytes::{Bytes, BytesMut};
 use corelog_base::model::{Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
@@ -18,7 +18,7 @@ use proptest::prelude::*;
 /// The codecs are slow without optimisation.
 const CASES: u32 = 48;
 
-const INFLATED_BYTES_MAX: usize = 1 << 20;
+const DECOMPRESSED_BYTES_MAX: usize = 1 << 20;
 
 const RULES: ValidationRules = ValidationRules {
     batch_bytes_max: 1 << 20,
@@ -39,7 +39,7 @@ struct Plain {
 }
 
 fn read(batch: &[u8]) -> Result<Vec<Plain>, RecordsError> {
-    let mut reader = RecordReader::new(batch, InflateBounds::up_to(INFLATED_BYTES_MAX))?;
+    let mut reader = RecordReader::new(batch, InflateBounds::up_to(DECOMPRESSED_BYTES_MAX))?;
     let mut read = Vec::new();
     while let Some(record) = reader.next_record()? {
         let header = |(name, value): (&[u8], Option<&[u8]>)| {
@@ -152,14 +152,14 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(CASES))]
 
     #[test]
-    fn what_is_built_here_reads_back_here(records in any_records(), codec in any_codec()) {
+    fn our_batches_round_trip(records in any_records(), codec in any_codec()) {
         let batch = built(&records, codec);
         prop_assert!(validate(&batch, &RULES, TimestampMs(0)).is_ok());
         prop_assert_eq!(read(&batch).unwrap(), records);
     }
 
     #[test]
-    fn what_is_built_here_another_implementation_reads(records in any_records(), codec in any_codec()) {
+    fn another_implementation_reads_our_batches(records in any_records(), codec in any_codec()) {
         let mut batch = Bytes::from(built(&records, codec));
         let theirs = RecordBatchDecoder::decode(&mut batch).unwrap();
         prop_assert_eq!(theirs.compression, compression_of(codec));
@@ -174,7 +174,7 @@ proptest! {
     }
 
     #[test]
-    fn what_another_implementation_builds_is_read_here(records in any_records(), codec in any_codec()) {
+    fn batches_of_another_implementation_are_readable(records in any_records(), codec in any_codec()) {
         let batch = built_elsewhere(&records, codec);
         prop_assert!(validate(&batch, &RULES, TimestampMs(0)).is_ok());
         prop_assert_eq!(read(&batch).unwrap(), records);
@@ -189,10 +189,10 @@ proptest! {
         let batch = built(&records, codec);
         let place = |record: &Plain| (Offset(record.offset), TimestampMs(record.timestamp));
         let at_or_after = records.iter().find(|record| record.timestamp >= at).map(place);
-        prop_assert_eq!(first_at_or_after(&batch, TimestampMs(at), InflateBounds::up_to(INFLATED_BYTES_MAX)).unwrap(), at_or_after);
+        prop_assert_eq!(first_at_or_after(&batch, TimestampMs(at), InflateBounds::up_to(DECOMPRESSED_BYTES_MAX)).unwrap(), at_or_after);
         let max = records.iter().map(|record| record.timestamp).max().unwrap();
         let latest = records.iter().find(|record| record.timestamp == max).map(place);
-        prop_assert_eq!(first_of_max_timestamp(&batch, InflateBounds::up_to(INFLATED_BYTES_MAX)).unwrap(), latest);
+        prop_assert_eq!(first_of_max_timestamp(&batch, InflateBounds::up_to(DECOMPRESSED_BYTES_MAX)).unwrap(), latest);
     }
 
     #[test]
@@ -240,18 +240,18 @@ fn with_log_append_time_every_record_has_the_time_of_the_batch() {
         first_at_or_after(
             &batch,
             TimestampMs(25),
-            InflateBounds::up_to(INFLATED_BYTES_MAX)
+            InflateBounds::up_to(DECOMPRESSED_BYTES_MAX)
         ),
         Ok(first)
     );
     assert_eq!(
-        first_of_max_timestamp(&batch, InflateBounds::up_to(INFLATED_BYTES_MAX)),
+        first_of_max_timestamp(&batch, InflateBounds::up_to(DECOMPRESSED_BYTES_MAX)),
         Ok(first)
     );
 }
 
 #[test]
-fn inflating_stops_at_the_cap_and_not_before() {
+fn decompression_stops_at_the_limit_and_not_before() {
     for codec in [Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd] {
         let batch = one_record(codec);
         let inflated_bytes = one_record(Codec::None).len() - 61;
@@ -273,11 +273,11 @@ fn inflating_stops_at_the_cap_and_not_before() {
 }
 
 #[test]
-fn a_batch_that_is_cut_short_is_told_so() {
+fn a_truncated_batch_is_reported_as_truncated() {
     let batch = one_record(Codec::None);
     let cut = RecordReader::new(
         &batch[..batch.len() - 1],
-        InflateBounds::up_to(INFLATED_BYTES_MAX),
+        InflateBounds::up_to(DECOMPRESSED_BYTES_MAX),
     )
     .map(|_| ())
     .unwrap_err();
@@ -290,7 +290,7 @@ fn a_batch_that_is_cut_short_is_told_so() {
     );
     for codec in [Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd] {
         let mut batch = one_record(codec);
-        // What a codec puts behind its data, a checksum or an end mark, the records do not need.
+        // Remove enough to reach the data: the records can be read without the codec's trailing checksum or end mark.
         batch.truncate(batch.len() - 20);
         let batch_length = (batch.len() - 12) as i32;
         batch[8..12].copy_from_slice(&batch_length.to_be_bytes());
@@ -322,14 +322,14 @@ fn records_beyond_the_declared_count_are_an_error() {
 
 /// librdkafka and sarama send one bare block where Java sends xerial's frames.
 #[test]
-fn bare_snappy_inflates_too() {
+fn unframed_snappy_decompresses_too() {
     let text = b"some text, some text, some text".repeat(50);
     let bare = snap::raw::Encoder::new().compress_vec(&text).unwrap();
     for compressed in [&bare, &Codec::Snappy.compress(&text).unwrap()] {
         let mut inflater = Inflater::new(
             Codec::Snappy,
             compressed,
-            InflateBounds::up_to(INFLATED_BYTES_MAX),
+            InflateBounds::up_to(DECOMPRESSED_BYTES_MAX),
         )
         .unwrap();
         let mut out = Vec::new();
@@ -342,8 +342,8 @@ fn bare_snappy_inflates_too() {
 }
 
 #[test]
-fn a_snappy_block_that_declares_gigabytes_gets_none() {
-    // A varint of 2^32 - 1 for the inflated length, then nothing.
+fn a_snappy_block_that_declares_gigabytes_allocates_nothing() {
+    // A varint that declares a decompressed length of 2^32 - 1, without any data.
     for compressed in [
         &b"\xff\xff\xff\xff\x0f"[..],
         b"\x82SNAPPY\0\0\0\0\x01\0\0\0\x01\0\0\0\x05\xff\xff\xff\xff\x0f",
@@ -372,7 +372,7 @@ fn several_gzip_members_are_one_stream() {
     ]
     .concat();
     let mut inflater =
-        Inflater::new(Codec::Gzip, &both, InflateBounds::up_to(INFLATED_BYTES_MAX)).unwrap();
+        Inflater::new(Codec::Gzip, &both, InflateBounds::up_to(DECOMPRESSED_BYTES_MAX)).unwrap();
     let mut out = Vec::new();
     inflater.append_to(&mut out, 12, usize::MAX).unwrap();
     assert_eq!(out, b"first second");

@@ -1,4 +1,4 @@
-//! Whose timestamps a batch is stored with, and which ones are refused.
+//! Which timestamps a batch is stored with (CreateTime or LogAppendTime), and which timestamps are refused.
 
 use corelog_base::model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 use corelog_base::record::encode::{BatchBuilder, seal};
@@ -39,7 +39,7 @@ fn store(batch: &mut [u8], header: &[u8; RECORDS]) {
 }
 
 #[test]
-fn create_time_is_held_against_the_clock() {
+fn create_time_is_checked_against_the_clock() {
     let at = |timestamp: i64, codec| {
         let batch = BatchBuilder::new()
             .record(TimestampMs(timestamp), None, None)
@@ -80,7 +80,7 @@ fn a_timestamp_that_overflows_is_refused() {
         timestamp_after_max_ms: i64::MAX,
         ..RULES
     };
-    // The delta wraps to 1, and MAX + 1 is no timestamp.
+    // The delta wraps to 1, and `i64::MAX + 1` is not a valid timestamp.
     let problem = RecordProblem::Timestamp;
     assert_eq!(
         validate(&batch, &rules, NOW),
@@ -89,7 +89,7 @@ fn a_timestamp_that_overflows_is_refused() {
 }
 
 #[test]
-fn log_append_time_replaces_the_producers_and_the_crc_fits_again() {
+fn log_append_time_replaces_the_producers_timestamp_and_updates_the_crc() {
     for codec in Codec::ALL {
         let mut batch = three_records().codec(codec).build();
         let valid = validate(&batch, &STAMPED, NOW).unwrap();
@@ -148,7 +148,7 @@ fn create_time_is_stored_as_it_was_sent() {
 }
 
 #[test]
-fn a_wrong_max_timestamp_is_put_right() {
+fn a_wrong_max_timestamp_is_corrected() {
     let mut batch = three_records().build();
     batch[MAX_TIMESTAMP..MAX_TIMESTAMP + 8].copy_from_slice(&1i64.to_be_bytes());
     seal(&mut batch);

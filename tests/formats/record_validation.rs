@@ -1,4 +1,4 @@
-//! Every rule for a producer's batch, by batches that break exactly one.
+//! Tests each validation rule for produced batches with a batch that breaks only that rule.
 
 use corelog_base::model::limits::INFLATED_BATCH_BYTES_MAX;
 use corelog_base::model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
@@ -59,7 +59,7 @@ fn three_records() -> BatchBuilder {
         .record(TimestampMs(1001), Some(b"k"), Some(&[7; 300]))
 }
 
-/// Overwrites bytes at `at` and makes the CRC right again.
+/// Overwrites bytes at `at` and recomputes the CRC.
 fn patched(mut batch: Vec<u8>, at: usize, bytes: &[u8]) -> Vec<u8> {
     batch[at..at + bytes.len()].copy_from_slice(bytes);
     seal(&mut batch);
@@ -111,7 +111,7 @@ fn the_field_holds_exactly_one_batch() {
 }
 
 #[test]
-fn a_length_that_lies_is_corrupt() {
+fn a_wrong_length_is_corrupt() {
     let batch = three_records().build();
     assert_eq!(
         refused(&batch[..60]),
@@ -136,7 +136,7 @@ fn a_length_that_lies_is_corrupt() {
             }
         );
     }
-    // Shorter than it is: the CRC tells, before the rest could pass for a second batch.
+    // If the declared length is too short, the CRC check fails before the rest can be mistaken for a second batch.
     let shorter = patched(
         batch.clone(),
         BATCH_LENGTH,
@@ -146,7 +146,7 @@ fn a_length_that_lies_is_corrupt() {
 }
 
 #[test]
-fn only_magic_2_is_taken() {
+fn only_magic_2_is_accepted() {
     for magic in [0, 1] {
         let old = patched(three_records().build(), MAGIC, &[magic as u8]);
         assert_eq!(refused(&old), InvalidBatch::OldMagic { magic });
@@ -163,7 +163,7 @@ fn only_magic_2_is_taken() {
 }
 
 #[test]
-fn a_wrong_crc_is_told_with_both_values() {
+fn a_wrong_crc_is_reported_with_both_values() {
     let mut batch = three_records().build();
     let computed = RecordBatchHeader::parse(&batch).unwrap().crc;
     batch[CRC..CRC + 4].copy_from_slice(&[1, 2, 3, 4]);
@@ -177,7 +177,7 @@ fn a_wrong_crc_is_told_with_both_values() {
 }
 
 #[test]
-fn a_flipped_bit_behind_the_crc_is_noticed() {
+fn a_flipped_bit_after_the_crc_is_detected() {
     let batch = three_records().build();
     for at in ATTRIBUTES..batch.len() {
         for bit in 0..8 {
@@ -347,7 +347,7 @@ fn with_records(record_count: i32, records: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn the_records_of_an_uncompressed_batch_must_be_records() {
+fn the_records_of_an_uncompressed_batch_must_be_valid() {
     use RecordProblem::*;
     assert!(validate(&with_records(1, &RECORD), &RULES, NOW).is_ok());
     let broken: [(&[u8], RecordProblem); 15] = [
@@ -382,7 +382,7 @@ fn the_records_of_an_uncompressed_batch_must_be_records() {
     );
 }
 
-/// A batch of records that have so many empty headers each.
+/// A batch of `record_count` records, each with `header_count` empty headers.
 fn with_headers(record_count: usize, header_count: usize, codec: Codec) -> Vec<u8> {
     let headers: Vec<(&str, Option<&[u8]>)> = vec![("", None); header_count];
     let mut builder = BatchBuilder::new().codec(codec);
@@ -393,7 +393,7 @@ fn with_headers(record_count: usize, header_count: usize, codec: Codec) -> Vec<u
 }
 
 #[test]
-fn a_record_has_at_most_so_many_headers() {
+fn the_header_count_of_a_record_is_limited() {
     for codec in Codec::ALL {
         let most = with_headers(1, RECORD_HEADERS_MAX, codec);
         assert!(validate(&most, &RULES, NOW).is_ok(), "{codec:?}");
@@ -408,7 +408,7 @@ fn a_record_has_at_most_so_many_headers() {
 }
 
 #[test]
-fn headers_are_work_that_is_done_in_steps() {
+fn record_headers_count_towards_the_work_of_a_step() {
     let batch = with_headers(20, 1_000, Codec::None);
     let bytes_and_records = batch.len() + 20 * 64;
     let mut work_bytes = bytes_and_records;
@@ -470,12 +470,12 @@ fn null_keys_on_a_compacted_topic_are_refused_with_all_their_indexes() {
 }
 
 #[test]
-fn compressed_garbage_is_refused_where_it_is_inflated() {
+fn compressed_garbage_is_refused_if_it_is_decompressed() {
     for codec in [Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd] {
         let batch = three_records().codec(codec).build();
         for at in RECORDS..batch.len() {
             let garbled = patched(batch.clone(), at, &[batch[at] ^ 0x55]);
-            // A checksum of the codec may be the only thing that changed, so nothing is said about the result, but that it is there.
+            // The change may hit only the codec's checksum, so any result is allowed. Validation must just not panic.
             let _ = validate(&garbled, &COMPACTED, NOW);
         }
         let garbage = patched(batch.clone(), RECORDS, &[0xee; 12]);
@@ -488,7 +488,7 @@ fn compressed_garbage_is_refused_where_it_is_inflated() {
 }
 
 #[test]
-fn a_batch_that_inflates_beyond_the_cap_is_too_large() {
+fn a_batch_that_decompresses_beyond_the_limit_is_too_large() {
     let value = vec![0; INFLATED_BATCH_BYTES_MAX];
     let batch = BatchBuilder::new()
         .codec(Codec::Zstd)
@@ -539,18 +539,18 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(CASES))]
 
     #[test]
-    fn what_is_built_passes(batch in any_batch()) {
+    fn every_built_batch_is_valid(batch in any_batch()) {
         prop_assert!(validate(&batch, &RULES, NOW).is_ok());
     }
 
     #[test]
-    fn any_bytes_get_an_answer(bytes in prop::collection::vec(any::<u8>(), 0..200), rules in any_rules()) {
+    fn arbitrary_bytes_never_panic_validation(bytes in prop::collection::vec(any::<u8>(), 0..200), rules in any_rules()) {
         prop_assert!(validate(&bytes, &rules, NOW).is_err());
     }
 
-    /// Bytes are changed and the CRC made right again, so that the checks behind it are reached. What passes can be read to its end.
+    /// Mutates a batch and recomputes its CRC, so that the later checks run. A batch that passes must be readable to its end.
     #[test]
-    fn a_changed_batch_gets_an_answer_and_what_passes_can_be_read(
+    fn a_mutated_batch_is_refused_or_readable(
         mut batch in any_batch(),
         changes in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..6),
         rules in any_rules(),

@@ -33,7 +33,7 @@ fn response_shapes_are_those_of_kafkas_message_schemas() {
 }
 
 #[test]
-fn every_spoken_version_is_one_that_the_codec_reaches() {
+fn the_codec_supports_every_version_that_the_client_uses() {
     for api in SPOKEN {
         let mut reach = api.key.valid_versions();
         // The client reads version 1 of this response itself.

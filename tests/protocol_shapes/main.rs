@@ -21,7 +21,7 @@ use message_schemas::{lines_of_schema, lines_of_shape, schema, versions_of};
 const ROUNDS: usize = 40;
 
 #[test]
-fn every_served_api_has_one_shape() {
+fn every_supported_api_has_one_shape() {
     let served: Vec<ApiKey> = SERVED.iter().map(|api| api.key).collect();
     let shaped: Vec<ApiKey> = REQUEST_SHAPES.iter().map(|shape| shape.key).collect();
     assert_eq!(served, shaped);
@@ -39,7 +39,7 @@ fn every_served_api_has_one_shape() {
 }
 
 #[test]
-fn what_the_table_writes_the_codec_reads_and_writes_back_the_same() {
+fn generated_bodies_round_trip_through_the_codec() {
     let (mut rng, seed) = seeded();
     for (shape, version) in request_bytes::served_requests() {
         for round in 0..ROUNDS {
@@ -56,7 +56,7 @@ fn what_the_table_writes_the_codec_reads_and_writes_back_the_same() {
 }
 
 #[test]
-fn a_body_that_is_cut_is_refused_and_bytes_behind_it_are_let_through() {
+fn a_truncated_body_is_refused_and_trailing_bytes_are_accepted() {
     let (mut rng, seed) = seeded();
     for (shape, version) in request_bytes::served_requests() {
         let mut body = request_bytes::random_body(shape, version, &mut rng);
@@ -78,9 +78,9 @@ fn a_body_that_is_cut_is_refused_and_bytes_behind_it_are_let_through() {
     }
 }
 
-/// The codec would ask for `count` elements of memory: had a lie come through, this test would end with an aborted process.
+/// The codec would allocate `count` elements, so a false count that reached it would abort this test's process.
 #[test]
-fn a_count_that_lies_never_reaches_the_codec() {
+fn a_false_count_never_reaches_the_codec() {
     let (mut rng, seed) = seeded();
     let peak_kib = virtual_peak_kib();
     for (shape, version) in request_bytes::served_requests() {
@@ -102,7 +102,7 @@ fn a_count_that_lies_never_reaches_the_codec() {
     );
 }
 
-/// Overwrites a few bytes with what a huge count looks like in one encoding or the other.
+/// Overwrites a few bytes with a huge count, encoded as an int32 or as a varint.
 fn lie(body: &mut [u8], rng: &mut StdRng) {
     let lies: [&[u8]; 4] = [
         &[0x7f, 0xff, 0xff, 0xff],
@@ -173,7 +173,7 @@ fn null_is_refused_where_the_version_has_no_null() {
 
 #[test]
 fn a_tagged_field_has_the_size_that_it_declares() {
-    // No topics, three flags that are false, and in the tags of Fetch 12 a cluster id "ab" in 3 bytes.
+    // A Fetch v12 request without topics. Its only tagged field is the cluster id "ab", which takes 3 bytes.
     let mut body = vec![0xff, 0xff, 0xff, 0xff];
     body.extend([0; 12]);
     body.push(0);

@@ -1,11 +1,11 @@
-//! Kafka's message schemas, `common/message/*.json` of the jar `kafka-clients`, and our tables of shapes, as lines that can be compared.
+//! Renders Kafka's message schemas (`common/message/*.json` in the `kafka-clients` jar) and our shape tables as lines that can be compared.
 
 use std::path::PathBuf;
 
 use corelog_base::protocol::field::{Field, Kind};
 use serde_json::Value;
 
-/// The fields of a version, one a line: path, type, null, tag.
+/// Returns one line per field of `version`: its path, type, nullability and tag.
 pub fn lines_of_shape(fields: &[Field], version: i16, path: &str) -> Vec<String> {
     let mut lines = Vec::new();
     for field in fields.iter().filter(|field| field.is_in(version)) {
@@ -93,7 +93,7 @@ fn line(path: &str, kind: &str, is_nullable: bool, tag: Option<u64>) -> String {
     )
 }
 
-/// `"3+"`, `"3-5"`, `"3"`; `"none"` and a missing one are no version.
+/// Parses a version range such as `"3+"`, `"3-5"` or `"3"`. Returns `None` for `"none"` or a missing value.
 pub fn versions_of(versions: &Value) -> Option<(i16, i16)> {
     let text = versions.as_str().filter(|&text| text != "none")?;
     let number = |text: &str| {

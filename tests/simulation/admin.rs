@@ -1,4 +1,4 @@
-//! Admin work: topics made, deleted and made again, grown, changed, and their records deleted.
+//! The admin client: it creates, deletes and recreates topics, adds partitions, changes configs and deletes records.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -26,7 +26,7 @@ use crate::wire::Client;
 
 const NAMES: [&str; 5] = ["clicks", "orders", "state", "audit", "tmp"];
 
-/// A setting of a topic whose only use here is that its value can be looked at.
+/// A topic config that is used only to check that a changed value reads back.
 pub const MARKER: &str = "min.compaction.lag.ms";
 
 pub fn topic_name(name: &str) -> TopicName {
@@ -40,7 +40,7 @@ pub fn text(text: &str) -> StrBytes {
 pub async fn run(load: Load) {
     let mut client = load.client("admin");
     while !load.is_ending() {
-        load.turn().await;
+        load.think().await;
         let _busy = load.busy();
         if load.is_ending() {
             return;
@@ -70,7 +70,7 @@ pub async fn run(load: Load) {
     }
 }
 
-/// A request for a topic whose settings are drawn, with its rules and its number of partitions.
+/// Returns a CreateTopics request with random configs, the topic's rules and its partition count.
 fn creation(load: &Load, name: &str) -> (CreateTopicsRequest, TopicRules, i32) {
     let (rules, count, settings) = load.draw(|rng| {
         use rand::RngExt;
@@ -183,7 +183,7 @@ async fn create(load: &Load, client: &mut Client, name: &str) {
             let code = response.topics[0].error_code;
             let is_definite = !is_open(code);
             load.with(|it| {
-                // TOPIC_ALREADY_EXISTS: nobody else makes topics.
+                // TOPIC_ALREADY_EXISTS is a violation, because no other client creates topics.
                 if code == 36 {
                     it.violation(format!(
                         "the topic {name} exists, although it was never made or is deleted"
@@ -198,13 +198,12 @@ async fn create(load: &Load, client: &mut Client, name: &str) {
     }
 }
 
-/// Whether a change may have been made, although it was answered with this error: KAFKA_STORAGE_ERROR, REQUEST_TIMED_OUT,
-/// UNKNOWN_SERVER_ERROR and their like.
+/// Whether a change may have been applied despite this error: KAFKA_STORAGE_ERROR, REQUEST_TIMED_OUT, UNKNOWN_SERVER_ERROR or NETWORK_EXCEPTION.
 fn is_open(code: i16) -> bool {
     matches!(code, -1 | 7 | 56 | 13)
 }
 
-/// The request that deletes a topic, which is unclear from now on. `next`: a topic that may take its name meanwhile.
+/// Builds a DeleteTopics request and marks the topic's state as unknown. `next` is a topic that may be created under the same name meanwhile.
 fn deletion(
     load: &Load,
     name: &str,
@@ -220,9 +219,9 @@ fn deletion(
         .with_timeout_ms(30_000);
     load.with(|it| {
         if let Some(topic) = it.topics.get_mut(&id) {
-            topic.is_going = true;
+            topic.is_being_deleted = true;
         }
-        // A deleted topic takes its offsets with it, in its time.
+        // The broker eventually deletes the committed offsets of a deleted topic.
         it.forget_commits(name);
         let unclear = Name::Unclear {
             before: Some(id),
@@ -233,7 +232,7 @@ fn deletion(
     request
 }
 
-/// Deletes a topic, and makes one of its name on another connection without waiting for the deletion.
+/// Deletes a topic, and concurrently creates a topic of the same name on another connection.
 async fn replace(load: &Load, client: &mut Client, name: &str, id: Uuid) {
     let (creation, rules, count) = creation(load, name);
     let deletion = deletion(load, name, id, Some((rules.clone(), count)));
@@ -261,7 +260,7 @@ async fn delete(load: &Load, client: &mut Client, name: &str, id: Uuid) {
         Ok(response) if response.responses[0].error_code == 0 => load.with(|it| {
             it.names.insert(name.to_owned(), Name::Absent);
             it.topics.remove(&id);
-            // Also those that were committed meanwhile.
+            // Also forget the offsets that were committed during the deletion.
             it.forget_commits(name);
         }),
         Ok(_) => {}
@@ -337,7 +336,7 @@ async fn switch_caching(load: &Load, client: &mut Client, name: &str, id: Uuid) 
     }
 }
 
-/// Changes a setting that can be looked at later.
+/// Changes the `MARKER` config, whose value is checked later.
 async fn mark(load: &Load, client: &mut Client, name: &str, markers: &[i64]) {
     let marker = load.one_of(50) as i64;
     let request = config_change(name, MARKER, &marker.to_string());
@@ -346,7 +345,7 @@ async fn mark(load: &Load, client: &mut Client, name: &str, markers: &[i64]) {
     load.with(|it| it.set_markers(name, possible));
     match client.ask(1, &request).await {
         Ok(response) if response.responses[0].error_code == 0 => {
-            // One whose answer was lost may still be on its way, and come after this one.
+            // An earlier change whose response was lost may still be in flight, and be applied after this change.
             let mut possible = markers.to_vec();
             match possible.first_mut() {
                 Some(first) => *first = marker,
@@ -385,12 +384,12 @@ async fn delete_records(load: &Load, client: &mut Client, name: &str, id: Uuid) 
     let request = DeleteRecordsRequest::default()
         .with_topics(vec![topic])
         .with_timeout_ms(30_000);
-    load.with(|it| it.delete_asked(place, to));
+    load.with(|it| it.delete_requested(place, to));
     match client.ask(2, &request).await {
         Ok(response) => {
             let answer = &response.topics[0].partitions[0];
             if answer.error_code == 0 {
-                load.with(|it| it.delete_confirmed(place, answer.low_watermark));
+                load.with(|it| it.delete_acked(place, answer.low_watermark));
             }
         }
         Err(lost) => load.check_lost(lost, "DeleteRecords"),
@@ -405,7 +404,7 @@ impl crate::ledger::Ledger {
             name: name.to_owned(),
             rules,
             partitions,
-            is_going: false,
+            is_being_deleted: false,
         };
         self.topics.insert(id, topic);
         let present = Name::Present {
@@ -416,7 +415,8 @@ impl crate::ledger::Ledger {
         self.names.insert(name.to_owned(), present);
     }
 
-    /// The topic's offsets go with it. They may still be read if the deletion fails, but never under a new topic of that name.
+    /// Retires the committed offsets of a topic that is being deleted. They may still be read if the deletion fails, but never for a new topic of
+    /// that name.
     pub fn forget_commits(&mut self, name: &str) {
         let keys: Vec<_> = self.commits.keys().cloned().collect();
         for key in keys.into_iter().filter(|(_, topic, _)| topic == name) {

@@ -38,7 +38,7 @@ pub const DATA: &str = "/data";
 /// The chunks of the last append below the limit: a replicated run of 1 MiB, and a partly filled chunk at each end.
 const APPEND_BYTES_MAX: usize = 2 << 20;
 
-/// Of each shard.
+/// The memory budget of each shard.
 const MEMORY: MemoryShare = MemoryShare {
     write_back_bytes: 1 << 20,
     read_blocks_bytes: 4 << 20,
@@ -53,7 +53,7 @@ const MEMORY: MemoryShare = MemoryShare {
     cleaner_key_bytes: 1 << 20,
 };
 
-/// How a broker is set up, in one of its lives.
+/// The configuration of one incarnation of a broker.
 #[derive(Clone, Debug)]
 pub struct Setup {
     settings: Vec<(String, String)>,
@@ -126,7 +126,7 @@ impl Setup {
 
 /// The broker of a node.
 pub struct Broker {
-    /// The remote store of its next lives.
+    /// The remote store that later incarnations use.
     pub store: Option<SimulatedStore>,
     /// Whether a log directory was offline at its last start.
     pub lacks_directory: bool,
@@ -160,7 +160,7 @@ impl Progress for NoProgress {
 #[derive(Debug)]
 pub enum Started {
     Serves,
-    /// Killed before it served.
+    /// The process was killed or has exited.
     Died,
     Refused(String),
 }
@@ -181,7 +181,7 @@ impl Broker {
         }
     }
 
-    /// Applies the memory pressure that is due, and returns which part of the memory exceeds its budget.
+    /// Applies the scheduled memory pressure. Returns a violation if some part of the memory exceeds its budget.
     pub fn check_memory(&mut self, now: Duration) -> Option<String> {
         let pressure = self.pressure.as_mut()?;
         pressure
@@ -189,7 +189,7 @@ impl Broker {
             .or_else(|| self.memory_excess())
     }
 
-    /// Returns how the traffic counters of a topic went backwards.
+    /// Returns a violation if a topic's traffic counters have decreased.
     pub fn check_traffic(&mut self, now: Duration) -> Option<String> {
         self.traffic.check(now, &self.metrics)
     }
@@ -219,12 +219,12 @@ impl Broker {
             .then(|| format!("the coordinators use {used_bytes} of {budget_bytes}"))
     }
 
-    /// In its last life.
+    /// The number of log truncations in the latest incarnation.
     pub fn truncation_count(&self) -> u64 {
         self.total(Counter::LogTruncations)
     }
 
-    /// Adds what its last life has counted.
+    /// Adds the counters of the latest incarnation to `counts`.
     pub fn add_counts(&self, counts: &mut Counts) {
         counts.truncations += self.truncation_count();
         counts.tiering.uploads += self.total(Counter::RemoteSegmentsUploaded);
@@ -238,7 +238,7 @@ impl Broker {
         shards.map(|shard| shard.counter(counter)).sum()
     }
 
-    /// Asks its controller for a new leader epoch; whether there is one does not matter to any client.
+    /// Asks the controller for a new leader epoch. The result is ignored, because no client depends on it.
     pub fn elect_leader(&self, place: Place) {
         let partition = TopicPartition {
             topic: TopicId(place.topic),
@@ -257,7 +257,7 @@ impl Broker {
         SocketAddr::new(self.node.address(), PORT)
     }
 
-    /// The cluster as its last life saw it.
+    /// The cluster as the latest incarnation saw it.
     pub fn view(&self) -> Option<Arc<ClusterView>> {
         self.cluster.view()
     }
@@ -266,17 +266,17 @@ impl Broker {
         matches!(self.stage, Stage::Serving(..))
     }
 
-    /// Begins a process, and lets the world run until it serves or has ended.
+    /// Starts a process, and runs the simulation until the broker serves or has exited.
     pub fn start(&mut self, world: &World, setup: &Setup) -> Started {
         let mut started = self.begin(world, setup);
         world.run_until(Duration::from_secs(120), || {
-            started = started.take().or_else(|| self.go_on(world));
+            started = started.take().or_else(|| self.poll(world));
             started.is_some()
         });
         started.unwrap_or_else(|| Started::Refused("it has not ended after two minutes".to_owned()))
     }
 
-    /// Begins a process. Whatever was left of an earlier one is gone. `None`: `go_on` tells what becomes of it.
+    /// Starts a process without waiting, and drops the state of the previous process. After `None`, `poll` reports the outcome.
     pub fn begin(&mut self, world: &World, setup: &Setup) -> Option<Started> {
         (self.stage, self.lacks_directory) = (Stage::Off, false);
         world.begin_life(self.node);
@@ -296,8 +296,8 @@ impl Broker {
         })
     }
 
-    /// Does what the process's main thread would have done by now. `Some` once when it begins to serve, and once when it has ended.
-    pub fn go_on(&mut self, world: &World) -> Option<Started> {
+    /// Does the pending work of the process's main thread. Returns `Some` once when the broker begins to serve, and once when it has exited.
+    pub fn poll(&mut self, world: &World) -> Option<Started> {
         match mem::replace(&mut self.stage, Stage::Off) {
             Stage::Off => None,
             _ if !world.is_alive(self.node) => Some(Started::Died),
@@ -348,7 +348,7 @@ impl Broker {
         }
     }
 
-    /// As a signal does, where it serves; `go_on` ends its process.
+    /// Starts a clean shutdown as SIGTERM does, if the broker is serving. `poll` later ends the process.
     pub fn begin_stop(&mut self, world: &World) {
         self.stage = match mem::replace(&mut self.stage, Stage::Off) {
             Stage::Serving(node, ended) => {
@@ -359,7 +359,7 @@ impl Broker {
         };
     }
 
-    /// Stops it as a signal does, and ends its process. False if it died meanwhile, or could not write everything.
+    /// Shuts the broker down as SIGTERM does, and waits for its exit. Returns false if it was killed meanwhile or could not write everything.
     pub fn stop(&mut self, world: &World) -> bool {
         let Stage::Serving(node, stopped) = mem::replace(&mut self.stage, Stage::Off) else {
             return false;
@@ -413,7 +413,7 @@ fn parts(setup: &Setup, address: SocketAddr) -> NodeParts {
     }
 }
 
-/// Small ones, so that things happen.
+/// Broker configs with short intervals and small limits, so that background work runs within one seed.
 pub fn settings(rng: &mut StdRng) -> Vec<(String, String)> {
     let mut settings = vec![
         ("log.retention.check.interval.ms", "1500".to_owned()),
@@ -424,11 +424,11 @@ pub fn settings(rng: &mut StdRng) -> Vec<(String, String)> {
         ("log.segment.delete.delay.ms", "500".to_owned()),
         ("group.initial.rebalance.delay.ms", "100".to_owned()),
     ];
-    // For the offsets topic; the others have their own.
+    // This affects only `__consumer_offsets`, because the other topics set their own config.
     if rng.random_bool(0.5) {
         settings.push(("log.roll.ms", "3000".to_owned()));
     }
-    // Else the broker refuses batches before the disk does.
+    // Disable the disk guard, which would otherwise refuse batches before the disk is full.
     if rng.random_bool(0.5) {
         settings.push(("log.dirs.high.watermark", "1.0".to_owned()));
         settings.push(("log.dirs.reserve.watermark", "1.0".to_owned()));

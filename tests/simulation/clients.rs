@@ -1,4 +1,4 @@
-//! The clients of a seed. A failure is told with as few kinds of them as still find it.
+//! The clients of a seed. A failure is reported with the fewest kinds of clients that still reproduce it.
 
 use std::fmt;
 
@@ -7,7 +7,7 @@ use corelog_io::executor::spawn_background as spawn;
 use crate::load::Load;
 use crate::{admin, commits, consumer, member, producer};
 
-/// Which clients there are.
+/// Which kinds of clients are enabled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Clients([bool; 5]);
 
@@ -22,7 +22,7 @@ const CLIENT_NAMES: [&str; 5] = [
 impl Clients {
     pub const ALL: Self = Self([true; 5]);
 
-    /// Runs one to three of each kind that is there, for ever.
+    /// Runs one to three clients of each enabled kind.
     pub async fn run(self, load: Load) {
         let counts = self
             .0

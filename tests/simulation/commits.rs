@@ -1,4 +1,4 @@
-//! Offsets of groups: committed and read back.
+//! Commits group offsets and reads them back.
 
 use std::time::Duration;
 
@@ -21,16 +21,16 @@ use crate::wire::{Client, Lost};
 
 const GROUPS: [&str; 3] = ["g0", "g1", "g2"];
 
-/// Apart, since nobody knows the order of two clients' commits. One for each partition of the offsets topic.
+/// The probe has its own groups, because the order of two clients' commits is unknown. There is one group for each partition of the offsets topic.
 const PROBED_GROUPS: [&str; 2] = ["p0", "p1"];
 
 pub async fn run(load: Load) {
     let mut client = load.client("commits");
     while !find_coordinator(&load, &mut client).await {
-        load.turn().await;
+        load.think().await;
     }
     while !load.is_ending() {
-        load.turn().await;
+        load.think().await;
         let _busy = load.busy();
         let Some(place) = load.some_place() else {
             continue;
@@ -44,7 +44,7 @@ pub async fn run(load: Load) {
     }
 }
 
-/// The first one makes the topic of the offsets.
+/// The first FindCoordinator request creates `__consumer_offsets`.
 pub async fn find_coordinator(load: &Load, client: &mut Client) -> bool {
     load.wait_open().await;
     let key = StrBytes::from_static_str(GROUPS[0]);
@@ -105,8 +105,8 @@ async fn commit(
                 if code == 0 {
                     it.commit_count += 1;
                     commits.settled.push((offset, now));
-                    commits.confirmed = Some((offset, now));
-                    // Those whose answers were lost may still be on their way, and come after this one.
+                    commits.acked = Some((offset, now));
+                    // Keep the other commits whose responses were lost: they may still be in flight, and be applied after this commit.
                     commits.possible.retain(|it| *it != Some(offset));
                     commits.before = None;
                 }
@@ -120,7 +120,7 @@ async fn commit(
     }
 }
 
-/// Whether each group takes an offset.
+/// Returns whether each probe group can commit an offset.
 pub async fn try_offsets(load: &Load, client: &mut Client) -> bool {
     if !find_coordinator(load, client).await {
         return false;
@@ -137,12 +137,12 @@ pub async fn try_offsets(load: &Load, client: &mut Client) -> bool {
     true
 }
 
-/// After a start: what was committed reads back.
+/// Checks after a start that the committed offsets read back.
 pub async fn inspect(load: &Load, client: &mut Client, ending: Option<Ending>) -> Result<(), Lost> {
     let all: Vec<_> = load.with(|it| it.commits.keys().cloned().collect());
     for (group, topic, partition) in all {
         let Some(Name::Present { id, .. }) = load.with(|it| it.names.get(&topic).cloned()) else {
-            // A deleted topic takes its offsets with it, in its time.
+            // The broker eventually deletes the committed offsets of a deleted topic.
             load.with(|it| it.forget_commits(&topic));
             continue;
         };
@@ -152,7 +152,7 @@ pub async fn inspect(load: &Load, client: &mut Client, ending: Option<Ending>) -
         load.with(|it| {
             let commits = it.commits.get(&key).cloned().unwrap_or_default();
             let mut allowed: Vec<Option<i64>> = commits.possible.clone();
-            match commits.confirmed {
+            match commits.acked {
                 Some((offset, _)) => allowed.push(Some(offset)),
                 None => {
                     allowed.push(commits.before.and_then(|(offset, _)| offset));
@@ -160,7 +160,7 @@ pub async fn inspect(load: &Load, client: &mut Client, ending: Option<Ending>) -
                     allowed.extend(offsets_for(id, earlier).map(Some));
                 }
             }
-            let since = commits.confirmed.map(|(_, since)| since);
+            let since = commits.acked.map(|(_, since)| since);
             let since = since.or(commits.before.map(|(_, since)| since));
             let is_right = match (ending, since) {
                 (Some(Ending::PowerLost { at }), Some(since)) if since + SYNCED_AFTER > at => {
@@ -179,9 +179,9 @@ pub async fn inspect(load: &Load, client: &mut Client, ending: Option<Ending>) -
             }
             let commits = it.commits.entry(key).or_default();
             *commits = Commits {
-                // What a power loss took is gone.
+                // Start again from the offset that was found, because a power loss may have dropped later commits.
                 settled: found.map(|it| (it, now)).into_iter().collect(),
-                confirmed: None,
+                acked: None,
                 possible: Vec::new(),
                 asked: std::mem::take(&mut commits.asked),
                 before: Some((found, now)),
@@ -206,7 +206,7 @@ async fn fetch(
         .with_member_epoch(-1)
         .with_topics(Some(vec![topics]));
     let request = OffsetFetchRequest::default().with_groups(vec![of]);
-    // A coordinator that still loads says so.
+    // Retry while the coordinator is still loading.
     let mut refusal = 0;
     for _ in 0..100 {
         let response = client.ask(8, &request).await?;

@@ -1,10 +1,10 @@
-//! What is known of a committed offset.
+//! Tracks which values a committed offset may have.
 
 use std::time::Duration;
 
 use uuid::Uuid;
 
-/// What `flush.ms` leaves open, with room for a tick and a sync on a sound disk.
+/// A write is synced within this time: `flush.ms`, plus one tick and one sync on a healthy disk.
 pub const SYNCED_AFTER: Duration = Duration::from_millis(1_500);
 
 /// A commit that was sent.
@@ -26,22 +26,22 @@ pub fn offsets_for<'a>(
         .map(|commit| commit.offset)
 }
 
-/// Of one group and partition.
+/// The commits of one group for one partition.
 #[derive(Clone, Debug, Default)]
 pub struct Commits {
-    pub confirmed: Option<(i64, Duration)>,
-    /// Asked for since the last start, without an answer.
+    pub acked: Option<(i64, Duration)>,
+    /// The commits since the last start that got no ack, and so may or may not be applied.
     pub possible: Vec<Option<i64>>,
-    /// Asked for at any time.
+    /// All commits that were ever sent.
     pub asked: Vec<SentCommit>,
-    /// What was found after the last start, as long as nothing was confirmed since.
+    /// The offset that was read after the last start. Cleared when a later commit is acknowledged.
     pub before: Option<(Option<i64>, Duration)>,
-    /// What was found then, and all that were confirmed since, each with its time.
+    /// The offset that was read after the last start and all commits acknowledged since, each with its time.
     pub settled: Vec<(i64, Duration)>,
 }
 
 impl Commits {
-    /// The least that is there after the power was lost at `at`: offsets only grow.
+    /// Returns the lowest offset that may be read after a power loss at `at`. Committed offsets only grow.
     pub fn surely_kept(&self, at: Duration) -> Option<i64> {
         let synced = self
             .settled

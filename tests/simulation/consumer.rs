@@ -1,4 +1,4 @@
-//! Consumers that follow partitions, and the reading of everything.
+//! Consumers that tail partitions, and helpers for fetches and offset lookups.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,12 +21,12 @@ const VERSION: i16 = 13;
 const OFFSET_OUT_OF_RANGE: i16 = 1;
 const SESSION_PARTITIONS_MAX: usize = 6;
 
-/// What one fetch gave.
+/// The result of one fetch.
 pub struct Fetched {
     pub error_code: i16,
     pub high_watermark: i64,
     pub log_start: i64,
-    /// Behind the last whole batch, whose last records a compaction may have removed.
+    /// The offset after the last whole batch. Compaction may have removed that batch's last records.
     pub next: Option<i64>,
     pub records: Vec<ReadRecord>,
 }
@@ -90,7 +90,7 @@ fn fetched_of(answer: PartitionData) -> Fetched {
     }
 }
 
-/// The records of whole batches, and the offset behind them; what is cut at the end is left out, as clients do.
+/// Returns the records of all whole batches, and the offset after them. A partial batch at the end is ignored, as clients do.
 fn decode(mut bytes: Bytes) -> (Vec<ReadRecord>, Option<i64>) {
     let mut records = Vec::new();
     let mut next = None;
@@ -127,7 +127,7 @@ fn decode(mut bytes: Bytes) -> (Vec<ReadRecord>, Option<i64>) {
     (records, next)
 }
 
-/// The offset of the first record from a time on; -2 stands for the log's start and -1 for its end.
+/// Returns the offset of the first record at or after a timestamp. -2 asks for the log start offset, and -1 for the latest offset.
 pub async fn offset_at(
     client: &mut Client,
     name: &str,
@@ -152,7 +152,7 @@ pub async fn offset_at(
     })
 }
 
-/// The first and the next offset of a partition.
+/// Returns the earliest and the latest offset of a partition.
 pub async fn ends(
     client: &mut Client,
     name: &str,
@@ -163,11 +163,11 @@ pub async fn ends(
     Ok(start.and_then(|start| end.map(|end| (start, end))))
 }
 
-/// Follows one partition after the other, for a while each.
+/// Tails one partition at a time, and switches to another after a while.
 pub async fn run(load: Load) {
     let mut client = load.client("consumer");
     while !load.is_ending() {
-        load.turn().await;
+        load.think().await;
         if let Some(place) = load.some_place() {
             follow(&load, &mut client, place).await;
         }
@@ -200,7 +200,7 @@ pub async fn run_with_session(load: Load) {
     let (mut client, mut session) = (load.client("session"), FetchSession::default());
     let mut followed: BTreeMap<Place, (i64, i32)> = BTreeMap::new();
     while !load.is_ending() {
-        load.turn().await;
+        load.think().await;
         if (followed.is_empty() || load.chance(0.3))
             && let Some(place) = load.some_place()
             && followed.remove(&place).is_none()
@@ -225,7 +225,7 @@ pub async fn run_with_session(load: Load) {
             Ok(answers) => answers,
             Err(lost) => {
                 load.check_lost(lost, "a fetch in a session");
-                // A power loss may take back records that were read.
+                // A power loss may drop records that this consumer has already read.
                 followed.clear();
                 continue;
             }
@@ -306,7 +306,7 @@ impl Asked {
                     return None;
                 };
                 load.with(|it| {
-                    let is_same_topic = it.topics.get(&place.topic).is_some_and(|it| !it.is_going);
+                    let is_same_topic = it.topics.get(&place.topic).is_some_and(|it| !it.is_being_deleted);
                     if is_same_topic && (start..=before.high_watermark).contains(&position) {
                         it.violation(format!(
                             "{position} of {place:?} is out of range, though the log starts at {start}"
@@ -322,12 +322,12 @@ impl Asked {
             log_start: fetched.log_start,
         };
         load.with(|it| it.read(now, place, position, &fetched.records, before, marks));
-        // Somebody was told of a record before the half of the wait was over: it was worth waking up for.
+        // A record that was acknowledged in the first half of the wait must have ended the long poll early.
         let half = asked + max_wait / 2;
         let is_late = max_wait >= Duration::from_secs(1)
             && now >= asked + max_wait
             && !load.is_slow()
-            && load.with(|it| it.has_confirmed_since(place, position, half));
+            && load.with(|it| it.has_acked_since(place, position, half));
         if is_late {
             load.with(|it| {
                 it.violation(format!(

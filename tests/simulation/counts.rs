@@ -7,10 +7,10 @@ use corelog_io::simulation::World;
 
 use crate::options::Kind;
 
-/// What was injected and done, for the summary.
+/// The numbers of injected faults and completed operations, for the summary.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Counts {
-    pub lives: u64,
+    pub starts: u64,
     pub kills: u64,
     pub kills_in_start: u64,
     pub power_losses: u64,
@@ -34,7 +34,7 @@ pub struct Counts {
     pub reassignments: u64,
     pub cancellations: u64,
     pub assignments: u64,
-    pub confirmed: u64,
+    pub acked: u64,
     pub idempotent: u64,
     pub refused_starts: u64,
     pub read: u64,
@@ -45,7 +45,7 @@ pub struct Counts {
     pub tiering: TieringCounts,
     pub virtual_seconds: u64,
     pub events: u64,
-    /// The most calls of io in one turn of a task.
+    /// The most I/O calls that a task made without yielding.
     pub turn_steps_max: u64,
     /// In the order of [`all_paths`].
     reached: [u64; Reached::ALL.len() + Reached::LATER.len()],
@@ -106,13 +106,13 @@ impl Counts {
         }
     }
 
-    /// Work of which nothing succeeded. Many seeds without it have passed for no reason.
+    /// Returns a kind of work that never succeeded. If many seeds never did that work, their passing proves nothing about it.
     pub fn never_done(&self, kind: Kind) -> Option<&'static str> {
         let reached = |path: Reached| self.reached[path as usize];
         let work = [
             (
                 "plain produce",
-                self.confirmed.saturating_sub(self.idempotent),
+                self.acked.saturating_sub(self.idempotent),
             ),
             ("idempotent produce", self.idempotent),
             ("fetch", self.read),
@@ -168,7 +168,7 @@ impl Counts {
     }
 
     pub fn add(&mut self, other: &Self) {
-        self.lives += other.lives;
+        self.starts += other.starts;
         self.kills += other.kills;
         self.kills_in_start += other.kills_in_start;
         self.power_losses += other.power_losses;
@@ -189,7 +189,7 @@ impl Counts {
         self.reassignments += other.reassignments;
         self.cancellations += other.cancellations;
         self.assignments += other.assignments;
-        self.confirmed += other.confirmed;
+        self.acked += other.acked;
         self.idempotent += other.idempotent;
         self.refused_starts += other.refused_starts;
         self.read += other.read;
@@ -219,7 +219,7 @@ impl fmt::Display for Counts {
              {} values confirmed ({} idempotent), {} read, {} commits, {} assignments to members, {} admin steps, \
              {} reassignments, {} cancellations, {} transactions committed, {} aborted; \
              {} virtual seconds, {} events, at most {} steps in a turn",
-            self.lives,
+            self.starts,
             self.refused_starts,
             self.kills + self.kills_in_start,
             self.kills_in_start,
@@ -238,7 +238,7 @@ impl fmt::Display for Counts {
             self.caching_kills,
             self.voter_changes,
             self.served_without_majority,
-            self.confirmed,
+            self.acked,
             self.idempotent,
             self.read,
             self.commits,

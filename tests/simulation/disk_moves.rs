@@ -80,7 +80,7 @@ pub async fn run(load: Load) {
     let mut client = load.client("disk moves");
     loop {
         sleep(Duration::from_millis(up_to(400))).await;
-        load.turn().await;
+        load.think().await;
         if load.is_ending() {
             return;
         }

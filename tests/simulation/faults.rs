@@ -8,7 +8,7 @@ use crate::struck;
 
 pub fn of_broken_disk(rng: &mut StdRng) -> DiskFaults {
     if rng.random_bool(0.4) {
-        // Steps that chance alone seldom strikes.
+        // Aim at steps that random failures seldom hit.
         let words = [
             struck::some_word(rng),
             "Write of",
@@ -29,7 +29,7 @@ pub fn of_broken_disk(rng: &mut StdRng) -> DiskFaults {
     }
 }
 
-/// A start has some hundred operations.
+/// Fault rates for a broker start, which performs a few hundred disk operations.
 pub fn of_start(rng: &mut StdRng) -> DiskFaults {
     DiskFaults {
         fails: sometimes(rng, 0.5, 0.003),

@@ -26,8 +26,8 @@ pub struct FetchSession {
     id: i32,
     epoch: i32,
     sent: Positions,
-    /// Without records.
-    told: BTreeMap<Place, PartitionData>,
+    /// The last reported state of each partition, without its records.
+    reported: BTreeMap<Place, PartitionData>,
 }
 
 impl FetchSession {
@@ -42,7 +42,7 @@ impl FetchSession {
         loop {
             let request = self.request(limits.clone(), &positions);
             match client.ask(version, &request).await {
-                // The client has a new connection.
+                // The client has reconnected, so its session is gone.
                 Ok(response)
                     if response.error_code == ResponseError::FetchSessionIdNotFound.code() =>
                 {
@@ -106,19 +106,19 @@ impl FetchSession {
                 assert!(listed.insert(place, data).is_none(), "{place:?} twice");
             }
         }
-        let mut told = BTreeMap::new();
+        let mut reported = BTreeMap::new();
         for place in positions.keys() {
-            let before = self.told.remove(place).filter(|data| data.error_code == 0);
+            let before = self.reported.remove(place).filter(|data| data.error_code == 0);
             let data = listed
                 .entry(*place)
                 .or_insert_with(|| before.expect("a new or failed partition is listed"));
-            told.insert(*place, data.clone().with_records(None));
+            reported.insert(*place, data.clone().with_records(None));
         }
         *self = Self {
             id: response.session_id,
             epoch: self.epoch + 1,
             sent: positions,
-            told,
+            reported,
         };
         listed
     }

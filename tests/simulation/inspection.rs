@@ -1,4 +1,4 @@
-//! What a broker that has just started is held to, before any client writes again.
+//! The checks on a broker that has just started, before any client writes again.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use crate::ledger::{Ending, Name, Place, ReadRecord};
 use crate::load::Load;
 use crate::wire::{Client, Lost};
 
-/// Looks at everything. An error: the broker died meanwhile.
+/// Runs all checks. Returns an error if the broker died meanwhile.
 pub async fn inspect(load: Load, ending: Option<Ending>) -> Result<(), Lost> {
     let mut client = load.client("inspection");
     topics(&load, &mut client).await?;
@@ -45,7 +45,7 @@ pub async fn inspect(load: Load, ending: Option<Ending>) -> Result<(), Lost> {
     Ok(())
 }
 
-/// The topics are those that were made and not deleted.
+/// Checks that the broker has exactly the topics that were created and not deleted.
 async fn topics(load: &Load, client: &mut Client) -> Result<(), Lost> {
     let request = MetadataRequest::default().with_topics(None);
     let response = client.ask(12, &request).await?;
@@ -100,7 +100,7 @@ async fn topics(load: &Load, client: &mut Client) -> Result<(), Lost> {
     Ok(())
 }
 
-/// The partitions are as many as were found.
+/// Records the partition count that the broker reported.
 fn settle(load: &Load, name: &str, id: Uuid, count: i32) {
     load.with(|it| {
         it.set_counts(name, vec![count]);
@@ -122,7 +122,7 @@ fn unclear(
     load.with(|it| match (before, rules, found) {
         (Some(before), _, Some((found, count))) if before == found => {
             if let Some(topic) = it.topics.get_mut(&found) {
-                topic.is_going = false;
+                topic.is_being_deleted = false;
                 for partition in 0..count {
                     topic.partitions.entry(partition).or_default();
                 }
@@ -189,7 +189,7 @@ async fn settings(
     Ok(())
 }
 
-/// What the indexes are for: some offsets, and the time of some record, are found where the log has them.
+/// Checks the indexes: lookups of some offsets and of one record's timestamp must match the log.
 async fn look_up(
     load: &Load,
     client: &mut Client,
@@ -217,7 +217,7 @@ async fn look_up(
     let timestamp = records[load.one_of(records.len())].timestamp;
     let due = records.iter().find(|it| it.timestamp >= timestamp);
     let found = offset_at(client, name, place.partition, timestamp).await?;
-    // Retention may take it meanwhile.
+    // Retention may have deleted the record meanwhile.
     let (start_now, _) = match ends(client, name, place.partition).await? {
         Ok(ends) => ends,
         Err(_) => return Ok(()),
@@ -233,7 +233,7 @@ async fn look_up(
     Ok(())
 }
 
-/// What the broker remembers of each idempotent producer ends where the log's records of that producer do.
+/// Checks that the broker's state for each idempotent producer matches that producer's last record in the log.
 async fn producers(
     load: &Load,
     client: &mut Client,
@@ -302,11 +302,11 @@ async fn partition(
                 fetched.next
             ));
             match fetched.next {
-                Some(behind) if behind > next => {
+                Some(end_offset) if end_offset > next => {
                     records.extend(fetched.records.into_iter().filter(|it| it.offset >= next));
-                    next = behind;
+                    next = end_offset;
                 }
-                // Nothing is left of the rest of a compacted log.
+                // Compaction has removed all remaining records.
                 _ => break,
             }
         }

@@ -1,7 +1,7 @@
-//! What clients were told, and what follows from it: the truth that every answer is held to.
+//! The ledger records everything that the broker has reported to clients. Every response is checked against it.
 //!
-//! A value is sent once (an idempotent producer may repeat its batch) and has an id, so that wherever it turns up it is known where
-//! it belongs. `known` holds, for each offset of a partition, the value that was confirmed or read there.
+//! Each value has a unique id and is sent once, apart from the retries of an idempotent producer. So a value can be identified wherever it appears.
+//! `known` maps each offset of a partition to the value that was acknowledged or read there.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,18 +15,18 @@ mod after_start;
 
 pub type ValueId = u64;
 
-/// A partition of one topic's incarnation.
+/// A partition, identified by topic id, so that a recreated topic has different partitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Place {
     pub topic: Uuid,
     pub partition: i32,
 }
 
-/// How a topic was made.
+/// The configs of a topic that matter to the checks.
 #[derive(Clone, Debug)]
 pub struct TopicRules {
     pub is_compacted: bool,
-    /// Old records go by themselves.
+    /// The topic's `retention.ms`, if records expire.
     pub retention: Option<Duration>,
     /// `flush.messages=1`.
     pub is_durable: bool,
@@ -56,12 +56,13 @@ pub enum Caching {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {
-    /// On its way, or nobody knows.
+    /// The value is in flight, or its request had no clear outcome.
     Unknown,
+    /// The broker acknowledged the value.
     Confirmed,
-    /// It was refused, and is nowhere.
+    /// The broker refused the value, so it must not be in the log.
     Refused,
-    /// Confirmed or read, and taken by a power loss.
+    /// The value was acknowledged or read, and then dropped by a power loss.
     Lost,
 }
 
@@ -76,11 +77,11 @@ pub struct Value {
     pub fate: Fate,
     pub offset: Option<i64>,
     pub sent: Duration,
-    /// When it was first known to be there.
+    /// When the value was first acknowledged or read.
     pub known_since: Duration,
 }
 
-/// The largest that anybody was told. Two answers may arrive out of order, so an answer is held to what was known when it was asked for.
+/// The highest offsets that any client has seen. Responses may arrive out of order, so each is checked against the marks at the time of its request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Marks {
     pub high_watermark: i64,
@@ -91,9 +92,9 @@ pub struct Marks {
 pub struct Partition {
     known: BTreeMap<i64, ValueId>,
     marks: Marks,
-    /// How far deletion of records was asked for, and confirmed.
-    delete_asked: i64,
-    delete_confirmed: i64,
+    /// The highest offset that DeleteRecords has requested, and the highest that the broker has acknowledged.
+    delete_requested: i64,
+    delete_acked: i64,
 }
 
 #[derive(Clone, Debug)]
@@ -101,28 +102,28 @@ pub struct Topic {
     pub name: String,
     pub rules: TopicRules,
     pub partitions: BTreeMap<i32, Partition>,
-    /// A deletion was asked for.
-    pub is_going: bool,
+    /// A client has requested the topic's deletion.
+    pub is_being_deleted: bool,
 }
 
 /// What clients know of a topic's name.
 #[derive(Clone, Debug)]
 pub enum Name {
     Absent,
-    /// With so many partitions, or so many if a change that nobody answered was made.
+    /// The topic exists. The lists hold several possible values if the outcome of a change is unknown.
     Present {
         id: Uuid,
         partition_counts: Vec<i32>,
         markers: Vec<i64>,
     },
-    /// Of a creation or a deletion it is not known whether it was made.
+    /// The outcome of a creation or a deletion is unknown.
     Unclear {
         before: Option<Uuid>,
         rules: Box<Option<(TopicRules, i32)>>,
     },
 }
 
-/// How the process ended before the start that is looked at.
+/// How the process ended before the start that is being checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ending {
     Stopped,
@@ -135,7 +136,7 @@ pub enum Ending {
     },
 }
 
-/// By how much a record's timestamp may be older than its sending.
+/// The most by which a record's timestamp may precede its send time.
 pub const LATE_MAX: Duration = Duration::from_secs(3);
 
 /// How far the broker's clock may drift from its clients' in a seed.
@@ -146,7 +147,7 @@ const DRIFT_MAX: Duration = Duration::from_millis(500);
 pub struct ReadRecord {
     pub offset: i64,
     pub timestamp: i64,
-    /// Of an idempotent producer.
+    /// Set only for the records of an idempotent producer.
     pub sequence: Option<(ProducerId, Sequence)>,
     pub id: Option<ValueId>,
     pub key: Option<Vec<u8>>,
@@ -159,15 +160,15 @@ pub struct Ledger {
     pub names: BTreeMap<String, Name>,
     pub values: BTreeMap<ValueId, Value>,
     pub commits: BTreeMap<(String, String, i32), Commits>,
-    /// Those sent before or during an attempt to delete a topic of that name.
+    /// The commits that were sent before or during an attempt to delete a topic of that name.
     pub earlier_commits: BTreeMap<(String, String, i32), Vec<SentCommit>>,
     /// The id of `__consumer_offsets`, from the first start that finds it.
     pub offsets_topic: Option<Uuid>,
     next_value: ValueId,
     violations: Vec<String>,
-    /// Up to when the broker's wall clock was another one than it is now, or than that of its clients.
+    /// The last time at which the broker's wall clock jumped or differed from the clients' clock.
     clock_jumped: Option<Duration>,
-    pub confirmed_count: u64,
+    pub acked_count: u64,
     pub idempotent_count: u64,
     pub read_count: u64,
     pub commit_count: u64,
@@ -202,7 +203,7 @@ impl Ledger {
         &self.violations
     }
 
-    /// A value on its way to `place`.
+    /// Registers a new value that is about to be sent to `place`.
     pub fn new_value(
         &mut self,
         place: Place,
@@ -234,7 +235,7 @@ impl Ledger {
         topics.any(|topic| topic.rules.may_cache(Duration::MAX))
     }
 
-    /// Ages by the wall clock mean nothing for what was sent before.
+    /// Disables the age checks for values sent before `until`, because the wall clock has jumped.
     pub fn note_clock_jump(&mut self, until: Duration) {
         self.clock_jumped = Some(until);
     }
@@ -249,9 +250,9 @@ impl Ledger {
         format!("{name}-{} ({})", place.partition, place.topic)
     }
 
-    /// The broker said that the values stand from `base` on.
-    pub fn confirmed(&mut self, now: Duration, ids: &[ValueId], base: i64) {
-        // There is one copy, and what is confirmed may be seen.
+    /// Records that the broker has acknowledged the values at consecutive offsets from `base`.
+    pub fn acked(&mut self, now: Duration, ids: &[ValueId], base: i64) {
+        // With one replica, an acknowledged record is below the high watermark.
         if let Some(place) = ids.first().map(|id| self.values[id].place)
             && let Some(partition) = self.partition(place)
         {
@@ -259,7 +260,7 @@ impl Ledger {
             partition.marks.high_watermark = partition.marks.high_watermark.max(end);
         }
         for (&id, offset) in ids.iter().zip(base..) {
-            self.confirmed_count += 1;
+            self.acked_count += 1;
             let place = self.values[&id].place;
             let was = self.values[&id].fate;
             if was == Fate::Refused {
@@ -288,7 +289,7 @@ impl Ledger {
         }
     }
 
-    /// The value stands at that offset, somebody was told.
+    /// Records that an ack or a fetch has placed value `id` at `offset`.
     fn learn(&mut self, now: Duration, place: Place, offset: i64, id: ValueId, how: &str) {
         let at = self.where_is(place);
         let Some(value) = self.values.get_mut(&id) else {
@@ -326,7 +327,8 @@ impl Ledger {
         }
     }
 
-    /// A consumer that had been told `before` was given these records, from `from` on, with these marks.
+    /// Checks and records the response to a fetch from offset `from`. `before` holds the marks known at the request, and `marks` those in the
+    /// response.
     pub fn read(
         &mut self,
         now: Duration,
@@ -394,7 +396,7 @@ impl Ledger {
         }
     }
 
-    /// What speaks against a log's start having moved to `start`.
+    /// Returns why the log start offset must not have advanced to `start` yet, or `None` if it may have.
     fn early_start(
         &self,
         now: Duration,
@@ -403,7 +405,7 @@ impl Ledger {
         start: i64,
     ) -> Option<String> {
         let partition = topic.partitions.get(&place.partition)?;
-        let deleted_to = partition.delete_asked.max(partition.marks.log_start);
+        let deleted_to = partition.delete_requested.max(partition.marks.log_start);
         let Some(retention) = topic.rules.retention else {
             return (start > deleted_to).then(|| format!("nobody deleted beyond {deleted_to}"));
         };
@@ -455,15 +457,15 @@ impl Ledger {
         }
     }
 
-    pub fn delete_asked(&mut self, place: Place, to: i64) {
+    pub fn delete_requested(&mut self, place: Place, to: i64) {
         if let Some(partition) = self.partition(place) {
-            partition.delete_asked = partition.delete_asked.max(to);
+            partition.delete_requested = partition.delete_requested.max(to);
         }
     }
 
-    pub fn delete_confirmed(&mut self, place: Place, low_watermark: i64) {
+    pub fn delete_acked(&mut self, place: Place, low_watermark: i64) {
         if let Some(partition) = self.partition(place) {
-            partition.delete_confirmed = partition.delete_confirmed.max(low_watermark);
+            partition.delete_acked = partition.delete_acked.max(low_watermark);
             partition.marks.log_start = partition.marks.log_start.max(low_watermark);
         }
     }
@@ -473,8 +475,8 @@ impl Ledger {
             .map_or(Marks::default(), |it| it.marks)
     }
 
-    /// Whether a value was confirmed at `offset` or behind it before `before`.
-    pub fn has_confirmed_since(&self, place: Place, offset: i64, before: Duration) -> bool {
+    /// Whether a value at or after `offset` was acknowledged before the time `before`.
+    pub fn has_acked_since(&self, place: Place, offset: i64, before: Duration) -> bool {
         let Some(partition) = self
             .topics
             .get(&place.topic)
@@ -488,7 +490,7 @@ impl Ledger {
         })
     }
 
-    /// The values of one idempotent producer are in the order in which it sent them.
+    /// Checks that each idempotent producer's values are in the log in the order in which it sent them.
     pub fn check_order(&mut self) {
         let mut last: BTreeMap<(u64, Place), (ValueId, i64)> = BTreeMap::new();
         let mut wrong = Vec::new();

@@ -1,4 +1,4 @@
-//! What clients do: all tasks of one executor, gated so that a fresh broker can be looked at before anybody writes.
+//! The state that the clients share. All clients are tasks of one executor, and a gate pauses them while a restarted broker is inspected.
 
 use std::cell::{Cell, RefCell};
 use std::net::SocketAddr;
@@ -15,7 +15,7 @@ use rand::{RngExt, SeedableRng};
 use crate::ledger::{Ledger, Place};
 use crate::wire::{Client, Lost};
 
-/// What all clients share.
+/// A handle to the state that all clients share.
 #[derive(Clone)]
 pub struct Load(Rc<Inner>);
 
@@ -27,18 +27,18 @@ struct Inner {
     clock: Clock,
     is_open: Cell<bool>,
     opened: Event,
-    /// Nothing new is begun any more.
+    /// The seed is ending, so clients start no new work.
     is_ending: Cell<bool>,
     busy_count: Cell<usize>,
     producer_count: Cell<u64>,
     last_offset: Cell<i64>,
-    /// Batches still to be sent that fill a third of a segment each.
+    /// The number of large batches still to send. Each fills a third of a segment.
     large_count: Cell<u32>,
-    /// Disks or networks are slow, so that nothing is expected of any time.
+    /// The disk or the network is slow, so latency checks are off.
     is_slow: Cell<bool>,
-    /// How often the power was lost: what a producer is told by sequences depends on it.
+    /// The number of power losses. A producer may get a sequence error only if records may have been lost.
     power_losses: Cell<u64>,
-    /// The same for kills, in topics with `write.caching`.
+    /// The number of kills, which can lose records in topics with `write.caching`.
     kills: Cell<u64>,
 }
 
@@ -79,7 +79,7 @@ impl Load {
         work(&mut self.0.rng.borrow_mut())
     }
 
-    /// One of so many.
+    /// Returns a random index below `count`.
     pub fn one_of(&self, count: usize) -> usize {
         self.draw(|rng| rng.random_range(0..count))
     }
@@ -101,7 +101,7 @@ impl Load {
         self.0.producer_count.get()
     }
 
-    /// To be committed: each is larger than those before.
+    /// Returns the next offset to commit, which is larger than all earlier offsets.
     pub fn next_offset(&self) -> i64 {
         self.0.last_offset.set(self.0.last_offset.get() + 1);
         self.0.last_offset.get()
@@ -156,8 +156,8 @@ impl Load {
         self.0.kills.get()
     }
 
-    /// Waits until clients may ask, and a moment of thought.
-    pub async fn turn(&self) {
+    /// Sleeps for a random think time, and then waits until clients may send requests.
+    pub async fn think(&self) {
         let thought_us = self.draw(|rng| match rng.random_range(0..10) {
             0 => rng.random_range(0..2_000_000),
             1..4 => rng.random_range(0..200_000),
@@ -173,7 +173,7 @@ impl Load {
         }
     }
 
-    /// A connection without an answer and without an end is a failure.
+    /// Reports a violation if the request got no response although its connection stayed open.
     pub fn check_lost(&self, lost: Lost, what: &str) {
         if lost == Lost::Silent {
             let now = self.now();
@@ -183,10 +183,10 @@ impl Load {
         }
     }
 
-    /// The partitions of the topics that live.
+    /// Returns the partitions of all topics that are not being deleted.
     pub fn places(&self) -> Vec<Place> {
         self.with(|ledger| {
-            let living = ledger.topics.iter().filter(|(_, it)| !it.is_going);
+            let living = ledger.topics.iter().filter(|(_, it)| !it.is_being_deleted);
             living
                 .flat_map(|(id, topic)| {
                     topic.partitions.keys().map(|&partition| Place {
@@ -198,7 +198,7 @@ impl Load {
         })
     }
 
-    /// One of them, if there is one.
+    /// Returns a random partition, if there is one.
     pub fn some_place(&self) -> Option<Place> {
         let places = self.places();
         match places.len() {
@@ -207,7 +207,7 @@ impl Load {
         }
     }
 
-    /// Work under way that an end waits for.
+    /// Marks work as in flight. The seed waits for that work before it ends.
     pub fn busy(&self) -> Busy {
         self.0.busy_count.set(self.0.busy_count.get() + 1);
         Busy(self.clone())
@@ -218,7 +218,7 @@ impl Load {
     }
 }
 
-/// Until it is dropped.
+/// A guard that counts as work in flight until it is dropped.
 pub struct Busy(Load);
 
 impl Drop for Busy {

@@ -1,4 +1,4 @@
-//! The broker's log lines, in the trace of its world.
+//! Copies the broker's log lines into the simulation's trace.
 
 use std::cell::RefCell;
 use std::fmt::{self, Write};
@@ -17,7 +17,7 @@ pub fn take_damaged_read() -> Option<String> {
     DAMAGED_READ.take()
 }
 
-/// Everything down to debug.
+/// Captures all levels down to debug.
 pub struct LogLines;
 
 struct Line(String);

@@ -1,4 +1,4 @@
-//! Whole brokers in a simulated world, held to what their clients were told: see tests/simulation/README.md.
+//! Runs whole brokers in a deterministic simulation, and checks them against the responses that their clients got. See tests/simulation/README.md.
 //!
 //! Without arguments: the seeds that once failed, each planted fault with the seed that is known to find it, and one seed twice.
 

@@ -1,4 +1,4 @@
-//! Members of one group: they join, are given what their leader assigned to them, beat, and leave or fall silent.
+//! Members of one consumer group. They join, check that they get the group leader's assignment, send heartbeats, and then leave or go silent.
 
 use std::time::Duration;
 
@@ -21,14 +21,14 @@ struct Member {
     load: Load,
     client: Client,
     group: GroupId,
-    /// Empty until the coordinator gives it one.
+    /// The member id. Empty until the coordinator assigns it.
     id: StrBytes,
 }
 
 pub async fn run(load: Load) {
     let mut client = load.client("member");
     while !find_coordinator(&load, &mut client).await {
-        load.turn().await;
+        load.think().await;
     }
     let mut member = Member {
         load: load.clone(),
@@ -37,7 +37,7 @@ pub async fn run(load: Load) {
         id: StrBytes::default(),
     };
     while !load.is_ending() {
-        load.turn().await;
+        load.think().await;
         let _busy = load.busy();
         if let Err(lost) = member.take_part().await {
             load.check_lost(lost, "a request of a group's member");
@@ -46,7 +46,7 @@ pub async fn run(load: Load) {
 }
 
 impl Member {
-    /// One generation.
+    /// Takes part in one generation of the group.
     async fn take_part(&mut self) -> Result<(), Lost> {
         let Some(generation) = self.join().await? else {
             return Ok(());
@@ -73,7 +73,7 @@ impl Member {
         Ok(())
     }
 
-    /// The generation in which it has its assignment.
+    /// Joins and syncs. Returns the generation in which the member got its assignment.
     async fn join(&mut self) -> Result<Option<i32>, Lost> {
         let join = JoinGroupRequest::default()
             .with_group_id(self.group.clone())
@@ -118,7 +118,7 @@ impl Member {
         Ok(Some(generation))
     }
 
-    /// Every error must be one after which a client joins again.
+    /// Returns whether `code` is a success. Any error that a client cannot handle by rejoining is a violation.
     fn is_fine(&mut self, code: i16) -> bool {
         match ResponseError::try_from_code(code) {
             None => return true,

@@ -86,7 +86,7 @@ pub struct Options {
     pub test_threads: Option<usize>,
 }
 
-/// Which scenario a seed is of.
+/// The scenario that a seed runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     Single,
@@ -157,7 +157,7 @@ fn minutes(text: &str) -> Result<Duration, &'static str> {
         .ok_or("expected a number from 0.001 to 1000000")
 }
 
-/// Seeds from one up to another.
+/// A half-open range of seeds.
 #[derive(Clone, Copy, Debug)]
 pub struct Range {
     pub from: u64,

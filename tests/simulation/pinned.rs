@@ -5,8 +5,8 @@ use corelog_io::planted::Planted;
 
 use crate::options::Kind;
 
-/// Each failed once, and says what it found. Since a seed's course changes, what guards a fault of the broker is that it can be planted,
-/// or a test of its own.
+/// Seeds that once failed, each with the bug that it found. A seed's events change with the code, so the real guard against each broker bug is a
+/// planted fault or a dedicated test.
 pub const ONCE_FAILED: &[(u64, &str)] = &[
     (
         2,
@@ -53,7 +53,7 @@ pub const ONCE_FAILED: &[(u64, &str)] = &[
     ),
 ];
 
-/// The same of `--cluster`.
+/// Like `ONCE_FAILED`, for `--cluster`.
 pub const ONCE_FAILED_IN_CLUSTER: &[(u64, &str)] = &[
     (2, "a disk that was swapped registered as merely killed"),
     (5, "the same as 2"),
@@ -88,8 +88,8 @@ pub const ONCE_FAILED_WITH_DISKS: &[(u64, &str)] = &[
     (9020, "a leader waited for a replica that had lost its log"),
 ];
 
-/// The same of `--copies`.
-pub const ONCE_FAILED_WITH_COPIES: &[(u64, &str)] = &[
+/// Like `ONCE_FAILED`, for `--copies`.
+pub const ONCE_FAILED_WITH_REPLICATION: &[(u64, &str)] = &[
     (56, "the checker judged by an old image"),
     (
         79,
@@ -122,7 +122,7 @@ pub const ONCE_FAILED_WITH_COPIES: &[(u64, &str)] = &[
     ),
 ];
 
-/// The same of `--transactions`.
+/// Like `ONCE_FAILED`, for `--transactions`.
 pub const ONCE_FAILED_WITH_TRANSACTIONS: &[(u64, &str)] = &[
     (
         41_227_002,
@@ -159,7 +159,7 @@ pub const ONCE_FAILED_WITH_TRANSACTIONS: &[(u64, &str)] = &[
     ),
 ];
 
-/// The same of `--transactions --single-broker`.
+/// Like `ONCE_FAILED`, for `--transactions --single-broker`.
 pub const ONCE_FAILED_WITH_SINGLE_BROKER_TRANSACTIONS: &[(u64, &str)] = &[
     (
         84_000_541,
@@ -171,7 +171,7 @@ pub const ONCE_FAILED_WITH_SINGLE_BROKER_TRANSACTIONS: &[(u64, &str)] = &[
     ),
 ];
 
-/// Records that were confirmed are gone, or do not read.
+/// The violations which mean that acknowledged records are lost or unreadable.
 const LOSS: &[&str] = &["lost: value", "answers nothing but 56", "content changed"];
 /// Recovery has kept the records after the lost ones.
 const GAP: &[&str] = &["lost: value", " is due", " records from "];
@@ -207,7 +207,7 @@ const REFUSED_START: &[&str] = &["a start is refused"];
 
 const DISAGREEMENT: &[&str] = &["images differ", "a confirmed change is lost"];
 
-/// The scenario that its seed is of.
+/// Returns the scenario in which the planted fault is detected.
 pub fn kind_of(planted: Planted) -> Kind {
     match planted {
         Planted::VoteForgotten
@@ -274,7 +274,7 @@ pub fn kind_of(planted: Planted) -> Kind {
     }
 }
 
-/// A seed that finds the fault, and words of which its violation has one.
+/// Returns a seed that detects the fault, and the expected messages. The violation must contain one of them.
 pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
     match planted {
         Planted::AckBeforeWrite => (0, LOSS),

@@ -1,4 +1,4 @@
-//! Whether everything works: each partition takes a value, each group an offset.
+//! Checks that the broker works: each partition accepts a record, and each probe group can commit an offset.
 
 use std::time::Duration;
 
@@ -32,7 +32,7 @@ pub async fn refusing_places(load: Load, mut places: Vec<Place>) -> Vec<Place> {
     places
 }
 
-/// What does not work after half a minute, if anything. To be asked only where nothing is broken.
+/// Returns an error if something still fails after 30 s. Call it only while no fault is active.
 pub async fn run(load: Load) -> Result<(), String> {
     let mut client = load.client("probe");
     let until = load.now() + WITHIN;
@@ -40,7 +40,7 @@ pub async fn run(load: Load) -> Result<(), String> {
     for place in load.places() {
         loop {
             match producer::try_value(&load, &mut client, number, place).await {
-                Trial::Confirmed | Trial::Gone => break,
+                Trial::Acked | Trial::Gone => break,
                 Trial::NotNow if load.now() > until => {
                     return Err(format!("{place:?} takes no value"));
                 }

@@ -1,4 +1,4 @@
-//! Producers: plain ones, which send a value once, and idempotent ones, which repeat a batch until they know.
+//! Plain producers send each value once. Idempotent producers retry a batch until its outcome is known.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -26,12 +26,13 @@ const CODECS: [Codec; 5] = [
     Codec::Zstd,
 ];
 
-/// What an answer says of one batch.
+/// The outcome of one batch, according to the response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Verdict {
+    /// The broker acknowledged the batch, at this base offset if it is known.
     Confirmed(Option<i64>),
     Refused(i16),
-    /// It may be there or not; an idempotent producer asks again.
+    /// The batch may or may not be in the log. An idempotent producer retries.
     Open,
     /// The topic is gone.
     Gone,
@@ -41,7 +42,7 @@ enum Verdict {
 fn verdict_of(code: i16, base: i64) -> Verdict {
     match code {
         0 => Verdict::Confirmed(Some(base)),
-        // DUPLICATE_SEQUENCE_NUMBER: it is there, where is forgotten.
+        // DUPLICATE_SEQUENCE_NUMBER: the batch is in the log, but the broker does not remember its offset.
         46 => Verdict::Confirmed(None),
         // UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID.
         3 | 100 => Verdict::Gone,
@@ -75,7 +76,7 @@ fn new_batch(load: &Load, producer: u64, is_idempotent: bool, place: Place) -> B
             1..10 => rng.random_range(8..=4_000),
             _ => rng.random_range(8..=300),
         };
-        // Clocks of clients differ, so that one batch is due for a new segment and the next one is not.
+        // Clients' clocks differ, so one batch's timestamp may call for a segment roll while the next batch's does not.
         let late_ms = match rng.random_range(0..4) {
             0 => rng.random_range(0..LATE_MAX.as_millis() as i64),
             _ => 0,
@@ -184,7 +185,7 @@ pub async fn run_plain(load: Load) {
     let producer = load.new_producer();
     let mut client = load.client("plain");
     while !load.is_ending() {
-        load.turn().await;
+        load.think().await;
         let _busy = load.busy();
         let mut places: Vec<Place> = (0..1 + load.one_of(3))
             .filter_map(|_| load.some_place())
@@ -205,7 +206,7 @@ pub async fn run_plain(load: Load) {
             .map(|batch| {
                 let mut bytes = batch.builder.build();
                 if spoils {
-                    // Behind the CRC: it is wrong now.
+                    // Change a byte that the CRC covers, so that the batch is corrupt.
                     let last = bytes.len() - 1;
                     bytes[last] ^= 0x55;
                 }
@@ -213,7 +214,7 @@ pub async fn run_plain(load: Load) {
             })
             .collect();
         if spoils {
-            // Sent, and nowhere to be seen.
+            // The corrupt batches must never appear in the log.
             for batch in &batches {
                 load.with(|it| it.refused(&batch.ids));
             }
@@ -223,7 +224,7 @@ pub async fn run_plain(load: Load) {
         for (batch, verdict) in batches.iter().zip(verdicts) {
             match verdict {
                 Verdict::Confirmed(Some(base)) => {
-                    load.with(|it| it.confirmed(now, &batch.ids, base));
+                    load.with(|it| it.acked(now, &batch.ids, base));
                 }
                 Verdict::Refused(code) if !spoils => {
                     load.with(|it| it.violation(format!("a good batch is refused with {code}")))
@@ -239,9 +240,9 @@ pub async fn run_plain(load: Load) {
     }
 }
 
-/// What became of an attempt.
+/// The outcome of `try_value`.
 pub enum Trial {
-    Confirmed,
+    Acked,
     NotNow,
     /// The topic is deleted.
     Gone,
@@ -255,29 +256,30 @@ pub async fn try_value(load: &Load, client: &mut Client, producer: u64, place: P
     match verdict {
         Verdict::Confirmed(Some(base)) => {
             let now = load.now();
-            load.with(|it| it.confirmed(now, &batch.ids, base));
-            Trial::Confirmed
+            load.with(|it| it.acked(now, &batch.ids, base));
+            Trial::Acked
         }
         Verdict::Gone => Trial::Gone,
         _ => Trial::NotNow,
     }
 }
 
-/// One partition's sequence, and what had happened to the world when it began.
+/// A producer's next sequence for one partition, and the numbers of power losses and kills at its last ack.
 struct Sequences {
     next: i32,
     power_losses: u64,
     kills: u64,
 }
 
-/// Repeats what it sent until it knows; a value stands once, in order. Up to five requests are under way, as clients have them.
+/// Retries each batch until its outcome is known, so each value is in the log once and in order. Up to five requests are in flight, as in real
+/// clients.
 pub async fn run_idempotent(load: Load) {
     let producer = load.new_producer();
     let mut client = load.client("idempotent");
     let mut identity: Option<(ProducerId, ProducerEpoch)> = None;
     let mut sequences: BTreeMap<Place, Sequences> = BTreeMap::new();
     while !load.is_ending() {
-        load.turn().await;
+        load.think().await;
         let _busy = load.busy();
         let Some(place) = load.some_place() else {
             continue;
@@ -293,7 +295,7 @@ pub async fn run_idempotent(load: Load) {
             power_losses: now_lost,
             kills: load.kills(),
         });
-        // A partition takes any sequence from a producer that it does not know, as Kafka's does: the first batch goes alone.
+        // Like Kafka, a partition accepts any sequence from an unknown producer, so the first batch is sent alone.
         let count = if sequence.next == 0 {
             1
         } else {
@@ -320,11 +322,11 @@ pub async fn run_idempotent(load: Load) {
 enum Went {
     Well,
     TopicGone,
-    /// The next sequence would not follow.
+    /// The producer cannot continue its sequence.
     Wrong,
 }
 
-/// Sends `count` new batches, and all from the first one on that is not confirmed again, until all are.
+/// Sends `count` new batches, and resends from the first unacknowledged batch until all are acknowledged.
 async fn send_in_sequence(
     load: &Load,
     client: &mut Client,
@@ -360,11 +362,11 @@ async fn send_in_sequence(
                     let (ids, _) = waiting.pop_front().expect("each has one answer");
                     if let Some(base) = base {
                         let now = load.now();
-                        load.with(|it| it.confirmed(now, &ids, base));
+                        load.with(|it| it.acked(now, &ids, base));
                     }
                     load.with(|it| it.idempotent_count += ids.len() as u64);
                     sequence.next += ids.len() as i32;
-                    // What came before this one is there, so that only a loss from here on excuses a refusal.
+                    // All earlier batches are in the log, so only a later data loss can justify a sequence error.
                     sequence.power_losses = load.power_losses();
                     sequence.kills = load.kills();
                     continue;
@@ -376,21 +378,21 @@ async fn send_in_sequence(
                     return Went::Wrong;
                 }
                 Verdict::Gone => {
-                    let is_going =
-                        load.with(|it| it.topics.get(&place.topic).is_none_or(|it| it.is_going));
-                    if !is_going {
+                    let is_being_deleted =
+                        load.with(|it| it.topics.get(&place.topic).is_none_or(|it| it.is_being_deleted));
+                    if !is_being_deleted {
                         load.with(|it| {
                             it.violation(format!(
                                 "{place:?} is unknown, although its topic was made and not deleted"
                             ));
                         });
                     }
-                    if is_going || load.is_ending() {
+                    if is_being_deleted || load.is_ending() {
                         return Went::TopicGone;
                     }
                 }
                 Verdict::WrongSequence => {
-                    // A power loss, or a kill with `write.caching`, may have taken what came before.
+                    // A power loss, or a kill with `write.caching`, may have dropped the earlier batches.
                     let rules =
                         load.with(|ledger| Some(ledger.topics.get(&place.topic)?.rules.clone()));
                     let is_durable = rules.as_ref().is_some_and(|rules| rules.is_durable);
@@ -409,14 +411,14 @@ async fn send_in_sequence(
                 }
                 Verdict::Open => {}
             }
-            // Those behind it do not follow, or are asked for again as well.
+            // Ignore the responses to the later batches: they are out of sequence, or are resent as well.
             break;
         }
         attempts += 1;
         if load.is_ending() && attempts > 20 {
             return Went::Wrong;
         }
-        load.turn().await;
+        load.think().await;
     }
     Went::Well
 }
@@ -431,7 +433,7 @@ async fn init(load: &Load, client: &mut Client) -> Option<(ProducerId, ProducerE
             ProducerId(it.producer_id.0),
             ProducerEpoch(it.producer_epoch),
         )),
-        // COORDINATOR_LOAD_IN_PROGRESS: no block of ids could be stored.
+        // COORDINATOR_LOAD_IN_PROGRESS: the broker could not store a block of producer ids.
         Ok(it) if it.error_code == 14 => None,
         Ok(refusal) => {
             load.with(|it| it.violation(format!("no producer id: {refusal:?}")));

@@ -41,7 +41,7 @@ const PARTITION_COUNT: i32 = 4;
 /// Each batch has one record, so offsets count batches.
 const VALUE_BYTES: usize = 8_000;
 
-/// What the lagging follower has to catch up on, over all partitions.
+/// The number of batches that the lagging follower must catch up on, over all partitions.
 const BACKLOG_BATCH_COUNT: usize = 1_000;
 
 const TOPIC_RESOURCE: i8 = 2;
@@ -66,7 +66,7 @@ pub fn run(seed: u64) -> Report {
     stage.report(played, &Counts::default())
 }
 
-/// `None`: the world has failed.
+/// Returns `None` if the simulation has failed.
 fn play(stage: &mut Stage) -> Option<()> {
     let first = stage.first_broker as i32;
     let clients = Clients {
@@ -89,7 +89,7 @@ fn play(stage: &mut Stage) -> Option<()> {
     };
     stage.start_all();
     stage.expect("the cluster forms", RECOVERS_WITHIN_MS, |stage| {
-        stage.is_whole()
+        stage.is_healthy()
     })?;
     finish(stage, &clients, Clients::create_topic)?;
     stage.run_for(500)?;
@@ -98,7 +98,7 @@ fn play(stage: &mut Stage) -> Option<()> {
     finish(stage, &clients, Clients::throttle_and_fill)?;
     stage.start_all();
     stage.expect("the follower returns", RECOVERS_WITHIN_MS, |stage| {
-        stage.is_whole()
+        stage.is_healthy()
     })?;
     finish(stage, &clients, Clients::check_rates)?;
     await_isr(stage, true, 3_000)?;
@@ -179,7 +179,7 @@ impl Clients {
             .await;
         self.expect_rate(300_000).await;
 
-        // The default of 1 byte per second applies again. Producers must not notice, and removing the list must release what waits.
+        // The default of 1 byte per second applies again. Producers must not notice, and removing the replica list must release the follower.
         self.alter(BROKER_RESOURCE, &lagging, Follower.rate_config(), None)
             .await;
         self.expect_rate(0).await;

@@ -1,4 +1,4 @@
-//! Many seeds, and what became of them.
+//! Runs many seeds and reports their results.
 
 use std::fmt::{self, Write as _};
 use std::io::{Write, stdout};
@@ -18,19 +18,19 @@ use crate::copies::Workload;
 use crate::counts::Counts;
 use crate::options::{Kind, Options, PlantedFault, all_planted};
 use crate::scenario::{self, Report};
-use crate::struck::Struck;
+use crate::struck::KilledSteps;
 use crate::{cluster, copies, groups, pinned, replication_timing};
 
-/// Within so many seeds a planted fault is found.
+/// Each planted fault must be detected within this many seeds.
 const PLANTED_WITHIN: u64 = 500;
 
-/// Within so many seeds every kind of work succeeds.
+/// Every kind of work must succeed at least once within this many seeds.
 const ALL_WORK_WITHIN: u64 = 50;
 
 /// The seeds of `--replication-timing` that run each time.
 const TIMING_SEEDS: Range<u64> = 0..2;
 
-/// Of a trace, what is printed before the failure.
+/// The number of trace lines that are printed before a failure.
 const TRACE_LINES_SHOWN: usize = 60;
 const TRACE_CHARS_SHOWN: usize = 180;
 
@@ -106,17 +106,17 @@ fn kind_with_disks(seed: u64, planted: Option<Planted>) -> Kind {
     }
 }
 
-/// What some seeds came to.
+/// The combined results of several seeds.
 #[derive(Default)]
 struct Tally {
     passed: u64,
     failed: u64,
     counts: Counts,
-    struck: Struck,
+    struck: KilledSteps,
 }
 
 impl Tally {
-    /// Runs them on all cores. Whether all passed.
+    /// Runs the seeds on all cores, and returns whether all passed.
     fn run(seeds: impl Iterator<Item = u64> + Send, options: &Options) -> bool {
         let started = Instant::now();
         let seeds = Mutex::new(seeds);
@@ -182,14 +182,14 @@ impl Tally {
             None => self.passed += 1,
             Some(failure) => {
                 self.failed += 1;
-                print!("{}", tell_failure(seed, &failure, options));
+                print!("{}", format_failure(seed, &failure, options));
             }
         }
         stdout().flush().expect("somebody reads");
     }
 }
 
-/// A world stays on its thread, so that each core has its own.
+/// Runs `work` on one thread per core. A simulation never leaves its thread.
 fn on_all_cores<T: Send>(work: impl Fn() -> T + Sync) -> Vec<T> {
     let count = thread::available_parallelism().map_or(1, NonZero::get);
     thread::scope(|scope| {
@@ -199,17 +199,17 @@ fn on_all_cores<T: Send>(work: impl Fn() -> T + Sync) -> Vec<T> {
     })
 }
 
-/// The seed, what it found, and the end of its trace with as few clients as find it.
-fn tell_failure(seed: u64, failure: &str, options: &Options) -> String {
-    let mut told = format!("seed {seed} FAILED\n");
+/// Formats a failure: the seed, the violation, and the end of the trace with the fewest clients that reproduce it.
+fn format_failure(seed: u64, failure: &str, options: &Options) -> String {
+    let mut text = format!("seed {seed} FAILED\n");
     let mut tell = |line: fmt::Arguments<'_>| {
-        writeln!(told, "{line}").expect("a string takes everything");
+        writeln!(text, "{line}").expect("a string takes everything");
     };
     for line in failure.lines().take(40) {
         tell(format_args!("    {line}"));
     }
     if options.trace {
-        return told;
+        return text;
     }
     let planted = options.planted.map(|fault| fault.0);
     let mut clients = Clients::ALL;
@@ -243,10 +243,10 @@ fn tell_failure(seed: u64, failure: &str, options: &Options) -> String {
             &line[..end.map_or(line.len(), |(at, _)| at)]
         ));
     }
-    told
+    text
 }
 
-/// Its first words, up to what differs from run to run.
+/// Returns the failure message up to its first digit, which is the part that stays the same between runs.
 fn kind_of(failure: &str) -> &str {
     failure
         .split(|it: char| it.is_ascii_digit())
@@ -277,7 +277,7 @@ fn find(planted: Planted, seeds: impl Iterator<Item = u64>) -> bool {
     false
 }
 
-/// Does `work` for each on all cores. Whether it succeeds for all.
+/// Runs `work` for each item, on all cores. Returns whether it succeeded for all items.
 fn for_all<T: Copy + Send + Sync>(items: &[T], work: impl Fn(T) -> bool + Sync) -> bool {
     let next = AtomicUsize::new(0);
     let verdicts = on_all_cores(|| {
@@ -297,7 +297,7 @@ fn pass_again(seeds: &[(u64, &str)], options: &Options) -> bool {
             None => println!("seed {seed} ({what}): passed"),
             Some(failure) => {
                 println!("seed {seed} ({what}): FAILED");
-                print!("{}", tell_failure(seed, &failure, options));
+                print!("{}", format_failure(seed, &failure, options));
                 return false;
             }
         }
@@ -328,7 +328,7 @@ fn run_pinned(options: &Options) -> bool {
     };
     let once_failed = pass_again(pinned::ONCE_FAILED, &of(Kind::Single))
         & pass_again(pinned::ONCE_FAILED_IN_CLUSTER, &of(Kind::Cluster))
-        & pass_again(pinned::ONCE_FAILED_WITH_COPIES, &of(Kind::Copies))
+        & pass_again(pinned::ONCE_FAILED_WITH_REPLICATION, &of(Kind::Copies))
         & pass_again(pinned::ONCE_FAILED_WITH_DISKS, &of(Kind::Disks))
         & pass_again(pinned::ONCE_FAILED_WITH_TIERING, &of(Kind::Tiered))
         & pass_again(

@@ -1,4 +1,4 @@
-//! One seed: a broker, its clients, what happens to it, and what is found.
+//! One seed of the single-broker simulation: the broker, its clients, the faults and the checks.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::counts::Counts;
 use crate::disk_set::DiskSet;
 use crate::ledger::Ending;
 use crate::load::Load;
-use crate::struck::{self, Struck};
+use crate::struck::{self, KilledSteps};
 use crate::{disk_moves, faults, inspection, log_lines};
 
 mod disturbances;
@@ -21,18 +21,18 @@ mod several_disks;
 
 const DISK_BYTES: u64 = 96 << 20;
 const SLOW_SYNC_MAX: Duration = Duration::from_secs(10);
-const MEMORY_LOOKED_AT_EACH: Duration = Duration::from_millis(50);
+const MEMORY_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// What a task may do (reads, writes, opens, sends, spawns, sleeps) before others on its core have their turn.
-const TURN_STEPS_MAX: u64 = 100;
+/// The most operations (reads, writes, opens, sends, spawns, sleeps) that a task may perform without yielding.
+const OPERATIONS_WITHOUT_YIELD_MAX: u64 = 100;
 
-/// What a seed came to.
+/// The result of one seed.
 pub struct Report {
     pub failure: Option<String>,
     pub digest: u64,
     pub trace: Vec<String>,
     pub counts: Counts,
-    pub struck: Struck,
+    pub struck: KilledSteps,
 }
 
 struct Scenario {
@@ -46,20 +46,20 @@ struct Scenario {
     disks: Option<DiskSet>,
     load: Load,
     counts: Counts,
-    struck: Struck,
+    struck: KilledSteps,
     settings: Vec<(String, String)>,
     ending: Option<Ending>,
-    /// The disk has failed in this life: nothing is promised but that what was confirmed is there after the next start.
+    /// The disk has failed in this incarnation. The only guarantee left is that acknowledged records are present after the next start.
     is_disk_broken: bool,
     is_disk_full: bool,
-    /// Syncs may have stalled, or waited for descriptors, in this life.
+    /// Syncs may have stalled, or waited for descriptors, in this incarnation.
     is_disk_slow: bool,
-    /// Since when nothing may have been synced any more: a directory that has failed is left alone.
+    /// The time since which the broker may have synced nothing. The broker stops writing to a failed log directory.
     unsynced_since: Option<Duration>,
     present: Clients,
 }
 
-/// How a life ends.
+/// How an incarnation of the broker ends.
 #[derive(Clone, Copy, Debug)]
 enum End {
     Kill,
@@ -78,7 +78,7 @@ pub fn run(
 ) -> Report {
     let world = World::new(seed, keeps_trace);
     world.plant(planted);
-    world.limit_turn_steps(TURN_STEPS_MAX);
+    world.limit_turn_steps(OPERATIONS_WITHOUT_YIELD_MAX);
     let mut rng = world.fork_rng();
     let truncation_interval = Duration::from_millis(rng.random_range(200..5_000));
     world.set_truncation_interval(rng.random_bool(0.6).then_some(truncation_interval));
@@ -104,7 +104,7 @@ pub fn run(
         broker,
         load,
         counts: Counts::default(),
-        struck: Struck::default(),
+        struck: KilledSteps::default(),
         settings,
         ending: None,
         is_disk_broken: false,
@@ -133,7 +133,7 @@ pub fn run(
         (!violations.is_empty()).then(|| violations.join("\n"))
     });
     load.with(|it| {
-        counts.confirmed = it.confirmed_count;
+        counts.acked = it.acked_count;
         counts.idempotent = it.idempotent_count;
         counts.commits = it.commit_count;
         counts.read = it.read_count;
@@ -167,8 +167,8 @@ impl Scenario {
                     .spawn_on(self.clients, "disk moves", || disk_moves::run(load)),
             );
         }
-        let lives = self.rng.random_range(2..6);
-        for _ in 0..lives {
+        let starts = self.rng.random_range(2..6);
+        for _ in 0..starts {
             if self.has_failed() || !self.start_and_inspect() {
                 return;
             }
@@ -176,7 +176,7 @@ impl Scenario {
             if self.has_failed() {
                 return;
             }
-            self.end_life();
+            self.end_incarnation();
             if self.disks.is_some()
                 && !self.has_failed()
                 && !self.is_disk_full
@@ -185,7 +185,7 @@ impl Scenario {
                 self.start_without_one_disk();
             }
         }
-        // At the end nothing strikes any more.
+        // The last incarnation runs without faults.
         if self.has_failed() || !self.start_and_inspect() {
             return;
         }
@@ -221,15 +221,15 @@ impl Scenario {
         self.world.failure().is_some() || self.load.with(|it| !it.violations().is_empty())
     }
 
-    /// False where there is no more to see.
+    /// Starts the broker, again if a fault hits the start, and inspects it. Returns false if the seed has failed.
     fn start_and_inspect(&mut self) -> bool {
         for _ in 0..20 {
-            self.note_struck();
-            if self.counts.lives == 0 && self.rng.random_bool(0.3) {
+            self.note_killed_step();
+            if self.counts.starts == 0 && self.rng.random_bool(0.3) {
                 self.world.kill_in(self.node, "Create of", 0);
             } else if self.rng.random_bool(0.25) {
-                // The first start makes the data directory, and is short.
-                let lengths = if self.counts.lives == 0 {
+                // The first start only creates the data directory, so it has fewer operations.
+                let lengths = if self.counts.starts == 0 {
                     [20, 60]
                 } else {
                     [150, 600]
@@ -243,7 +243,7 @@ impl Scenario {
                 disks.rearrange(&self.world, &mut self.rng);
             }
             let setup = self.draw_setup();
-            self.counts.lives += 1;
+            self.counts.starts += 1;
             self.counts.truncations += self.broker.truncation_count();
             let is_disturbed = self.rng.random_bool(0.15);
             if is_disturbed {
@@ -271,7 +271,7 @@ impl Scenario {
                     continue;
                 }
                 Started::Serves if skips_partitions && self.rng.random_bool(0.5) => {
-                    // The next start finds entries that were held, or partly released.
+                    // The next start finds journal entries that were kept for unopened partitions, or partly released.
                     self.world
                         .run_for(Duration::from_millis(self.rng.random_range(0..3) * 600));
                     if self.world.is_alive(self.node) {
@@ -285,7 +285,7 @@ impl Scenario {
                 Started::Refused(why)
                     if (is_disturbed || skips_partitions) && why.contains('/') =>
                 {
-                    // It names a file; the next start must find everything.
+                    // The error names the file that the fault hit. The next start must still find all data.
                     self.counts.refused_starts += 1;
                     self.lose_power_or_not(0.3);
                     continue;
@@ -300,7 +300,7 @@ impl Scenario {
                     return false;
                 }
             }
-            let (load, looked_at) = (self.load.clone(), self.load.clone());
+            let (load, inspected) = (self.load.clone(), self.load.clone());
             let ending = self.ending;
             let inspection = self.world.spawn_on(self.clients, "inspection", move || {
                 inspection::inspect(load, ending)
@@ -309,7 +309,7 @@ impl Scenario {
             let outcome = world.run_until(Duration::from_secs(300), || {
                 inspection.is_finished()
                     || !world.is_alive(node)
-                    || looked_at.with(|it| !it.violations().is_empty())
+                    || inspected.with(|it| !it.violations().is_empty())
             });
             match outcome {
                 Outcome::Failed => return false,
@@ -324,7 +324,7 @@ impl Scenario {
             }
             self.world.spare(self.node);
             if !self.world.is_alive(self.node) {
-                // What it found counts; what it did not come to is found by the next one, which must allow for both endings.
+                // The checks so far count. The next inspection covers the rest, and must allow for both crashes.
                 self.counts.kills_in_start += 1;
                 self.world.run_for(Duration::from_millis(100));
                 self.lose_power_or_not(0.5);
@@ -357,13 +357,13 @@ impl Scenario {
         Setup::draw(&settings, 3, &mut self.rng)
     }
 
-    fn note_struck(&mut self) {
+    fn note_killed_step(&mut self) {
         if let Some(killed_in) = self.world.take_killed_in(self.node) {
             self.struck.note(self.seed, &killed_in);
         }
     }
 
-    /// Clients work, and things happen to the broker.
+    /// Runs the clients and injects faults for one incarnation.
     fn live(&mut self) {
         (self.is_disk_broken, self.is_disk_slow) = (false, false);
         self.load.set_slow(false);
@@ -415,7 +415,7 @@ impl Scenario {
         }
     }
 
-    fn end_life(&mut self) {
+    fn end_incarnation(&mut self) {
         let end = match self.rng.random_range(0..10) {
             0..2 => End::Kill,
             2..5 => End::KillAtOperation,
@@ -456,7 +456,7 @@ impl Scenario {
                 self.end_stalls();
                 is_clean = self.broker.stop(&self.world);
                 if is_clean {
-                    // No allowance: after a clean stop the power takes nothing.
+                    // The ledger does not record this power loss: after a clean shutdown, it must lose nothing.
                     self.world
                         .lose_power(self.node, PowerLoss::random(&mut self.rng));
                 }
@@ -478,10 +478,10 @@ impl Scenario {
             self.counts.caching_kills += u64::from(self.load.with(|ledger| ledger.is_caching()));
             self.ended(Ending::Killed { at });
         }
-        // Answers that had left it still arrive.
+        // Responses that the broker had already sent still arrive.
         self.run_for(Duration::from_secs(1));
         if !is_clean {
-            // Only now: the kill may have taken a record whose ack has just arrived.
+            // Count the kill only after that wait: it may have dropped a record whose ack has just arrived.
             self.load.note_kill();
         }
         match end {
@@ -495,7 +495,7 @@ impl Scenario {
         }
     }
 
-    /// From now on nothing is synced any more. Returns since when that may be so.
+    /// Notes that the broker may sync nothing more. Returns the time since which writes may be unsynced.
     fn note_unsynced(&mut self) -> Duration {
         let late = SLOW_SYNC_MAX * u32::from(self.is_disk_slow);
         *self
@@ -515,7 +515,7 @@ impl Scenario {
         self.ended(Ending::PowerLost { at });
     }
 
-    /// Of endings that nothing was looked at between, the first power loss counts, or else the first kill.
+    /// Records how the process ended. If it ends several times between two inspections, the first power loss counts, or else the first kill.
     fn ended(&mut self, how: Ending) {
         self.ending = match (self.ending, how) {
             (Some(Ending::Killed { .. }), Ending::PowerLost { .. })
@@ -524,12 +524,12 @@ impl Scenario {
         };
     }
 
-    /// In short steps, and after each the memory is looked at.
+    /// Runs the simulation in short steps, and checks the memory and the traffic counters after each step.
     fn run_for(&mut self, time: Duration) {
         let until = self.world.now() + time;
         while self.world.now() < until && self.world.failure().is_none() {
             let left = until - self.world.now();
-            self.world.run_for(left.min(MEMORY_LOOKED_AT_EACH));
+            self.world.run_for(left.min(MEMORY_CHECK_INTERVAL));
             if self.world.is_alive(self.node)
                 && let Some(excess) = self.broker.check_memory(self.world.now())
             {

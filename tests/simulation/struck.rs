@@ -1,4 +1,4 @@
-//! In which steps kills struck: each step changes more than one file, or files and what others know of them.
+//! Counts the broker steps that kills have hit. Each step changes several files, or a file and the state that refers to it.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -6,7 +6,7 @@ use std::fmt;
 use rand::RngExt;
 use rand::rngs::StdRng;
 
-/// A step of the broker, told by the operation and the file in which the process died.
+/// A step of the broker, identified by the operation and the file at which the process was killed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Step {
     Append,
@@ -42,7 +42,7 @@ pub enum Step {
     Other,
 }
 
-/// The first one whose word is in the line is the step. `next-segment.tmp` stands before the segment whose name it gets.
+/// The first entry that occurs in the operation's description gives the step. So `next-segment.tmp` comes before the segment that it is renamed to.
 const WORDS: [(&str, Step); 36] = [
     ("move.count", Step::MoveCount),
     ("-future to", Step::MoveRename),
@@ -82,7 +82,7 @@ const WORDS: [(&str, Step); 36] = [
     ("Sync of", Step::DirectorySync),
 ];
 
-/// A word of an operation that changes more than a log's end, for a kill in it.
+/// Returns a random pattern that aims a kill at an operation that does more than append to a log.
 pub fn some_word(rng: &mut StdRng) -> &'static str {
     const RARE: [&str; 12] = [
         ".ring",
@@ -114,15 +114,15 @@ impl Step {
     }
 }
 
-/// So many seeds are named for each step.
+/// The number of example seeds listed for each step.
 const SEEDS_NAMED: usize = 3;
 
-/// How often each step was struck, and the first seeds that did.
+/// How many kills hit each step, and the first seeds in which they did.
 #[derive(Clone, Debug, Default)]
-pub struct Struck(BTreeMap<Step, (u64, Vec<u64>)>);
+pub struct KilledSteps(BTreeMap<Step, (u64, Vec<u64>)>);
 
-impl Struck {
-    /// `killed_in` is what the world says: `Rename of /data/a to /data/b`.
+impl KilledSteps {
+    /// `killed_in` is the simulation's description of the operation, such as `Rename of /data/a to /data/b`.
     pub fn note(&mut self, seed: u64, killed_in: &str) {
         self.add_to(Step::of(killed_in), 1, &[seed]);
     }
@@ -143,7 +143,7 @@ impl Struck {
     }
 }
 
-impl fmt::Display for Struck {
+impl fmt::Display for KilledSteps {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (at, (step, (count, seeds))) in self.0.iter().enumerate() {
             let comma = if at == 0 { "" } else { ", " };

@@ -25,9 +25,9 @@ impl TrafficWatch {
     pub fn check(&mut self, now: Duration, metrics: &MetricsRegistry) -> Option<String> {
         if now >= self.next_at {
             self.next_at = now + SAMPLE_INTERVAL;
-            for figures in metrics.shards() {
-                let (shard, arrived) = (figures.shard(), self.arrived.clone());
-                figures.request_sample(move |sample| arrived.lock().unwrap().push((shard, sample)));
+            for shard_metrics in metrics.shards() {
+                let (shard, arrived) = (shard_metrics.shard(), self.arrived.clone());
+                shard_metrics.request_sample(move |sample| arrived.lock().unwrap().push((shard, sample)));
             }
         }
         let arrived = std::mem::take(&mut *self.arrived.lock().unwrap());

@@ -1,4 +1,4 @@
-//! A client's connection: real request bytes, one answer for each.
+//! A client connection that sends real request bytes and expects one response per request.
 
 use std::fmt;
 use std::io::IoSlice;
@@ -12,10 +12,10 @@ use corelog_io::simulation::tell;
 use kafka_protocol::messages::{ApiKey, RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes};
 
-/// Longer than any answer may take: a connection without one by then is a failure of its own.
+/// Longer than any response may take. A connection that stays open without a response for this long is a violation.
 pub const ANSWER_WITHIN: Duration = Duration::from_secs(40);
 
-/// What changes something, and what it was answered.
+/// Adds a request that changes state, and its response, to the trace.
 fn trace(key: i16, request: &impl fmt::Debug, outcome: &impl fmt::Debug) {
     // CreateTopics, DeleteTopics, DeleteRecords, CreatePartitions, IncrementalAlterConfigs, OffsetCommit, OffsetFetch, AlterReplicaLogDirs.
     if matches!(key, 19 | 20 | 21 | 37 | 44 | 8 | 9 | 34) {
@@ -30,16 +30,16 @@ fn trace(key: i16, request: &impl fmt::Debug, outcome: &impl fmt::Debug) {
     }
 }
 
-/// Nobody knows what became of the request.
+/// A request got no response, so its outcome is unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lost {
-    /// The connection ended, or there was none.
+    /// The connection was closed, or could not be opened.
     Closed,
-    /// Neither an answer nor an end.
+    /// The connection stayed open, but no response arrived.
     Silent,
 }
 
-/// A client, connected when it first needs to be.
+/// A client that connects on its first request.
 pub struct Client {
     address: SocketAddr,
     halves: Option<(Reader, Writer)>,
@@ -57,7 +57,7 @@ impl Client {
         }
     }
 
-    /// Asks and waits for the answer. After an error the next call connects anew.
+    /// Sends a request and waits for the response. After an error, the next call reconnects.
     pub async fn ask<R: Request<Response: fmt::Debug> + fmt::Debug>(
         &mut self,
         version: i16,
@@ -67,7 +67,7 @@ impl Client {
         outcomes.pop().expect("one for each")
     }
 
-    /// Asks all of it before it waits for the first answer. They come in the order of the questions.
+    /// Pipelines all requests, and then reads their responses, which arrive in request order.
     pub async fn ask_each<R: Request<Response: fmt::Debug> + fmt::Debug>(
         &mut self,
         version: i16,
@@ -99,7 +99,7 @@ impl Client {
         outcomes
     }
 
-    /// Sends, and waits for no answer.
+    /// Sends a request without waiting for a response.
     pub async fn tell<R: Request>(&mut self, version: i16, request: &R) -> Result<(), Lost> {
         let sent = timeout(ANSWER_WITHIN, self.send(version, request)).await;
         let sent = sent.unwrap_or(Err(Lost::Silent));

@@ -1,5 +1,5 @@
-//! What fuzzing asserts, one function for each parser of bytes that others wrote. `fuzz/` drives them by coverage,
-//! `tests/fuzz_seeded.rs` by mutating good input.
+//! The fuzzing checks, one function for each parser of untrusted bytes. `fuzz/` drives them with coverage guidance, and `tests/fuzz_seeded.rs` with
+//! mutations of valid input.
 
 use bytes::Bytes;
 use corelog_base::model::{
@@ -27,7 +27,7 @@ use super::request_bytes;
 
 const FRAME_BYTES_MAX: usize = 1 << 20;
 
-/// A frame is judged the same however its bytes arrive.
+/// Framing gives the same result however the bytes are split across reads.
 pub fn frame(received: &[u8]) {
     let all = frame::next(received, FRAME_BYTES_MAX);
     for cut in 0..received.len().min(64) {
@@ -50,8 +50,8 @@ pub fn frame(received: &[u8]) {
     }
 }
 
-/// What passes the walk is read by the codec without a panic. Strings that are not UTF-8, and tags in versions
-/// before their own, are the codec's to refuse.
+/// The codec must not panic on a request that passes the shape check. It may still reject strings that are not UTF-8, and tags that are newer than
+/// the request's version.
 pub fn request(frame: &[u8]) {
     let frame = Bytes::copy_from_slice(frame);
     if let Ok(request) = Request::decode(&frame) {
@@ -63,15 +63,15 @@ pub fn request(frame: &[u8]) {
     }
 }
 
-/// A produced batch gets an answer under any rules; what passes fits its stamped header, and can be walked. The first byte chooses whether
-/// length and CRC are made right before, so that the checks behind them are reached.
+/// Validation must not panic under any rules. A batch that passes must match its stamped header and be readable. The first byte chooses whether the
+/// length and the CRC are fixed first, so that the later checks run.
 pub fn record_batch(input: &[u8]) {
     let Some((choice, batch)) = input.split_first() else {
         return;
     };
     let mut batch = batch.to_vec();
     if choice & 32 != 0 && batch.len() >= 61 {
-        // So the walk over what was inflated is reached, whatever the records are.
+        // Compress the mutated records, so that validation of the decompressed records runs on any input.
         let codec = Codec::ALL[1 + usize::from(choice >> 6)];
         let records = codec
             .compress(&batch.split_off(61))
@@ -118,7 +118,7 @@ pub fn record_batch(input: &[u8]) {
     let _ = first_of_max_timestamp(&batch, InflateBounds::WIDEST);
 }
 
-/// How many records there are, if all can be read.
+/// Returns the number of records, or `None` if one of them is unreadable.
 fn read_all(batch: &[u8]) -> Option<i32> {
     let mut reader = RecordReader::new(batch, InflateBounds::WIDEST).ok()?;
     let mut read_count = 0;
@@ -129,7 +129,7 @@ fn read_all(batch: &[u8]) -> Option<i32> {
     Some(read_count)
 }
 
-/// An index file decodes to what encodes to the same file, or not at all; look-ups in it are total.
+/// An index file either fails to decode, or encodes back to the same bytes. Lookups in it never panic.
 pub fn offset_index(file: &[u8]) {
     let base_offset = Offset(1_000);
     let end = SegmentEnd {
@@ -154,8 +154,8 @@ pub fn offset_index(file: &[u8]) {
     }
 }
 
-/// A partition whose files hold anything recovers to whole batches in order, a prefix of what was there; and a second recovery finds the
-/// same. The first byte chooses how much of the input is the index and not the segment.
+/// Recovery of arbitrary files must give whole batches in order, which are a prefix of the input. A second recovery must give the same result. The
+/// first byte chooses how the input is split between the index and the segment.
 pub fn segment_recovery(input: &[u8]) {
     let Some((choice, files)) = input.split_first() else {
         return;
@@ -196,7 +196,7 @@ pub fn segment_recovery(input: &[u8]) {
     assert_eq!(second.cuts, []);
 }
 
-/// Reads a segment that must be whole; gives the offset behind it.
+/// Reads a segment that must be intact, and returns the offset after its last batch.
 fn end_of_batches(mut segment: &[u8]) -> Offset {
     let mut end = Offset(0);
     while !segment.is_empty() {
@@ -210,7 +210,7 @@ fn end_of_batches(mut segment: &[u8]) -> Offset {
     end
 }
 
-/// The broker's own small files decode or are told damaged. The first byte chooses whether length and CRC are made right before.
+/// The broker's state files either decode or are reported as damaged. The first byte chooses whether the length and the CRC are fixed first.
 pub fn state_file(input: &[u8]) {
     let Some((choice, file)) = input.split_first() else {
         return;

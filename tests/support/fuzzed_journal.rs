@@ -1,5 +1,5 @@
-//! What fuzzing asserts of the journal's manifest, ring header and blocks. The input has no checksums: they are added here, so that every
-//! input reaches the parsers.
+//! The fuzzing checks for the journal's manifest, ring header and blocks. This module adds valid checksums to the input, so that every input reaches
+//! the parsers.
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -7,7 +7,7 @@ use corelog_base::model::{ScramMechanism, TimestampMs};
 use corelog_io::tls::CertificateFacts;
 use corelog_sasl::{Authenticator, Mechanism, ServerLogin, Step, jaas};
 
-/// Has one user, whose password is longer than a PLAIN message may be, and one public key.
+/// An authenticator with one public key and one user, whose password is too long for a PLAIN message.
 static AUTHENTICATOR: LazyLock<Authenticator> = LazyLock::new(|| {
     let keys = tempfile::NamedTempFile::new().unwrap();
     let key = r#"{"kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}"#;
@@ -25,7 +25,7 @@ static AUTHENTICATOR: LazyLock<Authenticator> = LazyLock::new(|| {
     Authenticator::for_listener(&config, "fuzz").unwrap()
 });
 
-/// Each line is one message. No input logs in.
+/// Each line of the input is one SASL message. No input may authenticate.
 pub fn sasl_message(bytes: &[u8]) {
     let lookup = |_: &str, _: ScramMechanism| None;
     for mechanism in Mechanism::ALL {
@@ -42,7 +42,7 @@ pub fn sasl_message(bytes: &[u8]) {
     drop((jaas::parse_config(&text), jaas::parse_section(&text, "S")));
 }
 
-/// A NUL in a subject is escaped, so that it cannot cut a principal short.
+/// A NUL in a subject must be escaped, so that it cannot truncate a principal.
 pub fn certificate(bytes: &[u8]) {
     if let Ok(facts) = CertificateFacts::of(bytes) {
         assert!(!facts.subject.contains('\0'), "{:?}", facts.subject);

@@ -1,4 +1,4 @@
-//! What fuzzing asserts of the peer port: whatever a node of the cluster sends, the controller does not panic.
+//! The fuzzing checks for the peer port: no message from another node may make the controller panic.
 
 use std::collections::VecDeque;
 
@@ -14,10 +14,10 @@ use corelog_peer::transaction_message::{
 };
 use corelog_peer::{Hello, Identity, PeerEvent, PeerMessage, Sender, Verdict};
 
-/// Of the node that is sent the messages.
+/// The directory id of the node that receives the messages.
 pub const DIRECTORY: DirectoryId = DirectoryId(1);
 
-/// The bytes as a frame, as a hello, as transaction requests and responses, and as messages that a leader is sent one after the other.
+/// Parses the bytes as a frame, as a hello, as transaction requests and responses, and as a sequence of messages to the active controller.
 pub fn peer_frame(bytes: &[u8]) {
     let kinds = [FrameKind::Hello, FrameKind::Piece, FrameKind::Message];
     if let Some((head, body)) = bytes.split_first_chunk()
@@ -34,7 +34,7 @@ pub fn peer_frame(bytes: &[u8]) {
         let _either = hello.judge(&hello.from, [10, 0, 0, 1].into());
     }
     if let Ok(messages) = archive::decode(bytes) {
-        tell_a_leader(messages);
+        send_to_leader(messages);
     }
     let _either = archive::decode::<Responses>(bytes);
     if let Ok(requests) = Requests::decode(bytes) {
@@ -42,7 +42,7 @@ pub fn peer_frame(bytes: &[u8]) {
     }
 }
 
-/// Whatever a shard accepts can be sent and answered in frames.
+/// Every request that a shard accepts, and its response, must fit into frames.
 fn transaction_requests(mut requests: Requests) {
     let mut responses = VecDeque::new();
     for (number, request) in &requests.items {
@@ -64,8 +64,8 @@ fn transaction_requests(mut requests: Requests) {
     }
 }
 
-/// `None` where the node ends with an error, which a member of its cluster can bring about.
-fn tell_a_leader(messages: Vec<PeerMessage>) -> Option<()> {
+/// Returns `None` if the controller exits with an error, which a member of its cluster is allowed to cause.
+fn send_to_leader(messages: Vec<PeerMessage>) -> Option<()> {
     let (mut saved, mut now) = (Save::of_new_directory(NodeId(1)), Monotonic::ZERO);
     saved.state.directory = DIRECTORY;
     let mut controller = Controller::new(
@@ -94,7 +94,7 @@ fn tell_a_leader(messages: Vec<PeerMessage>) -> Option<()> {
             now,
         )
         .unwrap();
-    // Two at a time, so that one meets what the other has left unsaved.
+    // Deliver two messages at a time, so that the second arrives while the first one's changes are still unsaved.
     for some in messages.chunks(2) {
         for message in some {
             let mut message = message.clone();

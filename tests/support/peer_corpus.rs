@@ -1,4 +1,4 @@
-//! Frames, hellos and rows of messages for the peer port. Their numbers are small, so that they meet those of a young log.
+//! Frames, hellos and message sequences for the peer port. Their numbers are small, so that they match the state of a new metadata log.
 
 use corelog_base::config::HostPort;
 use corelog_base::model::{

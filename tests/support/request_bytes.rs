@@ -1,4 +1,4 @@
-//! Random valid request bodies, written by the table of shapes, and the codec's opinion of them.
+//! Generates random valid request bodies from the shape table, and round-trips them through the codec.
 
 use bytes::{Bytes, BytesMut};
 use corelog_base::protocol::field::{Field, Kind};
@@ -10,7 +10,7 @@ use kafka_protocol::protocol::{Decodable, Encodable};
 use rand::rngs::StdRng;
 use rand::{Rng, RngExt};
 
-/// Every served API with every version of it.
+/// Returns every version of every supported API.
 pub fn served_requests() -> impl Iterator<Item = (&'static RequestShape, i16)> {
     SERVED.iter().flat_map(|api| {
         let shape = shape_of(api.key).expect("every served API has a shape");
@@ -18,7 +18,7 @@ pub fn served_requests() -> impl Iterator<Item = (&'static RequestShape, i16)> {
     })
 }
 
-/// A body that the codec would write the same way: tags ascending and none with its default value.
+/// Returns a body in the codec's canonical encoding: tags ascend, and no tagged field has its default value.
 pub fn random_body(shape: &RequestShape, version: i16, rng: &mut StdRng) -> Vec<u8> {
     let mut body = Body {
         version,
@@ -123,7 +123,7 @@ impl Body {
     }
 }
 
-/// Lets the codec decode a body. Gives what it encodes from that, and how many bytes it did not read.
+/// Decodes a body with the codec and encodes it again. Returns the new bytes and the number of bytes that the decoder left unread.
 pub fn recode(key: ApiKey, version: i16, body: &[u8]) -> Result<(Bytes, usize), String> {
     match (key, version) {
         (ApiKey::ShareFetch, 2) => return recode_share_request(key, body, (24, 2)),

@@ -1,4 +1,4 @@
-//! Compaction of one partition against a model in memory: what readers find, what recovery makes of every state that a crash leaves.
+//! Checks the compaction of one partition against an in-memory model: the records that readers get, and recovery after a crash at any step.
 //!
 //! `CORELOG_TEST_SEED` runs one seed.
 
@@ -48,7 +48,7 @@ fn rules(map_bytes: usize, now: i64) -> CleanRules {
     }
 }
 
-/// Cleans a stopped partition from its start.
+/// Compacts a stopped partition from its start, and returns the number of passes.
 fn clean_now(partition: &Partition, rules: CleanRules) -> usize {
     let last = partition.producers().last_offsets();
     block_on(clean(
@@ -119,7 +119,7 @@ fn the_latest_setting_of_each_user_stays_at_its_offset() {
 }
 
 #[test]
-fn a_tombstone_deletes_its_key_and_goes_when_its_retention_is_over() {
+fn a_tombstone_deletes_its_key_and_is_removed_after_its_retention() {
     let mut partition = settings();
     single(&mut partition, "cy", None);
     partition.roll();
@@ -152,12 +152,12 @@ fn the_active_segment_is_left_alone_and_replaces_nothing() {
 }
 
 #[test]
-fn reads_at_removed_offsets_go_on_at_the_next_record_that_stays() {
+fn reads_at_removed_offsets_continue_at_the_next_retained_record() {
     let mut partition = Partition::new();
     for n in 0..10 {
         single(&mut partition, "hot", Some(&n.to_string()));
         single(&mut partition, &format!("cold {n}"), Some("once"));
-        // Whole segments hold nothing that stays but their end.
+        // Fill whole segments with records that compaction removes.
         for _ in 0..40 {
             single(&mut partition, "hot", Some(&"x".repeat(400)));
         }
@@ -182,14 +182,14 @@ fn reads_at_removed_offsets_go_on_at_the_next_record_that_stays() {
     });
 }
 
-/// What was appended, and what is to be left of it.
+/// The records that the log should hold: all appended records, minus those that compaction removes.
 #[derive(Default)]
 struct Model {
     rows: Vec<Row>,
 }
 
 impl Model {
-    /// What a cleaning of everything below `until` leaves, before any tombstone may go.
+    /// Compacts the model below `until`. Tombstones are kept.
     fn clean(&mut self, until: Offset) {
         let mut latest = BTreeMap::new();
         for row in self.rows.iter().filter(|row| row.offset < until.0) {
@@ -243,7 +243,7 @@ impl Load {
 }
 
 #[test]
-fn what_is_left_is_what_the_model_keeps() {
+fn the_compacted_log_matches_the_model() {
     for_each_seed(|random| {
         let mut partition = Partition::new();
         let mut model = Model::default();
@@ -263,14 +263,14 @@ fn what_is_left_is_what_the_model_keeps() {
                 partition.roll();
             }
             partition.stop();
-            // Some maps hold few keys, so that it takes several passes.
+            // Some offset maps hold only a few keys, so that compaction needs several passes.
             let slots = random.random_range(20..200);
             let map_bytes = if random.random_bool(0.5) {
                 slots * SLOT_BYTES
             } else {
                 LARGE_MAP
             };
-            // Tombstones stay here: which of them may go is a batch's matter, and has tests of its own.
+            // Keep all tombstones. Their removal is decided per batch, and has its own tests.
             let passes = clean_now(&partition, rules(map_bytes, 0));
             let until = partition.active_base();
             model.clean(until);
@@ -283,7 +283,7 @@ fn what_is_left_is_what_the_model_keeps() {
     });
 }
 
-/// Everything that may be asked of the log.
+/// Compares the results of all kinds of reads and lookups with the model.
 fn check_against(partition: &Partition, model: &Model, random: &mut StdRng) {
     assert_eq!(read_all(partition), model.rows);
     block_on(async {
@@ -320,7 +320,7 @@ fn check_against(partition: &Partition, model: &Model, random: &mut StdRng) {
         .map(|problem| format!("{problem:?}"))
         .collect();
     assert_eq!(problems, Vec::<String>::new());
-    // A start that can trust no state file reads the gaps as gaps, and finds every producer's last sequence.
+    // Recovery without state files must accept the compaction gaps, and find every producer's last sequence.
     let copy = copy_of(partition.dir());
     for name in [CHECKPOINT_FILE, LEADER_EPOCHS_FILE] {
         std::fs::remove_file(copy.path().join(name)).unwrap();
@@ -388,7 +388,7 @@ fn a_crash_at_any_step_leaves_the_old_segments_or_the_cleaned_one() {
                     if is_decided { new.clone() } else { old.clone() },
                     "after {taken} steps"
                 );
-                // A crash of the recovery itself changes nothing: what it did, it would do again.
+                // Recovery is idempotent, so a crash during recovery changes nothing.
                 assert_eq!(read(crashed.path()), found);
                 states += 1;
             }
@@ -403,7 +403,7 @@ fn a_crash_at_any_step_leaves_the_old_segments_or_the_cleaned_one() {
     println!("{states} states of {} swaps", groups.len());
 }
 
-/// What a start after a crash finds: on a thread of its own, since an executor runs here already.
+/// Recovers and reads the log as a start after a crash does. It needs its own thread, because an executor already runs on this thread.
 fn block_on_elsewhere(dir: &std::path::Path) -> (Vec<Row>, Vec<String>) {
     let dir = dir.to_owned();
     std::thread::spawn(move || {
@@ -441,7 +441,7 @@ fn a_producer_is_known_by_its_last_sequence_though_its_records_are_gone() {
         (producers[0].producer_id, producers[0].last_sequence),
         (ProducerId(9), Sequence(71))
     );
-    // Once the producer is forgotten, so is its batch.
+    // Once the producer has expired, compaction removes its last batch too.
     block_on(clean(
         partition.dir(),
         Offset::ZERO,

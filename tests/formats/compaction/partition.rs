@@ -68,7 +68,7 @@ pub struct Partition {
     producers: ProducerState,
 }
 
-/// How a cleaning is to be run.
+/// The parameters of one compaction run.
 #[derive(Clone, Copy)]
 pub struct CleanRules {
     pub map_bytes: usize,
@@ -134,7 +134,7 @@ impl Partition {
             .unwrap();
     }
 
-    /// Writes the active segment and a checkpoint of all.
+    /// Writes the active segment and a checkpoint that covers the whole log.
     pub fn stop(&self) {
         let (base, bytes) = &self.active;
         fs::write(self.path(*base, SegmentFileKind::Log), bytes).unwrap();
@@ -222,10 +222,10 @@ fn sealed(dir: &Path) -> Vec<Rc<SealedSegment>> {
     sealed.collect()
 }
 
-/// Told of a group that was cleaned, by the segments in it: it has to put the cleaned one into their place.
+/// Called with the base offsets of a cleaned group of segments. The callback must swap in the cleaned segment.
 pub type OnSwap<'a> = &'a mut dyn FnMut(&Path, &[Offset]);
 
-/// Cleans the sealed segments of the partition in `dir` as its shard would, in as many passes as it needs; gives their number.
+/// Compacts the sealed segments in `dir` as a shard would, in as many passes as needed. Returns the number of passes.
 pub async fn clean(
     dir: &Path,
     from: Offset,
@@ -333,7 +333,7 @@ impl OpenLog {
         }
     }
 
-    /// What one fetch at `offset` gives, and the offset to go on at.
+    /// Returns the records of one fetch at `offset`, and the next fetch offset.
     pub async fn fetch(&self, offset: Offset, max_bytes: usize) -> (Vec<Row>, Offset) {
         let wanted = Wanted {
             offset,
@@ -365,7 +365,7 @@ impl OpenLog {
         (rows, next)
     }
 
-    /// Everything from `offset` on, as a consumer gets it: fetch after fetch.
+    /// Reads all records from `offset` on with repeated fetches, as a consumer does.
     pub async fn read_from(&self, offset: Offset, max_bytes: usize) -> Vec<Row> {
         let (mut rows, mut at) = (Vec::new(), offset);
         while at < self.log.end().offset {

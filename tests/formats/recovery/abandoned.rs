@@ -1,4 +1,4 @@
-//! An empty segment file within the log, which a roll left that came to nothing: whatever wrote the directory, no record is lost by it.
+//! A failed roll can leave an empty segment file in the middle of the log. Recovery must lose no record, whichever version wrote the directory.
 
 use std::fs;
 
@@ -15,19 +15,19 @@ use rand::seq::IndexedRandom;
 use crate::recovery::writer::{RULES, Writer, log_name, partition};
 use crate::recovery::{assert_fits, for_each_seed};
 
-/// Puts an empty segment file where a batch within a segment starts; gives its offset, and which segment that is in.
+/// Creates an empty segment file named after a batch in the middle of a segment. Returns that batch's offset and the index of its segment.
 fn abandon(writer: &Writer, random: &mut StdRng) -> Option<(Offset, usize)> {
     let within: Vec<_> = writer.batches.iter().filter(|it| it.position > 0).collect();
     let batch = within.choose(random)?;
     let base_offset = batch.header().base_offset;
-    // As fallocate left it, or as it was created.
+    // The file is either empty or preallocated with zeros.
     let size_bytes = *[0, 1, 4096, 100_000].choose(random).unwrap();
     let path = writer.dir().join(log_name(base_offset));
     fs::write(path, vec![0; size_bytes]).unwrap();
     Some((base_offset, batch.segment))
 }
 
-/// As a start of an older version left a segment's indexes: they end where the abandoned segment starts.
+/// Truncates a segment's indexes at the abandoned segment's base offset, as recovery in an older version did.
 fn shorten_indexes(writer: &Writer, (abandoned, segment): (Offset, usize)) {
     let base_offset = writer.segments[segment].base_offset;
     let mut short = corelog_storage::index::index_builder::IndexBuilder::new(
@@ -97,13 +97,13 @@ fn an_empty_segment_within_the_log_costs_no_record() {
                     assert!(is_snapshot || !writer.dir().join(name.to_string()).exists());
                 }
             }
-            writer.go_on(recovered);
+            writer.resume_from(recovered);
         }
     });
 }
 
 #[test]
-fn deleted_records_in_front_of_an_abandoned_segment_do_not_take_those_behind_with_them() {
+fn deleting_records_before_an_abandoned_segment_keeps_the_later_records() {
     for_each_seed(|random| {
         let mut writer = Writer::new(random);
         while writer.segments.len() < 3 {
@@ -145,9 +145,9 @@ fn an_empty_segment_at_the_logs_end_is_where_it_continues() {
     });
 }
 
-/// The roll was done while batches of the old segment were still on their way to the disk, and none of them was confirmed.
+/// The log rolled while batches of the old segment were still being written. None of those batches was acknowledged.
 #[test]
-fn an_empty_segment_behind_a_torn_end_is_no_loss() {
+fn an_empty_segment_after_a_torn_tail_is_not_data_loss() {
     for_each_seed(|random| {
         let mut writer = Writer::new(random);
         writer.append_some(random);
@@ -160,7 +160,7 @@ fn an_empty_segment_behind_a_torn_end_is_no_loss() {
             return;
         }
         let rolled = writer.log_end_offset();
-        writer.cut_to(kept);
+        writer.truncate_to(kept);
         writer.write_all();
         fs::write(writer.dir().join(log_name(rolled)), vec![0; 100_000]).unwrap();
         let recovered = recover(writer.dir(), partition(), &RULES).unwrap();

@@ -5,15 +5,15 @@ use rand::rngs::StdRng;
 
 use crate::recovery::writer::{Writer, log_name};
 
-/// What a crash leaves of the segment files: everything below the recovery point, and behind it what had reached the disk.
+/// The segment files after a crash: everything below the recovery point, and those later writes that reached the disk.
 #[derive(Debug)]
 pub struct Crash {
-    /// By segment; a segment whose file was not made yet is `None`.
+    /// One entry per segment. `None` if the segment's file had not been created yet.
     files: Vec<Option<Vec<u8>>>,
 }
 
 impl Crash {
-    pub fn behind(writer: &Writer, random: &mut StdRng) -> Self {
+    pub fn after_recovery_point(writer: &Writer, random: &mut StdRng) -> Self {
         let point = writer.recovery_point;
         let stale: Vec<u8> = writer.segments[0].bytes.clone();
         let files = writer.segments.iter().enumerate().map(|(index, segment)| {
@@ -59,7 +59,7 @@ impl Crash {
         }
     }
 
-    /// How many batches, from the first on, are on disk as they were written.
+    /// Returns the number of leading batches that are intact on disk.
     pub fn intact_batches(&self, writer: &Writer) -> usize {
         let is_intact = |batch: &&crate::recovery::writer::WrittenBatch| {
             let range = batch.position..batch.position + batch.bytes.len();
@@ -76,7 +76,7 @@ impl Crash {
     }
 }
 
-/// Damages what lies behind `safe`. `starts` are the batches' positions, `stale` is what a recycled file held before.
+/// Damages the bytes after position `safe`. `starts` are the batches' positions, and `stale` is the old content of a recycled file.
 fn damage(
     mut bytes: Vec<u8>,
     starts: &[usize],
@@ -85,7 +85,7 @@ fn damage(
     random: &mut StdRng,
 ) -> Vec<u8> {
     let written = bytes.len();
-    // The space behind is what the file had: nothing, zeros, or old batches.
+    // After the written bytes, the file has nothing, zeros or old batches.
     match random.random_range(0..3) {
         0 => {}
         1 => bytes.resize(written + random.random_range(1..20_000), 0),
@@ -114,7 +114,7 @@ fn damage(
                 bytes[at..end].copy_from_slice(&stale[at..end]);
             }
         }
-        // The CRC does not cover the leader epoch: a higher one there is not seen, so the format cannot promise more.
+        // Spare the leader epoch: the CRC does not cover it, so recovery cannot detect an epoch that was changed to a higher value.
         4 if starts
             .iter()
             .all(|start| !(start + 12..start + 16).contains(&at)) =>

@@ -1,5 +1,5 @@
-//! Recovery of one partition against a model: whatever a crash leaves, the log that comes back is an exact prefix of what was
-//! appended, at least up to the recovery point, and everything that is derived from the batches fits them.
+//! Checks the recovery of one partition against a model. After any crash, the recovered log is an exact prefix of the appended batches and reaches at
+//! least the recovery point. All state derived from the batches matches them.
 //!
 //! `CORELOG_TEST_SEED` runs one seed.
 
@@ -30,7 +30,7 @@ use writer::{RULES, Writer, partition};
 const SEEDS: u64 = 30;
 const CRASHES_PER_SEED: u64 = 8;
 
-/// Runs a test body with many seeds; the one that fails is printed.
+/// Runs a test body with many seeds, and prints the seed that fails.
 fn for_each_seed(body: impl Fn(&mut StdRng)) {
     let chosen = std::env::var("CORELOG_TEST_SEED")
         .ok()
@@ -41,7 +41,7 @@ fn for_each_seed(body: impl Fn(&mut StdRng)) {
     }
 }
 
-/// Everything that follows from the batches must be as if they had just been appended.
+/// Asserts that all state derived from the batches is the same as right after they were appended.
 fn assert_fits(recovered: &Recovered, writer: &Writer) {
     assert_eq!(recovered.log_end_offset, writer.log_end_offset());
     for segment in &writer.segments {
@@ -113,11 +113,11 @@ fn a_crash_leaves_a_prefix_that_reaches_the_recovery_point() {
         for _ in 0..CRASHES_PER_SEED {
             writer.append_some(random);
             let point = writer.recovery_point;
-            let crash = Crash::behind(&writer, random);
+            let crash = Crash::after_recovery_point(&writer, random);
             crash.write(&writer);
             let kept = crash.intact_batches(&writer);
             let recovered = recover(writer.dir(), partition(), &RULES).unwrap();
-            writer.cut_to(kept);
+            writer.truncate_to(kept);
             println!(
                 "  {} of {} bytes, cuts {:?}",
                 writer.log_bytes().len(),
@@ -128,7 +128,7 @@ fn a_crash_leaves_a_prefix_that_reaches_the_recovery_point() {
             assert_eq!(recovered.distrust, None);
             assert_eq!(recovered.damaged, []);
             assert_fits(&recovered, &writer);
-            // An epoch whose batches never reached the disk may stay, without one.
+            // The epoch cache may keep an epoch whose batches never reached the disk.
             let mut epochs = recovered.leader_epochs.clone();
             epochs.truncate_from_end(recovered.log_end_offset);
             assert_eq!(epochs, writer.epochs);
@@ -136,7 +136,7 @@ fn a_crash_leaves_a_prefix_that_reaches_the_recovery_point() {
             let again = recover(writer.dir(), partition(), &RULES).unwrap();
             assert_eq!(again.cuts, [], "nothing is left to cut");
             assert_fits(&again, &writer);
-            writer.go_on(again);
+            writer.resume_from(again);
         }
     });
 }
@@ -157,7 +157,7 @@ fn a_lost_or_damaged_state_file_costs_time_and_no_record() {
             );
             assert_fits(&recovered, &writer);
             assert_eq!(recovered.leader_epochs.latest(), writer.epochs.latest());
-            writer.go_on(recovered);
+            writer.resume_from(recovered);
         }
     });
 }
@@ -237,7 +237,7 @@ fn another_partitions_directory_is_refused() {
 }
 
 #[test]
-fn damage_below_the_recovery_point_cuts_the_log_there() {
+fn damage_below_the_recovery_point_truncates_the_log_there() {
     let random = &mut StdRng::seed_from_u64(2);
     let mut writer = Writer::new(random);
     while writer.segments.len() < 3 {
@@ -245,7 +245,7 @@ fn damage_below_the_recovery_point_cuts_the_log_there() {
     }
     writer.write_all();
     writer.checkpoint();
-    // With the checkpoint all is trusted; without it, everything is read.
+    // Recovery trusts the segments if there is a checkpoint, and scans them all otherwise.
     let second = writer.segments[1].base_offset;
     let path = writer
         .dir()
@@ -280,12 +280,12 @@ fn damage_below_the_recovery_point_cuts_the_log_there() {
         .iter()
         .take_while(|batch| batch.segment == 0)
         .count();
-    writer.cut_to(kept);
+    writer.truncate_to(kept);
     assert_fits(&recovered, &writer);
 }
 
 #[test]
-fn a_log_that_lost_its_files_goes_on_behind_what_it_had() {
+fn a_log_that_lost_its_files_continues_after_its_old_end_offset() {
     let random = &mut StdRng::seed_from_u64(3);
     let mut writer = Writer::new(random);
     while writer.segments.len() < 2 {
@@ -384,14 +384,14 @@ fn segments_below_the_log_start_are_removed_and_the_start_stays() {
 }
 
 #[test]
-fn a_log_that_ends_below_its_start_goes_on_empty_at_its_start() {
+fn a_log_that_ends_below_its_start_continues_empty_at_its_start() {
     let random = &mut StdRng::seed_from_u64(5);
     let mut writer = Writer::new(random);
     writer.append_some(random);
-    // DeleteRecords moved the start to the end, and then a power cut took the records that were not synced.
+    // DeleteRecords moved the log start offset to the log end, and then a power loss dropped the unsynced records.
     writer.log_start_offset = writer.log_end_offset();
     writer.write_checkpoint_only();
-    writer.cut_to(writer.batches.len() - 1);
+    writer.truncate_to(writer.batches.len() - 1);
     writer.write_all();
     let recovered = recover(writer.dir(), partition(), &RULES).unwrap();
     assert_eq!(
@@ -411,7 +411,7 @@ fn a_log_that_ends_below_its_start_goes_on_empty_at_its_start() {
 }
 
 #[test]
-fn an_epoch_without_a_batch_survives_and_one_that_was_cut_does_not() {
+fn an_epoch_without_a_batch_survives_and_a_truncated_epoch_does_not() {
     let random = &mut StdRng::seed_from_u64(6);
     let mut writer = Writer::new(random);
     writer.append_some(random);
@@ -505,7 +505,7 @@ fn an_index_that_lost_its_end_is_found_when_it_is_used() {
 }
 
 #[test]
-fn a_file_whose_number_no_log_can_reach_is_none_of_its_segments() {
+fn a_file_with_an_impossible_base_offset_is_not_a_segment() {
     let dir = writer::temp_dir();
     let last = i64::MAX - 1;
     let batch = BatchBuilder::new().base_offset(Offset(last));
@@ -515,7 +515,7 @@ fn a_file_whose_number_no_log_can_reach_is_none_of_its_segments() {
     assert_eq!(recovered.log_end_offset, Offset::ZERO);
 }
 
-/// Bytes that no log ever held: the same inputs as a fuzzer's, from fixed seeds.
+/// Recovers files of random bytes, as a fuzzer would, but from fixed seeds.
 #[test]
 fn any_bytes_at_all_recover_without_a_panic() {
     for_each_seed(|random| {

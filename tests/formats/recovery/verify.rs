@@ -1,4 +1,4 @@
-//! `corelog log verify` and `corelog log dump` over a partition of the model: nothing in a good one, and every planted fault.
+//! Runs `corelog log verify` and `corelog log dump` on a model partition. They must report nothing for an intact partition, and every planted fault.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -53,7 +53,7 @@ fn edit(path: &Path, change: impl FnOnce(&mut Vec<u8>)) {
     fs::write(path, bytes).unwrap();
 }
 
-/// Plants a fault and demands that verify reports it, with its place, and exits by it. Returns all reports.
+/// Plants a fault, and asserts that `verify` reports it with its location and exits with an error. Returns all reports.
 fn assert_found(
     plant: impl FnOnce(&Writer) -> PathBuf,
     (position, offset): (u64, Option<i64>),
@@ -152,7 +152,7 @@ fn a_data_directory_is_verified_as_a_whole() {
 }
 
 #[test]
-fn what_is_no_log_is_refused_by_name() {
+fn a_path_that_is_not_a_log_is_refused_by_name() {
     let dir = crate::recovery::writer::temp_dir();
     fs::write(dir.path().join("notes.txt"), "x").unwrap();
     for (path, reason) in [
@@ -232,7 +232,7 @@ fn faults_of_batches_are_found() {
         "records and a last offset delta",
         &[],
     );
-    // The batch that is moved is out of order, and so is the one behind.
+    // With a changed base offset, both this batch and the next are out of order.
     let moved = (at as u64, Some(offset + 1));
     assert_found(
         plant(|bytes, at| bytes[at + 7] = bytes[at + 7].wrapping_add(1)),
@@ -379,7 +379,7 @@ fn faults_of_state_files_are_found() {
 }
 
 #[test]
-fn faults_of_records_are_found_where_they_are_asked_for() {
+fn faults_of_records_are_found_if_record_checks_are_requested() {
     let writer = stopped_partition(7);
     let end = writer.active().bytes.len() as u64;
     let offset = writer.log_end_offset();
@@ -416,7 +416,7 @@ fn faults_of_records_are_found_where_they_are_asked_for() {
     );
 }
 
-/// A batch whose CRC fits, whatever was changed in it.
+/// Builds a batch, applies `change` and recomputes the CRC.
 fn sealed_batch(
     base_offset: Offset,
     epoch: LeaderEpoch,

@@ -36,7 +36,7 @@ pub fn partition() -> TopicPartition {
     }
 }
 
-/// One batch as it was appended: which segment, where in it, and its bytes.
+/// An appended batch: its segment, its position in that segment, and its bytes.
 #[derive(Clone, Debug)]
 pub struct WrittenBatch {
     pub segment: usize,
@@ -57,7 +57,7 @@ pub struct Segment {
     pub indexes: IndexBuilder,
 }
 
-/// The log as its owner would have it in memory, one batch after another, with its state files on disk.
+/// A model of the log as its shard holds it in memory. It writes real state files to disk.
 #[derive(Debug)]
 pub struct Writer {
     dir: tempfile::TempDir,
@@ -115,7 +115,7 @@ impl Writer {
             .collect()
     }
 
-    /// Appends batches, rolls segments, changes leaders and takes checkpoints, as it comes.
+    /// Appends batches, rolls segments, changes leaders and writes checkpoints, in random order.
     pub fn append_some(&mut self, random: &mut StdRng) {
         for _ in 0..random.random_range(1..60) {
             self.append(random);
@@ -214,7 +214,7 @@ impl Writer {
         self.segments.push(new_segment(self.log_end_offset()));
     }
 
-    /// Everything appended is on disk.
+    /// Writes all appended batches to the segment files.
     pub fn write_all(&self) {
         for segment in &self.segments {
             fs::write(
@@ -225,7 +225,7 @@ impl Writer {
         }
     }
 
-    /// In the order that the checkpoint's contract asks for. The log itself is written by then.
+    /// Writes the state files and the checkpoint in the order that recovery requires. The segments must already be written.
     pub fn checkpoint(&mut self) {
         IndexTail::of(&self.active().indexes, self.saved)
             .write(self.dir())
@@ -272,8 +272,8 @@ impl Writer {
         .unwrap();
     }
 
-    /// Forgets all but the first batches, as if the others had never been appended.
-    pub fn cut_to(&mut self, kept: usize) {
+    /// Truncates the model to its first `kept` batches.
+    pub fn truncate_to(&mut self, kept: usize) {
         let batches = std::mem::take(&mut self.batches);
         let bases: Vec<Offset> = self
             .segments
@@ -291,7 +291,7 @@ impl Writer {
             }
             self.take(batch.bytes, false);
         }
-        // A segment that was started right where the log is now cut stays, and is empty.
+        // A segment that starts exactly at the truncation offset remains, and is empty.
         if bases.get(self.segments.len()) == Some(&self.log_end_offset())
             && self.has_file(self.log_end_offset())
         {
@@ -324,8 +324,8 @@ impl Writer {
         self.dir().join(log_name(base_offset)).exists()
     }
 
-    /// Appends go on from what recovery gave.
-    pub fn go_on(&mut self, recovered: Recovered) {
+    /// Adopts the recovered state, so that appends can continue.
+    pub fn resume_from(&mut self, recovered: Recovered) {
         self.recovery_point = recovered.recovery_point;
         self.saved = recovered.active.saved;
         self.epochs = recovered.leader_epochs;
@@ -346,7 +346,7 @@ impl Writer {
         }
     }
 
-    /// Removes, cuts, zeroes or flips some of the files beside the segments; returns which.
+    /// Removes, truncates, zeroes or flips a bit in some of the state files. Returns each damaged file with the kind of damage.
     pub fn damage_state_files(&self, random: &mut StdRng) -> Vec<(String, &'static str)> {
         let state_file = |name: &String| {
             [
@@ -370,7 +370,7 @@ impl Writer {
             if !bytes.is_empty() {
                 kinds.extend(["cut", "zeroed"]);
             }
-            // An index has no checksum: a flipped bit in it is found when it is used.
+            // An index has no checksum, so a flipped bit is detected only when the index is used.
             if !name.ends_with("index") && !name.ends_with(LEADER_EPOCHS_FILE) && !bytes.is_empty()
             {
                 kinds.push("flipped");
@@ -378,7 +378,8 @@ impl Writer {
             let kind = *kinds.choose(random).unwrap();
             match kind {
                 "removed" => fs::remove_file(&path).unwrap(),
-                // Not between two entries of an index: what is left is then an index, and its loss is found when it is used.
+                // Use an odd length. An index truncated between two entries is still valid, so the loss would be detected only when the index is
+                // used.
                 "cut" => {
                     fs::write(&path, &bytes[..random.random_range(0..bytes.len()) | 1]).unwrap()
                 }
@@ -415,7 +416,7 @@ impl Writer {
     }
 }
 
-/// In memory where that is possible: these tests sync thousands of files, and no disk loses power.
+/// Prefers tmpfs, because these tests sync thousands of files and need no real durability.
 pub fn temp_dir() -> tempfile::TempDir {
     tempfile::tempdir_in("/dev/shm")
         .or_else(|_| tempfile::tempdir())

@@ -1,7 +1,6 @@
-//! Clients that change topics at any broker and write to them, and what they were told.
+//! Clients that change topics through any broker, produce to them, and remember what was acknowledged.
 //!
-//! Each has topics of its own, so that it knows what every answer must be, whichever broker gives it. A topic about which an answer was lost is
-//! left alone from then on.
+//! Each client has its own topics, so it can predict every response from any broker. A client stops using a topic once a response about it is lost.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,15 +41,16 @@ const UNSTAMPED_FROM: usize = 17;
 #[derive(Default)]
 pub struct ClusterClients {
     brokers: Vec<SocketAddr>,
-    /// What each may be, which is two things where an answer was lost. `None`: deleted.
+    /// The possible states of each topic: two if a response was lost. `None` means deleted.
     topics: RefCell<BTreeMap<String, Vec<Option<Confirmed>>>>,
     producer_ids: RefCell<BTreeSet<i64>>,
-    /// The broker of each disk that was lost, and with it the only copies of records.
+    /// The broker of each lost disk. Such a disk held the only replica of some records.
     lost_disks: RefCell<Vec<SocketAddr>>,
     is_over: Cell<bool>,
     pub counts: RefCell<Counts>,
 }
 
+/// A topic as the brokers have acknowledged it.
 #[derive(Clone, Debug, Default)]
 struct Confirmed {
     id: Uuid,
@@ -66,7 +66,7 @@ struct Produced {
     partition: i32,
     offset: i64,
     batch: Bytes,
-    /// When it was sent.
+    /// The number of lost disks when the batch was sent.
     lost_disk_count: usize,
 }
 
@@ -86,7 +86,7 @@ impl ClusterClients {
         self.is_over.set(true);
     }
 
-    /// One client, until `end`. Panics at a wrong answer.
+    /// Runs one client until `end` is called. Panics on a wrong response.
     pub async fn run(self: Rc<Self>, number: usize) {
         let (pause_ms_max, mut serial) = ([60, 300, 600][up_to(2) as usize], 0);
         while !self.is_over.get() {
@@ -118,7 +118,7 @@ impl ClusterClients {
         }
     }
 
-    /// Completes when this broker has confirmed a change.
+    /// Retries a topic creation until this broker acknowledges it.
     pub async fn insist(self: Rc<Self>, broker: SocketAddr) {
         while self.brokers.contains(&broker)
             && create(
@@ -132,8 +132,8 @@ impl ClusterClients {
         }
     }
 
-    /// Makes a voter of an observer, or the other way round, if the cluster agrees.
-    pub async fn change_seat(self: Rc<Self>, member: Member) {
+    /// Asks the cluster to promote an observer to a voter, or to demote a voter.
+    pub async fn toggle_voter(self: Rc<Self>, member: Member) {
         let (mut client, id, directory) = (
             self.any_broker(),
             member.node.0,
@@ -155,7 +155,7 @@ impl ClusterClients {
         self.counts.borrow_mut().voter_changes += u64::from(code == Ok(0));
     }
 
-    /// In a cluster at rest: panics unless all that was confirmed is there, and every broker says the same and takes a change.
+    /// Checks an idle cluster: every acknowledged change and record is present, and all brokers agree and accept a change.
     pub async fn inspect(self: Rc<Self>, image: MetadataImage) {
         let mut said = Vec::new();
         for broker in &self.brokers {
@@ -175,12 +175,12 @@ impl ClusterClients {
             let found = image
                 .topic(&name)
                 .map(|it| (it.id.0, it.partition_count(), it.overrides.get(SETTING)));
-            let confirmed = possible.iter().find(|it| {
+            let acked = possible.iter().find(|it| {
                 it.as_ref()
                     .map(|it| (it.id, it.partition_count, it.setting.as_deref()))
                     == found
             });
-            let confirmed = confirmed.unwrap_or_else(|| {
+            let acked = acked.unwrap_or_else(|| {
                 panic!("a confirmed change is lost: {name} is {found:?}, not of {possible:?}")
             });
             for Produced {
@@ -189,7 +189,7 @@ impl ClusterClients {
                 offset,
                 batch,
                 lost_disk_count,
-            } in confirmed.clone().unwrap_or_default().batches
+            } in acked.clone().unwrap_or_default().batches
             {
                 if self.lost_disks.borrow()[lost_disk_count..].contains(&broker) {
                     continue;
@@ -252,7 +252,7 @@ impl ClusterClients {
         Ok(())
     }
 
-    /// Leaves in `state` what the topic is if the change was made.
+    /// Sends one change, and sets `state` to the topic's state if that change is applied.
     async fn change(
         &self,
         client: &mut Client,
@@ -312,7 +312,7 @@ impl ClusterClients {
         Ok(())
     }
 
-    /// Offers a batch to all brokers, of which only its partition's leader may take it.
+    /// Sends a batch to every broker. Only the partition's leader may accept it.
     async fn produce(&self, topic: &mut Confirmed) {
         let lost_disk_count = self.lost_disks.borrow().len();
         let (partition, batch) = (up_to(topic.partition_count as u64 - 1) as i32, some_batch());
@@ -332,7 +332,7 @@ impl ClusterClients {
                 continue;
             };
             let answer = &response.responses[0].partition_responses[0];
-            // What becomes of records with several copies is the matter of `copies`.
+            // The `copies` scenario checks replicated records.
             if answer.error_code == 0 && topic.replication_factor == 1 {
                 assert!(
                     topic
@@ -348,7 +348,7 @@ impl ClusterClients {
                     batch: batch.clone(),
                     lost_disk_count,
                 });
-                self.counts.borrow_mut().confirmed += 1;
+                self.counts.borrow_mut().acked += 1;
             }
         }
     }
@@ -373,7 +373,7 @@ async fn create(client: &mut Client, name: &str) -> Result<Confirmed, Lost> {
     })
 }
 
-/// Faults explain some errors; the others say that the topic is not as it was confirmed.
+/// Faults can explain some errors. Any other error means that the topic differs from its acknowledged state.
 fn judge(code: i16) -> Result<(), Lost> {
     use ResponseError::{
         CoordinatorLoadInProgress, InvalidReplicationFactor, KafkaStorageError, NotController,

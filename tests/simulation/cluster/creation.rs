@@ -1,7 +1,7 @@
 //! Failures during the creation of a replicated topic, and what Metadata answers around a failover.
 //!
-//! Each step starts from a whole cluster with at least three brokers and three voters. It checks availability while a broker is still down,
-//! which the scenario's final checks cannot do: they run after every broker has returned.
+//! Each step starts from a healthy cluster with at least three brokers and three voters. It checks availability while a broker is still down, which
+//! the scenario's final checks cannot do: they run after every broker has returned.
 
 use std::time::Duration;
 
@@ -169,7 +169,7 @@ fn named_leader(stage: &mut Stage, at: usize, name: &str) -> Option<NodeId> {
     leader
 }
 
-/// As the controller of the node `at` has it.
+/// Returns the topic from the metadata image of node `at`.
 fn topic_at(stage: &Stage, at: usize, name: &str) -> Option<Topic> {
     let view = stage.machines[at].broker.view()?;
     view.image.topic(name).map(|topic| Topic::clone(topic))

@@ -1,4 +1,4 @@
-//! One node of the cluster over all its lives, with what each registration has to say.
+//! One node of the cluster across its incarnations, and the checks on each broker registration.
 
 use std::path::Path;
 
@@ -13,8 +13,8 @@ use crate::disk_set::{self, DiskSet};
 pub struct Machine {
     pub host: NodeId,
     pub broker: Broker,
-    /// Words of the errors with which its process may end.
-    pub excuses: &'static [&'static str],
+    /// The process may exit with an error that contains one of these strings.
+    pub allowed_exit_errors: &'static [&'static str],
     /// Whether its process plays release e9d3564. Changed only between two processes.
     pub is_old_release: bool,
     /// Only with `--disks`.
@@ -23,10 +23,10 @@ pub struct Machine {
     pub may_lack_disk: bool,
     settings: Vec<(String, String)>,
     last_epoch: Option<BrokerEpoch>,
-    /// Of the last life, if it ended now. Not known of one that does not come to serve.
+    /// How the process would count as ended if it ended at this moment. `None` if that is unknown, as for a process that has not begun to serve.
     ending: Option<Ending>,
-    /// What the life that is starting has to say of the one before.
-    to_tell: Option<Ending>,
+    /// How the previous incarnation ended, which the starting incarnation must report in its registration.
+    previous_ending: Option<Ending>,
 }
 
 impl Machine {
@@ -34,19 +34,19 @@ impl Machine {
         Self {
             host,
             broker: Broker::new(host),
-            excuses: &[],
+            allowed_exit_errors: &[],
             is_old_release: false,
             disks: None,
             may_lack_disk: false,
             settings,
             last_epoch: None,
             ending: Some(Ending::NewDirectory),
-            to_tell: None,
+            previous_ending: None,
         }
     }
 
     pub fn begin(&mut self, world: &World, rng: &mut StdRng) {
-        self.to_tell = self.ending.take();
+        self.previous_ending = self.ending.take();
         let mut settings = self.settings.clone();
         if let Some(disks) = &mut self.disks {
             disks.rearrange(world, rng);
@@ -58,8 +58,8 @@ impl Machine {
         self.judge(world, started);
     }
 
-    pub fn go_on(&mut self, world: &World) {
-        let started = self.broker.go_on(world);
+    pub fn poll(&mut self, world: &World) {
+        let started = self.broker.poll(world);
         self.judge(world, started);
     }
 
@@ -67,18 +67,18 @@ impl Machine {
         if world.is_alive(self.host) {
             world.kill(self.host);
         }
-        self.go_on(world);
+        self.poll(world);
     }
 
     pub fn stop(&mut self, world: &World) {
         if self.broker.serves() {
-            let is_clean = self.broker.stop(world) && self.excuses.is_empty();
+            let is_clean = self.broker.stop(world) && self.allowed_exit_errors.is_empty();
             self.ending = is_clean.then_some(Ending::Clean);
         }
         self.kill(world);
     }
 
-    /// Does not wait for the end.
+    /// Starts a clean shutdown without waiting for it.
     pub fn begin_stop(&mut self, world: &World) {
         self.broker.begin_stop(world);
         self.ending = None;
@@ -88,7 +88,7 @@ impl Machine {
         &self.settings
     }
 
-    /// From its next life on.
+    /// Sets a config, which takes effect at the next start.
     pub fn set(&mut self, name: &str, value: &str) {
         self.settings.retain(|(it, _)| it != name);
         self.settings.push((name.into(), value.into()));
@@ -102,7 +102,7 @@ impl Machine {
         }
     }
 
-    /// Gives the disk that it had.
+    /// Kills the node and replaces its disk. Returns the old disk.
     pub fn swap_disk(&mut self, world: &World, disk: &DiskCopy) -> DiskCopy {
         self.kill(world);
         let had = world.copy_disk(self.host);
@@ -122,7 +122,7 @@ impl Machine {
             Some(Started::Serves)
                 if self.broker.lacks_directory
                     && !self.may_lack_disk
-                    && self.excuses.is_empty() =>
+                    && self.allowed_exit_errors.is_empty() =>
             {
                 world.fail(format!(
                     "a sound log directory of node {} is offline",
@@ -130,13 +130,13 @@ impl Machine {
                 ));
             }
             Some(Started::Serves) => self.judge_registration(world),
-            // The operator does what the message says.
+            // The error asks for a newer release, so the operator upgrades the node.
             Some(Started::Refused(why))
                 if self.is_old_release && why.contains("run a release that supports level") =>
             {
                 self.is_old_release = false;
             }
-            Some(Started::Refused(why)) if !self.excuses.iter().any(|it| why.contains(it)) => {
+            Some(Started::Refused(why)) if !self.allowed_exit_errors.iter().any(|it| why.contains(it)) => {
                 world.fail(format!("a node ends by itself: {}: {why}", self.host.0))
             }
             Some(Started::Refused(_) | Started::Died) | None => {}
@@ -151,10 +151,10 @@ impl Machine {
         if self.last_epoch.replace(own.epoch) >= Some(own.epoch) {
             world.fail(format!("a return is taken for the old broker: {own:?}"));
         }
-        if self.to_tell.is_some_and(|it| it != own.ending) {
+        if self.previous_ending.is_some_and(|it| it != own.ending) {
             world.fail(format!(
                 "a broker that ended as {:?} registers as {own:?}",
-                self.to_tell
+                self.previous_ending
             ));
         }
         self.ending = Some(Ending::Killed);

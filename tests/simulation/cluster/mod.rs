@@ -1,7 +1,8 @@
 //! Three or five whole nodes as one cluster.
 //!
-//! Owns: what happens to them (`scenario`, `security`, `upgrade`), what clients do and were told (`client`), and what no node may ever show (`watcher`).
-//! Must never know: more of a node than its clients and its console do. Runs on: one thread for each seed. After a crash: the seed is all it takes.
+//! Owns: the faults (`scenario`, `security`, `upgrade`), the clients and their checks (`client`), and the invariants of every node's view
+//! (`watcher`). Must never know: more about a node than its clients and its console can see. Runs on: one thread per seed. After a crash: the seed
+//! replays the run.
 
 mod client;
 mod creation;

@@ -1,4 +1,4 @@
-//! One seed: a cluster, and what happens to its controllers.
+//! One seed of `--cluster`: a cluster, and the faults that hit its controllers.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -21,8 +21,8 @@ use crate::scenario::Report;
 struct Scenario {
     stage: Stage,
     clients: Rc<ClusterClients>,
-    seat_change: Option<Running<()>>,
-    /// The last one that was taken out of a machine.
+    voter_change: Option<Running<()>>,
+    /// The disk that was last removed, and the index of its machine.
     old_disk: Option<(usize, DiskCopy)>,
     /// Until then, a disk operation that began on a slow disk may still be in flight.
     may_stall_until: Duration,
@@ -40,7 +40,7 @@ pub fn run(seed: u64, keeps_trace: bool, planted: Option<Planted>) -> Report {
     let mut scenario = Scenario {
         stage,
         clients,
-        seat_change: None,
+        voter_change: None,
         old_disk: None,
         may_stall_until: Duration::ZERO,
     };
@@ -53,7 +53,7 @@ pub fn run(seed: u64, keeps_trace: bool, planted: Option<Planted>) -> Report {
         .report(played, &scenario.clients.counts.borrow())
 }
 
-/// `None` from a step: the world has failed.
+/// A step returns `None` if the simulation has failed.
 impl Scenario {
     fn play(&mut self, mut upgrade: Option<Upgrade>) -> Option<()> {
         let clients = [0, 1, 2].map(|number| self.spawn(move |it| it.run(number)));
@@ -64,7 +64,7 @@ impl Scenario {
             self.stage.pause(600)?;
         }
         for _ in 0..self.stage.rng.random_range(8..30) {
-            self.strike()?;
+            self.inject_fault()?;
             if let Some(upgrade) = &mut upgrade {
                 upgrade.advance(&mut self.stage);
                 if self.stage.rng.random_bool(0.05) {
@@ -97,7 +97,7 @@ impl Scenario {
             .expect("the inspection ends", 60_000, |_| inspection.is_finished())
     }
 
-    fn strike(&mut self) -> Option<()> {
+    fn inject_fault(&mut self) -> Option<()> {
         let aims_at_leader = self.stage.rng.random_bool(0.4);
         let leader = self
             .stage
@@ -134,7 +134,7 @@ impl Scenario {
                     .set_disk_faults(host, DiskFaults::default());
                 self.stage.machines[at].stop(&self.stage.world);
             }
-            8..12 => self.stage.cut(host),
+            8..12 => self.stage.cut_links(host),
             12..14 => self.stage.set_links(|_, _| true),
             14 => {
                 self.stage.counts.resets += 1;
@@ -159,10 +159,10 @@ impl Scenario {
             18..20 => self.swap_disk(at)?,
             20 => {
                 let member = self.settle()?.image.nodes().members().nth(at)?.clone();
-                self.seat_change = Some(self.spawn(|it| it.change_seat(member)));
+                self.voter_change = Some(self.spawn(|it| it.toggle_voter(member)));
             }
             22 => self.expect_progress_on_slow_disks(at)?,
-            21 => self.restore_older_copy(at)?,
+            21 => self.restore_older_snapshot(at)?,
             24 => self.with_three_brokers(creation::interrupt)?,
             25 => {
                 self.with_three_brokers(creation::fail_over_meanwhile)?;
@@ -174,7 +174,7 @@ impl Scenario {
         Some(())
     }
 
-    /// Runs `step` with three random brokers of a whole cluster, if the cluster has so many and can lose one voter.
+    /// Runs `step` with three random brokers of a healthy cluster, if the cluster has three brokers and can lose one voter.
     fn with_three_brokers(&mut self, step: fn(&mut Stage, [usize; 3]) -> Option<()>) -> Option<()> {
         let voter_count = self.settle()?.image.nodes().voters().count();
         let mut brokers: Vec<_> = (self.stage.first_broker..self.stage.machines.len()).collect();
@@ -199,14 +199,14 @@ impl Scenario {
                     [self.stage.rng.random_range(0..2)],
                 0.1,
             ));
-            self.stage.machines[at].excuses = &["Input/output error", "an earlier write failed"];
+            self.stage.machines[at].allowed_exit_errors = &["Input/output error", "an earlier write failed"];
         }
         self.stage
             .world
             .set_disk_faults(self.stage.machines[at].host, faults);
     }
 
-    /// A machine gets an empty disk, or the one that it had before. The cluster is whole before that, and anything may strike after.
+    /// Gives a machine an empty disk or its previous disk. The cluster is healthy before the swap, and any fault may follow.
     fn swap_disk(&mut self, at: usize) -> Option<()> {
         if self.settle()?.image.nodes().voters().count() >= 3 {
             self.stage.counts.swapped_disks += 1;
@@ -228,8 +228,8 @@ impl Scenario {
         Some(())
     }
 
-    /// A broker's directory is set back to what it was a life ago.
-    fn restore_older_copy(&mut self, at: usize) -> Option<()> {
+    /// Restores a broker's disk from a snapshot of its previous incarnation.
+    fn restore_older_snapshot(&mut self, at: usize) -> Option<()> {
         self.settle()?;
         self.stage.kill(at);
         let (copy, then) = (
@@ -246,19 +246,20 @@ impl Scenario {
             self.clients
                 .note_lost_disk(self.stage.machines[at].broker.address());
             self.stage.machines[at].swap_disk(&self.stage.world, &copy);
-            self.stage.machines[at].excuses = &["outdated copy"];
+            self.stage.machines[at].allowed_exit_errors = &["outdated copy"];
             self.stage.watcher.forget(then.directory);
             self.settle()?;
         }
         Some(())
     }
 
-    /// A broker that is killed is fenced before its session would end; one that is cut off, when it does, and it knows that its image is old.
+    /// A killed broker must be fenced before its session times out. An isolated broker must be fenced at the timeout, and must know that its image is
+    /// stale.
     fn expect_fencing(&mut self, at: usize) -> Option<()> {
         if self.settle()?.image.nodes().voters().count() < 3 {
             return Some(());
         }
-        // Until all connections stand again.
+        // Wait until all connections are established again.
         self.stage.run_for(4_000)?;
         let (host, node) = (
             self.stage.machines[at].host,
@@ -284,7 +285,7 @@ impl Scenario {
         })
     }
 
-    /// One slow node has its turn among quick ones; and where all are slow, they still elect a controller.
+    /// Checks that a broker with a slow disk can register among fast nodes, or that the voters elect a controller when all disks are slow.
     fn expect_progress_on_slow_disks(&mut self, at: usize) -> Option<()> {
         let view = self.settle()?;
         let slow = |stall_ms| DiskFaults {
@@ -336,24 +337,24 @@ impl Scenario {
             })
     }
 
-    /// Ends all faults, and gives a view of the cluster once it is whole .
+    /// Ends all faults, and returns a view of the cluster once it is healthy.
     fn settle(&mut self) -> Option<Arc<ClusterView>> {
         self.stage.end_faults();
-        let mut whole_since = None;
+        let mut healthy_since = None;
         self.stage
             .expect("the cluster is whole again", RECOVERS_WITHIN_MS, |it| {
                 it.start_all();
                 let now = it.world.now();
-                whole_since = (it.is_whole()
-                    && self.seat_change.as_ref().is_none_or(Running::is_finished))
-                .then(|| whole_since.unwrap_or(now));
+                healthy_since = (it.is_healthy()
+                    && self.voter_change.as_ref().is_none_or(Running::is_finished))
+                .then(|| healthy_since.unwrap_or(now));
                 // Longer than it takes a leader to find that it has lost its majority.
-                whole_since.is_some_and(|since| now - since > Duration::from_millis(1_500))
+                healthy_since.is_some_and(|since| now - since > Duration::from_millis(1_500))
             })?;
         self.stage
             .machines
             .iter_mut()
-            .for_each(|it| it.excuses = &[]);
+            .for_each(|it| it.allowed_exit_errors = &[]);
         self.stage.views().next()
     }
 

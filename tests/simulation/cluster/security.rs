@@ -51,12 +51,12 @@ pub fn check(stage: &mut Stage) -> Option<()> {
         stage.kill(at);
     }
     for round in 0..ROUND_COUNT {
-        await_whole(stage)?;
+        await_healthy(stage)?;
         change_around_restart(stage, format!("secret-{round}"))?;
     }
-    await_whole(stage)?;
+    await_healthy(stage)?;
     (0..stage.machines.len()).for_each(|at| stage.lose_power(at));
-    await_whole(stage)?;
+    await_healthy(stage)?;
     stage.expect(
         "every node has the acknowledged ACLs, credentials and quotas",
         RECOVERS_WITHIN_MS,
@@ -117,10 +117,10 @@ fn change_around_restart(stage: &mut Stage, name: String) -> Option<()> {
     Some(())
 }
 
-fn await_whole(stage: &mut Stage) -> Option<()> {
+fn await_healthy(stage: &mut Stage) -> Option<()> {
     stage.expect("the cluster is whole again", RECOVERS_WITHIN_MS, |stage| {
         stage.start_all();
-        stage.is_whole()
+        stage.is_healthy()
     })
 }
 

@@ -1,4 +1,4 @@
-//! The machines of a cluster, what can be done to them, and time that passes under the watcher's eyes.
+//! The machines of a cluster, the faults that can hit them, and the loop that advances time while the watcher checks each node.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,13 +17,13 @@ use crate::broker::{self, PEER_PORT};
 use crate::counts::Counts;
 use crate::disk_set::DiskSet;
 use crate::scenario::Report;
-use crate::struck::Struck;
+use crate::struck::KilledSteps;
 
 const DISK_BYTES: u64 = 1 << 30;
 const STORE_DELAY_MAX: Duration = Duration::from_millis(10);
-const LOOKED_AT_EACH: Duration = Duration::from_millis(2);
+const CHECK_INTERVAL: Duration = Duration::from_millis(2);
 
-/// Once faults have ended, within this time the cluster is whole again.
+/// The cluster must be healthy within this time after the faults end.
 pub const RECOVERS_WITHIN_MS: u64 = 30_000;
 
 type StepCheck = dyn FnMut(&World, &[Machine]) -> Result<(), String>;
@@ -34,7 +34,7 @@ pub struct Stage {
     pub rng: StdRng,
     /// A machine's position is its node id.
     pub machines: Vec<Machine>,
-    /// Those before it are controllers only.
+    /// The index of the first broker. The machines before it are controller-only.
     pub first_broker: usize,
     pub client_host: NodeId,
     pub empty_disk: DiskCopy,
@@ -42,10 +42,10 @@ pub struct Stage {
     pub watcher: Watcher,
     pub on_step: Option<Box<StepCheck>>,
     pub counts: Counts,
-    struck: Struck,
+    struck: KilledSteps,
 }
 
-/// `None` from a step: the world has failed.
+/// A step returns `None` if the simulation has failed.
 impl Stage {
     /// Three or five machines, of which none runs yet.
     pub fn new(
@@ -104,7 +104,7 @@ impl Stage {
             watcher: Watcher::default(),
             on_step: None,
             counts: Counts::default(),
-            struck: Struck::default(),
+            struck: KilledSteps::default(),
         }
     }
 
@@ -121,7 +121,7 @@ impl Stage {
         }
     }
 
-    /// `played`: what the last step has given.
+    /// Builds the seed's report. `played` is the result of the scenario's last step.
     pub fn report(self, played: Option<()>, of_clients: &Counts) -> Report {
         let Self {
             world,
@@ -181,7 +181,7 @@ impl Stage {
 
     pub fn start(&mut self, at: usize) {
         if !self.world.is_alive(self.machines[at].host) {
-            self.counts.lives += 1;
+            self.counts.starts += 1;
             self.machines[at].broker.add_counts(&mut self.counts);
             self.machines[at].begin(&self.world, &mut self.rng);
         }
@@ -201,8 +201,8 @@ impl Stage {
         self.machines[at].lose_power(&self.world, PowerLoss::random(&mut self.rng));
     }
 
-    /// One node from all, one way or both; two sides; or any links.
-    pub fn cut(&mut self, host: NodeId) {
+    /// Cuts network links at random: it isolates `host` in one or both directions, splits the cluster in two, or cuts arbitrary links.
+    pub fn cut_links(&mut self, host: NodeId) {
         self.counts.link_cuts += 1;
         let (kind, bits): (u8, u64) = (self.rng.random_range(0..5), self.rng.random());
         self.set_links(|from, to| match kind {
@@ -227,12 +227,12 @@ impl Stage {
         }
     }
 
-    pub fn is_whole(&self) -> bool {
+    pub fn is_healthy(&self) -> bool {
         let Some(first) = self.views().next() else {
             return false;
         };
         let nodes = first.image.nodes();
-        let is_seated = |view: &ClusterView| {
+        let is_member = |view: &ClusterView| {
             nodes
                 .member(view.node)
                 .is_some_and(|it| it.directory == view.directory && it.seat != Seat::Learner)
@@ -246,10 +246,10 @@ impl Stage {
             && nodes.brokers().all(|it| !it.is_fenced)
             && self
                 .views()
-                .all(|it| is_seated(&it) && agrees(&it) && it.image_age < Duration::from_secs(1))
+                .all(|it| is_member(&it) && agrees(&it) && it.image_age < Duration::from_secs(1))
     }
 
-    /// Of the nodes that run.
+    /// Returns the cluster views of the running nodes.
     pub fn views(&self) -> impl Iterator<Item = Arc<ClusterView>> {
         self.machines
             .iter()
@@ -257,7 +257,7 @@ impl Stage {
             .filter_map(|it| it.broker.view())
     }
 
-    /// Often much less, so that one fault strikes into what another one has begun.
+    /// Runs for a random time below `most_ms`. The time is often much shorter, so that the next fault hits the reaction to the previous fault.
     pub fn pause(&mut self, most_ms: u64) -> Option<()> {
         let time_ms =
             self.rng.random_range(0..most_ms) / [1, 1, 8, 200][self.rng.random_range(0..4)];
@@ -281,7 +281,7 @@ impl Stage {
                 return Some(());
             }
             if self.world.now() > until {
-                let told: Vec<_> = self
+                let states: Vec<_> = self
                     .views()
                     .map(|it| {
                         format!(
@@ -299,10 +299,10 @@ impl Stage {
                     .collect();
                 self.world.fail(format!(
                     "no progress: {what}, not within {within_ms} ms\n{}",
-                    told.join("\n")
+                    states.join("\n")
                 ));
             }
-            self.world.run_for(LOOKED_AT_EACH);
+            self.world.run_for(CHECK_INTERVAL);
             for machine in &mut self.machines {
                 let view = machine
                     .broker
@@ -311,7 +311,7 @@ impl Stage {
                 if let Some(Err(violation)) = view.map(|it| self.watcher.see(&it)) {
                     self.world.fail(violation);
                 }
-                machine.go_on(&self.world);
+                machine.poll(&self.world);
             }
             if let Some(Err(violation)) = self
                 .on_step
@@ -325,7 +325,7 @@ impl Stage {
     }
 }
 
-/// Every fourth cluster knows only the addresses of its voters, as with Kafka 4's files.
+/// Every fourth cluster knows only its voters' addresses, as with Kafka 4's default config files.
 fn quorum_config(seed: u64, voters: &[NodeId]) -> (&'static str, String) {
     let list =
         |entry: fn(&NodeId) -> String| voters.iter().map(entry).collect::<Vec<_>>().join(",");

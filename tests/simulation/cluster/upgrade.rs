@@ -76,7 +76,7 @@ impl Upgrade {
         }
     }
 
-    /// Rolls one node back, if another node still runs the old release. The cluster must be whole before and after.
+    /// Rolls one node back, if another node still runs the old release. The cluster must be healthy before and after.
     pub fn roll_back(stage: &mut Stage) {
         let at = stage.rng.random_range(0..stage.machines.len());
         if stage.machines.iter().any(|machine| machine.is_old_release) {

@@ -1,4 +1,4 @@
-//! What all nodes have shown so far, and the rules that each new view is held to.
+//! Remembers the cluster views of all nodes, and checks each new view against them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use super::upgrade::check_level;
 pub struct Watcher {
     leaders: BTreeMap<u64, NodeId>,
     images: BTreeMap<ImageVersion, Arc<MetadataImage>>,
-    /// Over restarts.
+    /// The latest view of each directory, kept across restarts.
     last_views: BTreeMap<DirectoryId, Arc<ClusterView>>,
 }
 
@@ -24,7 +24,7 @@ impl Watcher {
         self.leaders.len() as u64
     }
 
-    /// The directory was set back on purpose.
+    /// Forgets a directory's last view, because the scenario has restored an older snapshot of it.
     pub fn forget(&mut self, directory: DirectoryId) {
         self.last_views.remove(&directory);
     }
@@ -79,7 +79,7 @@ impl Watcher {
     }
 }
 
-/// A leader epoch belongs to one life of one broker, which is not fenced. Only a single replica on a hung disk keeps a fenced leader.
+/// A leader epoch belongs to one incarnation of one unfenced broker. Only a single replica on a hung disk keeps a fenced leader.
 fn check_leaders(before: &MetadataImage, after: &MetadataImage) -> Result<(), String> {
     for (id, partition) in after.topics().flat_map(|it| it.partitions_from(0)) {
         if partition.is_replicated() {
@@ -132,7 +132,7 @@ fn check_copies(
             .is_some_and(|it| it.ending >= Ending::PowerLost && it.served_epoch != it.epoch)
     };
     let is_next_image = before.version().0 + 1 == after.version().0;
-    // All have said that they are empty, the last one with this change.
+    // All replicas have reported an empty log, the last of them in this change.
     let was_never_written = was
         .replicas
         .iter()

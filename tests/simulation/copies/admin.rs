@@ -1,4 +1,4 @@
-//! The operator: makes the topics, deletes records, moves leaders, changes settings, and makes and deletes a topic on the side.
+//! The operator creates the topics, deletes records, moves leaders, changes configs, and creates and deletes an extra topic.
 
 use std::rc::Rc;
 
@@ -30,7 +30,7 @@ pub async fn create_topics(load: Rc<Load>) {
             own,
             ("segment.ms", ["500", "3000"][up_to(1) as usize]),
             ("segment.jitter.ms", ["0", "400"][up_to(1) as usize]),
-            // Whatever codec a producer uses, the checks know the stored batch byte for byte.
+            // The broker stores batches uncompressed whatever the producer's codec, so the checks know the stored bytes.
             ("compression.type", "uncompressed"),
         ]
         .map(|(name, value)| {
@@ -44,7 +44,7 @@ pub async fn create_topics(load: Rc<Load>) {
             -1,
             -1,
             -1,
-            if load.may_have_lone_copy { 2 } else { 3 },
+            if load.allows_min_isr_1 { 2 } else { 3 },
             broker_count,
         ][up_to(5) as usize];
         new_topic(topic.name())
@@ -54,7 +54,7 @@ pub async fn create_topics(load: Rc<Load>) {
     create(&load, topics.into()).await;
 }
 
-/// With the default configs.
+/// Creates a topic with the default configs.
 pub async fn create_plain_topic(load: &Load, name: &str) {
     create(load, vec![new_topic(name)]).await;
 }
@@ -104,7 +104,7 @@ pub async fn set_config_of(
     Some(load.any_broker().ask(1, &request).await?.responses[0].error_code)
 }
 
-/// The same, repeated until it succeeds.
+/// Retries `set_config` until it succeeds.
 pub async fn insist_on_config(
     load: &Load,
     topic: Option<Topic>,
@@ -116,7 +116,7 @@ pub async fn insist_on_config(
     }
 }
 
-/// Its error code.
+/// Sends one random admin request, and returns its error code.
 async fn step(load: &Load) -> Option<i16> {
     if up_to(3) == 0 {
         return change_throttle(load).await;
@@ -125,10 +125,10 @@ async fn step(load: &Load) -> Option<i16> {
         let policy = ["delete", "compact", "compact"][up_to(2) as usize];
         return set_config(load, Some(Topic::Compacted), "cleanup.policy", policy).await;
     }
-    let mut way = load.any_broker();
+    let mut connection = load.any_broker();
     Some(match up_to(9) {
         0 => {
-            way.ask(
+            connection.ask(
                 7,
                 &CreateTopicsRequest::default().with_topics(vec![new_topic("side")]),
             )
@@ -137,7 +137,7 @@ async fn step(load: &Load) -> Option<i16> {
                 .error_code
         }
         1 => {
-            way.ask(
+            connection.ask(
                 5,
                 &DeleteTopicsRequest::default().with_topic_names(vec![topic_name("side")]),
             )
@@ -149,7 +149,7 @@ async fn step(load: &Load) -> Option<i16> {
             let setting = AlterableConfig::default()
                 .with_name(text("min.insync.replicas"))
                 .with_value(Some(
-                    (3 - up_to(1 + u64::from(load.may_have_lone_copy)))
+                    (3 - up_to(1 + u64::from(load.allows_min_isr_1)))
                         .to_string()
                         .into(),
                 ));
@@ -157,7 +157,7 @@ async fn step(load: &Load) -> Option<i16> {
                 .with_resource_type(2)
                 .with_resource_name(text(Topic::ALL[up_to(2) as usize].name()))
                 .with_configs(vec![setting]);
-            way.ask(
+            connection.ask(
                 1,
                 &IncrementalAlterConfigsRequest::default().with_resources(vec![resource]),
             )
@@ -166,7 +166,7 @@ async fn step(load: &Load) -> Option<i16> {
                 .error_code
         }
         3..6 => {
-            way.ask(
+            connection.ask(
                 2,
                 &ElectLeadersRequest::default().with_topic_partitions(None),
             )
@@ -192,13 +192,13 @@ async fn change_throttle(load: &Load) -> Option<i16> {
 }
 
 async fn delete_records(load: &Load) -> Option<i16> {
-    let (mut way, _) = load.find_leader(Topic::Deleting.name()).await?;
+    let (mut connection, _) = load.find_leader(Topic::Deleting.name()).await?;
     let (history, era) = (load.history(Topic::Deleting), load.era.get());
     let offset = (history.borrow().end() - up_to(30) as i64).max(0);
     let topic = DeleteRecordsTopic::default()
         .with_name(topic_name(Topic::Deleting.name()))
         .with_partitions(vec![DeleteRecordsPartition::default().with_offset(offset)]);
-    let response = way
+    let response = connection
         .ask(2, &DeleteRecordsRequest::default().with_topics(vec![topic]))
         .await
         .filter(|_| era == load.era.get())?;

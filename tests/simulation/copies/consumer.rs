@@ -1,7 +1,7 @@
 //! A consumer of one partition. Like real ones it never goes back to an older leader epoch (KIP-320).
 //!
-//! A consumer that reads from followers (KIP-392) is held to the same rules, except that a follower's high watermark and log start offset
-//! may lag behind the leader's.
+//! A consumer that reads from followers (KIP-392) gets the same checks, except that a follower's high watermark and log start offset may lag behind
+//! the leader's.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -16,7 +16,7 @@ use kafka_protocol::messages::offset_for_leader_epoch_request::{
 };
 use kafka_protocol::messages::{FetchRequest, ListOffsetsRequest, OffsetForLeaderEpochRequest};
 
-use super::load::{Load, Topic, Way, Work, think};
+use super::load::{Load, Topic, Connection, Work, think};
 use crate::admin::topic_name;
 
 const LATEST: i64 = -1;
@@ -25,9 +25,9 @@ const EARLIEST: i64 = -2;
 pub struct Consumer {
     load: Rc<Load>,
     topic: Topic,
-    way: Way,
+    connection: Connection,
     /// The replica from which it fetches instead of the leader, until the first error.
-    follower: Option<Way>,
+    follower: Option<Connection>,
     /// Empty if it reads only from the leader.
     rack: String,
     era: u64,
@@ -35,7 +35,7 @@ pub struct Consumer {
     position: i64,
     /// The epoch and the end of the last batch that it has read.
     last: Option<(i32, i64)>,
-    /// The highest that it was told.
+    /// The highest log start offset and high watermark that this consumer has seen.
     log_start: i64,
     high_watermark: i64,
     seen: BTreeSet<i64>,
@@ -44,7 +44,7 @@ pub struct Consumer {
 impl Consumer {
     pub fn new(load: Rc<Load>, topic: Topic) -> Self {
         Self {
-            way: load.any_broker(),
+            connection: load.any_broker(),
             follower: None,
             rack: String::new(),
             era: load.era.get(),
@@ -69,7 +69,7 @@ impl Consumer {
                 self.position = self.log_start;
             }
             if self.fetch().await.is_none() {
-                self.find_way().await;
+                self.find_connection().await;
             }
         }
     }
@@ -92,7 +92,7 @@ impl Consumer {
             }
             if self.fetch().await.is_none() {
                 self.follower = None;
-                self.find_way().await;
+                self.find_connection().await;
             }
         }
     }
@@ -103,20 +103,20 @@ impl Consumer {
         self.epoch = -1;
         while !load.is_over.get() {
             think(400).await;
-            (self.way, self.era) = (load.any_broker(), load.era.get());
+            (self.connection, self.era) = (load.any_broker(), load.era.get());
             let committed_end = load.history(self.topic).borrow().committed_end;
             let asked_at = load.now();
             let Some(latest) = self.offset_at(LATEST).await else {
                 continue;
             };
             load.on_done(self.topic, Work::ListLatest);
-            load.next_look().await;
+            load.next_poll().await;
             // A broker that saw the voters exit cannot tell if they restart behind a network partition.
-            let deserted_at = load.deserted_at.borrow().get(&self.way.broker).copied();
+            let deserted_at = load.deserted_at.borrow().get(&self.connection.broker).copied();
             assert!(
                 latest >= committed_end || deserted_at >= Some(asked_at),
                 "the latest offset is stale: broker {} ends {:?} at {latest}, after {committed_end} was committed",
-                self.way.broker,
+                self.connection.broker,
                 self.topic
             );
         }
@@ -133,7 +133,7 @@ impl Consumer {
                 self.position = offset;
             }
             if self.fetch().await.is_none() {
-                self.find_way().await;
+                self.find_connection().await;
             }
         }
     }
@@ -144,10 +144,10 @@ impl Consumer {
         while !load.is_over.get() {
             think(1_500).await;
             self.era = load.era.get();
-            let Some(way) = load.find_leader(self.topic.name()).await else {
+            let Some(connection) = load.find_leader(self.topic.name()).await else {
                 continue;
             };
-            (self.way, self.epoch) = way;
+            (self.connection, self.epoch) = connection;
             let Some(latest) = self.offset_at(LATEST).await else {
                 continue;
             };
@@ -172,7 +172,7 @@ impl Consumer {
         }
     }
 
-    /// The offset and the time of an acknowledged batch between the marks that this consumer was told.
+    /// Returns the offset and timestamp of an acknowledged batch between this consumer's log start offset and high watermark.
     fn some_known_batch(&self) -> Option<(i64, i64)> {
         let history = self.load.history(self.topic).borrow();
         let from =
@@ -181,12 +181,12 @@ impl Consumer {
         (offset < self.high_watermark).then_some((offset, known.id.max_timestamp()))
     }
 
-    /// Of a log at rest: reads all of it.
+    /// Reads and checks the whole log. No producer may be running.
     pub async fn inspect(mut self) {
-        while self.find_way().await.is_none() {}
+        while self.find_connection().await.is_none() {}
         while self.position < self.high_watermark {
             if self.fetch().await.is_none() {
-                self.find_way().await;
+                self.find_connection().await;
             }
         }
         let history = self.load.history(self.topic).borrow();
@@ -203,8 +203,8 @@ impl Consumer {
         );
     }
 
-    async fn find_way(&mut self) -> Option<()> {
-        (self.way, self.epoch) = self
+    async fn find_connection(&mut self) -> Option<()> {
+        (self.connection, self.epoch) = self
             .load
             .find_leader(self.topic.name())
             .await
@@ -218,7 +218,7 @@ impl Consumer {
                     .with_topic(topic_name(self.topic.name()))
                     .with_partitions(vec![asked]),
             ]);
-            let response = self.way.ask(4, &request).await?;
+            let response = self.connection.ask(4, &request).await?;
             let answer = &response.topics[0].partitions[0];
             self.counts(answer.error_code)?;
             assert!(
@@ -243,7 +243,7 @@ impl Consumer {
                 .with_name(topic_name(self.topic.name()))
                 .with_partitions(vec![asked]),
         ]);
-        let response = self.way.ask(7, &request).await?;
+        let response = self.connection.ask(7, &request).await?;
         let answer = &response.topics[0].partitions[0];
         self.counts(answer.error_code).map(|()| answer.offset)
     }
@@ -268,17 +268,17 @@ impl Consumer {
                     .with_topic_id(self.load.id(self.topic))
                     .with_partitions(vec![asked]),
             ]);
-        let way = self.follower.as_mut().unwrap_or(&mut self.way);
-        let broker = way.broker;
+        let connection = self.follower.as_mut().unwrap_or(&mut self.connection);
+        let broker = connection.broker;
         let answer = if self.load.uses_fetch_sessions {
-            way.fetch_in_session(16, &request).await?
+            connection.fetch_in_session(16, &request).await?
         } else {
-            let mut response = way.ask(16, &request).await?;
+            let mut response = connection.ask(16, &request).await?;
             response.responses.remove(0).partitions.remove(0)
         };
         if answer.current_leader.leader_epoch > self.epoch && up_to(1) == 0 {
-            (self.way, self.epoch) = (
-                Way::to(answer.current_leader.leader_id.0),
+            (self.connection, self.epoch) = (
+                Connection::to(answer.current_leader.leader_id.0),
                 answer.current_leader.leader_epoch,
             );
             self.follower = None;
@@ -302,7 +302,7 @@ impl Consumer {
                 "broker {broker} redirects a consumer in {:?} to broker {preferred}",
                 self.rack
             );
-            self.follower = Some(Way::to(preferred));
+            self.follower = Some(Connection::to(preferred));
             return Some(());
         }
         while let Ok(header) = RecordBatchHeader::parse(rest) {
@@ -379,7 +379,7 @@ impl Consumer {
             (log_start, high_watermark, self.position.max(log_start));
     }
 
-    /// Whether an answer with this code says something of the log.
+    /// Returns `Some` if the response succeeded and belongs to the current era. Panics on OFFSET_OUT_OF_RANGE for a topic that deletes no records.
     fn counts(&self, code: i16) -> Option<()> {
         if self.era != self.load.era.get() {
             return None;

@@ -1,4 +1,4 @@
-//! Rules about disks that hold only after some seconds without other faults. Each check begins with a cluster that is whole and under load.
+//! Rules about disks that hold only after some seconds without other faults. Each check begins with a healthy cluster under load.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -24,7 +24,7 @@ const FULL_FOR: Duration = Duration::from_secs(8);
 /// A broker whose allocation failed below the disk guard's marks refuses leadership for 30 s. Its clock may be 4.5 % slow.
 pub const REFUSAL_COUNTS_FOR: Duration = Duration::from_secs(32);
 
-/// Every replica stores a high watermark that covers what clients have been told by now.
+/// Checks that every replica stores a high watermark that covers all records acknowledged or consumed so far.
 pub fn high_watermarks_are_stored(stage: &mut Stage, load: &Load) -> Option<()> {
     let ends = Topic::ALL.map(|topic| load.history(topic).borrow().end());
     let what = "every replica stores its high watermark";

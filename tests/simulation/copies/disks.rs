@@ -1,7 +1,7 @@
-//! What the segments and journals hold, read past their brokers. Every copy that may be elected has every batch that was confirmed
-//! or shown: so logs are equal below the high watermark, and nothing unconfirmed is shown; and there are `min.insync.replicas` such copies,
-//! or such as were until they lost power. A compacted log is left to its consumers. With `write.caching`, a running broker has
-//! `flush.ms` to write a batch, unless the batch or a later one is transactional. `remote_logs` checks what a replica has evicted.
+//! Checks the segments and journals directly on the disks. Every eligible replica must have every batch that was acknowledged or consumed. So the
+//! logs are equal below the high watermark, and consumers see no uncommitted record. There must be `min.insync.replicas` such replicas, counting
+//! those that were eligible until they lost power. Only consumers check the compacted log. With `write.caching`, a running broker has `flush.ms` to
+//! write a batch, unless that batch or a later one is transactional. `remote_logs` checks what a replica has evicted.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -24,7 +24,7 @@ use crate::disk_set;
 
 pub const WHOLE_TOPICS: [Topic; 2] = [Topic::Kept, Topic::Deleting];
 
-/// A batch, and where it lies.
+/// A batch and its location on disk.
 #[derive(Clone)]
 pub struct Stored {
     pub header: RecordBatchHeader,
@@ -34,11 +34,11 @@ pub struct Stored {
 
 #[derive(Default)]
 pub struct Disks {
-    /// Of each electable copy, the last batch that was found as it must be. A check goes on from there, and so also finds that one cut off.
+    /// The last verified batch of each eligible replica. The next check starts at that batch, so it also notices if the batch was truncated.
     checked: BTreeMap<(usize, NodeId), Stored>,
     /// A replica that has just caught up has `flush.ms` to write its cached batches, however old they are.
-    electable_since: BTreeMap<(usize, NodeId), Duration>,
-    /// What was known and who was electable at the last check.
+    eligible_since: BTreeMap<(usize, NodeId), Duration>,
+    /// Each topic's known end offset and partition epoch at the last check. A topic is skipped while both are unchanged.
     seen: [(i64, i32); 2],
     /// The least `min.insync.replicas` that each topic has had: a leader may not know of a later one yet.
     min_in_sync_counts: [Option<usize>; 2],
@@ -48,7 +48,7 @@ pub struct Disks {
 }
 
 impl Disks {
-    /// `may_lack`: the cluster cannot know yet what has happened to that disk.
+    /// `may_lack` is true for a node whose disk may have lost records without the cluster knowing yet.
     pub fn check(
         &mut self,
         world: &World,
@@ -74,7 +74,7 @@ impl Disks {
             }
             self.checked
                 .retain(|(of, node), _| *of != topic as usize || state.replicas.contains(node));
-            self.electable_since
+            self.eligible_since
                 .retain(|(of, node), _| *of != topic as usize || state.is_electable(*node));
             for &node in &state.replicas {
                 let key = (topic as usize, node);
@@ -85,7 +85,7 @@ impl Disks {
                 if !state.is_electable(node) {
                     continue;
                 }
-                let since = *self.electable_since.entry(key).or_insert(load.now());
+                let since = *self.eligible_since.entry(key).or_insert(load.now());
                 if !may_lack(node) {
                     // A replica that was removed and added again between two checks has its batches at other positions.
                     let compared = compare_from(world, load, topic, node, since, from)
@@ -168,14 +168,14 @@ pub fn local_start(files: &Files<'_>, topic: Topic) -> Offset {
 }
 
 pub fn min_in_sync_count(topic: &corelog_metadata::Topic) -> usize {
-    let copy_count = topic.partitions[0].replication_factor();
+    let replica_count = topic.partitions[0].replication_factor();
     match topic.overrides.get("min.insync.replicas") {
-        Some(set) => copy_count.min(set.parse().expect("it was checked")),
-        None => 1 + usize::from(copy_count >= 3),
+        Some(set) => replica_count.min(set.parse().expect("it was checked")),
+        None => 1 + usize::from(replica_count >= 3),
     }
 }
 
-/// The last known batch, or the offset of the first one that the copy lacks.
+/// Compares a replica with the history. Returns the last known batch, or as the error the offset of the first batch that the replica lacks.
 pub fn compare(
     world: &World,
     load: &Load,
@@ -190,7 +190,7 @@ fn compare_from(
     load: &Load,
     topic: Topic,
     node: NodeId,
-    electable_since: Duration,
+    eligible_since: Duration,
     from: Option<Stored>,
 ) -> Result<Option<Stored>, i64> {
     let host = Host(node.0 as u16);
@@ -225,7 +225,7 @@ fn compare_from(
         .take_while(|(offset, known)| {
             !is_caching
                 || *offset < never_cached_to
-                || known.since.max(electable_since) + SYNCED_AFTER < load.now()
+                || known.since.max(eligible_since) + SYNCED_AFTER < load.now()
         })
         .try_fold(None, |_, (offset, known)| {
             stored
@@ -243,7 +243,7 @@ fn replayed<'a>(files: &Files<'_>, topic: Topic, entries: &'a [Journaled]) -> &'
     &entries[entries.partition_point(|entry| (entry.segment, entry.end()) <= from)..]
 }
 
-/// From the segment that holds `start`, or from a batch that was found before, for as long as whole batches follow each other.
+/// Reads consecutive whole batches, starting at a batch found earlier or else at the segment that holds `start`.
 pub fn batches(
     files: &Files<'_>,
     journaled: &[&[Journaled]],

@@ -14,14 +14,14 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use super::load::{Load, Topic, Way, think};
+use super::load::{Load, Topic, Connection, think};
 use crate::admin::{text, topic_name};
 
 pub struct Member {
     load: Rc<Load>,
     group: GroupId,
-    /// Its id and generation, and the era in which it has got them.
-    seat: Option<(StrBytes, i32, u64)>,
+    /// The member id, the generation, and the era in which the member joined.
+    membership: Option<(StrBytes, i32, u64)>,
     offset: i64,
 }
 
@@ -30,7 +30,7 @@ impl Member {
         Self {
             load,
             group: GroupId(text("g")),
-            seat: None,
+            membership: None,
             offset: 0,
         }
     }
@@ -51,26 +51,26 @@ impl Member {
                 &FindCoordinatorRequest::default().with_key(self.group.0.clone()),
             )
             .await?;
-        let mut way = Way::to((found.error_code == 0).then_some(found.node_id.0)?);
+        let mut connection = Connection::to((found.error_code == 0).then_some(found.node_id.0)?);
         loop {
             let is_last = self.load.is_over.get();
-            self.check_committed(&mut way).await?;
-            if self.seat.is_none() {
-                self.join(&mut way).await?;
+            self.check_committed(&mut connection).await?;
+            if self.membership.is_none() {
+                self.join(&mut connection).await?;
             }
-            self.commit(&mut way).await?;
+            self.commit(&mut connection).await?;
             if is_last {
                 return Some(());
             }
             if up_to(3) == 0 {
-                // Perhaps one that still takes itself for the coordinator.
+                // Ask a random broker, which may be a stale coordinator.
                 self.check_committed(&mut self.load.any_broker()).await;
             }
             think(400).await;
         }
     }
 
-    async fn join(&mut self, way: &mut Way) -> Option<()> {
+    async fn join(&mut self, connection: &mut Connection) -> Option<()> {
         let era = self.load.era.get();
         let join = JoinGroupRequest::default()
             .with_group_id(self.group.clone())
@@ -80,20 +80,20 @@ impl Member {
             .with_protocols(vec![
                 JoinGroupRequestProtocol::default().with_name(text("named")),
             ]);
-        let joined = way.ask(3, &join).await.filter(|it| it.error_code == 0)?;
+        let joined = connection.ask(3, &join).await.filter(|it| it.error_code == 0)?;
         let sync = SyncGroupRequest::default()
             .with_group_id(self.group.clone())
             .with_member_id(joined.member_id.clone())
             .with_generation_id(joined.generation_id);
-        way.ask(2, &sync).await.filter(|it| it.error_code == 0)?;
+        connection.ask(2, &sync).await.filter(|it| it.error_code == 0)?;
         self.load.counts.borrow_mut().assignments += 1;
-        self.seat = Some((joined.member_id, joined.generation_id, era));
+        self.membership = Some((joined.member_id, joined.generation_id, era));
         Some(())
     }
 
-    async fn commit(&mut self, way: &mut Way) -> Option<()> {
+    async fn commit(&mut self, connection: &mut Connection) -> Option<()> {
         self.offset += 1;
-        let ((id, generation, seated_in), era) = (self.seat.clone()?, self.load.era.get());
+        let ((id, generation, joined_in), era) = (self.membership.clone()?, self.load.era.get());
         let topic = OffsetCommitRequestTopic::default()
             .with_name(topic_name(Topic::Kept.name()))
             .with_partitions(vec![
@@ -104,7 +104,7 @@ impl Member {
             .with_member_id(id)
             .with_generation_id_or_member_epoch(generation)
             .with_topics(vec![topic]);
-        let response = way
+        let response = connection
             .ask(8, &request)
             .await
             .filter(|_| era == self.load.era.get())?;
@@ -123,15 +123,15 @@ impl Member {
                 | ResponseError::CoordinatorNotAvailable,
             ) => {}
             Some(error) => {
-                assert!(seated_in != era, "a member has lost its place: {error:?}");
-                self.seat = None;
+                assert!(joined_in != era, "a member has lost its place: {error:?}");
+                self.membership = None;
             }
         }
         None
     }
 
-    async fn check_committed(&self, way: &mut Way) -> Option<()> {
-        let response = way
+    async fn check_committed(&self, connection: &mut Connection) -> Option<()> {
+        let response = connection
             .ask(
                 7,
                 &OffsetFetchRequest::default()
@@ -144,15 +144,15 @@ impl Member {
             .topics
             .first()
             .map_or(0, |it| it.partitions[0].committed_offset);
-        let confirmed = self
+        let acked = self
             .load
             .commits
             .borrow()
             .last()
             .map_or(0, |(offset, _)| *offset);
         assert!(
-            (confirmed..=self.offset).contains(&found),
-            "the committed offset goes back from {confirmed} to {found}"
+            (acked..=self.offset).contains(&found),
+            "the committed offset goes back from {acked} to {found}"
         );
         Some(())
     }

@@ -1,11 +1,11 @@
-//! What clients were told of one partition. A violation is a panic.
+//! The batches of one partition that clients know to be committed. A violation panics.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use corelog_base::record::RecordBatchHeader;
 
-/// No two batches that are sent have the same checksum and time.
+/// Identifies a batch by its CRC and timestamp, which are unique among all batches sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct BatchId(u32, i64);
 
@@ -29,14 +29,14 @@ pub struct Known {
 
 #[derive(Default)]
 pub struct History {
-    /// By base offset: what was confirmed with acks=all, or shown to a consumer.
+    /// The batches that were acknowledged with acks=all or returned to a consumer, by base offset.
     known: BTreeMap<i64, Known>,
     offsets: BTreeMap<BatchId, i64>,
-    /// Of all that was sent.
+    /// The record key of every batch that was sent.
     keys: BTreeMap<BatchId, u8>,
-    /// The highest that anybody was told.
+    /// The highest log start offset that any client has seen.
     pub log_start: i64,
-    /// The highest offset that a high watermark must have reached, by what clients were told.
+    /// The offset that the high watermark must have reached, according to the responses so far.
     pub committed_end: i64,
 }
 
@@ -45,7 +45,8 @@ impl History {
         self.keys.insert(BatchId::of(header), key);
     }
 
-    /// `deleted_to`: a repeat of what lies below may be appended again, since a copy made later knows nothing of it.
+    /// Records a committed batch. A retry of a batch below `deleted_to` may be appended again, because a replica created after the deletion does not
+    /// know it.
     pub fn learn(&mut self, header: &RecordBatchHeader, deleted_to: i64, now: Duration) {
         let (id, base, next) = (
             BatchId::of(header),
@@ -96,7 +97,7 @@ impl History {
         self.known.range(offset..).map(|(at, it)| (*at, it))
     }
 
-    /// What a whole log has to hold from `start` on: of a compacted one the last batch of each key.
+    /// Returns the base offsets that the log must hold from `start` on. A compacted log must hold only the last batch of each key.
     pub fn due(&self, start: i64, is_compacted: bool) -> BTreeSet<i64> {
         let by_key: BTreeMap<_, _> = self
             .from(start)
@@ -114,7 +115,7 @@ impl History {
         by_key.into_values().collect()
     }
 
-    /// Every copy has lost its power with these unsynced.
+    /// Forgets the batches from `offset` on, because every replica has lost them before they were synced.
     pub fn forget_from(&mut self, offset: i64) {
         self.committed_end = 0;
         self.known.split_off(&offset);

@@ -125,7 +125,7 @@ impl RingFile {
     }
 }
 
-/// What was read of each ring, so that a check reads only the new blocks.
+/// Caches the blocks read from each ring, so that a check reads only the new blocks.
 #[derive(Default)]
 pub struct Journals {
     rings: BTreeMap<(u16, PathBuf), ReadRing>,
@@ -133,7 +133,7 @@ pub struct Journals {
 }
 
 struct ReadRing {
-    /// A power loss may take blocks that were read before it.
+    /// The ring id and the node's boot count. A power loss may drop blocks that were read before it.
     version: (RingId, u32),
     next: (BlockSequence, u64),
     entries: BTreeMap<TopicPartition, VecDeque<Journaled>>,

@@ -1,4 +1,4 @@
-//! What the clients of a seed share.
+//! The state that the clients of a seed share.
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
@@ -32,7 +32,7 @@ use crate::fetch_session::FetchSession;
 use crate::ledger::Place;
 use crate::wire::{Client, Lost};
 
-/// Each has one partition.
+/// The test topics. Each has one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Topic {
     Kept,
@@ -48,7 +48,7 @@ impl Topic {
     }
 }
 
-/// What clients do with a topic.
+/// The kinds of client requests whose last success is tracked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Work {
     AcksAll,
@@ -61,20 +61,20 @@ pub struct Load {
     brokers: Range<usize>,
     clock: Clock,
     histories: [RefCell<History>; 3],
-    /// The newest that any node has. For the checks: no client finds its way by it.
+    /// The newest metadata image of any node. Only the checks use it: clients find leaders with Metadata requests.
     image: RefCell<Arc<MetadataImage>>,
-    /// Offsets that the group was told are committed, and when.
+    /// The group's acknowledged offset commits, each with its time.
     pub commits: RefCell<Vec<(i64, Duration)>>,
-    /// Counts the times that all copies have lost what was not synced. What was asked before says nothing after.
+    /// Incremented whenever all replicas lose their unsynced records. Responses to requests of an earlier era are not checked.
     pub era: Cell<u64>,
-    /// How often a broker has begun or ceased to serve.
+    /// The number of changes to the image's nodes, such as a broker being fenced or unfenced.
     pub fencing_count: Cell<u64>,
-    /// How often the images were looked at.
-    pub look_count: Cell<u64>,
-    /// Whether topics may have a min.insync of 1.
-    pub may_have_lone_copy: bool,
+    /// The number of times that the scenario has polled the nodes' metadata images.
+    pub poll_count: Cell<u64>,
+    /// Whether topics may have `min.insync.replicas=1`.
+    pub allows_min_isr_1: bool,
     pub uses_fetch_sessions: bool,
-    /// Nothing but planned changes happens, so that acks=1 loses nothing either.
+    /// Only planned changes happen, so even acks=1 must lose nothing.
     pub is_calm: Cell<bool>,
     /// There has been no controller majority for longer than a lease lasts, so acks=1 is as safe as acks=all.
     pub is_leaseless: Cell<bool>,
@@ -103,7 +103,7 @@ impl Load {
         brokers: Range<usize>,
         clock: Clock,
         image: Arc<MetadataImage>,
-        may_have_lone_copy: bool,
+        allows_min_isr_1: bool,
         uses_fetch_sessions: bool,
     ) -> Self {
         Self {
@@ -114,8 +114,8 @@ impl Load {
             commits: RefCell::default(),
             era: Cell::new(0),
             fencing_count: Cell::new(0),
-            look_count: Cell::new(0),
-            may_have_lone_copy,
+            poll_count: Cell::new(0),
+            allows_min_isr_1,
             uses_fetch_sessions,
             is_calm: Cell::new(false),
             is_leaseless: Cell::new(false),
@@ -162,10 +162,10 @@ impl Load {
         }
     }
 
-    /// Completes when the images have been seen that the nodes have now.
-    pub async fn next_look(&self) {
-        let before = self.look_count.get();
-        while self.look_count.get() == before {
+    /// Waits until the scenario has polled the nodes' current metadata images.
+    pub async fn next_poll(&self) {
+        let before = self.poll_count.get();
+        while self.poll_count.get() == before {
             sleep(Duration::from_millis(5)).await;
         }
     }
@@ -185,7 +185,7 @@ impl Load {
         &self.is_caching[topic as usize]
     }
 
-    /// With the log start offset of a single replica in place of the metadata's.
+    /// Returns the partition's metadata. If it has a single replica, the log start offset comes from that replica's checkpoint.
     pub fn state(&self, topic: Topic) -> Partition {
         let image = self.image();
         let mut state = image.topic(topic.name()).expect("it was made").partitions[0].clone();
@@ -195,12 +195,12 @@ impl Load {
         state
     }
 
-    pub fn any_broker(&self) -> Way {
-        Way::to((self.brokers.start as u64 + up_to(self.brokers.len() as u64 - 1)) as i32)
+    pub fn any_broker(&self) -> Connection {
+        Connection::to((self.brokers.start as u64 + up_to(self.brokers.len() as u64 - 1)) as i32)
     }
 
-    /// After a back-off: who some broker says leads the topic's partition, and in which epoch.
-    pub async fn find_leader(&self, name: &str) -> Option<(Way, i32)> {
+    /// Backs off, and then asks a random broker for the partition's leader. Returns a connection to the leader, and the leader epoch.
+    pub async fn find_leader(&self, name: &str) -> Option<(Connection, i32)> {
         think(200).await;
         let response = self
             .any_broker()
@@ -212,18 +212,18 @@ impl Load {
             .find(|it| it.name.as_ref().is_some_and(|it| it.as_str() == name))?
             .partitions[0];
         (partition.leader_id.0 >= 0)
-            .then(|| (Way::to(partition.leader_id.0), partition.leader_epoch))
+            .then(|| (Connection::to(partition.leader_id.0), partition.leader_epoch))
     }
 }
 
 /// A client's connection to one broker.
-pub struct Way {
+pub struct Connection {
     pub broker: i32,
     pub client: Client,
     session: FetchSession,
 }
 
-impl Way {
+impl Connection {
     pub fn to(broker: i32) -> Self {
         Self {
             broker,
@@ -259,7 +259,7 @@ impl Way {
         answers.ok()?.remove(&place)
     }
 
-    /// `None`: the connection has ended.
+    /// Returns `None` if the connection was lost.
     pub async fn ask<R: Request<Response: Debug> + Debug>(
         &mut self,
         version: i16,
@@ -284,7 +284,7 @@ impl Way {
     }
 }
 
-/// Often much less.
+/// Sleeps for a random time of up to `most_ms`, often much less.
 pub async fn think(most_ms: u64) {
     sleep(Duration::from_micros(
         up_to(most_ms * 1000) / [1, 1, 10, 100][up_to(3) as usize],

@@ -1,9 +1,8 @@
 //! Replicated partitions on three or five whole nodes, under load.
 //!
-//! Owns: what happens to the nodes (`scenario`), the clients (`producer`, `consumer`, `group`, `offsets`, `admin`, `mover`, `shares`, `transactions`), what they were told (`history`), and
-//! what the disks must hold by that (`disks`, `journal`,
-//! `disk_rules`, `move_rules`, `remote_logs`). Must never know: more of a node than its clients, its image and its files tell. Runs on: one
-//! thread for each seed. After a crash: the seed is all it takes.
+//! Owns: the faults (`scenario`), the clients (`producer`, `consumer`, `group`, `offsets`, `admin`, `mover`, `shares`, `transactions`), the committed
+//! batches (`history`), and the checks of the disks (`disks`, `journal`, `disk_rules`, `move_rules`, `remote_logs`). Must never know: more about a
+//! node than its responses, its image and its files show. Runs on: one thread per seed. After a crash: the seed replays the run.
 
 mod admin;
 mod consumer;

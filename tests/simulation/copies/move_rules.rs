@@ -1,4 +1,4 @@
-//! What must hold while and after partitions are reassigned. `disks` checks that no record is lost.
+//! The invariants during and after partition reassignments. `disks` checks that no record is lost.
 
 use corelog_base::model::NodeId;
 use corelog_io::simulation::{NodeId as Host, World};
@@ -7,7 +7,7 @@ use corelog_storage::directory::partition_metadata::{PARTITION_METADATA_FILE, Pa
 
 use crate::disk_set;
 
-/// Checks one change of the metadata. `may_lack`: the cluster cannot know yet what has happened to that node's disk.
+/// Checks one metadata change. `may_lack` is true for a node whose disk may have lost records without the cluster knowing yet.
 pub fn check_change(
     world: &World,
     [before, after]: [&MetadataImage; 2],

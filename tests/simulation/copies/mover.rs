@@ -19,7 +19,7 @@ use super::load::{Load, Topic, think};
 use super::transactions::ledger::Log;
 use crate::admin::topic_name;
 
-/// What the scenario and the operator tell each other.
+/// The state that the scenario shares with the operator.
 #[derive(Default)]
 pub struct Moves {
     /// Whether this seed reassigns partitions at all.
@@ -47,7 +47,7 @@ pub fn are_used(seed: u64, planted: Option<Planted>) -> bool {
 
 /// The lowest replication factor that the faults of this seed allow.
 pub fn replica_count_min(load: &Load) -> usize {
-    if load.may_have_lone_copy { 2 } else { 3 }
+    if load.allows_min_isr_1 { 2 } else { 3 }
 }
 
 pub async fn run(load: Rc<Load>) {

@@ -1,4 +1,4 @@
-//! Tools that keep offsets without joining a group. An offset that has settled never changes by itself, wherever the coordinator moves.
+//! Clients that commit offsets without joining a group. Once an offset's value is certain, no coordinator change may alter it.
 
 use std::rc::Rc;
 
@@ -17,13 +17,13 @@ use kafka_protocol::messages::{
     OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest,
 };
 
-use super::load::{Load, Topic, Way, think};
+use super::load::{Load, Topic, Connection, think};
 use crate::admin::{text, topic_name};
 
-/// What OffsetFetch answers where nothing is committed.
+/// The offset that OffsetFetch returns if nothing is committed.
 const NO_OFFSET: i64 = -1;
 
-/// Groups whose last change failed and that are read again and again. At the limit the oldest is dropped.
+/// The limit on watched groups, whose last change failed and which are reread repeatedly. At the limit, the oldest group is dropped.
 const WATCHED_GROUPS_MAX: usize = 8;
 
 const RECREATED: &str = "recreated";
@@ -41,7 +41,7 @@ impl Place {
     }
 
     /// The error code. `None`: the connection ended, and the request may be executed at any later time.
-    async fn commit(&self, way: &mut Way, offset: i64) -> Option<i16> {
+    async fn commit(&self, connection: &mut Connection, offset: i64) -> Option<i16> {
         let partition = OffsetCommitRequestPartition::default().with_committed_offset(offset);
         let topic = OffsetCommitRequestTopic::default()
             .with_name(topic_name(self.topic))
@@ -52,42 +52,42 @@ impl Place {
             .with_generation_id_or_member_epoch(-1)
             .with_retention_time_ms([-1, 86_400_000][up_to(1) as usize])
             .with_topics(vec![topic]);
-        Some(way.ask(4, &request).await?.topics[0].partitions[0].error_code)
+        Some(connection.ask(4, &request).await?.topics[0].partitions[0].error_code)
     }
 
-    async fn delete_offset(&self, way: &mut Way) -> Option<i16> {
+    async fn delete_offset(&self, connection: &mut Connection) -> Option<i16> {
         let topic = OffsetDeleteRequestTopic::default()
             .with_name(topic_name(self.topic))
             .with_partitions(vec![OffsetDeleteRequestPartition::default()]);
         let request = OffsetDeleteRequest::default()
             .with_group_id(self.group.clone())
             .with_topics(vec![topic]);
-        Some(way.ask(0, &request).await?.error_code)
+        Some(connection.ask(0, &request).await?.error_code)
     }
 
-    async fn delete_group(&self, way: &mut Way) -> Option<i16> {
+    async fn delete_group(&self, connection: &mut Connection) -> Option<i16> {
         let request = DeleteGroupsRequest::default().with_groups_names(vec![self.group.clone()]);
-        Some(way.ask(2, &request).await?.results[0].error_code)
+        Some(connection.ask(2, &request).await?.results[0].error_code)
     }
 
-    async fn fetch(&self, way: &mut Way) -> Option<i64> {
+    async fn fetch(&self, connection: &mut Connection) -> Option<i64> {
         let topic = OffsetFetchRequestTopic::default()
             .with_name(topic_name(self.topic))
             .with_partition_indexes(vec![0]);
         let request = OffsetFetchRequest::default()
             .with_group_id(self.group.clone())
             .with_topics(Some(vec![topic]));
-        let response = way.ask(7, &request).await?;
+        let response = connection.ask(7, &request).await?;
         (response.error_code == 0).then(|| response.topics[0].partitions[0].committed_offset)
     }
 }
 
 /// All groups have the same coordinator: the offsets topic has one partition.
-async fn find_coordinator(load: &Load) -> Option<Way> {
+async fn find_coordinator(load: &Load) -> Option<Connection> {
     think(300).await;
     let request = FindCoordinatorRequest::default().with_key(text("any"));
     let found = load.any_broker().ask(3, &request).await?;
-    (found.error_code == 0).then(|| Way::to(found.node_id.0))
+    (found.error_code == 0).then(|| Connection::to(found.node_id.0))
 }
 
 /// A group whose last change was answered with an error.
@@ -98,34 +98,34 @@ struct Watched {
     era: u64,
 }
 
-/// Commits, deletes offsets and deletes groups. A change that failed may or may not be in the log; once a later write is acknowledged that
-/// is settled, and every coordinator must give the same answer.
+/// Commits offsets, deletes offsets and deletes groups. A failed change may or may not be in the log. Once a later write is acknowledged, the outcome
+/// is final, and every coordinator must report the same offset.
 pub async fn change_and_reread(load: Rc<Load>) {
     let mut watched: Vec<Watched> = Vec::new();
     let mut group_count = 0;
     while !load.is_over.get() {
-        let Some(mut way) = find_coordinator(&load).await else {
+        let Some(mut connection) = find_coordinator(&load).await else {
             continue;
         };
-        if reread(&load, &mut way, &mut watched).await.is_none() {
+        if reread(&load, &mut connection, &mut watched).await.is_none() {
             continue;
         }
         group_count += 1;
         let place = Place::new(&format!("tool-{group_count}"), Topic::Kept.name());
-        watched.extend(change_until_failure(&load, &mut way, place).await);
+        watched.extend(change_until_failure(&load, &mut connection, place).await);
         if watched.len() > WATCHED_GROUPS_MAX {
             watched.remove(0);
         }
     }
 }
 
-async fn change_until_failure(load: &Load, way: &mut Way, place: Place) -> Option<Watched> {
+async fn change_until_failure(load: &Load, connection: &mut Connection, place: Place) -> Option<Watched> {
     let (mut before, era) = (NO_OFFSET, load.era.get());
     for offset in 0..20 {
         let (code, after) = match up_to(3) {
-            0 if before != NO_OFFSET => (place.delete_offset(way).await?, NO_OFFSET),
-            1 if before != NO_OFFSET => (place.delete_group(way).await?, NO_OFFSET),
-            _ => (place.commit(way, offset).await?, offset),
+            0 if before != NO_OFFSET => (place.delete_offset(connection).await?, NO_OFFSET),
+            1 if before != NO_OFFSET => (place.delete_group(connection).await?, NO_OFFSET),
+            _ => (place.commit(connection, offset).await?, offset),
         };
         if code != 0 {
             let possible = vec![before, after];
@@ -141,12 +141,12 @@ async fn change_until_failure(load: &Load, way: &mut Way, place: Place) -> Optio
     None
 }
 
-async fn reread(load: &Load, way: &mut Way, watched: &mut Vec<Watched>) -> Option<()> {
+async fn reread(load: &Load, connection: &mut Connection, watched: &mut Vec<Watched>) -> Option<()> {
     let later_write = Place::new("later", Topic::Kept.name());
-    later_write.commit(way, 0).await.filter(|code| *code == 0)?;
+    later_write.commit(connection, 0).await.filter(|code| *code == 0)?;
     watched.retain(|group| group.era == load.era.get());
     for group in watched {
-        let found = group.place.fetch(way).await?;
+        let found = group.place.fetch(connection).await?;
         assert!(
             group.possible.contains(&found) || group.era != load.era.get(),
             "a settled offset has changed: {:?} has {found} instead of {:?}",
@@ -181,7 +181,7 @@ struct Recreation {
 
 impl Recreation {
     async fn round(&mut self) -> Option<()> {
-        let mut way = find_coordinator(&self.load).await?;
+        let mut connection = find_coordinator(&self.load).await?;
         if let Some(old) = self.load.image().topic(RECREATED) {
             // By id, so that a request that is executed late cannot delete the next topic.
             let topic = DeleteTopicState::default()
@@ -190,23 +190,24 @@ impl Recreation {
             let request = DeleteTopicsRequest::default().with_topics(vec![topic]);
             self.load.any_broker().ask(6, &request).await?;
         }
-        // At the coordinator: a commit has only the topic's name, and a broker that has not heard of the deletion takes it for the old topic.
+        // Create the topic through the coordinator. A commit has only the topic's name, and a broker that has not seen the deletion would apply it to
+        // the old topic.
         let topic = CreatableTopic::default()
             .with_name(topic_name(RECREATED))
             .with_num_partitions(1)
             .with_replication_factor(-1);
         let request = CreateTopicsRequest::default().with_topics(vec![topic]);
-        if way.ask(7, &request).await?.topics[0].error_code != 0 {
+        if connection.ask(7, &request).await?.topics[0].error_code != 0 {
             return None;
         }
-        let found = self.place.fetch(&mut way).await?;
+        let found = self.place.fetch(&mut connection).await?;
         assert!(
             found == NO_OFFSET || self.unanswered.contains(&found),
             "a new topic has the offset {found} of a deleted one"
         );
         self.offset += 1;
         let era = self.load.era.get();
-        let code = self.place.commit(&mut way, self.offset).await;
+        let code = self.place.commit(&mut connection, self.offset).await;
         self.unanswered
             .extend(code.is_none().then_some(self.offset));
         code.filter(|code| *code == 0)?;
@@ -217,8 +218,8 @@ impl Recreation {
     }
 
     async fn check_kept(&self, era: u64) -> Option<()> {
-        let mut way = find_coordinator(&self.load).await?;
-        let found = self.place.fetch(&mut way).await?;
+        let mut connection = find_coordinator(&self.load).await?;
+        let found = self.place.fetch(&mut connection).await?;
         assert!(
             found == self.offset || self.unanswered.contains(&found) || era != self.load.era.get(),
             "the offset {} of a recreated topic has become {found}",

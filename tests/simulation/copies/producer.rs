@@ -1,4 +1,4 @@
-//! Producers. Each stays with a broker for as long as that takes its batches.
+//! Producers. Each keeps sending to one broker for as long as that broker accepts its batches.
 
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -14,33 +14,33 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{InitProducerIdRequest, ProduceRequest, ProduceResponse};
 
-use super::load::{Load, Topic, Way, Work, think};
+use super::load::{Load, Topic, Connection, Work, think};
 
 const VERSION: i16 = 13;
 
 pub struct Producer {
     load: Rc<Load>,
     topic: Topic,
-    way: Way,
+    connection: Connection,
 }
 
 struct Batch {
     header: RecordBatchHeader,
     request: ProduceRequest,
-    /// What was known when it was first sent: it must come after that.
+    /// The known end offset when the batch was first sent. The batch must be appended at or after this offset.
     after: i64,
 }
 
 impl Producer {
     pub fn new(load: Rc<Load>, topic: Topic) -> Self {
         Self {
-            way: load.any_broker(),
+            connection: load.any_broker(),
             load,
             topic,
         }
     }
 
-    /// acks=all; sends every batch until it is confirmed.
+    /// Produces with acks=all, and retries every batch until it is acknowledged.
     pub async fn run_idempotent(mut self) {
         while !self.load.is_over.get() {
             think(100).await;
@@ -78,7 +78,7 @@ impl Producer {
                 open.push_back(batch);
             }
             let responses = self
-                .way
+                .connection
                 .ask_each(
                     VERSION,
                     &open.iter().map(|it| &it.request).collect::<Vec<_>>(),
@@ -108,14 +108,14 @@ impl Producer {
         let load = self.load.clone();
         while !load.is_over.get() {
             think(200).await;
-            // One of them never waits for followers, and so goes on with a leader that is cut off.
+            // Only the producer of `Kept` sometimes uses acks=all. A producer that never waits for followers keeps writing to an isolated leader.
             let waits = self.topic == Topic::Kept && up_to(5) == 0;
             let batch = self.batch(if waits { -1 } else { 1 }, BatchBuilder::new());
             let (era, was_calm, fencing_count) =
                 (load.era.get(), load.is_calm.get(), load.fencing_count.get());
-            let was_fenced = !load.image().nodes().serves(NodeId(self.way.broker));
+            let was_fenced = !load.image().nodes().serves(NodeId(self.connection.broker));
             let was_leaseless = load.is_leaseless.get();
-            let response = self.way.ask(VERSION, &batch.request).await;
+            let response = self.connection.ask(VERSION, &batch.request).await;
             let Some(base) = self
                 .offset_in(response)
                 .await
@@ -130,12 +130,13 @@ impl Producer {
                 load.on_done(self.topic, Work::AcksLeader);
             } else if was_fenced {
                 // A broker that was fenced throughout had no lease, and must have waited for the whole ISR.
-                load.next_look().await;
+                load.next_poll().await;
                 if load.fencing_count.get() == fencing_count && era == load.era.get() {
                     self.learn_committed(&batch, base);
                 }
             } else if was_calm {
-                // Under min.insync a stopped broker stays eligible, and is owed only what is confirmed: with that it may also rejoin.
+                // Below `min.insync.replicas`, a stopped broker stays eligible and needs only the committed records to rejoin. So acks=1 is safe only
+                // while the ELR is empty.
                 let has_enough = || load.state(self.topic).elr.is_empty();
                 let had_enough = has_enough();
                 sleep(Duration::from_millis(100)).await;
@@ -150,7 +151,7 @@ impl Producer {
     pub async fn send(&mut self, builder: BatchBuilder, key: u8, timestamp: TimestampMs) {
         let batch = self.batch_of(-1, builder, key, timestamp);
         loop {
-            let response = self.way.ask(VERSION, &batch.request).await;
+            let response = self.connection.ask(VERSION, &batch.request).await;
             if let Some(base) = self.offset_in(response).await {
                 return self.learn(&batch, base);
             }
@@ -231,10 +232,10 @@ impl Producer {
             self.load.state(self.topic).log_start.0,
             self.load.now(),
         );
-        self.load.counts.borrow_mut().confirmed += header.record_count as u64;
+        self.load.counts.borrow_mut().acked += header.record_count as u64;
     }
 
-    /// Waits only where there is none: for the way to the leader.
+    /// Returns the acknowledged base offset without waiting. After an error, finds the leader again and returns `None`.
     async fn offset_in(&mut self, response: Option<ProduceResponse>) -> Option<i64> {
         use ResponseError::{
             KafkaStorageError, NotEnoughReplicas, NotEnoughReplicasAfterAppend,
@@ -247,14 +248,14 @@ impl Producer {
                 None => return Some(answer.base_offset),
                 Some(NotLeaderOrFollower) if leader.0 >= 0 => {
                     assert_ne!(
-                        leader.0, self.way.broker,
+                        leader.0, self.connection.broker,
                         "a broker that refuses names itself"
                     );
                     assert_eq!(
                         response.node_endpoints[0].node_id, leader,
                         "a leader is named with its endpoint"
                     );
-                    self.way = Way::to(leader.0);
+                    self.connection = Connection::to(leader.0);
                     return None;
                 }
                 Some(
@@ -268,7 +269,7 @@ impl Producer {
                 Some(_) => panic!("a producer of {:?} is told {answer:?}", self.topic),
             }
         }
-        self.way = self.load.find_leader(self.topic.name()).await?.0;
+        self.connection = self.load.find_leader(self.topic.name()).await?.0;
         None
     }
 }

@@ -37,7 +37,7 @@ impl RemoteLogs {
                     .map_err(|rule| format!("{rule}: {topic:?}, {pointer:?} after {before:?}"))?;
             }
             // The files are not read after every step, because that is slow.
-            if load.look_count.get().is_multiple_of(8) {
+            if load.poll_count.get().is_multiple_of(8) {
                 self.check_evictions(world, load, topic)?;
             }
         }

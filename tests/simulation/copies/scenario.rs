@@ -1,7 +1,7 @@
-//! One seed: a cluster under load, and what happens to it.
+//! One seed of `--copies`: a cluster under load, and the faults that hit it.
 //!
-//! Whatever takes records from a disk strikes only while another copy has them all; anything else at any time. The one exception is the
-//! power of all nodes, or their kill with `write.caching`, after which exactly that may be gone which no disk has kept.
+//! A fault that destroys records on a disk is injected only while another replica has all of them. Other faults may come at any time. The exception
+//! is a power loss of all nodes, or a kill of all nodes with `write.caching`: then exactly the records that no disk has kept may be lost.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -54,7 +54,7 @@ mod tombstones;
 mod transactions;
 mod unclean_elections;
 
-/// Small ones, so that things happen.
+/// Broker configs with short intervals and small limits, so that background work runs within one seed.
 const SETTINGS: [(&str, &str); 9] = [
     (
         "replica.selector.class",
@@ -70,12 +70,12 @@ const SETTINGS: [(&str, &str); 9] = [
     ("log.roll.ms", "3000"),
 ];
 
-/// With these a node may end whose disk is full or fails.
+/// A node whose disk is full or fails may exit with one of these errors.
 const DISK_ERRORS: &[&str] = &["os error", "an earlier write failed"];
 
-/// The kinds of strikes. The first ones take no records from a disk.
-const STRIKE_COUNT: i32 = 37;
-const HARMLESS_STRIKE_COUNT: i32 = 25;
+/// The number of fault kinds. The first `HARMLESS_FAULT_KIND_COUNT` kinds destroy no records.
+const FAULT_KIND_COUNT: i32 = 37;
+const HARMLESS_FAULT_KIND_COUNT: i32 = 25;
 
 /// Which clients a seed runs.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -95,14 +95,14 @@ struct Scenario {
     disks: Rc<RefCell<Disks>>,
     /// `flush.messages=1`
     is_synced: bool,
-    /// Whose disks may have lost something since the cluster was last whole.
+    /// The machines whose disks may have lost records since the cluster was last healthy.
     harmed: Rc<RefCell<BTreeSet<usize>>>,
     ever_harmed: BTreeSet<usize>,
-    /// Its disk fails, and stays offline until it is repaired.
+    /// The machine whose disk is failing. The disk stays offline until it is repaired.
     broken: Option<usize>,
-    /// An operation may still take so long after the faults have ended.
+    /// The longest that a disk operation may still stall after the faults have ended.
     stall_max: Duration,
-    /// The stalls within one blocking call add up.
+    /// The time until which a disk may still stall. The stalls within one blocking call add up.
     may_stall_until: Duration,
     /// The brokers whose disks were full, and until when they may refuse leadership because of it.
     may_count_as_full_until: BTreeMap<NodeId, Duration>,
@@ -151,7 +151,7 @@ pub fn run(
         stage.add_disks();
     }
     stage.start_all();
-    let formed = stage.expect("the cluster forms", RECOVERS_WITHIN_MS, |it| it.is_whole());
+    let formed = stage.expect("the cluster forms", RECOVERS_WITHIN_MS, |it| it.is_healthy());
     let Some(view) = formed.and(stage.views().next()) else {
         return stage.report(None, &Counts::default());
     };
@@ -204,7 +204,7 @@ pub fn run(
         .report(played, &scenario.load.counts.borrow())
 }
 
-/// `None` from a step: the world has failed.
+/// A step returns `None` if the simulation has failed.
 impl Scenario {
     fn play(&mut self, seed: u64, planted: Option<Planted>) -> Option<()> {
         self.finish("topics are made", vec![self.spawn(admin::create_topics)])?;
@@ -238,7 +238,7 @@ impl Scenario {
         }
         self.stage.run_for(300)?;
         if planted == Some(Planted::StaleDiskTrusted) {
-            self.without_moves(Self::restore_disks_in_turn)?;
+            self.without_moves(Self::restore_disks_one_by_one)?;
         }
         self.vary_moves(3)?;
         if self.stage.rng.random_bool(0.3) {
@@ -252,7 +252,7 @@ impl Scenario {
                 self.without_moves(Self::cache_writes)?;
             }
             self.vary_moves(20)?;
-            self.strike_and_restart()?;
+            self.inject_fault_and_restart()?;
         }
         if self.stage.rng.random_bool(0.25) {
             self.without_moves(Self::check_disk_rules)?;
@@ -271,7 +271,7 @@ impl Scenario {
         if self.stage.rng.random_bool(0.15) {
             self.without_moves(Self::resume_expired_producer)?;
         }
-        // Each time of other copies.
+        // Each round reads from different replicas.
         for _ in 0..3 {
             self.finish(
                 "every log is read",
@@ -301,7 +301,7 @@ impl Scenario {
                             .insert(view.node.0, load.now());
                     }
                 });
-            load.look_count.update(|it| it + 1);
+            load.poll_count.update(|it| it + 1);
             for topic in load
                 .image()
                 .topics()
@@ -322,9 +322,9 @@ impl Scenario {
         self.stage.run_for(20)
     }
 
-    /// One strike, after which some of the nodes that are down start again.
-    fn strike_and_restart(&mut self) -> Option<()> {
-        self.strike()?;
+    /// Injects one fault, and then restarts some of the nodes that are down.
+    fn inject_fault_and_restart(&mut self) -> Option<()> {
+        self.inject_fault()?;
         self.stage.pause(2_500)?;
         for at in 0..self.stage.machines.len() {
             if self.stage.rng.random_bool(0.6) && self.broken != Some(at) {
@@ -334,9 +334,9 @@ impl Scenario {
         self.stage.pause(500)
     }
 
-    fn strike(&mut self) -> Option<()> {
+    fn inject_fault(&mut self) -> Option<()> {
         if self.has_several_disks() && self.stage.rng.random_bool(0.3) {
-            return self.strike_one_disk();
+            return self.inject_disk_fault();
         }
         if self.stage.rng.random_bool(0.06) {
             return self.without_moves(Self::lose_majority);
@@ -344,10 +344,10 @@ impl Scenario {
         if self.stage.rng.random_bool(0.1) {
             return self.without_moves(Self::damage_one_of_all_killed);
         }
-        self.strike_among(STRIKE_COUNT)
+        self.inject_fault_among(FAULT_KIND_COUNT)
     }
 
-    fn strike_among(&mut self, kind_count: i32) -> Option<()> {
+    fn inject_fault_among(&mut self, kind_count: i32) -> Option<()> {
         self.begin_move()?;
         if self.has_several_disks() && self.stage.rng.random_bool(0.3) {
             return self.crash_in_move();
@@ -382,7 +382,7 @@ impl Scenario {
                 stage.counts.stops += 1;
                 stage.machines[at].begin_stop(&stage.world);
             }
-            9..13 => stage.cut(host),
+            9..13 => stage.cut_links(host),
             13..15 => stage.end_faults(),
             15 => {
                 stage.counts.resets += 1;
@@ -399,7 +399,7 @@ impl Scenario {
                 clock.set_wall(TimestampMs(
                     clock.now().0 + stage.rng.random_range(-300_000..300_000),
                 ));
-                // Between any two no more than a lease allows for.
+                // The drift between any two clocks stays within the margin that leases allow for.
                 stage
                     .world
                     .set_clock_drift(host, stage.rng.random_range(-45_000..45_000));
@@ -422,7 +422,7 @@ impl Scenario {
                 self.may_count_as_full_until
                     .insert(NodeId(at as i32), Duration::MAX);
                 stage.counts.full_disks += 1;
-                stage.machines[at].excuses = DISK_ERRORS;
+                stage.machines[at].allowed_exit_errors = DISK_ERRORS;
                 stage
                     .world
                     .set_disk_capacity_bytes(host, stage.world.disk_used_bytes(host));
@@ -430,7 +430,7 @@ impl Scenario {
             21 => self.use_up_descriptors(at),
             22..24 => self.move_leaders(),
             24 => self.answer_late(at)?,
-            25 => self.without_moves(Self::restart_in_turn)?,
+            25 => self.without_moves(Self::rolling_restart)?,
             26 if self.is_synced => self.lose_all_power()?,
             26 => self.without_moves(Self::lose_all_power)?,
             27 if self.is_synced && self.broken.is_none() => stage.lose_power(at),
@@ -447,7 +447,7 @@ impl Scenario {
         self.settle_stalls()?;
         disk_rules::high_watermarks_are_stored(&mut self.stage, &self.load)?;
         for machine in &mut self.stage.machines {
-            machine.excuses = DISK_ERRORS;
+            machine.allowed_exit_errors = DISK_ERRORS;
         }
         disk_rules::full_disks_do_not_lead(
             &mut self.stage,
@@ -472,7 +472,7 @@ impl Scenario {
     fn use_up_descriptors(&mut self, at: usize) {
         let stage = &mut self.stage;
         stage.counts.used_up_descriptors += 1;
-        stage.machines[at].excuses = DISK_ERRORS;
+        stage.machines[at].allowed_exit_errors = DISK_ERRORS;
         let faults = DiskFaults {
             no_descriptor: 0.3,
             ..DiskFaults::default()
@@ -492,7 +492,7 @@ impl Scenario {
         }
     }
 
-    /// A node is cut off, and the answers to its last heartbeats reach it just before it is fenced.
+    /// Isolates a node, and delays the responses to its last heartbeats until just before it is fenced.
     fn answer_late(&mut self, at: usize) -> Option<()> {
         let host = self.stage.machines[at].host;
         self.stage.counts.link_cuts += 1;
@@ -522,7 +522,7 @@ impl Scenario {
         self.stage.run_for(300)
     }
 
-    fn restart_in_turn(&mut self) -> Option<()> {
+    fn rolling_restart(&mut self) -> Option<()> {
         self.settle()?;
         self.load
             .is_calm
@@ -541,7 +541,7 @@ impl Scenario {
         self.stage.run_for(100)
     }
 
-    /// The same as `settle`, and no disk owes a stall any more.
+    /// Like `settle`, but also waits until all pending disk stalls are over.
     fn settle_stalls(&mut self) -> Option<()> {
         self.settle()?;
         let stalled = self.may_stall_until.saturating_sub(self.stage.world.now());
@@ -549,7 +549,7 @@ impl Scenario {
         self.heal()
     }
 
-    /// Heals, and lets pass what is still on its way: a change of an ISR, the end of a session, a stall.
+    /// Heals the cluster, and waits for events that are still pending: an ISR change, a session timeout or a disk stall.
     fn settle(&mut self) -> Option<()> {
         self.heal()?;
         self.may_stall_until = self

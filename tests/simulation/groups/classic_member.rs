@@ -16,7 +16,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
 
-use super::life::{Life, REBALANCE_TIMEOUT_MS};
+use super::life::{ConsumerApp, REBALANCE_TIMEOUT_MS};
 use super::owners::{Partitions, SESSION_TIMEOUT};
 use crate::admin::{text, topic_name};
 
@@ -25,7 +25,7 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(300);
 const TOPICS: [&str; 2] = ["a", "b"];
 
 struct Member {
-    life: Life,
+    life: ConsumerApp,
     is_eager: bool,
     id: StrBytes,
     /// `None`: the member must join.
@@ -34,7 +34,7 @@ struct Member {
     assigned_among: Option<Partitions>,
 }
 
-pub async fn run(life: Life) {
+pub async fn run(life: ConsumerApp) {
     let mut member = Member {
         life,
         is_eager: up_to(2) == 0,

@@ -13,7 +13,7 @@ use kafka_protocol::messages::offset_commit_request::{
 use kafka_protocol::messages::{ConsumerGroupHeartbeatRequest, OffsetCommitRequest};
 use kafka_protocol::protocol::StrBytes;
 
-use super::life::{Life, REBALANCE_TIMEOUT_MS, some_topics};
+use super::life::{ConsumerApp, REBALANCE_TIMEOUT_MS, some_topics};
 use super::owners::Partitions;
 use crate::admin::{text, topic_name};
 
@@ -21,7 +21,7 @@ use crate::admin::{text, topic_name};
 const PADDING_NAME_COUNT: usize = 2_000;
 
 struct Member {
-    life: Life,
+    life: ConsumerApp,
     id: StrBytes,
     instance: Option<StrBytes>,
     rack: Option<StrBytes>,
@@ -33,7 +33,7 @@ struct Member {
     reported: Option<Partitions>,
 }
 
-pub async fn run(mut life: Life) {
+pub async fn run(mut life: ConsumerApp) {
     let uses_regex = up_to(3) == 0;
     if uses_regex {
         life.topics = vec!["a", "b", "late"];

@@ -24,7 +24,7 @@ pub const REBALANCE_TIMEOUT_MS: i32 = 600_000;
 /// Longer than the network delays a request. Neither protocol can recognize a request that arrives after its retry.
 const RETRY_BACKOFF: Duration = Duration::from_millis(500);
 
-pub struct Life {
+pub struct ConsumerApp {
     pub owners: Rc<Owners>,
     pub group: &'static str,
     pub client: usize,
@@ -36,7 +36,7 @@ pub struct Life {
     coordinator: Option<Client>,
 }
 
-impl Life {
+impl ConsumerApp {
     pub fn new(owners: &Rc<Owners>, group: &'static str, client: usize) -> Self {
         let life = Self {
             owners: owners.clone(),

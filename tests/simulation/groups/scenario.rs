@@ -15,7 +15,7 @@ use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{CreatePartitionsRequest, CreateTopicsRequest, MetadataRequest};
 use rand::RngExt;
 
-use super::life::{Life, any_broker};
+use super::life::{ConsumerApp, any_broker};
 use super::owners::{Owners, SESSION_TIMEOUT};
 use super::{classic_member, consumer_member};
 use crate::admin::topic_name;
@@ -83,11 +83,11 @@ pub fn run(seed: u64, keeps_trace: bool, planted: Option<Planted>) -> Report {
     stage.report(played, &counts)
 }
 
-/// `None`: the world has failed.
+/// Returns `None` if the simulation has failed.
 fn play(stage: &mut Stage, owners: &Rc<Owners>) -> Option<()> {
     stage.start_all();
     stage.expect("the cluster forms", RECOVERS_WITHIN_MS, |stage| {
-        stage.is_whole()
+        stage.is_healthy()
     })?;
     let (host, shared) = (stage.client_host, owners.clone());
     let admin = stage
@@ -105,14 +105,14 @@ fn play(stage: &mut Stage, owners: &Rc<Owners>) -> Option<()> {
     let _members: Vec<_> = GROUPS.into_iter().enumerate().map(spawn).collect();
     stage.run_for(2_000)?;
     for _ in 0..FAULT_COUNT {
-        strike(stage)?;
+        inject_fault(stage)?;
         stage.end_faults();
         stage.start_all();
         stage.pause(5_000)?;
     }
     owners.is_calm.set(true);
     stage.expect("the cluster recovers", RECOVERS_WITHIN_MS, |stage| {
-        stage.is_whole()
+        stage.is_healthy()
     })?;
     stage.expect("the topics change", CONVERGES_WITHIN_MS, |_| {
         admin.is_finished()
@@ -136,7 +136,7 @@ fn await_convergence(stage: &mut Stage, owners: &Owners) -> Option<()> {
 }
 
 /// Most faults hit the coordinator of a group.
-fn strike(stage: &mut Stage) -> Option<()> {
+fn inject_fault(stage: &mut Stage) -> Option<()> {
     let group = GROUPS[stage.rng.random_range(0..GROUPS.len())];
     let coordinator = stage.views().find_map(|view| {
         let id = view.image.coordinator_partition(OFFSETS_TOPIC, group)?;
@@ -154,7 +154,7 @@ fn strike(stage: &mut Stage) -> Option<()> {
             stage.counts.stops += 1;
             stage.machines[at].stop(&stage.world);
         }
-        4 | 5 => stage.cut(host),
+        4 | 5 => stage.cut_links(host),
         6 => {
             stage.counts.disk_faults += 1;
             let faults = DiskFaults {
@@ -178,7 +178,7 @@ fn strike(stage: &mut Stage) -> Option<()> {
 
 async fn run_client(owners: Rc<Owners>, group: &'static str, client: usize) {
     loop {
-        let life = Life::new(&owners, group, client);
+        let life = ConsumerApp::new(&owners, group, client);
         if up_to(1) == 0 {
             classic_member::run(life).await;
         } else {

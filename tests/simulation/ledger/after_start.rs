@@ -7,7 +7,7 @@ use super::{Ending, Fate, Ledger, Marks, Place, ReadRecord, TopicRules, ValueId}
 use crate::committed::SYNCED_AFTER;
 
 impl Ledger {
-    /// After a start: all that is in a partition, read before anybody writes again.
+    /// Checks the full contents of a partition, read after a start and before any client writes again.
     pub fn inspect(
         &mut self,
         now: Duration,
@@ -24,7 +24,7 @@ impl Ledger {
         let Some(partition) = self.partition(place).cloned() else {
             return;
         };
-        // A power loss, or a kill with `write.caching`, takes records only from the end.
+        // A power loss, or a kill with `write.caching`, drops records only from the end of the log.
         for (&offset, id) in partition.known.range(end..) {
             let value = &self.values[id];
             let may_be_lost = match ending {
@@ -61,10 +61,10 @@ impl Ledger {
         if has_lost && let Some(it) = self.partition(place) {
             it.marks.high_watermark = it.marks.high_watermark.min(end);
         }
-        if start < partition.delete_confirmed {
+        if start < partition.delete_acked {
             self.violation(format!(
                 "the log of {at} starts at {start}, although deletion up to {} was confirmed",
-                partition.delete_confirmed
+                partition.delete_acked
             ));
         }
         let before = self.marks(place);
@@ -87,7 +87,7 @@ impl Ledger {
         self.check_compacted(now, place, &rules, start, &present);
     }
 
-    /// The newest value of each key is there; a tombstone may go, but not too early, and never before what it deletes.
+    /// Checks that each key has its newest value. A tombstone may be removed, but not too early, and never before the value that it deletes.
     fn check_compacted(
         &mut self,
         now: Duration,
@@ -113,7 +113,7 @@ impl Ledger {
             let key_text = String::from_utf8_lossy(&key).into_owned();
             let is_tombstone = value.len.is_none();
             let age = now.saturating_sub(value.sent);
-            // A tombstone of which nobody was told may have come after it, and have gone in its time.
+            // An unacknowledged tombstone may have deleted the value, and then expired itself.
             let may_be_deleted = self.values.range(id + 1..).any(|(_, it)| {
                 let is_its = it.place == place && it.key.as_ref() == Some(&key);
                 is_its && it.len.is_none() && it.fate == Fate::Unknown

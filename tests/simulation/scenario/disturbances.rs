@@ -1,4 +1,4 @@
-//! Faults that a running broker has to outlast.
+//! Faults that a broker must survive without a restart.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::ledger::Place;
 use crate::{faults, probe};
 
 impl Scenario {
-    /// For a while nothing gets through, one way or both.
+    /// Cuts the link between the broker and its clients for a while, in one or both directions.
     pub(super) fn cut_link(&mut self) {
         self.counts.link_cuts += 1;
         self.load.set_slow(true);
@@ -25,7 +25,7 @@ impl Scenario {
             .for_each(|&(from, to)| self.world.set_link(from, to, true));
     }
 
-    /// Partitions get new leader epochs, those of the groups too.
+    /// Gives partitions new leader epochs, including the partitions of `__consumer_offsets`.
     pub(super) fn elect_leaders(&mut self) {
         let mut places = self.load.places();
         let offsets_topic = self.load.with(|it| it.offsets_topic);
@@ -42,7 +42,7 @@ impl Scenario {
         }
     }
 
-    /// For a while there is no space, or next to none. Afterwards all works again by itself.
+    /// Leaves the disk with little or no space for a while. The broker must then recover by itself.
     pub(super) fn fill_disk(&mut self) {
         self.counts.full_disks += 1;
         let used = self.world.disk_used_bytes(self.node);
@@ -55,7 +55,7 @@ impl Scenario {
         let time = Duration::from_millis(self.rng.random_range(500..8_000));
         self.run_for(time);
         if self.rng.random_bool(0.3) {
-            // The next start finds it full, and must serve readers all the same.
+            // The next start finds the disk full, and must still serve consumers.
             self.is_disk_full = true;
             return;
         }
@@ -95,7 +95,7 @@ impl Scenario {
         self.world.set_disk_faults(self.node, DiskFaults::default());
     }
 
-    /// Some operations fail from now on, to the end of this life.
+    /// Makes some disk operations fail for the rest of this incarnation.
     pub(super) fn break_disk(&mut self) {
         self.counts.disk_faults += 1;
         self.is_disk_broken = true;
@@ -103,7 +103,7 @@ impl Scenario {
         let faults = faults::of_broken_disk(&mut self.rng);
         self.world.set_disk_faults(self.node, faults);
         if faults.fails_in.is_some() {
-            // So that the metadata changes meanwhile.
+            // Cause a metadata change while the disk fails.
             self.elect_leaders();
         }
     }
@@ -115,7 +115,7 @@ impl Scenario {
         let clock = self.world.clock(self.node);
         clock.set_wall(TimestampMs(clock.now().0 + by_ms));
         self.world.set_clock_drift(self.node, drift_ppm);
-        // The time of day changes for all of them, or for the broker alone.
+        // The wall clock jumps either for the broker and its clients, or for the broker alone.
         let is_for_all = self.rng.random_bool(0.5);
         if is_for_all {
             let clients = self.world.clock(self.clients);
@@ -132,7 +132,7 @@ impl Scenario {
         self.load.with(|it| it.note_clock_jump(until));
     }
 
-    /// Where nothing is broken, everything works within half a minute.
+    /// Checks that the broker serves all requests within 30 s, unless a fault is still active.
     pub(super) fn expect_service(&mut self, after: &str) {
         if self.is_disk_broken
             || self.is_disk_full
@@ -160,7 +160,7 @@ impl Scenario {
         }
     }
 
-    /// Before the broker is held to a time.
+    /// Ends disk stalls. Call it before a check with a deadline.
     pub(super) fn end_stalls(&self) {
         if self.is_disk_slow {
             self.world.set_disk_faults(self.node, DiskFaults::default());

@@ -23,7 +23,7 @@ impl Scenario {
         self.load.places().into_iter().map(name).collect()
     }
 
-    /// One disk fails until the end of this life, or is full for a while. The partitions on the other disks must accept records meanwhile.
+    /// One disk fails for the rest of this incarnation, or is full for a while. Partitions on the other disks must accept records meanwhile.
     pub(super) fn disturb_one_disk(&mut self) {
         let path = (self.disks.as_ref()).and_then(|disks| disks.some_data_disk(&mut self.rng));
         let Some(path) = path.filter(|_| !self.is_disk_broken) else {

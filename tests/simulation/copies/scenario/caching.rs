@@ -1,4 +1,4 @@
-//! A period with `write.caching=true`, in which a kill takes records from a replica as a power loss does.
+//! A period with `write.caching=true`, in which a kill can lose a replica's records as a power loss does.
 
 use rand::RngExt;
 
@@ -15,7 +15,7 @@ impl Scenario {
         let mut topics = Topic::ALL.to_vec();
         topics.retain(|topic| *topic == Topic::Kept || self.stage.rng.random_bool(0.5));
         if self.is_synced {
-            // `flush.messages=1` overrides it, so all faults and all checks continue.
+            // `flush.messages=1` overrides `write.caching`, so all faults and all checks continue.
             return self.set_caching(&topics, "true");
         }
         self.settle_stalls()?;
@@ -33,7 +33,7 @@ impl Scenario {
             match kind {
                 0..2 => self.kill_caching_replicas()?,
                 2 => self.kill_all_caching(&topics)?,
-                3 => self.restart_in_turn()?,
+                3 => self.rolling_restart()?,
                 4 => self.stop_all()?,
                 _ => self.move_leaders(),
             }
@@ -63,7 +63,7 @@ impl Scenario {
         self.settle()
     }
 
-    /// Kills as many replicas of `Kept` as the cluster can bear, and stops the others. The killed brokers return first.
+    /// Kills as many replicas of `Kept` as the cluster can tolerate, and stops the others. The killed brokers return first.
     fn kill_caching_replicas(&mut self) -> Option<()> {
         self.settle()?;
         let (mut victims, spared) = self.choose_victims();

@@ -14,8 +14,8 @@ use crate::copies::load::Load;
 const HEALTH_WAIT_EXTENSIONS_MAX: u32 = 3;
 
 impl Scenario {
-    /// Ends all faults. Completes when every partition is led, and every copy is in sync and has all that is known. No
-    /// reassignment is in progress then.
+    /// Ends all faults. Completes when every partition has a leader, every replica is in sync and has all known batches, and no reassignment is in
+    /// progress.
     pub(super) fn heal(&mut self) -> Option<()> {
         self.without_moves(Self::await_health)
     }
@@ -35,12 +35,12 @@ impl Scenario {
             }
         }
         self.ever_harmed.extend(self.harmed.borrow().iter());
-        // A new replica copies a whole log that keeps growing. The wait starts again as long as each one leaves less to copy.
+        // A new replica copies a whole log that keeps growing. The wait is extended as long as each round leaves less to copy.
         let (load, mut missing_count) = (&self.load, usize::MAX);
         let (mut is_done, mut extension_count) = (false, 0);
         while !is_done {
             let until = self.stage.world.now() + Duration::from_millis(RECOVERS_WITHIN_MS);
-            // It also starts again if a reassignment's target may have refused leadership all the time because its disk was full.
+            // The wait is also extended if a reassignment's target may have refused leadership throughout, because its disk was full.
             let may_refuse = |node| self.may_count_as_full_until.get(&node) >= Some(&until);
             self.stage
                 .expect("every follower catches up", RECOVERS_WITHIN_MS, |stage| {
@@ -69,7 +69,7 @@ fn is_healthy(stage: &mut Stage, load: &Load) -> bool {
         .flat_map(|it| &it.partitions)
         .all(|it| it.isr.len() == it.replicas.len() && !it.is_reassigning())
         && load.moves.in_flight_count.get() == 0
-        && stage.is_whole()
+        && stage.is_healthy()
         && WHOLE_TOPICS.into_iter().all(|topic| {
             let has_all = |node: &NodeId| disks::compare(&stage.world, load, topic, *node).is_ok();
             load.state(topic).replicas.iter().all(has_all)

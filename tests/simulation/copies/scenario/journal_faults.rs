@@ -51,7 +51,7 @@ impl Scenario {
         let stage = &mut self.stage;
         stage.kill(at);
         stage.counts.used_up_descriptors += 1;
-        stage.machines[at].excuses = DISK_ERRORS;
+        stage.machines[at].allowed_exit_errors = DISK_ERRORS;
         let faults = DiskFaults {
             no_descriptor_in: Some("/kept-0/0"),
             ..DiskFaults::default()
@@ -61,7 +61,7 @@ impl Scenario {
         stage.pause(2_000)
     }
 
-    /// Kills all replicas of `Kept`, and damages as many of their journals as the cluster can bear. Those brokers return first.
+    /// Kills all replicas of `Kept`, and damages as many of their journals as the cluster can tolerate. Those brokers return first.
     pub(super) fn damage_journals(&mut self) -> Option<()> {
         self.settle()?;
         let (mut victims, spared) = self.choose_victims();

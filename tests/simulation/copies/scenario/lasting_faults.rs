@@ -117,7 +117,7 @@ impl Scenario {
                 self.may_count_as_full_until
                     .insert(NodeId(at as i32), Duration::MAX);
                 stage.counts.full_disks += 1;
-                stage.machines[at].excuses = DISK_ERRORS;
+                stage.machines[at].allowed_exit_errors = DISK_ERRORS;
                 let used_bytes = stage.world.disk_used_bytes(host);
                 stage.world.set_disk_capacity_bytes(host, used_bytes);
             }
@@ -130,7 +130,7 @@ impl Scenario {
         if matches!(fault, Fault::DiskFails | Fault::LogDirectoryFails) {
             stage.counts.disk_faults += 1;
             self.harmed.borrow_mut().insert(at);
-            (self.broken, stage.machines[at].excuses) = (Some(at), DISK_ERRORS);
+            (self.broken, stage.machines[at].allowed_exit_errors) = (Some(at), DISK_ERRORS);
         }
         stage.world.set_disk_faults(host, faults);
     }

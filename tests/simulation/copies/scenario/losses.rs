@@ -1,4 +1,4 @@
-//! Faults that take records from a disk.
+//! Faults that destroy records on a disk.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use crate::faults;
 const RESTART_MS: u64 = 4_000;
 
 impl Scenario {
-    /// One disk loses something.
+    /// Injects a random fault that can destroy records on the disk of machine `at`.
     pub(super) fn harm(&mut self, at: usize) -> Option<()> {
         self.settle()?;
         self.begin_move()?;
@@ -33,7 +33,7 @@ impl Scenario {
             }
             1 => {
                 stage.counts.disk_faults += 1;
-                (self.broken, stage.machines[at].excuses) = (Some(at), DISK_ERRORS);
+                (self.broken, stage.machines[at].allowed_exit_errors) = (Some(at), DISK_ERRORS);
                 stage
                     .world
                     .set_disk_faults(host, faults::of_broken_disk(&mut stage.rng));
@@ -44,20 +44,20 @@ impl Scenario {
             _ => stage.lose_power(at),
         }
         if self.broken.is_none() && self.stage.rng.random_bool(0.3) {
-            // The start that would find the harm fails, or leaves the log for later.
+            // Without file descriptors, the start that would detect the damage fails, or postpones opening the log.
             self.use_up_descriptors(at);
             self.stage.start(at);
             self.stage.pause(2_000)?;
         }
-        if self.load.may_have_lone_copy {
-            // The next strike could leave this disk with the only copy in sync.
+        if self.load.allows_min_isr_1 {
+            // Heal first: the next fault could leave this disk with the only in-sync replica.
             self.stage.pause(2_500)?;
             self.heal()?;
         }
         Some(())
     }
 
-    /// Each in a place of its own, and any of them may be the first to come back.
+    /// Damages all replicas of `Kept` but one, each at its own random position. Any replica may return first.
     pub(super) fn damage_all_but_one(&mut self) -> Option<()> {
         self.settle()?;
         let replicas = self.load.state(Topic::Kept).replicas;
@@ -74,7 +74,7 @@ impl Scenario {
         self.heal()
     }
 
-    /// Kills the node, and damages a batch that was confirmed.
+    /// Kills the node, and damages an acknowledged batch.
     fn flip_bit(&mut self, at: usize) {
         let (stage, end) = (
             &mut self.stage,

@@ -73,7 +73,8 @@ impl Scenario {
         Some(())
     }
 
-    /// Stops voters one by one, so that the ISRs shrink. The one that ends the majority may also be killed or cut off. Returns them all.
+    /// Stops voters one by one, so that the ISRs shrink. The voter whose loss ends the majority may instead be killed or isolated. Returns all lost
+    /// voters.
     fn take_voters_away(&mut self) -> Option<Vec<usize>> {
         let image = self.load.image();
         let voters = image.nodes().voters();

@@ -1,9 +1,9 @@
-//! Brings reassignments and faults together. `mover` reassigns at random times; the steps here aim at the short moments in between.
+//! Combines reassignments with faults. `mover` reassigns at random times, while the steps here aim at short windows that random timing misses.
 
 use corelog_base::model::NodeId;
 use rand::RngExt;
 
-use super::{HARMLESS_STRIKE_COUNT, Scenario};
+use super::{HARMLESS_FAULT_KIND_COUNT, Scenario};
 use crate::cluster::stage::RECOVERS_WITHIN_MS;
 use crate::copies::load::{Topic, think};
 use crate::copies::{move_rules, mover};
@@ -30,7 +30,7 @@ impl Scenario {
         Some(())
     }
 
-    /// Plays one of the two situations below, each with a chance of one in `one_in`.
+    /// Plays one of the two situations below, each with a probability of 1 / `one_in`.
     pub(super) fn vary_moves(&mut self, one_in: u32) -> Option<()> {
         if !self.load.moves.are_used.get() {
             return Some(());
@@ -42,7 +42,7 @@ impl Scenario {
         }
     }
 
-    /// Partitions shrink to one replica, move and grow again, under the faults that take no records from a disk.
+    /// Partitions shrink to one replica, move and grow again, under the faults that destroy no records.
     fn allow_single_replicas(&mut self) -> Option<()> {
         self.settle()?;
         self.stage
@@ -52,7 +52,7 @@ impl Scenario {
         for _ in 0..self.stage.rng.random_range(2..6) {
             let time_ms = self.stage.rng.random_range(0..3_000);
             self.stage.run_for(time_ms)?;
-            self.strike_among(HARMLESS_STRIKE_COUNT)?;
+            self.inject_fault_among(HARMLESS_FAULT_KIND_COUNT)?;
             self.stage.pause(2_500)?;
             self.stage.start_all();
         }
@@ -123,7 +123,7 @@ impl Scenario {
             while !mover::reassign(&load, Topic::Kept.name(), Some(target.clone())).await {
                 think(200).await;
             }
-            load.next_look().await;
+            load.next_poll().await;
         });
         self.stage
             .expect("a reassignment starts", RECOVERS_WITHIN_MS, |_| {
@@ -139,7 +139,7 @@ impl Scenario {
             RECOVERS_WITHIN_MS,
             |stage| {
                 stage.machines.iter().enumerate().all(|(at, machine)| {
-                    !machine.excuses.is_empty()
+                    !machine.allowed_exit_errors.is_empty()
                         || !move_rules::has_removed_replica(
                             &stage.world,
                             &load.image(),

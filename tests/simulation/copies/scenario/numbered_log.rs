@@ -77,14 +77,14 @@ pub async fn read(load: &Load, topic: &str, log: &[ProducerId]) -> i64 {
 }
 
 async fn try_reading(load: &Load, name: &str, log: &[ProducerId]) -> Option<i64> {
-    let (mut way, _) = load.find_leader(name).await?;
+    let (mut connection, _) = load.find_leader(name).await?;
     let topic = ListOffsetsTopic::default()
         .with_name(topic_name(name))
         .with_partitions(vec![
             ListOffsetsPartition::default().with_timestamp(EARLIEST),
         ]);
     let request = ListOffsetsRequest::default().with_topics(vec![topic]);
-    let response = way.ask(7, &request).await?;
+    let response = connection.ask(7, &request).await?;
     let answer = &response.topics[0].partitions[0];
     let start = (answer.error_code == 0).then_some(answer.offset)?;
     let mut next = start;
@@ -99,7 +99,7 @@ async fn try_reading(load: &Load, name: &str, log: &[ProducerId]) -> Option<i64>
             .with_max_wait_ms(300)
             .with_min_bytes(1)
             .with_topics(vec![topic]);
-        let response = way.ask(12, &request).await?;
+        let response = connection.ask(12, &request).await?;
         let answer = &response.responses[0].partitions[0];
         // An empty response means that a download is in progress. The consumer fetches the same offset again.
         let mut rest = answer

@@ -137,8 +137,8 @@ async fn read_offsets(load: &Load) -> BTreeSet<i64> {
             .with_topic(topic_name(TOPIC))
             .with_partitions(vec![asked]);
         let request = FetchRequest::default().with_topics(vec![topic]);
-        if let Some((mut way, _)) = load.find_leader(TOPIC).await
-            && let Some(response) = way.ask(12, &request).await
+        if let Some((mut connection, _)) = load.find_leader(TOPIC).await
+            && let Some(response) = connection.ask(12, &request).await
             && let Some(records) = &response.responses[0].partitions[0].records
         {
             let mut rest = &records[..];

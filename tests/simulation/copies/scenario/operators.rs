@@ -216,12 +216,12 @@ impl Scenario {
             .tell(format_args!("node {at} gets an old snapshot of its disk"));
         self.harmed.borrow_mut().insert(at);
         self.stage.machines[at].swap_disk(&self.stage.world, &snapshot);
-        let excuses = std::mem::replace(&mut self.stage.machines[at].excuses, &["outdated copy"]);
+        let allowed_exit_errors = std::mem::replace(&mut self.stage.machines[at].allowed_exit_errors, &["outdated copy"]);
         self.stage.watcher.forget(directory);
         self.load.journals.borrow_mut().forget();
         self.stage.pause(3_000)?;
         self.heal()?;
-        self.stage.machines[at].excuses = excuses;
+        self.stage.machines[at].allowed_exit_errors = allowed_exit_errors;
         Some(())
     }
 

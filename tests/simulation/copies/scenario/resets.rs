@@ -141,8 +141,8 @@ async fn delete_below(load: &Load, offset: i64) {
         .with_partitions(vec![DeleteRecordsPartition::default().with_offset(offset)]);
     let request = DeleteRecordsRequest::default().with_topics(vec![topic]);
     loop {
-        if let Some((mut way, _)) = load.find_leader(TOPIC).await
-            && let Some(response) = way.ask(2, &request).await
+        if let Some((mut connection, _)) = load.find_leader(TOPIC).await
+            && let Some(response) = connection.ask(2, &request).await
             && response.topics[0].partitions[0].error_code == 0
         {
             return;

@@ -5,7 +5,7 @@ use corelog_io::planted::Planted;
 use corelog_metadata::Partition;
 use rand::RngExt;
 
-use super::{HARMLESS_STRIKE_COUNT, Scenario};
+use super::{HARMLESS_FAULT_KIND_COUNT, Scenario};
 use crate::cluster::stage::RECOVERS_WITHIN_MS;
 use crate::copies::admin::insist_on_config;
 
@@ -18,7 +18,7 @@ impl Scenario {
     pub(super) fn lose_broker_with_self_healing(&mut self) -> Option<()> {
         self.settle_stalls()?;
         self.configure("self.healing.delay.ms", "1000")?;
-        // Earlier strikes can amount to a crash loop, and self-healing stops while two brokers are down or faulty.
+        // Earlier faults can amount to a crash loop, and self-healing stops while two brokers are down or faulty.
         let load = self.load.clone();
         self.stage
             .expect("no broker counts as faulty", RECOVERS_WITHIN_MS, |_| {
@@ -65,7 +65,7 @@ impl Scenario {
         // The moves start after the delay, the next check and a disk report.
         self.stage.run_for(2_500)?;
         self.stage.pause(1_500)?;
-        self.strike_among(HARMLESS_STRIKE_COUNT)?;
+        self.inject_fault_among(HARMLESS_FAULT_KIND_COUNT)?;
         self.stage.pause(2_500)?;
         self.heal()?;
         self.configure("self.healing.enable", "false")?;

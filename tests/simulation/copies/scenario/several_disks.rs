@@ -15,7 +15,7 @@ use super::lasting_faults::{REACTION_MS, has_enough_without, is_in_shared_isr};
 use super::{DISK_ERRORS, Scenario};
 use crate::broker::DATA;
 use crate::cluster::stage::{RECOVERS_WITHIN_MS, Stage};
-use crate::copies::load::{Load, Topic, Way, Work, think};
+use crate::copies::load::{Load, Topic, Connection, Work, think};
 use crate::disk_moves;
 use crate::disk_set::{self, DiskSet};
 
@@ -37,8 +37,8 @@ pub async fn move_replicas(load: Rc<Load>) {
         let topic = topics[up_to(topics.len() as u64 - 1) as usize];
         let index = up_to(topic.partitions.len() as u64 - 1) as usize;
         let replicas = &topic.partitions[index].replicas;
-        let mut way = Way::to(replicas[up_to(replicas.len() as u64 - 1) as usize].0);
-        disk_moves::move_anywhere(&mut way.client, topic.name.as_str(), index as i32).await;
+        let mut connection = Connection::to(replicas[up_to(replicas.len() as u64 - 1) as usize].0);
+        disk_moves::move_anywhere(&mut connection.client, topic.name.as_str(), index as i32).await;
     }
 }
 
@@ -93,7 +93,7 @@ impl Scenario {
         ));
         self.stage.world.kill_in(host, word, after);
         let requested = self.spawn(move |_| async move {
-            disk_moves::request(&mut Way::to(at as i32).client, topic.name(), 0, target).await;
+            disk_moves::request(&mut Connection::to(at as i32).client, topic.name(), 0, target).await;
         });
         self.move_steps.push(requested);
         self.aim(|stage| !stage.world.is_alive(host))?;
@@ -106,11 +106,11 @@ impl Scenario {
     }
 
     /// Begins and ends with a healthy cluster.
-    pub(super) fn strike_one_disk(&mut self) -> Option<()> {
+    pub(super) fn inject_disk_fault(&mut self) -> Option<()> {
         self.settle_stalls()?;
         let Some((at, path)) = self.choose_disk() else {
             // The broker has one directory, and may get a second one now.
-            return self.without_moves(Self::restart_in_turn);
+            return self.without_moves(Self::rolling_restart);
         };
         let kind = self.stage.rng.random_range(0..11);
         self.stage.world.tell(format_args!(
@@ -137,7 +137,7 @@ impl Scenario {
         );
         if self.stage.rng.random_bool(0.5) {
             let requested = self.spawn(move |_| async move {
-                disk_moves::move_anywhere(&mut Way::to(node.0).client, Topic::Kept.name(), 0).await;
+                disk_moves::move_anywhere(&mut Connection::to(node.0).client, Topic::Kept.name(), 0).await;
             });
             self.move_steps.push(requested);
             self.stage.pause(300)?;
@@ -281,8 +281,8 @@ impl Scenario {
         partitions.all(|state| state.isr.iter().any(|other| *other != node))
     }
 
-    /// Random strikes seldom restore a disk that has had `Kept` all the time.
-    pub(super) fn restore_disks_in_turn(&mut self) -> Option<()> {
+    /// Random faults seldom restore a disk that has had `Kept` all the time.
+    pub(super) fn restore_disks_one_by_one(&mut self) -> Option<()> {
         for node in self.load.state(Topic::Kept).replicas {
             let at = node.0 as usize;
             let path = log_dir_of(&self.stage, at, "kept-0");
@@ -355,7 +355,7 @@ impl Scenario {
         self.settle_stalls()?;
         // A copy that a fault has left behind stays until the next start.
         for at in self.stage.first_broker..self.stage.machines.len() {
-            if self.ever_harmed.contains(&at) || self.stage.machines[at].excuses == DISK_ERRORS {
+            if self.ever_harmed.contains(&at) || self.stage.machines[at].allowed_exit_errors == DISK_ERRORS {
                 self.stage.kill(at);
             }
         }
@@ -371,7 +371,7 @@ impl Scenario {
         let wanted = targets.clone();
         let requested = self.spawn(|_| async move {
             for ((at, topic), target) in wanted {
-                while !disk_moves::request(&mut Way::to(at as i32).client, &topic, 0, target).await
+                while !disk_moves::request(&mut Connection::to(at as i32).client, &topic, 0, target).await
                 {
                     think(200).await;
                 }

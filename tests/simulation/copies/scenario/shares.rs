@@ -54,7 +54,7 @@ impl Scenario {
             if is_tiered {
                 self.disturb_store()?;
             }
-            self.strike_and_restart()?;
+            self.inject_fault_and_restart()?;
         }
         self.load.moves.pause_count.set(1);
         self.heal()?;

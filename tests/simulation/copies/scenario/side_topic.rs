@@ -69,8 +69,8 @@ pub async fn produce(
         .with_timeout_ms(3_000)
         .with_topic_data(vec![data]);
     loop {
-        if let Some((mut way, _)) = load.find_leader(topic).await
-            && let Some(response) = way.ask(9, &request).await
+        if let Some((mut connection, _)) = load.find_leader(topic).await
+            && let Some(response) = connection.ask(9, &request).await
             && let answer = &response.responses[0].partition_responses[0]
             && answer.error_code == 0
         {

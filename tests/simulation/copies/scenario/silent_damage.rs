@@ -37,7 +37,7 @@ impl Scenario {
             Damage::FailedVolume,
         ][self.stage.rng.random_range(0..4)];
         // With min.insync.replicas=1, the last broker acknowledges records alone. No transaction stays whole if those are lost.
-        let may_ack_alone = self.load.may_have_lone_copy;
+        let may_ack_alone = self.load.allows_min_isr_1;
         let is_killed_last = self.stage.rng.random_bool(0.5)
             && !(may_ack_alone && self.load.uses_transactions.get());
         if is_killed_last {

@@ -3,7 +3,7 @@
 
 use rand::RngExt;
 
-use super::{DISK_ERRORS, HARMLESS_STRIKE_COUNT, Scenario};
+use super::{DISK_ERRORS, HARMLESS_FAULT_KIND_COUNT, Scenario};
 use crate::{faults, struck};
 
 /// The position of the only machine.
@@ -14,7 +14,7 @@ impl Scenario {
         self.create_transaction_topics()?;
         let clients = self.start_transactions(mixes_flows)?;
         for _ in 0..self.stage.rng.random_range(3..8) {
-            self.strike_single_broker()?;
+            self.inject_single_broker_fault()?;
             if self.stage.rng.random_bool(0.2) {
                 self.kill_during_start()?;
             }
@@ -28,7 +28,7 @@ impl Scenario {
         self.inspect_transactions()
     }
 
-    fn strike_single_broker(&mut self) -> Option<()> {
+    fn inject_single_broker_fault(&mut self) -> Option<()> {
         let host = self.stage.machines[BROKER].host;
         match self.stage.rng.random_range(0..14) {
             0 => {
@@ -52,7 +52,7 @@ impl Scenario {
             // A failed fsync loses writes, as a power loss does.
             6 if self.is_synced => {
                 self.stage.counts.disk_faults += 1;
-                self.stage.machines[BROKER].excuses = DISK_ERRORS;
+                self.stage.machines[BROKER].allowed_exit_errors = DISK_ERRORS;
                 let faults = faults::of_broken_disk(&mut self.stage.rng);
                 self.stage.world.set_disk_faults(host, faults);
                 self.stage.pause(1_000)?;
@@ -63,7 +63,7 @@ impl Scenario {
             7 => self.restart_without_opening(BROKER)?,
             8..10 => self.lose_all_power()?,
             _ => {
-                self.strike_among(HARMLESS_STRIKE_COUNT)?;
+                self.inject_fault_among(HARMLESS_FAULT_KIND_COUNT)?;
                 self.stage.pause(1_000)?;
             }
         }

@@ -69,8 +69,8 @@ impl Scenario {
         for _ in 0..self.stage.rng.random_range(3..7) {
             self.vary_moves(20)?;
             let hangs_before = self.disturb_store()?;
-            self.strike_and_restart()?;
-            // Strikes that take records from a disk end all other faults first.
+            self.inject_fault_and_restart()?;
+            // Faults that destroy records on a disk end all other faults first.
             if self.disturb_store()? | hangs_before {
                 may_hang_until = Duration::MAX;
             }
@@ -97,7 +97,7 @@ impl Scenario {
         if planted.is_none() {
             self.play_operator(seed / 2 % operators::ACTION_COUNT)?;
         }
-        // The second time from other replicas.
+        // The second round reads from other replicas.
         for _ in 0..2 {
             self.heal()?;
             if uses_transactions {

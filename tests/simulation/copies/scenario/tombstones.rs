@@ -27,7 +27,7 @@ use rand::RngExt;
 use super::{Scenario, side_topic};
 use crate::admin::{text, topic_name};
 use crate::cluster::stage::RECOVERS_WITHIN_MS;
-use crate::copies::load::{Load, Way, think};
+use crate::copies::load::{Load, Connection, think};
 use crate::copies::mover;
 use crate::copies::transactions::coordinator::Coordinator;
 use crate::disk_set::replica_path;
@@ -183,7 +183,7 @@ impl Scenario {
                 .with_configs(vec![config]);
             let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
             loop {
-                let response = Way::to(node.0).ask(1, &request).await;
+                let response = Connection::to(node.0).ask(1, &request).await;
                 if response.is_some_and(|response| response.responses[0].error_code == 0) {
                     return;
                 }

@@ -25,7 +25,7 @@ pub const SETTINGS: [(&str, &str); 2] = [
     ),
 ];
 
-/// How long a strike waits for an EndTxn request.
+/// How long a fault waits for an EndTxn request.
 const AIM_MS: u64 = 1_000;
 
 impl Scenario {
@@ -50,7 +50,7 @@ impl Scenario {
                 self.without_moves(Self::cache_writes)?;
             }
             self.vary_moves(30)?;
-            self.strike_and_restart()?;
+            self.inject_fault_and_restart()?;
         }
         if self.stage.rng.random_bool(0.25) {
             self.without_moves(Self::lose_all_power)?;
@@ -61,7 +61,7 @@ impl Scenario {
             self.lose_broker_with_self_healing()?;
         }
         self.end_transactions(clients)?;
-        // The second time from other replicas.
+        // The second round reads from other replicas.
         for _ in 0..2 {
             self.inspect_transactions()?;
             self.move_leaders();
@@ -125,8 +125,8 @@ impl Scenario {
         clients
     }
 
-    /// With transactions, half of the strikes wait for an EndTxn request and hit its coordinator, or another node while the markers are on
-    /// their way. Returns the coordinator if the strike should hit it.
+    /// With transactions, half of the faults wait for an EndTxn request and hit its coordinator, or another node while the markers are in flight.
+    /// Returns the coordinator if the fault should hit it.
     pub(super) fn aim_at_commit(&mut self) -> Option<Option<NodeId>> {
         if !self.load.uses_transactions.get() || self.stage.rng.random_bool(0.5) {
             return Some(None);

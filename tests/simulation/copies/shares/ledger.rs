@@ -38,8 +38,8 @@ impl Delivery {
 pub struct Ledger {
     /// The records that a member has tried to accept or reject, and the delivered poison.
     settled: BTreeMap<i64, BatchId>,
-    /// When each acceptance or rejection was confirmed, with the era of its fetch.
-    confirmed: BTreeMap<i64, (Duration, u64)>,
+    /// When the broker acknowledged each acceptance or rejection, with the era of its fetch.
+    acked: BTreeMap<i64, (Duration, u64)>,
     /// Deliveries that their members have not acknowledged or abandoned yet.
     held: BTreeMap<i64, (usize, Delivery)>,
     /// While the partition has this leader epoch and no fault happens, nothing but its member or its time ends a lock.
@@ -69,7 +69,7 @@ impl Ledger {
             (1..=DELIVERY_LIMIT).contains(&count),
             "{offset} of {topic:?} has the delivery count {count}"
         );
-        if let Some((at, era)) = self.confirmed.get(&offset) {
+        if let Some((at, era)) = self.acked.get(&offset) {
             assert!(
                 asked_at <= *at || *era != load.era.get(),
                 "an accepted record is delivered again: {offset} of {topic:?}, confirmed at {at:?}"
@@ -102,13 +102,13 @@ impl Ledger {
         }
     }
 
-    pub fn on_confirmed(&mut self, offset: i64, now: Duration, era: u64) {
+    pub fn on_acked(&mut self, offset: i64, now: Duration, era: u64) {
         if self
-            .confirmed
+            .acked
             .get(&offset)
             .is_none_or(|(_, before)| *before < era)
         {
-            self.confirmed.insert(offset, (now, era));
+            self.acked.insert(offset, (now, era));
         }
     }
 

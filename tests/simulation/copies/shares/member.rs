@@ -26,7 +26,7 @@ use kafka_protocol::messages::{
 use super::ledger::{Delivery, LOCK_DURATION, Ledger};
 use crate::admin::{text, topic_name};
 use crate::copies::history::BatchId;
-use crate::copies::load::{Load, Topic, Way, think};
+use crate::copies::load::{Load, Topic, Connection, think};
 use crate::copies::transactions::ledger::{Log, Value};
 use crate::copies::transactions::reader::Reader;
 
@@ -112,10 +112,10 @@ impl Group {
         Some(response.groups[0].topics.first()?.partitions[0].start_offset)
     }
 
-    async fn coordinator(&self) -> Option<Way> {
+    async fn coordinator(&self) -> Option<Connection> {
         let request = FindCoordinatorRequest::default().with_key(self.id.0.clone());
         let found = self.load.any_broker().ask(3, &request).await?;
-        (found.error_code == 0).then(|| Way::to(found.node_id.0))
+        (found.error_code == 0).then(|| Connection::to(found.node_id.0))
     }
 }
 
@@ -179,10 +179,10 @@ impl Member {
     /// Ends at the first error, or by a close or a disconnect.
     async fn use_session(&mut self) -> Option<()> {
         let group = self.group.clone();
-        let (mut way, _) = group.load.find_leader(group.topic.name()).await?;
+        let (mut connection, _) = group.load.find_leader(group.topic.name()).await?;
         let (era, request_count) = (group.load.era.get(), 2 + up_to(60) as i32);
         for epoch in 0..request_count {
-            self.exchange(&mut way, epoch, era).await?;
+            self.exchange(&mut connection, epoch, era).await?;
             if !self.held.is_empty() && up_to(100) == 0 {
                 sleep(LOCK_DURATION * 5 / 4).await;
             }
@@ -191,7 +191,7 @@ impl Member {
         if up_to(2) == 0 {
             self.abandon();
         } else {
-            self.exchange(&mut way, CLOSE, era).await?;
+            self.exchange(&mut connection, CLOSE, era).await?;
         }
         Some(())
     }
@@ -206,7 +206,7 @@ impl Member {
     }
 
     /// Acknowledges the held records, and fetches.
-    async fn exchange(&mut self, way: &mut Way, epoch: i32, era: u64) -> Option<()> {
+    async fn exchange(&mut self, connection: &mut Connection, epoch: i32, era: u64) -> Option<()> {
         let group = self.group.clone();
         let (load, topic, asked_at) = (&group.load, group.topic, group.load.now());
         let acknowledged: Vec<_> = self
@@ -238,7 +238,7 @@ impl Member {
                     .with_topic_id(load.id(topic))
                     .with_partitions(vec![partition]),
             ]);
-        let response = way
+        let response = connection
             .ask(1, &request)
             .await
             .filter(|response| response.error_code == 0)?;
@@ -255,12 +255,12 @@ impl Member {
             .collect();
         tell(format_args!(
             "{:?} member {} on {}: {sent:?} -> {codes:?} {acquired:?}",
-            group.id, self.number, way.broker
+            group.id, self.number, connection.broker
         ));
         let mut ledger = group.ledger.borrow_mut();
         for (delivery, kind) in &acknowledged {
             if answer.acknowledge_error_code == 0 && matches!(*kind, ACCEPT | REJECT) {
-                ledger.on_confirmed(delivery.offset, load.now(), era);
+                ledger.on_acked(delivery.offset, load.now(), era);
                 load.counts.borrow_mut().commits += 1;
             }
         }

@@ -1,4 +1,4 @@
-//! Share groups on the replicated topics: their members (`member`), and what those were given and told (`ledger`).
+//! Share groups on the replicated topics: their members (`member`), and the record of deliveries and acknowledgements (`ledger`).
 
 pub mod ledger;
 pub mod member;

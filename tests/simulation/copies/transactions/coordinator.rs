@@ -6,12 +6,12 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::FindCoordinatorRequest;
 use kafka_protocol::protocol::{Request, StrBytes};
 
-use crate::copies::load::{Load, Way, think};
+use crate::copies::load::{Load, Connection, think};
 
 pub struct Coordinator {
     key: StrBytes,
     key_type: i8,
-    way: Option<Way>,
+    connection: Option<Connection>,
     /// A connection has ended before a response came. The broker may still execute the request, at any later time.
     pub has_lost_request: bool,
 }
@@ -29,16 +29,16 @@ impl Coordinator {
         Self {
             key,
             key_type,
-            way: None,
+            connection: None,
             has_lost_request: false,
         }
     }
 
-    /// The broker that the next request goes to.
+    /// Returns the coordinator's broker id, and looks it up first if necessary.
     pub async fn find(&mut self, load: &Load) -> i32 {
         loop {
-            if let Some(way) = &self.way {
-                return way.broker;
+            if let Some(connection) = &self.connection {
+                return connection.broker;
             }
             think(300).await;
             let request = FindCoordinatorRequest::default()
@@ -46,7 +46,7 @@ impl Coordinator {
                 .with_key_type(self.key_type);
             let found = load.any_broker().ask(3, &request).await;
             let found = found.filter(|found| found.error_code == 0);
-            self.way = found.map(|found| Way::to(found.node_id.0));
+            self.connection = found.map(|found| Connection::to(found.node_id.0));
         }
     }
 
@@ -63,15 +63,15 @@ impl Coordinator {
             NotCoordinator, UnknownTopicOrPartition, UnstableOffsetCommit,
         };
         self.find(load).await;
-        let mut way = self.way.take()?;
-        let response = way.ask(version, request).await;
+        let mut connection = self.connection.take()?;
+        let response = connection.ask(version, request).await;
         self.has_lost_request |= response.is_none();
         let response = response?;
         let error = ResponseError::try_from_code(code_of(&response));
         if matches!(error, Some(NotCoordinator | CoordinatorNotAvailable)) {
             return None;
         }
-        self.way = Some(way);
+        self.connection = Some(connection);
         match error {
             None => Some(Ok(response)),
             Some(

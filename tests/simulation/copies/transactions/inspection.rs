@@ -10,7 +10,7 @@ use super::ledger::{Log, Value};
 use super::reader::Reader;
 use super::transformer::Group;
 use crate::admin::text;
-use crate::copies::load::{Load, Way, think};
+use crate::copies::load::{Load, Connection, think};
 
 /// Well above the longest transaction timeout that a producer asks for.
 const ENDS_WITHIN: Duration = Duration::from_secs(25);
@@ -57,7 +57,7 @@ async fn unfinished(load: &Load) -> Option<String> {
     let states = ["Ongoing", "PrepareCommit", "PrepareAbort"].map(text);
     let request = ListTransactionsRequest::default().with_state_filters(states.into());
     for broker in load.image().nodes().brokers() {
-        match Way::to(broker.node.0).ask(0, &request).await {
+        match Connection::to(broker.node.0).ask(0, &request).await {
             Some(listed) if listed.error_code == 0 && listed.transaction_states.is_empty() => {}
             other => return Some(format!("broker {} lists {other:?}", broker.node)),
         }
@@ -65,7 +65,7 @@ async fn unfinished(load: &Load) -> Option<String> {
     None
 }
 
-/// The offset from which the reader has seen everything, and the visible records up to the high watermark.
+/// Reads the whole log. Returns the offset from which nothing was skipped, and the visible records up to the high watermark.
 async fn read_all(
     load: &Rc<Load>,
     log: Log,

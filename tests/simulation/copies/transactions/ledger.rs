@@ -1,4 +1,4 @@
-//! What each transaction wrote, what its producer was told, and what consumers saw of it. A violation is a panic.
+//! Tracks each transaction's records, the outcome that its producer got, and the records that consumers saw. A violation panics.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -68,7 +68,7 @@ struct Transaction {
     fate: Fate,
     /// The acknowledged records, with their keys. A producer commits only if all its records were acknowledged.
     records: BTreeMap<(Log, i64), u8>,
-    /// The first record that a consumer read, and the first that a consumer was told to skip.
+    /// The first record that a consumer read, and the first record that a consumer skipped as aborted.
     read_at: Option<(Log, i64)>,
     skipped_at: Option<(Log, i64)>,
 }
@@ -143,8 +143,8 @@ impl Ledger {
         panic!("{violation}: {number:?}, {transaction:?}");
     }
 
-    /// `read`: the offsets that a consumer got from the whole log, which starts at `start`. Of a compacted log only the last record of
-    /// each key is due.
+    /// Checks that no committed record is missing. `read` holds the offsets that a consumer got from the whole log, which starts at `start`. A
+    /// compacted log must hold only the last record of each key.
     pub fn check_complete(&self, log: Log, start: i64, read: &BTreeSet<i64>) {
         let mut due = BTreeMap::new();
         for (number, transaction) in self.transactions.iter().enumerate() {

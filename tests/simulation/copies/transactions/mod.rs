@@ -2,7 +2,7 @@
 //!
 //! Owns: the producer protocol (`session`), the producers (`source`), the consume-transform-produce loop (`transformer`), the
 //! `read_committed` consumers (`reader`), the outcome of each transaction (`ledger`) and the final check (`inspection`).
-//! Must never know: more of a broker than its responses. Runs on: the clients' host. After a crash: the seed is all it takes.
+//! Must never know: more about a broker than its responses show. Runs on: the clients' host. After a crash: the seed replays the run.
 
 pub mod coordinator;
 pub mod inspection;

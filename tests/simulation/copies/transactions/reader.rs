@@ -14,7 +14,7 @@ use kafka_protocol::messages::{FetchRequest, ListOffsetsRequest};
 
 use super::ledger::{Log, Value};
 use crate::admin::topic_name;
-use crate::copies::load::{Load, Way, think};
+use crate::copies::load::{Load, Connection, think};
 
 const READ_COMMITTED: i8 = 1;
 const LATEST: i64 = -1;
@@ -26,7 +26,7 @@ const ABORT_KEY: [u8; 4] = [0; 4];
 pub struct Reader {
     load: Rc<Load>,
     log: Log,
-    way: Option<Way>,
+    connection: Option<Connection>,
     pub position: i64,
     /// The highest log start offset to which the reader had to skip.
     pub log_start: i64,
@@ -37,18 +37,18 @@ impl Reader {
         Self {
             load: load.clone(),
             log,
-            way: None,
+            connection: None,
             position: 0,
             log_start: 0,
         }
     }
 
-    /// Follows the log on its leader and on its followers. Sometimes it goes back, to meet what compaction and recovery have left.
+    /// Tails the log on its leader and on its followers. Sometimes it seeks back, to read the results of compaction and recovery.
     pub async fn run(mut self) {
         while !self.load.is_over.get() {
             think(600).await;
             if up_to(7) == 0 {
-                self.way = Some(self.load.any_broker());
+                self.connection = Some(self.load.any_broker());
             }
             if up_to(30) == 0 {
                 self.position = (self.position - up_to(200) as i64).max(0);
@@ -59,13 +59,13 @@ impl Reader {
 
     /// The high watermark.
     pub async fn end(&mut self) -> Option<i64> {
-        self.way = None;
+        self.connection = None;
         self.offset_at(LATEST).await
     }
 
     /// One attempt. Returns the transactional records that a client would pass on, with their offsets.
     pub async fn fetch(&mut self) -> Option<Vec<(i64, Value)>> {
-        if self.way.is_none() && self.log == Log::Deleting {
+        if self.connection.is_none() && self.log == Log::Deleting {
             self.log_start = self.log_start.max(self.offset_at(EARLIEST).await?);
             self.position = self.position.max(self.log_start);
         }
@@ -80,14 +80,14 @@ impl Reader {
             .with_max_wait_ms(300)
             .with_min_bytes(1)
             .with_topics(vec![topic]);
-        let mut way = self.take_way().await?;
-        let response = way.ask(12, &request).await?;
+        let mut connection = self.take_connection().await?;
+        let response = connection.ask(12, &request).await?;
         let answer = &response.responses[0].partitions[0];
         if answer.error_code != 0 {
             return None;
         }
-        let (from, broker) = (self.position, way.broker);
-        self.way = Some(way);
+        let (from, broker) = (self.position, connection.broker);
+        self.connection = Some(connection);
         tell(format_args!(
             "{:?} is read from {from} on {broker}: stable to {} of {}, aborted {:?}",
             self.log,
@@ -148,25 +148,25 @@ impl Reader {
                 ListOffsetsPartition::default().with_timestamp(timestamp),
             ]);
         let request = ListOffsetsRequest::default().with_topics(vec![topic]);
-        let mut way = self.take_way().await?;
-        let response = way.ask(7, &request).await?;
+        let mut connection = self.take_connection().await?;
+        let response = connection.ask(7, &request).await?;
         let answer = &response.topics[0].partitions[0];
         (answer.error_code == 0).then(|| {
-            self.way = Some(way);
+            self.connection = Some(connection);
             answer.offset
         })
     }
 
-    /// The connection is put back after a success. After an error the reader returns to the leader.
-    async fn take_way(&mut self) -> Option<Way> {
-        match self.way.take() {
-            Some(way) => Some(way),
+    /// Takes the connection, which the caller puts back after a success. After an error, the reader reconnects to the leader.
+    async fn take_connection(&mut self) -> Option<Connection> {
+        match self.connection.take() {
+            Some(connection) => Some(connection),
             None => Some(self.load.find_leader(self.log.name()).await?.0),
         }
     }
 }
 
-/// First offsets and producer ids, with the lowest offset last.
+/// Returns the first offset and producer id of each aborted transaction, with the lowest offset last.
 fn aborted_in(answer: &PartitionData) -> Vec<(i64, i64)> {
     let listed = answer.aborted_transactions.iter().flatten();
     let mut aborted: Vec<_> = listed

@@ -25,9 +25,9 @@ use kafka_protocol::messages::{
 use super::coordinator::Coordinator;
 use super::ledger::{Log, TransactionNumber, Value};
 use crate::admin::{text, topic_name};
-use crate::copies::load::{Load, Way};
+use crate::copies::load::{Load, Connection};
 
-/// After this many attempts a producer gives up a batch, whose fate it then does not know.
+/// After this many attempts a producer gives up on a batch, without knowing its outcome.
 const PRODUCE_ATTEMPTS_MAX: usize = 12;
 
 /// The transaction cannot commit.
@@ -40,7 +40,7 @@ pub struct Session {
     producer: (ProducerId, ProducerEpoch),
     needs_init: bool,
     coordinator: Coordinator,
-    leaders: BTreeMap<Log, Way>,
+    leaders: BTreeMap<Log, Connection>,
     sequences: BTreeMap<Log, Sequence>,
     transaction: TransactionNumber,
     added: BTreeSet<Log>,
@@ -212,7 +212,7 @@ impl Session {
         Err(Failed)
     }
 
-    /// Sends a batch once, as a network does that has delayed it.
+    /// Sends a batch once, as if the network had delayed it.
     pub async fn send_late(&mut self, batch: &Batch) {
         self.trace("sends a late batch");
         self.send(batch.log, &[&batch.request]).await;
@@ -250,7 +250,7 @@ impl Session {
     ) -> Vec<Option<ProduceResponse>> {
         if !self.leaders.contains_key(&log) {
             let found = self.load.find_leader(log.name()).await;
-            self.leaders.extend(found.map(|(way, _)| (log, way)));
+            self.leaders.extend(found.map(|(connection, _)| (log, connection)));
         }
         let version = if self.is_v2() { 12 } else { 10 + up_to(1) };
         match self.leaders.get_mut(&log) {

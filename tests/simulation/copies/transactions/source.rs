@@ -22,7 +22,7 @@ pub enum Instance {
 
 impl Instance {
     /// Waits until the next transaction is due. False if the client should end instead.
-    pub async fn await_turn(self, load: &Load, has_committed: bool) -> bool {
+    pub async fn await_next_transaction(self, load: &Load, has_committed: bool) -> bool {
         match self {
             Self::Main if load.is_over.get() => return !has_committed,
             Self::Main => think(1_500).await,
@@ -36,11 +36,11 @@ pub fn any_flow() -> TransactionFlow {
     [TransactionFlow::Classic, TransactionFlow::V2][up_to(1) as usize]
 }
 
-/// Keeps one transactional id.
+/// Runs one producer instance with a fixed transactional id.
 pub async fn run(load: Rc<Load>, id: &str, flow: TransactionFlow, instance: Instance) {
     let mut session = Session::new(&load, id, flow);
     let mut has_committed = false;
-    while instance.await_turn(&load, has_committed).await {
+    while instance.await_next_transaction(&load, has_committed).await {
         if up_to(30) == 0 {
             session = Session::new(&load, id, flow);
         }
@@ -60,7 +60,7 @@ pub async fn run(load: Rc<Load>, id: &str, flow: TransactionFlow, instance: Inst
 /// Producers that use their ids once and never return, so that only the broker can end what they leave open.
 pub async fn run_short_lived(load: Rc<Load>) {
     for number in 0.. {
-        if !Instance::Rival.await_turn(&load, false).await {
+        if !Instance::Rival.await_next_transaction(&load, false).await {
             return;
         }
         let mut session = Session::new(&load, &format!("once-{number}"), any_flow());

@@ -64,7 +64,7 @@ pub async fn run(load: Rc<Load>, instance: Instance) {
     let mut session = Session::new(&load, NAME, any_flow());
     let (mut group, mut input) = (Group::default(), Reader::new(&load, Log::Kept));
     let mut has_committed = false;
-    while instance.await_turn(&load, has_committed).await {
+    while instance.await_next_transaction(&load, has_committed).await {
         if session.begin().await || !has_committed || up_to(3) == 0 {
             input.position = loop {
                 if let Some(offset) = group.stable_offset(&load).await {

@@ -22,7 +22,7 @@ use corelog_io::planted::Planted;
 use corelog_metadata::{ClusterId, MetadataImage, Seat};
 use corelog_peer::{HeartbeatAnswer, Identity, Refusal, Snapshot};
 
-/// How long an answer or a refusal stays valid. A node that could start alone also waits this long for one.
+/// How long an answer or a refusal stays valid. A node that could form a cluster alone also waits this long for a refusal.
 pub(super) const ANSWER_TIME: Duration = Duration::from_secs(1);
 
 pub(super) struct Admission {

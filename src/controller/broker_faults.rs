@@ -25,7 +25,7 @@ pub(super) struct BrokerFaults {
 struct Runs {
     epoch: BrokerEpoch,
     serves_since: Option<Monotonic>,
-    /// Since the last stable run.
+    /// The number of crashes since the last stable run.
     crash_count: u32,
 }
 

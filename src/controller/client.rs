@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_waits_while_the_lane_is_full() {
+    fn a_command_waits_while_the_queue_is_full() {
         executor::block_on(async {
             let (sender, mut receiver) = foreign_lane(1);
             let client = ControllerClient::new(move |command| sender.try_send(command));
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn a_dropped_command_is_an_answer_too() {
+    fn a_dropped_command_fails_its_caller() {
         let client = ControllerClient::new(|command| {
             thread::spawn(move || drop(command));
             Ok(())

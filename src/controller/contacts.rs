@@ -14,7 +14,7 @@ use corelog_peer::{DiskTrouble, Heartbeat, Identity, Refusal};
 pub(super) const PRESENCE: Duration = Duration::from_secs(2);
 
 /// Two processes with the same node id must overlap for this long before the second is refused, because the first may have just exited.
-const RIVALRY_MIN: Duration = Duration::from_millis(500);
+const DUPLICATE_OVERLAP_MIN: Duration = Duration::from_millis(500);
 
 /// At this limit, the contact that has been silent longest is evicted.
 const CONTACTS_MAX: usize = 4 * MEMBERS_MAX;
@@ -130,7 +130,7 @@ impl Contacts {
             Some(known) if known.is_present(now) && !goes_before(&known.identity) => {
                 let rival = known.rival.filter(|(it, _)| *it == new.incarnation);
                 let (_, since) = *known.rival.insert(rival.unwrap_or((new.incarnation, now)));
-                return if known.heard_at.since(since) >= RIVALRY_MIN {
+                return if known.heard_at.since(since) >= DUPLICATE_OVERLAP_MIN {
                     in_use(&known.identity)
                 } else {
                     Ok(false)
@@ -339,7 +339,7 @@ mod tests {
         assert_eq!(
             hear(&mut contacts, &first, 902),
             Ok(false),
-            "what was still under way"
+            "a message of the old process that was still in flight"
         );
     }
 }

@@ -422,7 +422,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_that_reuses_names_without_end_starves_no_reply() {
+    fn a_client_that_keeps_reusing_topic_names_starves_no_reply() {
         let mut feed = feed();
         drop((create(&mut feed, 1, "t1"), create(&mut feed, 2, "t0")));
         let mut version = feed.next_update(NOW).unwrap().version;

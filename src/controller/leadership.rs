@@ -9,7 +9,7 @@ use super::contacts::{Contact, Contacts, PRESENCE};
 use super::healing::Healer;
 use super::levels::{Announcements, refusal_of};
 use super::log::{BadChange, Change};
-use super::plan::{Basis, add_offsets_copies, plan_reassignments};
+use super::plan::{Basis, add_internal_topic_replicas, plan_reassignments};
 use super::proposals::Proposals;
 use super::quorum::Quorum;
 use super::witnesses::Witnesses;
@@ -98,18 +98,18 @@ impl Leadership {
         if !quorum.may_append() {
             return Ok(());
         }
-        self.note_who_is_behind(quorum, now);
+        self.track_lagging_brokers(quorum, now);
         // Faults come first, because they decide what a fenced broker keeps.
         let (nodes, delay) = (quorum.image().nodes(), basis.config.healing.delay);
         let mut duties = self.faults.changes(nodes, contacts, delay, now);
         duties.extend(self.duties(quorum, contacts, now));
-        // A member that this entry admits has had no say in the level.
+        // Do not raise the level in an entry that admits a member, because the new member's supported levels were not checked.
         if !matches!(duties.last(), Some(NodeRecord::MemberSet(_))) {
             duties.extend(self.next_level(quorum.image().nodes(), contacts, now));
         }
         let mut records: Vec<_> = duties.into_iter().map(Into::into).collect();
         if records.is_empty() && basis.image.version() == quorum.image().version() {
-            records = add_offsets_copies(basis);
+            records = add_internal_topic_replicas(basis);
             if records.is_empty() {
                 let moves = self
                     .healer
@@ -171,7 +171,7 @@ impl Leadership {
         None
     }
 
-    fn note_who_is_behind(&mut self, quorum: &Quorum, now: Monotonic) {
+    fn track_lagging_brokers(&mut self, quorum: &Quorum, now: Monotonic) {
         let image = quorum.image();
         let all = image
             .nodes()
@@ -268,14 +268,14 @@ impl Leadership {
                 >= PRESENCE;
         match nodes.member(new.node) {
             Some(member) if new.is(member) || member.address != new.address && !has_waited => None,
-            _ => seated(new, nodes).ok(),
+            _ => member_for(new, nodes).ok(),
         }
     }
 }
 
 /// Returns the member that process `new` would become. A member may return with a new address or a new directory id. A process that differs
 /// in both is treated as a misconfiguration and refused, even while the member is down.
-pub(super) fn seated(new: &Identity, nodes: &Nodes) -> Result<Member, Refusal> {
+pub(super) fn member_for(new: &Identity, nodes: &Nodes) -> Result<Member, Refusal> {
     if !new.levels.includes(nodes.level().number()) {
         return Err(refusal_of(new, nodes.level()));
     }

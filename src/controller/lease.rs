@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lease_counts_from_the_sending_and_takes_the_leader_and_a_majority_of_no_later_term() {
+    fn a_lease_starts_at_send_time_and_needs_the_leader_and_a_majority_in_no_later_term() {
         let at = |ms| Monotonic::ZERO + Duration::from_millis(ms);
         let mut lease = Lease::default();
         let mut hear = |by, term, last_entry| {

@@ -12,7 +12,7 @@ use corelog_io::planted::Planted;
 use corelog_metadata::{ClusterLevel, LevelSupport, MetadataRecord, NodeRecord, Nodes};
 use corelog_peer::{Identity, Refusal};
 
-/// What the running members have announced. Empty at the newest level, which cannot rise.
+/// The supported levels that the running members have announced. Empty at the newest level, which cannot rise.
 #[derive(Clone, Debug, Default)]
 pub struct Announcements(BTreeMap<NodeId, Announcement>);
 

@@ -29,7 +29,7 @@ use corelog_peer::{
 };
 
 /// After two or more consecutive failed saves, Raft is suspended for this long, as if the node were down.
-const REST_AFTER_FAILURE: Duration = Duration::from_millis(500);
+const SUSPEND_AFTER_FAILURE: Duration = Duration::from_millis(500);
 
 /// A gap this long between two ticks means that this process was paused, not that the other nodes were silent.
 const PAUSE_MIN: Duration = Duration::from_millis(400);
@@ -44,7 +44,7 @@ pub(super) struct Membership {
     lease: Lease,
     ticked_at: Monotonic,
     /// Raft is suspended until this time. Set when a sole voter starts or a save fails, and cleared by the next successful save.
-    rests_until: Option<Monotonic>,
+    suspended_until: Option<Monotonic>,
     /// The data directory is an outdated copy. The node exits once its new directory id is saved.
     is_older_copy: bool,
 }
@@ -72,7 +72,7 @@ impl Membership {
             news: LeaderNews::new(now),
             lease: Lease::default(),
             ticked_at: now,
-            rests_until: listens.then_some(now + ANSWER_TIME),
+            suspended_until: listens.then_some(now + ANSWER_TIME),
             is_older_copy: false,
         })
     }
@@ -212,7 +212,7 @@ impl Membership {
         message: RaftMessage,
         now: Monotonic,
     ) -> Result<(), Refusal> {
-        if self.rests(now) || self.is_older_copy {
+        if self.is_suspended(now) || self.is_older_copy {
             return Ok(());
         }
         self.quorum.receive(from.directory, message)
@@ -252,7 +252,7 @@ impl Membership {
     }
 
     pub fn on_saved(&mut self, snapshot_index: u64) -> Result<(), ControllerError> {
-        self.rests_until = None;
+        self.suspended_until = None;
         self.quorum.on_saved(snapshot_index)
     }
 
@@ -271,10 +271,10 @@ impl Membership {
         if self.is_older_copy || is_lasting && self.nodes().members().count() > 1 {
             return Err(error.into());
         }
-        if self.rests_until.is_none() {
+        if self.suspended_until.is_none() {
             tracing::error!(%error, "cannot store a metadata change");
         }
-        self.rests_until = Some(self.rests_until.map_or(now, |_| now + REST_AFTER_FAILURE));
+        self.suspended_until = Some(self.suspended_until.map_or(now, |_| now + SUSPEND_AFTER_FAILURE));
         self.quorum = Quorum::new(
             &saved,
             self.basis.image.clone(),
@@ -291,7 +291,7 @@ impl Membership {
     pub fn tick(&mut self, now: Monotonic) {
         self.note_pause(now);
         self.ticked_at = now;
-        if !self.rests(now) && !self.is_older_copy {
+        if !self.is_suspended(now) && !self.is_older_copy {
             self.quorum.tick();
         }
     }
@@ -325,7 +325,7 @@ impl Membership {
                     .advance(&mut self.quorum, &self.basis, contacts, now)
                     .map_err(|reason| ControllerError::Unfollowable { index, reason })?;
             }
-            if !self.rests(now)
+            if !self.is_suspended(now)
                 && let Some(save) = self.quorum.advance()?
             {
                 actions.push(Action::Save(save, self.quorum.image().clone()));
@@ -388,7 +388,7 @@ impl Membership {
                 {
                     self.basis.config = Arc::new(image.config_of(&self.basis.config)?);
                 }
-                tell_changes(self.nodes(), image.nodes());
+                log_changes(self.nodes(), image.nodes());
                 self.requests.on_applied(&image, change, now);
                 self.news.on_applied(image.version());
                 self.basis.image = image.clone();
@@ -419,13 +419,13 @@ impl Membership {
         }
     }
 
-    fn rests(&self, now: Monotonic) -> bool {
-        self.rests_until.is_some_and(|it| now < it)
+    fn is_suspended(&self, now: Monotonic) -> bool {
+        self.suspended_until.is_some_and(|it| now < it)
     }
 }
 
 /// Logs each change of the level, the controller, a member or a broker. A single-node cluster logs only the level.
-fn tell_changes(before: &Nodes, after: &Nodes) {
+fn log_changes(before: &Nodes, after: &Nodes) {
     if before.level() != after.level() {
         tracing::info!("the cluster is now at level {}", after.level());
     }

@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn a_proposal_that_is_taken_back_holds_nobody_up() {
+    fn a_withdrawn_proposal_does_not_block_other_nodes() {
         let it = &mut Proposals::default();
         offer(it, SLOW, 1, "a");
         offer(it, QUICK, 2, "b");

@@ -1,4 +1,4 @@
-//! Takes the commands of this node's clients through the metadata log, one at a time.
+//! Commits the commands of this node's clients to the metadata log, one at a time.
 //!
 //! ```text
 //! ask the leader what is committed -> apply that much -> plan on the image, version V -> propose -> see entry V + 1
@@ -24,7 +24,7 @@ use corelog_metadata::{ImageVersion, MetadataImage, Petition, RemoteRequest};
 use corelog_peer::Proposal;
 
 /// A command fails with REQUEST_TIMED_OUT after waiting this long, unless another command succeeded during that time.
-const PATIENCE: Duration = Duration::from_secs(5);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
 
 const RESEND_AFTER: Duration = Duration::from_millis(250);
 
@@ -78,7 +78,7 @@ impl Requests {
                     .conclude(command, basis, &Ok(basis.image.clone())),
             );
         } else if let ControllerCommand::Petitions { petitions, reply } = command {
-            self.push_petitions(petitions, reply, now);
+            self.push_partition_requests(petitions, reply, now);
         } else if let ControllerCommand::ChangeRemoteLogs { requests, reply } = command {
             self.push_remote_requests(requests, reply, now);
         } else {
@@ -88,7 +88,7 @@ impl Requests {
 
     /// Queues partition changes ahead of all commands that have not started, because producers wait for them. The requests of all shards
     /// are merged into one change.
-    fn push_petitions(&mut self, mut more: Vec<Petition>, also: Reply<()>, now: Monotonic) {
+    fn push_partition_requests(&mut self, mut more: Vec<Petition>, also: Reply<()>, now: Monotonic) {
         let place = usize::from(!matches!(self.step, Step::New));
         if let Some((ControllerCommand::Petitions { petitions, reply }, _)) =
             self.queue.get_mut(place)
@@ -155,7 +155,7 @@ impl Requests {
         loop {
             let (command, since) = self.queue.front()?;
             // A sole voter waits only for its own disk, so its commands do not time out.
-            if now.since(self.progressed_at.max(*since)) >= PATIENCE && !quorum.is_only_voter() {
+            if now.since(self.progressed_at.max(*since)) >= COMMAND_TIMEOUT && !quorum.is_only_voter() {
                 self.conclude(basis, Err(NotStored::Unconfirmed), now);
                 continue;
             }

@@ -11,7 +11,7 @@ use super::command::ControllerCommand;
 use super::contacts::Contacts;
 use super::disk_health::{DiskMonitor, relay_image};
 use super::error::ControllerError;
-use super::leadership::seated;
+use super::leadership::member_for;
 use super::levels::refusal_of;
 use super::log::{Life, NodeState, Save, SaveFailure};
 use super::membership::Membership;
@@ -29,7 +29,7 @@ use corelog_peer::{
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(200);
 
 /// How often a node that cannot finish starting logs what it is waiting for.
-const WAITING_TOLD_EACH: Duration = Duration::from_secs(5);
+const WAITING_LOG_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The invariants, which are checked before any action leaves the controller:
 /// - The node has a cluster id exactly if it is a member.
@@ -49,7 +49,7 @@ pub struct Controller {
     leader_hint: Option<HostPort>,
     /// True until the node is ready. During startup the node exits on errors that it would tolerate later.
     is_starting: bool,
-    waiting_told_at: Monotonic,
+    waiting_logged_at: Monotonic,
     watch: ClusterWatch,
     actions: Vec<Action>,
 }
@@ -105,7 +105,7 @@ impl Controller {
             heartbeat_at: now,
             leader_hint: None,
             is_starting: true,
-            waiting_told_at: now,
+            waiting_logged_at: now,
             watch,
             actions: Vec::new(),
         })
@@ -281,7 +281,7 @@ impl Controller {
         }
         if now >= self.heartbeat_at {
             self.send_heartbeats(now);
-            self.tell_of_waiting(now);
+            self.log_startup_wait(now);
         }
         if let Some(view) = self.view(now) {
             self.watch.show(view);
@@ -403,7 +403,7 @@ impl Controller {
             Stage::Member(membership) => {
                 let (quorum, nodes) = (membership.quorum(), membership.nodes());
                 if quorum.leads() {
-                    seated(from, nodes)?;
+                    member_for(from, nodes)?;
                 }
                 // The leader sends an empty node its first image. While no leader is known, as before the first election, any node does.
                 let welcomes =
@@ -545,15 +545,15 @@ impl Controller {
         );
     }
 
-    fn tell_of_waiting(&mut self, now: Monotonic) {
+    fn log_startup_wait(&mut self, now: Monotonic) {
         // A registered broker that does not serve yet is recovering its logs, and recovery reports its own progress.
         if self.me.epoch.is_some() && self.heartbeat.serves_in.is_none() {
-            self.waiting_told_at = now;
+            self.waiting_logged_at = now;
         }
-        if !self.is_starting || now.since(self.waiting_told_at) < WAITING_TOLD_EACH {
+        if !self.is_starting || now.since(self.waiting_logged_at) < WAITING_LOG_INTERVAL {
             return;
         }
-        self.waiting_told_at = now;
+        self.waiting_logged_at = now;
         if self.quorum().and_then(Quorum::leader).is_some() {
             if self.me.epoch.is_none() {
                 tracing::warn!("waiting for the controller to register this node");

@@ -70,7 +70,7 @@ impl ClusterWatch {
         &self.peer_transport
     }
 
-    /// Of every listener that uses TLS, including the peer listener.
+    /// The TLS state of every listener that uses TLS, including the peer listener.
     pub fn all_tls(&self) -> impl Iterator<Item = &Arc<ServerTls>> {
         self.listener_tls.iter().chain(self.peer_transport.tls())
     }

@@ -13,14 +13,14 @@ use corelog_metadata::Nodes;
 #[derive(Default)]
 pub(super) struct Witnesses {
     /// For each voter: when its report arrived, and how long each node had been silent at that time.
-    told: BTreeMap<NodeId, (Monotonic, BTreeMap<NodeId, u64>)>,
+    reports: BTreeMap<NodeId, (Monotonic, BTreeMap<NodeId, u64>)>,
 }
 
 impl Witnesses {
     /// Records the first report of `voter`. The voter must be in the leader's term, so that it can no longer help an earlier leader grant a
     /// lease.
     pub fn hear(&mut self, voter: NodeId, silences_ms: &[(NodeId, u64)], now: Monotonic) {
-        self.told
+        self.reports
             .entry(voter)
             .or_insert_with(|| (now, silences_ms.iter().copied().take(MEMBERS_MAX).collect()));
     }
@@ -28,7 +28,7 @@ impl Witnesses {
     /// Returns the minimum age of any heartbeat for which an earlier leader may have granted `broker` a lease.
     pub fn silence_of(&self, broker: NodeId, nodes: &Nodes, now: Monotonic) -> Duration {
         let known_to = |voter| {
-            let (at, silences_ms) = self.told.get(&voter)?;
+            let (at, silences_ms) = self.reports.get(&voter)?;
             Some(now.since(*at) + Duration::from_millis(*silences_ms.get(&broker)?))
         };
         let mut silences: Vec<_> = nodes
@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_broker_is_as_silent_as_a_whole_majority_has_found_it() {
+    fn a_brokers_silence_counts_only_as_far_as_a_majority_reports_it() {
         let mut witnesses = Witnesses::default();
         let silences_ms = [(1, 900), (2, 300), (3, 700)].map(|(voter, silence_ms)| {
             witnesses.hear(NodeId(voter), &[(NodeId(9), silence_ms)], Monotonic::ZERO);

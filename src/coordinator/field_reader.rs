@@ -20,7 +20,7 @@ impl<'a> FieldReader<'a> {
         }
     }
 
-    /// What follows is coded as flexible versions are.
+    /// Decodes all further fields in the encoding of flexible versions.
     pub fn flexible(&mut self) {
         self.flexible = true;
     }
@@ -87,7 +87,7 @@ impl<'a> FieldReader<'a> {
         Err(self.illegal(field))
     }
 
-    /// `None` is null. Below zero otherwise is no length.
+    /// Validates a length. -1 means null and gives `None`. Any other negative length is an error.
     fn checked(&self, field: &'static str, length: i64) -> Result<Option<usize>, BadRecord> {
         match usize::try_from(length) {
             Ok(length) => Ok(Some(length)),
@@ -106,7 +106,7 @@ impl<'a> FieldReader<'a> {
             false => i64::from(self.i16(field)?),
         };
         if length > i64::from(i16::MAX) {
-            // A compact length could say more; no version may, so that each can be written as another.
+            // A compact length can exceed 32767. Reject that in every version, so that a decoded record can be re-encoded in any version.
             return Err(BadRecord::Length {
                 part: self.part,
                 field,
@@ -145,7 +145,7 @@ impl<'a> FieldReader<'a> {
         length.map(|length| self.take(field, length)).transpose()
     }
 
-    /// How many elements follow, each of which takes at least `element_bytes`; more than the rest can hold is refused.
+    /// Reads the length of an array whose elements take at least `element_bytes` each. Fails if the remaining bytes cannot hold the array.
     pub fn count(&mut self, field: &'static str, element_bytes: usize) -> Result<usize, BadRecord> {
         self.nullable_count(field, element_bytes)?
             .ok_or_else(|| self.illegal(field))
@@ -173,7 +173,7 @@ impl<'a> FieldReader<'a> {
         }
     }
 
-    /// At the end of a struct; `known` is given each field's tag and bytes. Versions that are not flexible have none.
+    /// Reads the tagged fields at the end of a struct, and calls `known` with each field's tag and bytes. Only flexible versions have tagged fields.
     pub fn tagged_fields(
         &mut self,
         mut known: impl FnMut(u32, FieldReader<'a>) -> Result<(), BadRecord>,
@@ -192,7 +192,7 @@ impl<'a> FieldReader<'a> {
         Ok(())
     }
 
-    /// Whoever wrote the record wrote exactly its fields.
+    /// Fails if any bytes are left after the last field.
     pub fn end(&self) -> Result<(), BadRecord> {
         match self.at == self.whole.len() {
             true => Ok(()),

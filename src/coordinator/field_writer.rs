@@ -11,7 +11,7 @@ pub struct FieldWriter {
 }
 
 impl FieldWriter {
-    /// Begins with the version, as each key and value does.
+    /// Writes `version`, which is the first field of every key and value.
     pub fn new(version: i16, capacity_bytes: usize) -> Self {
         let mut out = Vec::with_capacity(2 + capacity_bytes);
         out.put_i16(version);
@@ -34,7 +34,7 @@ impl FieldWriter {
         self.out.put_i64(value);
     }
 
-    /// Panics if the text is longer than 32767 bytes: what is kept here has narrower bounds.
+    /// Panics if the text is longer than 32767 bytes. Callers enforce the limit when they accept a string.
     pub fn string(&mut self, text: &str) {
         let length = i16::try_from(text.len()).expect("a string of a record is below 32 KiB");
         self.out.put_i16(length);
@@ -89,12 +89,12 @@ impl FieldWriter {
         varint::write(&mut self.out, 0);
     }
 
-    /// The tagged fields of a struct that has one.
+    /// Writes a tagged-fields section with exactly one field.
     pub fn tagged_field(&mut self, tag: u32, bytes: &[u8]) {
         self.tagged_fields(&[(tag, Some(bytes))]);
     }
 
-    /// The tags ascend. A field without bytes is left out.
+    /// `fields` must be in ascending tag order. A field whose value is `None` is omitted.
     pub fn tagged_fields(&mut self, fields: &[(u32, Option<&[u8]>)]) {
         let present = fields
             .iter()

@@ -1,4 +1,4 @@
-//! What can happen to the records that a coordinator writes.
+//! The possible outcomes of a coordinator's write to its log.
 
 /// Every write ends exactly once, as `Committed` or `Refused`. Writes are committed in the order in which they were made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -11,7 +11,7 @@ pub enum WriteOutcome {
     Refused(WriteRefused),
 }
 
-/// Why the log did not take a write, or did not commit it in time.
+/// Why the log rejected a write, or did not commit the write in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WriteRefused {
     /// A retry may succeed.

@@ -222,7 +222,7 @@ impl MetadataImage {
         &self.remote
     }
 
-    /// Like the other two security tables, keeps its address from image to image until it changes.
+    /// Images share the same `Arc` until the ACLs change. The same holds for the SCRAM credentials and the client quotas.
     pub fn acls(&self) -> &Arc<Acls> {
         &self.security.acls
     }
@@ -289,7 +289,7 @@ impl MetadataImage {
         }
     }
 
-    /// Records that build this image: the content of a snapshot.
+    /// The records that rebuild this image. A snapshot consists of these records.
     pub fn to_records(&self) -> Vec<MetadataRecord> {
         let mut records = vec![MetadataRecord::ClusterFormed {
             cluster_id: self.cluster_id.to_bits(),

@@ -91,12 +91,12 @@ impl fmt::Display for ClusterLevel {
 pub struct LevelSupport {
     pub oldest: u16,
     pub newest: u16,
-    /// The cluster does not rise above this level by itself.
+    /// The cluster level does not rise above this level automatically.
     pub pin: u16,
 }
 
 impl LevelSupport {
-    /// What a node supports if it announces nothing, as release e9d3564 does.
+    /// The levels of a node that announces none, such as a node of release e9d3564.
     pub const UNANNOUNCED: Self = Self {
         oldest: 1,
         newest: 1,

@@ -1,4 +1,4 @@
-//! What the cluster knows of a broker's log directories: which are offline or cordoned, and which replicas are offline with them.
+//! The metadata about a broker's log directories: which directories are offline or cordoned, and which replicas are offline as a result.
 //!
 //! The broker decides where its replicas are, and reports to the controller. A broker that has only ever had one directory reports nothing,
 //! unless its properties file cordons that directory.
@@ -31,10 +31,10 @@ pub struct LogDirReport {
 
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct ReportedLogDir {
-    /// Absolute.
+    /// An absolute path.
     pub path: String,
     pub is_offline: bool,
-    /// By `cordoned.log.dirs` in the broker's properties file. A dynamic value replaces that config.
+    /// Whether `cordoned.log.dirs` in the broker's properties file cordons the directory. A dynamic value replaces that config.
     pub is_cordoned_in_file: bool,
 }
 

@@ -49,13 +49,15 @@ pub struct Member {
     pub address: HostPort,
     /// Whether `process.roles` includes `controller`.
     pub may_vote: bool,
+    /// The node's role in the Raft quorum.
     pub seat: Seat,
 }
 
+/// A node's role in the Raft quorum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub enum Seat {
     Voter,
-    /// The node was a voter with another directory. It becomes a voter again when it has caught up.
+    /// The node was a voter with another directory id. It becomes a voter again when it has caught up.
     Learner,
     Observer,
 }

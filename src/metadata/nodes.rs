@@ -130,7 +130,7 @@ impl Nodes {
         self.faults.get(&node).copied()
     }
 
-    /// What the broker has last reported of its log directories.
+    /// The broker's latest report on its log directories.
     #[doc(hidden)]
     pub fn log_dirs(&self, node: NodeId) -> Option<&LogDirReport> {
         self.log_dirs.get(&node).map(Arc::as_ref)

@@ -8,10 +8,10 @@
 //!      '--------------------------- out <---------------------------------------'
 //! ```
 //!
-//! The high watermark waits for every replica that is not out, and only the leader moves a replica to out. In-sync and eligible replicas
-//! therefore have all committed records, last-known replicas once had them, and no election rule depends on a config (KIP-966). As an
-//! exception, a replica that has lost its log moves itself to out. A disk can also lose records unnoticed: `verification.rs` has the
-//! rules for that.
+//! "Out" means in none of the ISR, the ELR and the last-known replicas. The high watermark waits for every replica that is not out, and only
+//! the leader moves a replica to out. In-sync and eligible replicas therefore have all committed records, last-known replicas once had them,
+//! and no election rule depends on a config (KIP-966). As an exception, a replica that has lost its log moves itself to out. A disk can also
+//! lose records unnoticed: `verification.rs` has the rules for that.
 
 use super::log_bounds::LogBounds;
 use super::nodes::Nodes;
@@ -90,14 +90,14 @@ pub struct LogEnd {
     pub offset: Offset,
 }
 
-/// What a replica may have lost when it drops out of its partition.
+/// How much data a replica may have lost when it is fenced or withdraws from its partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Loss {
     Nothing,
     /// Records that were not synced or could not be written. The replica stays in the election as a last-known replica.
     Something,
-    /// The replica's disk or directory, or synced records. The replica is out, because as leader it would truncate replicas that have more
-    /// records.
+    /// The replica's disk or directory, or synced records. The replica does not even stay a last-known replica, because as leader it would
+    /// truncate replicas that have more records.
     Everything,
 }
 
@@ -127,7 +127,7 @@ impl Partition {
         self.replicas.len() > 1
     }
 
-    /// Whether the replica on `node` has all committed records.
+    /// Whether the replica on `node` is in the ISR or the ELR, and so has all committed records.
     pub fn is_electable(&self, node: NodeId) -> bool {
         self.isr.contains(&node) || self.elr.contains(&node)
     }
@@ -141,6 +141,7 @@ impl Partition {
         }
     }
 
+    /// The log end that the replica on `node` has reported for the election, if any.
     pub fn told_end(&self, node: NodeId) -> Option<LogEnd> {
         Some(self.candidates.iter().find(|it| it.node == node)?.end)
     }
@@ -176,11 +177,11 @@ impl Partition {
 
     /// Elects the unfenced replica with the longest log, whatever records it lacks. `None` if no unfenced broker has a replica.
     pub fn after_unclean_election(&self, nodes: &Nodes) -> Option<Self> {
-        let leader = self.greatest(|it| nodes.serves(it))?;
+        let leader = self.longest_log(|it| nodes.serves(it))?;
         Some(
             self.changed(|it| {
                 (it.isr, it.elr, it.last_known) = Default::default();
-                it.lead_with_what_is_left(leader);
+                it.elect_with_remaining_log(leader);
                 it.note_unclean_election(nodes);
             })
             .checked(self, nodes),
@@ -200,7 +201,7 @@ impl Partition {
 
     /// Demotes the replica on `node` according to `loss`, and ends its leadership. Call [`Self::elect`] afterwards.
     pub(super) fn drop_out(&mut self, node: NodeId, loss: Loss) {
-        let (was_electable, was_known) = (self.is_electable(node), self.last_known.contains(&node));
+        let (was_eligible, was_known) = (self.is_electable(node), self.last_known.contains(&node));
         if self.leader == Some(node) {
             self.leader = None;
         } else if loss == Loss::Nothing && Planted::FencedReplicaCounted.is_here() {
@@ -211,8 +212,8 @@ impl Partition {
         }
         self.forget(node);
         match loss {
-            Loss::Nothing if was_electable => self.elr.push(node),
-            Loss::Nothing | Loss::Something if was_electable || was_known => {
+            Loss::Nothing if was_eligible => self.elr.push(node),
+            Loss::Nothing | Loss::Something if was_eligible || was_known => {
                 self.last_known.push(node)
             }
             _ => {}
@@ -256,10 +257,10 @@ impl Partition {
             let leader = self.last_known[0];
             self.set_verified(leader, false);
             self.set_leader(Some(leader));
-        } else if is_time && let Some(leader) = self.greatest(|it| self.last_known.contains(&it)) {
-            self.lead_with_what_is_left(leader);
+        } else if is_time && let Some(leader) = self.longest_log(|it| self.last_known.contains(&it)) {
+            self.elect_with_remaining_log(leader);
         } else if is_time && self.was_never_written(nodes) {
-            self.lead_with_what_is_left(self.replicas[0]);
+            self.elect_with_remaining_log(self.replicas[0]);
         }
     }
 
@@ -276,12 +277,12 @@ impl Partition {
     }
 
     /// The replica with the longest reported log among those that `counts` accepts. The first replica wins a tie.
-    fn greatest(&self, counts: impl Fn(NodeId) -> bool) -> Option<NodeId> {
-        let copies = self.replicas.iter().copied().filter(|it| counts(*it));
-        copies.rev().max_by_key(|it| self.told_end(*it))
+    fn longest_log(&self, counts: impl Fn(NodeId) -> bool) -> Option<NodeId> {
+        let replicas = self.replicas.iter().copied().filter(|it| counts(*it));
+        replicas.rev().max_by_key(|it| self.told_end(*it))
     }
 
-    fn lead_with_what_is_left(&mut self, leader: NodeId) {
+    fn elect_with_remaining_log(&mut self, leader: NodeId) {
         let end = self.told_end(leader).map_or(Offset::ZERO, |it| it.offset);
         self.log_start = self.log_start.min(end);
         self.set_verified(leader, true);

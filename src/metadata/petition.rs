@@ -12,6 +12,7 @@ pub struct Petition {
     pub from: NodeId,
     pub broker_epoch: BrokerEpoch,
     pub leader_epoch: LeaderEpoch,
+    /// The requested change.
     pub wish: Wish,
 }
 
@@ -21,7 +22,7 @@ pub enum Wish {
     ChangeIsr(IsrChange),
     /// From the leader: raise the log start offset. Records below it are deleted.
     RaiseStart(Offset),
-    /// From the leader, which has stopped accepting batches: transfer leadership to this replica. The leader epoch ends even if the
+    /// From the leader, which has stopped accepting batches: a leadership transfer to this replica. The leader epoch ends even if the
     /// successor has left the ISR.
     HandOver(NodeId),
     /// From the leader: the successor named by an election has a full disk. The leader and its epoch stay the same.
@@ -40,13 +41,13 @@ pub enum Wish {
     /// From a replica that is corrupt or cannot be written. Starts a new leader epoch, so that the leader forgets what the replica has
     /// acknowledged.
     Withdraw(Loss),
-    /// From a replica that has lost its log. The replica becomes out, even if no other replica can lead.
+    /// From a replica that has lost its log. The replica leaves the ISR, the ELR and the last-known replicas, even if no other replica can lead.
     Forfeit,
     /// From the leader: every replica has compacted its log up to this offset.
     RaiseCompactedEnd(Offset),
 }
 
-/// A change to the ISR. Granting it always ends the partition epoch that it names, even if the ISR stays the same. The leader thus learns
+/// A change to the ISR. Granting it always increases the partition epoch, even if the ISR stays the same. The leader thus learns
 /// when the change can no longer be applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IsrChange {
@@ -54,7 +55,7 @@ pub struct IsrChange {
     /// The replicas to add, each with the broker epoch in which it caught up (KIP-903).
     pub joining: Vec<(NodeId, BrokerEpoch)>,
     pub leaving: Vec<NodeId>,
-    /// If the ISR has at least this many replicas after the change, all other replicas become out.
+    /// If the ISR has at least this many replicas after the change, the other replicas stop being eligible or last-known replicas.
     pub min_in_sync_count: usize,
 }
 
@@ -162,7 +163,7 @@ mod tests {
 
     const ALL: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 
-    fn petition(from: i32, state: &Partition, wish: Wish) -> Petition {
+    fn partition_request(from: i32, state: &Partition, wish: Wish) -> Petition {
         Petition {
             partition: TopicPartition {
                 topic: TopicId::ZERO,
@@ -176,7 +177,7 @@ mod tests {
     }
 
     fn after(from: i32, state: &Partition, wish: Wish) -> Option<Partition> {
-        petition(from, state, wish).grant(state, &Nodes::example())
+        partition_request(from, state, wish).grant(state, &Nodes::example())
     }
 
     fn change(state: &Partition, joining: &[(NodeId, BrokerEpoch)], leaving: &[NodeId]) -> Wish {
@@ -189,9 +190,9 @@ mod tests {
     }
 
     #[test]
-    fn an_isr_changes_only_by_its_leader_and_in_all_three_epochs() {
+    fn only_the_leader_changes_the_isr_and_only_with_current_epochs() {
         let state = Partition::new(ALL.into());
-        let sound = petition(1, &state, change(&state, &[], &ALL[2..]));
+        let sound = partition_request(1, &state, change(&state, &[], &ALL[2..]));
         let next = sound.grant(&state, &Nodes::example()).unwrap();
         assert_eq!((&next.isr[..], next.elr.len()), (&ALL[..2], 0));
         assert_eq!(sound.grant(&next, &Nodes::example()), None);
@@ -214,14 +215,14 @@ mod tests {
     }
 
     #[test]
-    fn copies_stay_eligible_until_enough_have_joined_in_their_present_lives() {
+    fn replicas_stay_eligible_until_enough_join_the_isr_with_current_broker_epochs() {
         let whole = Partition::new(ALL.into());
         let alone = after(1, &whole, change(&whole, &[], &ALL[1..])).unwrap();
-        let joined_in = |life| {
+        let joined_in = |broker_epoch_number| {
             after(
                 1,
                 &alone,
-                change(&alone, &[(ALL[1], BrokerEpoch(life))], &[]),
+                change(&alone, &[(ALL[1], BrokerEpoch(broker_epoch_number))], &[]),
             )
             .unwrap()
         };
@@ -230,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn after_all_have_lost_power_the_greatest_log_leads_once_all_have_told_theirs() {
+    fn after_a_full_power_loss_the_longest_log_leads_once_all_log_ends_are_reported() {
         let mut state = Partition::new(ALL.into());
         ALL.into_iter()
             .for_each(|it| state.drop_out(it, Loss::Something));
@@ -250,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_leader_makes_way_unless_it_is_the_last() {
+    fn a_damaged_leader_steps_down_unless_no_other_replica_can_lead() {
         let state = after(
             1,
             &Partition::new(ALL[..2].into()),
@@ -265,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_that_forfeits_is_out_even_as_the_last_and_is_waited_for_no_longer() {
+    fn a_replica_that_lost_its_log_leaves_the_isr_and_does_not_block_an_election() {
         let mut state = Partition::new(ALL.into());
         state.isr.truncate(1);
         let vacant = after(1, &state, Wish::Forfeit).unwrap();
@@ -289,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn where_all_copies_are_out_one_leads_only_if_all_are_empty_and_on_their_old_disks() {
+    fn without_candidates_a_replica_leads_only_if_all_are_empty_on_their_old_disks() {
         let mut out = Partition::new(ALL.into());
         ALL.into_iter()
             .for_each(|it| out.drop_out(it, Loss::Everything));
@@ -299,7 +300,7 @@ mod tests {
                     epoch: LeaderEpoch::UNKNOWN,
                     offset: Offset(offset),
                 };
-                petition(node, &state, Wish::Stand(end))
+                partition_request(node, &state, Wish::Stand(end))
                     .grant(&state, nodes)
                     .unwrap()
             };
@@ -314,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn where_every_disk_in_sync_is_gone_only_an_unclean_election_helps_and_takes_the_greatest_log()
+    fn after_all_in_sync_disks_are_lost_an_unclean_election_picks_the_longest_log()
     {
         let mut state = Partition::new(ALL.into());
         state.isr.truncate(1);

@@ -3,7 +3,7 @@
 //! The leader is the broker that leads the fewest partitions of the topic. Ties go to the broker whose rack leads the fewest partitions of
 //! the topic, and then to the broker that leads the fewest partitions overall. Followers go to other racks where possible. The second
 //! replica takes over when the leader fails, so the second replicas of one leader's partitions are spread over the other brokers.
-//! A faulty broker gets a replica only if the partition needs more brokers than are sound.
+//! A faulty broker gets a replica only if the replication factor exceeds the number of healthy brokers.
 
 use std::collections::BTreeMap;
 
@@ -182,7 +182,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_lost_broker_led_is_shared_by_all_brokers_of_the_other_racks() {
+    fn a_lost_brokers_leaderships_spread_over_all_brokers_of_the_other_racks() {
         let mut loads = BrokerLoads::of_new_cluster(&[0, 0, 1, 1, 2, 2]);
         for count in [10, 7, 7] {
             for replicas in loads.spread(&[], count, 3).unwrap() {

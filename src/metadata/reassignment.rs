@@ -5,7 +5,7 @@
 //! [1, 2, 3] --> to [4, 2, 3] --> [4, 2, 3, 1], 4 is out --> a removing leader transfers leadership --> [4, 2, 3]
 //! ```
 //!
-//! - An added replica starts out, and joins the ISR like any follower that has caught up.
+//! - An added replica starts outside the ISR and the ELR ("out"), and joins the ISR like any follower that has caught up.
 //! - A replica that may hold committed records is removed only when the leader completes the reassignment. The leader is never removed.
 //! - A new target replaces the old one, and a cancellation is a reassignment to the original replicas. Both obey the rule above.
 //! - `min.insync.replicas` follows the original replication factor until the reassignment completes.
@@ -15,7 +15,7 @@ use super::partition::{Loss, Partition};
 use corelog_base::model::{AssignmentEpoch, LeaderEpoch, NodeId, Offset};
 use corelog_io::planted::Planted;
 
-/// What a partition remembers of its reassignments. The archived layout is part of the file format.
+/// The state that a partition keeps about its reassignments. The archived layout is part of the file format.
 #[derive(
     Clone, Debug, Default, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize,
 )]
@@ -26,7 +26,7 @@ pub struct AssignmentHistory {
     added: Vec<(NodeId, i32)>,
     /// The last leader epoch in which a replica was removed.
     last_removal: Option<LeaderEpoch>,
-    /// The last change of the replication factor lowered it.
+    /// Whether the last change of the replication factor lowered it.
     has_shrunk: bool,
 }
 
@@ -112,8 +112,8 @@ impl Partition {
             || !self.last_known.is_empty() && counted.all(|node| original.contains(node))
     }
 
-    /// Whether the target replicas can do without the others: all adding replicas are in sync, the ISR keeps `min_in_sync_count` members,
-    /// and it does not become smaller than it would be without the reassignment, unless the target is smaller.
+    /// Whether the removing replicas are no longer needed: all adding replicas are in sync, the ISR keeps `min_in_sync_count` members,
+    /// and the ISR does not become smaller than it would be without the reassignment, unless the target is smaller.
     pub fn is_target_in_sync(&self, min_in_sync_count: usize) -> bool {
         let in_sync_count =
             |nodes: &[NodeId]| nodes.iter().filter(|node| self.isr.contains(node)).count();
@@ -136,8 +136,8 @@ impl Partition {
             && self.is_target_in_sync(min_in_sync_count)
     }
 
-    /// Adds an out replica at the end of `replicas`, outside a reassignment. A partition that never lost a replica needs no new record type
-    /// for this.
+    /// Appends a replica to `replicas` without a reassignment. The replica starts outside the ISR. If the partition has never had a replica
+    /// removed, this change needs no `AssignmentSet` record.
     pub fn append_replica(&mut self, node: NodeId) {
         if self.has_removed_replicas() {
             self.add_replica(node);
@@ -180,7 +180,7 @@ impl Partition {
             if self.leader.is_some() {
                 self.set_leader(None);
             }
-            // Only a single replica stays in the ISR while its broker is fenced.
+            // A fenced broker may stay in the ISR only while it has the partition's only replica.
             let broker = nodes.broker(original[0]);
             let is_intact = broker.is_some_and(|broker| broker.ending.loss() == Loss::Nothing);
             self.drop_out(
@@ -209,15 +209,15 @@ impl Partition {
         (self.removing, self.history.original) = (removing, original);
     }
 
-    /// Must be part of a change that ends the current partition epoch.
+    /// The caller must increase the partition epoch in the same change.
     fn add_replica(&mut self, node: NodeId) {
         if !self.is_replicated() {
-            // A single replica has deleted records without telling the controller.
+            // A sole replica deletes records without telling the controller, so the stored log start offset may be stale.
             self.log_start = Offset::UNKNOWN;
             self.bounds.limit_compacted_end(Offset::ZERO);
         }
         if self.leader.is_some() && self.history.last_removal == Some(self.leader_epoch) {
-            // Otherwise the leader could credit the new replica with what a removed replica on the same broker has acknowledged.
+            // Start a new leader epoch. Otherwise the leader could credit the new replica with the acks of a removed replica on the same broker.
             self.set_leader(self.leader);
         }
         self.replicas.push(node);
@@ -236,7 +236,7 @@ impl Partition {
             self.log_start = self.log_start.max(Offset::ZERO);
             self.set_leader(nodes.serves(only).then_some(only));
         } else if self.leader == Some(node) {
-            // Only a planted bug removes the leader.
+            // Only a bug that a test injects (`Planted`) removes the leader.
             self.set_leader(self.replicas.first().copied());
         }
     }

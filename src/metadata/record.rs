@@ -175,13 +175,13 @@ impl MetadataRecord {
         std::iter::once(changed).chain(Self::extending(id, partition))
     }
 
-    /// The records for the fields of `partition` that a [`PartitionRecord`] lacks, as far as they are in use.
+    /// The additional records for the fields of `partition` that a [`PartitionRecord`] lacks. Fields with default values need no record.
     pub(super) fn extending(
         id: TopicPartition,
         partition: &Partition,
     ) -> impl Iterator<Item = Self> + use<> {
         let records = [
-            Self::of_copies(id, partition),
+            Self::of_replication(id, partition),
             Self::of_assignment(id, partition),
             Self::of_verification(id, partition),
             Self::of_bounds(id, partition),
@@ -218,7 +218,7 @@ impl MetadataRecord {
         })
     }
 
-    fn of_copies(id: TopicPartition, partition: &Partition) -> Option<Self> {
+    fn of_replication(id: TopicPartition, partition: &Partition) -> Option<Self> {
         let copies = CopiesRecord {
             elr: partition.elr.clone(),
             last_known: partition.last_known.clone(),
@@ -370,11 +370,11 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn damaged_bytes_never_panic(position: usize, cut: usize, value: u8, noise: Vec<u8>) {
+        fn damaged_bytes_never_panic(position: usize, length: usize, value: u8, noise: Vec<u8>) {
             let mut bytes = encode_records(&one_of_each()).to_vec();
-            let (position, cut) = (position % bytes.len(), cut % bytes.len());
+            let (position, length) = (position % bytes.len(), length % bytes.len());
             bytes[position] = value;
-            let _either = decode_records(RECORD_LAYOUT_VERSION, &bytes[..cut]);
+            let _either = decode_records(RECORD_LAYOUT_VERSION, &bytes[..length]);
             let _either = decode_records(RECORD_LAYOUT_VERSION, &bytes);
             let _either = decode_records(RECORD_LAYOUT_VERSION, &noise);
         }

@@ -1,4 +1,4 @@
-//! What the metadata knows about tiered storage: one pointer for each partition, and the objects that remain to be deleted.
+//! The metadata of tiered storage: one pointer for each partition, and the objects that remain to be deleted.
 //!
 //! Every object in the store is written for one commit, and has that commit's sequence number in its name. Two rules make deletion safe
 //! without clocks:
@@ -113,7 +113,7 @@ impl RemoteRecord {
     }
 }
 
-/// What a broker asks the controller to record. The broker learns the result from the metadata image.
+/// A change to a remote log that a broker requests from the controller. The broker learns the result from the metadata image.
 #[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RemoteRequest {
@@ -259,7 +259,7 @@ type Bucket = Arc<BTreeMap<TopicPartition, RemotePointer>>;
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct RemoteTable {
     buckets: Arc<[Bucket; BUCKET_COUNT]>,
-    /// Of the existing topics whose remote logs were discarded.
+    /// The sequence number of the first commit after a discard, for each existing topic whose remote logs were discarded.
     first_sequences: Arc<BTreeMap<TopicId, u64>>,
     deletions: Arc<BTreeMap<TopicId, u64>>,
 }
@@ -292,7 +292,7 @@ impl RemoteTable {
         }
     }
 
-    /// Keeps a remembered deletion.
+    /// Removes the topic's pointers. Keeps its entry in `deletions`, if it has one.
     pub fn remove_topic(&mut self, topic: &Topic) {
         for (id, _) in topic.partitions_from(0) {
             if self.buckets[bucket_of(id)].contains_key(&id) {
@@ -338,7 +338,7 @@ impl RemoteTable {
     }
 }
 
-/// The low bits of a topic id are random.
+/// The low bits of a topic id are random, so they need no hashing.
 fn bucket_of(id: TopicPartition) -> usize {
     (id.topic.0.as_u128() as usize).wrapping_add(id.partition.0 as usize) % BUCKET_COUNT
 }

@@ -35,7 +35,7 @@ impl ReplicaCounts {
         &self.successions
     }
 
-    /// Leaves `counts` shared if no replica list has changed.
+    /// Updates `counts` for `change`. Does not clone the shared counts if no replica list has changed.
     pub(super) fn follow(counts: &mut Arc<Self>, change: &TopicChange) {
         let (before, after) = (change.before.as_deref(), change.after.as_deref());
         for (topic, other, step) in [(before, after, -1), (after, before, 1)] {

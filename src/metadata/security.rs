@@ -9,7 +9,7 @@ use super::record::MetadataRecord;
 use super::scram_credentials::ScramCredentials;
 use corelog_base::model::{ScramCredential, ScramMechanism};
 
-/// Each record applies to every image: adding what exists or removing what is absent changes nothing.
+/// These records never fail to apply: adding an existing entry or removing a missing entry changes nothing.
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub enum SecurityRecord {
     AclAdded(Acl),
@@ -23,7 +23,7 @@ pub enum SecurityRecord {
         user: String,
         mechanism: ScramMechanism,
     },
-    /// Tells a snapshot without credentials that the cluster has had one.
+    /// In a snapshot without credentials, records that the cluster has had a credential before.
     ScramCredentialsUsed,
     /// A `value` of `None` removes the quota.
     ClientQuotaSet {

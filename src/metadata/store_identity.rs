@@ -1,4 +1,4 @@
-//! What ties a cluster to its remote store: a chain of claims, each recorded here before it is written to the store.
+//! Ties a cluster to its remote store with a chain of claims. Each claim is recorded here before it is written to the store.
 //!
 //! A store without the latest claims is another store. A claim in the store that the metadata lacks comes from another copy of the cluster.
 //! `src/tiering/identity/README.md` has the protocol. The archived layouts are part of the file format.

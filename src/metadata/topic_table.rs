@@ -121,7 +121,7 @@ impl TopicTable {
     }
 }
 
-/// The low bits of a topic id are random.
+/// The low bits of a topic id are random, so they need no hashing.
 fn bucket_of(id: TopicId) -> usize {
     id.0.as_u128() as usize % BUCKET_COUNT
 }

@@ -30,7 +30,7 @@ pub(super) struct SteppingAside {
     returned_at: Option<Monotonic>,
 }
 
-/// What the other nodes can do without this one.
+/// Whether the other nodes have a majority of the voters, and a healthy broker, without this node.
 #[derive(Clone, Copy)]
 pub(super) struct Others {
     pub have_majority: bool,

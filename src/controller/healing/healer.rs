@@ -29,7 +29,7 @@ const REPLAN_INTERVAL: Duration = Duration::from_secs(5);
 
 const REPORT_AGE_MAX: Duration = Duration::from_secs(3);
 
-/// After waiting this long for a disk report, the healer says that it has stopped.
+/// After waiting this long for a disk report, the healer reports its state as stopped.
 const REPORT_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// A broker is new if it has less than this share of the mean number of replicas.
@@ -59,7 +59,7 @@ struct Check<'a> {
     now: Monotonic,
 }
 
-/// What there is to do. `new` is empty exactly if something is lost.
+/// The pending work of the healer. `new` is empty exactly if a broker or replica is lost.
 struct Work {
     lost: Vec<NodeId>,
     lost_replicas: BTreeSet<Replica>,
@@ -90,7 +90,7 @@ impl Healer {
     }
 
     pub fn on_report(&mut self, node: NodeId, report: DiskReport, now: Monotonic) {
-        // Reports of other nodes are never read, and would never be removed.
+        // Ignore reports from unknown nodes, because they would never be read or removed.
         if self.presence.nodes().any(|known| known == node) {
             self.reports.insert(node, (report, now));
         }
@@ -123,7 +123,7 @@ impl Healer {
         moves
     }
 
-    /// Returns the state to be in if there is no work that may start.
+    /// Returns the work that may start, or the state to report if there is none.
     fn find_work(&mut self, Check { image, config, now }: Check<'_>) -> Result<Work, HealingState> {
         if !config.is_enabled {
             self.presence.observe(image, std::iter::empty(), now);
@@ -208,7 +208,7 @@ impl Healer {
             Some(node) => HealingState::Repairing(node),
             None => HealingState::Spreading(work.new[0]),
         };
-        // A stop lasts until a plan succeeds.
+        // Keep reporting the reason for a stop until a plan succeeds.
         let unplanned = match self.state {
             HealingState::Stopped(
                 stop @ (Stop::TooFewBrokers | Stop::DiskFull | Stop::NoLeader),

@@ -1,4 +1,4 @@
-//! What self-healing is doing, or why it has stopped.
+//! The current activity of self-healing, or the reason why it has stopped.
 
 use std::fmt;
 

@@ -17,7 +17,7 @@ pub struct HealingWatch(Arc<Mutex<Shared>>);
 #[derive(Debug, Default)]
 struct Shared {
     state: HealingState,
-    /// The controller that has asked for a disk report. A later question replaces an earlier one.
+    /// The controller that has requested a disk report. A later request replaces an earlier one.
     asked_by: Option<HostPort>,
     report: Option<DiskReport>,
 }
@@ -41,8 +41,8 @@ impl HealingWatch {
         self.shared().asked_by = Some(from.clone());
     }
 
-    /// Publishes the state of `healer`, sends its questions, and sends this broker's report if it is ready. Only the active controller has
-    /// a healer.
+    /// Publishes the state of `healer`, sends its requests for disk reports, and sends this broker's report if it is ready. Only the active
+    /// controller has a healer.
     pub(crate) fn exchange(
         &self,
         healer: Option<(&mut Healer, &Nodes)>,

@@ -110,7 +110,7 @@ fn is_partition_name(name: &str) -> bool {
     })
 }
 
-/// Updates `meta.properties` to match the metadata log, for operators and for Kafka's tools. Keeps the journal's guard.
+/// Updates `meta.properties` to match the metadata log, for operators and for Kafka's tools. Keeps the guard entry that the journal adds.
 pub fn write_meta_properties(
     data: &Path,
     cluster: ClusterId,
@@ -157,7 +157,7 @@ pub fn check_identity(
     let text = String::from_utf8(bytes).map_err(|_| refused("is not text".into()))?;
     let entries = parse_properties(&text).map_err(|error| refused(error.to_string()))?;
     let value = |name: &str| {
-        // The last entry counts, as in Java. The journal's guard is an earlier one.
+        // If a key appears twice, the last entry wins, as in Java. This skips the journal's guard entry, which comes earlier.
         let entry = entries.iter().rfind(|(present, _)| present == name);
         entry
             .map(|(_, value)| value.clone())
@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_directory_says_whose_it_is() {
+    fn a_new_directory_records_its_node_and_cluster() {
         let directory = tempfile::tempdir().unwrap();
         let data = directory.path().join("not/there/yet");
         let cluster = open_as(&data, 1).unwrap();
@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn data_without_metadata_is_never_an_empty_broker() {
+    fn a_directory_with_partitions_but_no_metadata_is_rejected() {
         let directory = tempfile::tempdir().unwrap();
         let data = directory.path();
         open_as(data, 1).unwrap();
@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_that_cannot_be_made_is_named() {
+    fn the_error_names_a_directory_that_cannot_be_created() {
         let error = open_as(Path::new("/proc/nothing/here"), 1)
             .unwrap_err()
             .to_string();

@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_torn_slot_leaves_the_number_before() {
+    fn a_torn_slot_leaves_the_previous_sequence_number() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("end");
         let checkpoint = EndCheckpoint::create(&path, 1).unwrap();

@@ -28,7 +28,7 @@ pub(super) fn encode(version: u8, sequence: u64, body: &[u8]) -> Vec<u8> {
 }
 
 /// Returns the position of the first complete, valid frame after byte 0 whose sequence number is at least `sequence_min`.
-pub(super) fn find_behind(bytes: &[u8], sequence_min: u64) -> Option<usize> {
+pub(super) fn find_later_frame(bytes: &[u8], sequence_min: u64) -> Option<usize> {
     let plausible = sequence_min..sequence_min.saturating_add(u64::from(u16::MAX));
     (1..bytes.len()).find(|&position| {
         let candidate = &bytes[position..];

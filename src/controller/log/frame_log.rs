@@ -46,7 +46,7 @@ pub(super) struct FrameLog {
     /// The end of the preallocated zeros.
     reserved_bytes: u64,
     sequence: u64,
-    /// Of new frames.
+    /// The format version of new frames.
     version: u8,
     snapshot_interval_bytes: u64,
     snapshot_at_bytes: u64,
@@ -179,7 +179,7 @@ impl FrameLog {
         self.reserve(bytes.len() as u64);
         if let Err(source) = self.file.write_all_at(&bytes, self.length_bytes) {
             // A full disk is not a permanent failure. Erase the partial frame, and a smaller change may still succeed.
-            self.offline = self.take_back().is_err();
+            self.offline = self.erase_partial_frame().is_err();
             return Err(io_error(&path, "append to it")(source));
         }
         let synced = self.file.sync_data().map_err(io_error(&path, "sync it"));
@@ -200,7 +200,7 @@ impl FrameLog {
     /// Overwrites a partial, unpromised frame with zeros. The preallocated blocks are kept, because on a full disk they are the only space
     /// for a small change, such as a deletion that frees space. If the overwrite needs space, as it does on a copy-on-write file system,
     /// the blocks are truncated along with the frame. A crash during this function leaves a torn write.
-    fn take_back(&mut self) -> io::Result<()> {
+    fn erase_partial_frame(&mut self) -> io::Result<()> {
         let zeros = vec![0; (self.reserved_bytes - self.length_bytes) as usize];
         match self.file.write_all_at(&zeros, self.length_bytes) {
             Err(error) if Shortage::of(&error) == Some(Shortage::Space) => {
@@ -237,7 +237,7 @@ impl FrameLog {
         // The first blocks stay allocated throughout, so that no crash or I/O error leaves the log without its preallocated space.
         let before = (self.length_bytes, self.reserved_bytes);
         (self.length_bytes, self.reserved_bytes) = (0, before.1.min(METADATA_RESERVE_BYTES));
-        if let Err(source) = self.take_back() {
+        if let Err(source) = self.erase_partial_frame() {
             // The log may have been emptied despite the error. An append at the old end would then leave a hole.
             (self.length_bytes, self.reserved_bytes) = before;
             self.offline = !Planted::MetadataBehindHole.is_here();
@@ -268,7 +268,7 @@ impl FrameLog {
                 cut_bytes = self.reserved_bytes - self.length_bytes,
                 "truncating an incomplete write at the end of the metadata log"
             );
-            self.take_back().map_err(io_error(&path, "truncate it"))?;
+            self.erase_partial_frame().map_err(io_error(&path, "truncate it"))?;
         }
         if is_unfinished || self.sequence > promised {
             let position = self.length_bytes - unpromised.len() as u64;
@@ -424,7 +424,7 @@ fn check_unfinished(
             defect,
         });
     }
-    match frame::find_behind(bytes, number) {
+    match frame::find_later_frame(bytes, number) {
         Some(distance) => {
             let behind = position + distance as u64;
             Err(MetadataLogError::DamagedInside {

@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_that_raft_took_back_stay_gone_with_and_without_snapshots() {
+    fn entries_that_raft_truncated_stay_gone_with_and_without_snapshots() {
         for interval_bytes in [1, u64::MAX] {
             let (_data, mut config) = directory_of(2);
             config.metadata_snapshot_interval_bytes = interval_bytes;
@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_later_program_wrote_is_refused_by_name() {
+    fn data_from_a_later_release_is_rejected_with_a_specific_error() {
         let refusal = |config| MetadataLog::open(config).map(drop).unwrap_err().to_string();
         let (_data, config) = directory_of(5);
         assert!(refusal(&config).contains(

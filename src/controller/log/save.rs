@@ -21,6 +21,7 @@ pub struct Save {
 pub struct NodeState {
     pub node: NodeId,
     pub directory: DirectoryId,
+    /// The broker's lifecycle state.
     pub life: Life,
     /// The broker epoch that `life` refers to. 0 before the first registration.
     pub epoch: BrokerEpoch,

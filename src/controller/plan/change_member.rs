@@ -18,7 +18,7 @@ pub(super) fn plan(
     let member = nodes.member(node).ok_or(MemberError::Unknown(node))?;
     let follows = |member: &Member| basis.following.contains(&member.node);
     let others = || nodes.voters().filter(|it| it.node != node);
-    let seated = |seat| {
+    let with_role = |seat| {
         let member = Member {
             seat,
             ..member.clone()
@@ -36,7 +36,7 @@ pub(super) fn plan(
         }
         MemberChange::AddVoter(_) if !member.may_vote => Err(MemberError::NoController(node)),
         MemberChange::AddVoter(_) if !follows(member) => Err(MemberError::Behind(node)),
-        MemberChange::AddVoter(_) => seated(Seat::Voter),
+        MemberChange::AddVoter(_) => with_role(Seat::Voter),
         MemberChange::RemoveVoter(_) if member.seat == Seat::Observer => {
             Err(MemberError::NoVoter(node))
         }
@@ -45,7 +45,7 @@ pub(super) fn plan(
         {
             Err(MemberError::Needed(node))
         }
-        MemberChange::RemoveVoter(_) => seated(Seat::Observer),
+        MemberChange::RemoveVoter(_) => with_role(Seat::Observer),
         MemberChange::Unregister => {
             if follows(member) || nodes.serves(node) {
                 return Err(MemberError::InUse(node));

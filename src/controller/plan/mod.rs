@@ -27,7 +27,7 @@ mod upgrade_gate;
 
 #[cfg(any(test, feature = "testing"))]
 pub use lone_planner::LonePlanner;
-pub use offsets_copies::add_offsets_copies;
+pub use offsets_copies::add_internal_topic_replicas;
 pub(super) use placement::is_draining;
 pub(super) use planner::{Basis, Planner};
 pub(super) use reassign::plan_reassignments;

@@ -8,7 +8,7 @@ use corelog_metadata::MetadataRecord;
 /// Adds one replica to each partition that has too few replicas and has all of them in the ISR. If the new replica raises the effective
 /// `min.insync.replicas`, writes are rejected until that replica has caught up. A partition whose replication factor an
 /// operator has lowered is left alone.
-pub fn add_offsets_copies(Basis { image, config, .. }: &Basis) -> Vec<MetadataRecord> {
+pub fn add_internal_topic_replicas(Basis { image, config, .. }: &Basis) -> Vec<MetadataRecord> {
     let serving_count = image
         .nodes()
         .brokers()
@@ -62,9 +62,9 @@ mod tests {
     use corelog_base::model::NodeId;
     use corelog_metadata::{ClusterId, MetadataImage, NodeRecord, Partition, Registration};
 
-    /// Returns the replica count after one call of `add_offsets_copies`. The partition starts with `replicas`, and the first
+    /// Returns the replica count after one call of `add_internal_topic_replicas`. The partition starts with `replicas`, and the first
     /// `in_sync_count` of them are in the ISR.
-    fn copies_after(
+    fn replica_count_after(
         replicas: &[i32],
         in_sync_count: usize,
         broker_count: i32,
@@ -93,21 +93,21 @@ mod tests {
             following: Vec::new(),
             announcements: Default::default(),
         };
-        let image = basis.image.apply(&add_offsets_copies(&basis)).unwrap();
+        let image = basis.image.apply(&add_internal_topic_replicas(&basis)).unwrap();
         image.topic(OFFSETS_TOPIC).unwrap().partitions[0]
             .replicas
             .len()
     }
 
     #[test]
-    fn copies_are_added_one_by_one_as_brokers_come_up_to_three_or_to_what_is_set() {
-        assert_eq!(copies_after(&[1], 1, 1, &[]), 1);
-        assert_eq!(copies_after(&[1], 1, 4, &[]), 2);
-        assert_eq!(copies_after(&[1, 2], 1, 4, &[]), 2);
-        assert_eq!(copies_after(&[1, 2], 2, 4, &[]), 3);
-        assert_eq!(copies_after(&[1, 2, 3], 3, 4, &[]), 3);
+    fn replicas_are_added_one_by_one_as_brokers_join_up_to_the_configured_factor() {
+        assert_eq!(replica_count_after(&[1], 1, 1, &[]), 1);
+        assert_eq!(replica_count_after(&[1], 1, 4, &[]), 2);
+        assert_eq!(replica_count_after(&[1, 2], 1, 4, &[]), 2);
+        assert_eq!(replica_count_after(&[1, 2], 2, 4, &[]), 3);
+        assert_eq!(replica_count_after(&[1, 2, 3], 3, 4, &[]), 3);
         let set_to = |factor| [("offsets.topic.replication.factor", factor)];
-        assert_eq!(copies_after(&[1, 2, 3], 3, 4, &set_to("4")), 4);
-        assert_eq!(copies_after(&[1, 2], 2, 4, &set_to("1")), 2);
+        assert_eq!(replica_count_after(&[1, 2, 3], 3, 4, &set_to("4")), 4);
+        assert_eq!(replica_count_after(&[1, 2], 2, 4, &set_to("1")), 2);
     }
 }

@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn topics_of_one_partition_go_round_the_brokers_that_serve() {
+    fn single_partition_topics_rotate_over_the_unfenced_brokers() {
         let fenced = NodeRecord::BrokerRegistered(Registration {
             is_fenced: true,
             ..Registration::example(NodeId(0), Some("rack-0".into()))

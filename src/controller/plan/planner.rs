@@ -306,7 +306,7 @@ fn next_block(image: &MetadataImage) -> Result<Range<i64>, ProducerIdError> {
 }
 
 fn registered(image: &MetadataImage, broker: &Registration) -> Registration {
-    let told_of = broker.epoch;
+    let reported_epoch = broker.epoch;
     let mut broker = Registration {
         epoch: BrokerEpoch(image.version().0 + 1),
         ..broker.clone()
@@ -315,9 +315,9 @@ fn registered(image: &MetadataImage, broker: &Registration) -> Registration {
         if before.directory == broker.directory {
             broker.served_epoch = before.served_epoch;
         }
-        if before.directory != broker.directory || before.served_epoch > told_of {
+        if before.directory != broker.directory || before.served_epoch > reported_epoch {
             broker.ending = Ending::NewDirectory;
-        } else if before.epoch != told_of {
+        } else if before.epoch != reported_epoch {
             // The broker never used the previous registration, so the ending reported in that registration still applies.
             broker.ending = broker.ending.max(before.ending);
         }

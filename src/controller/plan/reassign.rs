@@ -52,7 +52,7 @@ pub fn plan_reassignments(basis: &Basis, reassignments: &[Reassignment]) -> Plan
     }
 }
 
-/// The same target is no conflict, so that a client can repeat its request.
+/// Whether the request would replace a reassignment in progress without permission. The same target is no conflict, so a client can retry.
 fn conflicts(image: &MetadataImage, reassignment: &Reassignment) -> bool {
     let topic = image.topic(&reassignment.topic);
     let partition = topic.and_then(|topic| topic.partition(reassignment.partition));

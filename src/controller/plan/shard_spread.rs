@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use corelog_base::model::NodeId;
 
-/// How many of a leader's next replica lists are compared for one partition.
+/// The maximum number of a leader's next replica lists that are compared for one partition.
 const CANDIDATES_MAX: usize = 16;
 
 type Replicas = Vec<NodeId>;

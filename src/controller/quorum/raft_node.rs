@@ -351,7 +351,7 @@ impl Quorum {
             return;
         }
         let (nodes, tracked) = (self.image().nodes(), raft.prs());
-        let has_its_seat = |member: &Member| {
+        let has_its_role = |member: &Member| {
             let id = member.directory.raft_id();
             if member.seat == Seat::Voter {
                 tracked.conf().voters().contains(id)
@@ -360,7 +360,7 @@ impl Quorum {
             }
         };
         assert!(
-            nodes.members().count() == tracked.iter().len() && nodes.members().all(has_its_seat),
+            nodes.members().count() == tracked.iter().len() && nodes.members().all(has_its_role),
             "Raft has the members of the applied image"
         );
     }
@@ -371,11 +371,11 @@ impl Quorum {
         if append.msg_type != MessageType::MsgAppend || append.term < self.node.raft.term {
             return None;
         }
-        let told = [(append.index, append.log_term)]
+        let leader_terms = [(append.index, append.log_term)]
             .into_iter()
             .chain(append.entries.iter().map(|it| (it.index, it.term)));
         let mut committed =
-            told.filter(|(index, _)| (log.first_index()..=log.committed).contains(index));
+            leader_terms.filter(|(index, _)| (log.first_index()..=log.committed).contains(index));
         committed
             .find(|(index, term)| !log.match_term(*index, *term))
             .map(|(index, _)| index)

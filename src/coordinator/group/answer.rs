@@ -16,16 +16,16 @@ pub enum GroupAnswer {
     Join(Result<Joined, JoinRefused>),
     Sync(Result<Synced, GroupError>),
     Heartbeat(Result<(), GroupError>),
-    /// For each member of the request, in its order; or the error of all.
+    /// One result per member, in request order, or a top-level error.
     Leave(Result<Vec<Result<(), GroupError>>, GroupError>),
-    /// For each offset of the request, in its order.
+    /// One result per offset, in request order.
     Commit(Vec<Result<(), GroupError>>),
     FetchOffsets(Result<Vec<FetchedOffset>, GroupError>),
-    /// For each partition of the request, flat, in its order; or the error of all.
+    /// One result per partition, flattened over the topics in request order, or a top-level error.
     DeleteOffsets(Result<Vec<Result<(), GroupError>>, GroupError>),
     DeleteGroup(Result<(), GroupError>),
     List(Vec<ListedGroup>),
-    /// `GroupNotFound`: up to version 5 of DescribeGroups the group is shown as `Dead` instead, without an error.
+    /// Up to version 5, DescribeGroups reports `GroupNotFound` as a `Dead` group without an error.
     Describe(Result<DescribedGroup, GroupError>),
     #[doc(hidden)]
     ConsumerHeartbeat(Result<ConsumerHeartbeat, GroupError>),
@@ -36,7 +36,7 @@ pub enum GroupAnswer {
 }
 
 impl GroupAnswer {
-    /// What the client gets instead, if the state that this answer shows was not replicated.
+    /// The error response that replaces this response if the state that it reports could not be replicated.
     pub(super) fn failed(self, error: GroupError) -> Self {
         match self {
             Self::Join(_) => {
@@ -66,9 +66,9 @@ pub struct Joined {
     pub protocol_type: Arc<str>,
     pub protocol_name: Arc<str>,
     pub leader: MemberId,
-    /// Everybody with what the chosen assignor is told about them, for the leader; for the others empty.
+    /// For the group leader, all members with their metadata for the chosen protocol. Empty for the other members.
     pub members: Vec<JoinedMember>,
-    /// The leader came back as the same static member: the assignment stands.
+    /// The leader is a static member that has rejoined, and the current assignment stays valid (KIP-814).
     pub skip_assignment: bool,
 }
 
@@ -79,7 +79,7 @@ pub struct JoinedMember {
     pub metadata: Bytes,
 }
 
-/// With the member's id: the new one where the error is `MemberIdRequired`, else what the request said.
+/// A failed JoinGroup. With `MemberIdRequired`, `member` is the newly assigned id. Otherwise it is the id in the request, or empty.
 #[derive(Clone, Debug, PartialEq)]
 pub struct JoinRefused {
     pub error: GroupError,
@@ -96,10 +96,10 @@ pub struct Synced {
 #[derive(Clone, Debug, PartialEq)]
 pub struct FetchedOffset {
     pub topic: TopicName,
-    /// Of the topic that it was committed for, or `ZERO`.
+    /// The id of the topic for which the offset was committed, or `ZERO`.
     pub topic_id: TopicId,
     pub partition: PartitionIndex,
-    /// `None`: nothing is committed, which the wire says as offset -1, epoch -1 and empty metadata.
+    /// `None` if no offset is committed. The response then carries offset -1, epoch -1 and empty metadata.
     pub committed: Option<Committed>,
     /// An open transaction has committed an offset for this partition, so its marker may change `committed`.
     pub is_unstable: bool,
@@ -127,7 +127,7 @@ pub struct DescribedGroup {
     pub group: GroupId,
     pub state: GroupState,
     pub protocol_type: Arc<str>,
-    /// Empty unless the group is stable, and so are metadata and assignments.
+    /// Empty unless the group is stable. The same holds for the members' metadata and assignments.
     pub protocol_name: Arc<str>,
     pub members: Vec<DescribedMember>,
 }
@@ -144,7 +144,7 @@ pub struct DescribedMember {
     pub is_blocking: bool,
 }
 
-/// Why a coordinator refuses. The names are those of Kafka's errors where it has one.
+/// Why the coordinator rejects a request. Most variants are named after the Kafka error that they map to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, thiserror::Error)]
 pub enum GroupError {
     /// INVALID_GROUP_ID.
@@ -192,7 +192,7 @@ pub enum GroupError {
     /// GROUP_SUBSCRIBED_TO_TOPIC.
     #[error("members of the group are subscribed to the topic")]
     SubscribedToTopic,
-    /// COORDINATOR_LOAD_IN_PROGRESS: to be asked again in a moment.
+    /// COORDINATOR_LOAD_IN_PROGRESS. The client should retry shortly.
     #[error("the group is being deleted, or the coordinator is loading")]
     CoordinatorLoading,
     /// COORDINATOR_NOT_AVAILABLE.

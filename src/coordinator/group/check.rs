@@ -10,16 +10,17 @@ use super::share_messages::ShareRequest;
 use super::topic_regex::check_regex_length;
 use corelog_base::model::TopicName;
 
-/// Assignors that one member of a group may name. More: INVALID_REQUEST.
+/// The maximum number of protocols (assignors) of one member. A join with more gets INVALID_REQUEST.
 pub const GROUP_MEMBER_PROTOCOLS_MAX: usize = 64;
 
-/// Bytes that one member of a group may bring for its assignors, all together. More: INVALID_REQUEST.
+/// The maximum total size of one member's protocol metadata. A join with more gets INVALID_REQUEST.
 pub const GROUP_MEMBER_METADATA_BYTES_MAX: usize = 1024 * 1024;
 
-/// Bytes of a group's, an instance's, a client's or a protocol's name. A longer group id: INVALID_GROUP_ID. Another: INVALID_REQUEST.
+/// The maximum length of a group id, instance id, client id or protocol name. A longer group id gets INVALID_GROUP_ID, and the others
+/// get INVALID_REQUEST.
 pub const GROUP_NAME_BYTES_MAX: usize = 1024;
 
-/// What of a request can be judged without its group.
+/// Runs the checks that do not depend on the state of the request's group.
 pub fn check(request: &GroupRequest, rules: &GroupRules) -> Result<(), GroupError> {
     match request {
         GroupRequest::Join(request) => {
@@ -48,7 +49,7 @@ pub fn check(request: &GroupRequest, rules: &GroupRules) -> Result<(), GroupErro
         GroupRequest::Sync(SyncRequest { group, .. })
         | GroupRequest::Heartbeat(HeartbeatRequest { group, .. })
         | GroupRequest::Leave(LeaveRequest { group, .. }) => check_member_group(group),
-        // Offsets may be kept under the empty name; Kafka allows it for the sake of old clients.
+        // A commit may have an empty group id, which Kafka allows for old clients.
         GroupRequest::Commit(request) if request.group.as_str().len() > GROUP_NAME_BYTES_MAX => {
             Err(GroupError::InvalidGroupId)
         }

@@ -1,4 +1,4 @@
-//! What consumer groups need to know about the cluster. The host implements it over the metadata.
+//! The view of the cluster that consumer groups need. The host implements it on top of the metadata image.
 
 use std::fmt::Debug;
 use std::sync::Arc;

@@ -70,7 +70,7 @@ pub struct DescribedConsumerGroup {
     pub members: Vec<DescribedConsumer>,
 }
 
-/// Its partitions may belong to topics that have been deleted.
+/// One member of a described consumer group. Its partitions may belong to topics that have been deleted.
 #[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DescribedConsumer {

@@ -27,7 +27,7 @@ use super::rules::GroupRules;
 use super::share_messages::ShareRequest;
 use super::sweep::Sweep;
 use super::timers::{TimerKey, Timers};
-use super::turn::Turn;
+use super::turn::CallContext;
 use super::write::{Effects, GroupWriteId, WriteRefused};
 use corelog_base::metrics::GroupSample;
 use corelog_base::model::limits::GROUP_BYTES_PER_PARTITION_MAX;
@@ -35,23 +35,23 @@ use corelog_base::model::{ProducerId, TimestampMs, TopicId, TopicName};
 use corelog_io::clock::Monotonic;
 use corelog_io::random::KeyedMap;
 
-/// Groups of one partition of `__consumer_offsets`, those included that only hold offsets. At the limit a join to a new one:
-/// GROUP_MAX_SIZE_REACHED, a commit to a new one: INVALID_COMMIT_OFFSET_SIZE.
+/// The maximum number of groups in one `__consumer_offsets` partition, including groups that only hold offsets. At the limit, a join to a
+/// new group gets GROUP_MAX_SIZE_REACHED, and a commit to a new group gets INVALID_COMMIT_OFFSET_SIZE.
 pub const GROUPS_PER_PARTITION_MAX: usize = 10_000;
 
-/// Groups that are looked through at a time for offsets that have expired.
+/// The maximum number of groups that one tick scans for expired offsets.
 const GROUPS_SWEPT_PER_TICK_MAX: usize = 100;
 
 /// Timers of consumer group members that one tick handles, so that the loss of a large group does not stall the shard.
 const CONSUMER_TIMERS_PER_TICK_MAX: usize = 200;
 
-/// All groups of one partition of `__consumer_offsets`. `T` is where an answer goes; each one that came with a request is handed
-/// back with its answer exactly once.
+/// All groups of one `__consumer_offsets` partition. `T` is a token that identifies a pending request. The coordinator returns each token
+/// exactly once, together with the response.
 ///
-/// The life of one: `new`, `replay` of every record in the log's order, `loaded`, then `execute`, `tick` and the outcomes of writes in any
-/// order, at last `stop`. Every write in `Effects` ends exactly once: with `on_confirmed` when the high watermark has passed its records,
-/// or with `on_refused` if they were never appended. Writes are confirmed in the order of their ids. `on_timed_out` may come before
-/// `on_confirmed`; it answers the clients and does not end the write.
+/// The order of calls: `new`, `replay` of every record in log order, `loaded`, then `execute`, `tick` and the write outcomes in any order,
+/// and last `stop`. Every write in `Effects` ends exactly once: with `on_confirmed` when the high watermark has passed its records, or
+/// with `on_refused` if they were never appended. Writes are committed in the order of their ids. `on_timed_out` may come before
+/// `on_confirmed`. It fails the waiting requests but does not end the write.
 ///
 /// The invariants, besides those of each group:
 /// - The counts of bytes and members are those of the groups.
@@ -59,7 +59,7 @@ const CONSUMER_TIMERS_PER_TICK_MAX: usize = 200;
 #[derive(Debug)]
 pub struct Coordinator<T> {
     rules: GroupRules,
-    /// Without it the coordinator keeps only classic groups.
+    /// If `None`, the coordinator supports only classic groups.
     cluster: Option<Rc<dyn Cluster>>,
     last_job_id: JobId,
     groups: KeyedMap<GroupId, Group<T>>,
@@ -67,17 +67,17 @@ pub struct Coordinator<T> {
     writes: PendingWrites<T>,
     open_transactions: OpenTransactions,
     sweep: Sweep,
-    /// Of `groups`.
+    /// The estimated memory use of `groups`.
     bytes: usize,
     bytes_max: usize,
     member_count: usize,
 }
 
-/// What came of a record that was replayed.
+/// The result of replaying one record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Replayed {
     Applied,
-    /// A record of a kind that this coordinator does not keep (that of a streams group, for example), by the version of its key.
+    /// The record has a type that this coordinator does not support, such as a streams group record. Holds the version of the key.
     OtherKind(i16),
 }
 
@@ -107,7 +107,7 @@ impl<T> Coordinator<T> {
         }
     }
 
-    /// New settings. They count from the next request, and for sessions from the next join, on.
+    /// Replaces the configs. They apply from the next request. Session timeout limits apply from each member's next join.
     pub fn set_rules(&mut self, rules: GroupRules) {
         self.rules = rules;
     }
@@ -120,18 +120,18 @@ impl<T> Coordinator<T> {
         self.member_count
     }
 
-    /// From now on the groups may take so much memory, where that is less than `GROUP_BYTES_PER_PARTITION_MAX`. What they take already stays.
+    /// Sets the memory limit of the groups, capped at `GROUP_BYTES_PER_PARTITION_MAX`. A lower limit evicts nothing.
     pub fn set_bytes_max(&mut self, bytes_max: usize) {
         self.bytes_max = bytes_max.min(GROUP_BYTES_PER_PARTITION_MAX);
     }
 
-    /// What the groups take in memory, roughly.
+    /// The estimated memory use of all groups.
     pub fn bytes(&self) -> usize {
         self.bytes + self.open_transactions.bytes()
     }
 
-    /// One record of the log, at the start. `value` is `None` for a tombstone. A bad record changes nothing. `topic_id` is asked for an
-    /// offset whose value has none. `producer` is set in a transactional batch, whose offsets are pending until `on_marker`.
+    /// Applies one record while the log is loaded. `value` is `None` for a tombstone. A bad record changes nothing. `topic_id` is called for
+    /// an offset whose value has no topic id. `producer` is set in a transactional batch, whose offsets are pending until `on_marker`.
     pub fn replay(
         &mut self,
         producer: Option<ProducerId>,
@@ -193,18 +193,18 @@ impl<T> Coordinator<T> {
         });
         self.bytes -= group.bytes();
         change(group);
-        if group.is_nothing() {
+        if group.has_no_state() {
             self.groups.remove(&id);
         } else {
             self.bytes += group.bytes();
         }
     }
 
-    /// Everything was replayed. What is left is to `begin_sessions` in every group.
+    /// Ends the replay. The caller must then call `begin_sessions` for every group.
     pub fn loaded(&mut self, now: Monotonic) {
         self.member_count = self.groups.values().map(Group::member_count).sum();
         self.sweep
-            .put_off(now + self.rules.offsets_retention_check_interval);
+            .postpone(now + self.rules.offsets_retention_check_interval);
     }
 
     pub fn sample(&self, id: &GroupId) -> Option<GroupSample> {
@@ -215,7 +215,7 @@ impl<T> Coordinator<T> {
         self.groups.keys().cloned().collect()
     }
 
-    /// The sessions of the members of `groups` begin anew.
+    /// Restarts the session timeout of every member of `groups`.
     pub fn begin_sessions(
         &mut self,
         groups: &[GroupId],
@@ -239,8 +239,8 @@ impl<T> Coordinator<T> {
         let mut effects = Effects::default();
         match self.admit(&request, now) {
             Ok(Admitted::ToGroup(id)) => {
-                self.on_group(&id, now, wall, &mut effects, |group, turn| {
-                    group.execute(turn, request, token);
+                self.on_group(&id, now, wall, &mut effects, |group, context| {
+                    group.execute(context, request, token);
                 });
             }
             Ok(Admitted::Answered(answer)) => effects.answers.push((token, answer)),
@@ -249,7 +249,7 @@ impl<T> Coordinator<T> {
         effects
     }
 
-    /// Whether the request goes to its group, which is made where a request may make one.
+    /// Validates the request, and either answers it directly or routes it to its group. Creates the group if the request may do so.
     fn admit(&mut self, request: &GroupRequest, now: Monotonic) -> Result<Admitted, GroupError> {
         check(request, &self.rules)?;
         let (id, if_missing) = match request {
@@ -292,7 +292,7 @@ impl<T> Coordinator<T> {
                     false => Err(GroupError::UnknownMember),
                 },
             ),
-            // Somebody who uses the group only to keep offsets makes it with the first.
+            // A client that only stores offsets in the group creates the group with its first commit.
             GroupRequest::Commit(request) => (
                 &request.group,
                 if request.generation.0 < 0 {
@@ -313,7 +313,7 @@ impl<T> Coordinator<T> {
             | GroupRequest::DeleteGroup(group) => (group, Err(GroupError::GroupNotFound)),
         };
         let is_new = match self.groups.get(id) {
-            Some(group) if group.is_ending() => return Err(GroupError::CoordinatorLoading),
+            Some(group) if group.is_deleting() => return Err(GroupError::CoordinatorLoading),
             Some(_) => false,
             None => {
                 if_missing?;
@@ -327,7 +327,7 @@ impl<T> Coordinator<T> {
         };
         let is_full = growth > 0 && self.bytes() + growth > self.bytes_max;
         if is_full || (is_new && self.groups.len() >= GROUPS_PER_PARTITION_MAX) {
-            self.sweep.hurry(now);
+            self.sweep.bring_forward(now);
             return Err(match request {
                 GroupRequest::Commit(_) => GroupError::CommitTooLarge,
                 _ => GroupError::GroupFull,
@@ -341,21 +341,21 @@ impl<T> Coordinator<T> {
         Ok(Admitted::ToGroup(id.clone()))
     }
 
-    /// Lets one group do something; what it then takes is counted, and if it is nothing any more it goes.
+    /// Runs `change` on one group and updates the memory and member counts. Removes the group if it has no state left.
     fn on_group(
         &mut self,
         id: &GroupId,
         now: Monotonic,
         wall: TimestampMs,
         effects: &mut Effects<T>,
-        change: impl FnOnce(&mut Group<T>, &mut Turn<'_, T>),
+        change: impl FnOnce(&mut Group<T>, &mut CallContext<'_, T>),
     ) {
         let Some(group) = self.groups.get_mut(id) else {
             return;
         };
         let bytes = group.bytes();
         let member_count = group.member_count();
-        let mut turn = Turn {
+        let mut context = CallContext {
             rules: &self.rules,
             cluster: self.cluster.as_deref(),
             last_job_id: &mut self.last_job_id,
@@ -367,12 +367,12 @@ impl<T> Coordinator<T> {
             written: 0,
             is_logged: false,
         };
-        change(group, &mut turn);
-        let (written, is_logged) = (turn.written, turn.is_logged);
+        change(group, &mut context);
+        let (written, is_logged) = (context.written, context.is_logged);
         group.count_writes(written, is_logged);
         self.bytes = self.bytes + group.bytes() - bytes;
         self.member_count = self.member_count + group.member_count() - member_count;
-        if group.is_nothing() {
+        if group.has_no_state() {
             self.bytes -= group.bytes();
             self.groups.remove(id);
         }
@@ -388,8 +388,8 @@ impl<T> Coordinator<T> {
         listed.filter(|group| asked(group.state)).collect()
     }
 
-    /// What is due: sessions, rebalances, offsets that have expired or whose topic is deleted; how old an offset is goes by `judging`, the
-    /// time without what the wall clock may have jumped ahead. To be called when `next_deadline` has come; earlier or more often does no harm.
+    /// Handles expired session and rebalance timeouts, and deletes offsets that have expired or whose topic is deleted. The age of an offset
+    /// is measured against `judging`, the wall clock time without forward jumps. Call this at `next_deadline`. Extra calls are harmless.
     pub fn tick(
         &mut self,
         now: Monotonic,
@@ -404,26 +404,26 @@ impl<T> Coordinator<T> {
         {
             let mut on_timeout = |id: &GroupId, member: MemberId, timeout| {
                 consumer_timer_count += 1;
-                self.on_group(id, now, wall, &mut effects, |group, turn| {
-                    group.on_consumer(turn, |consumer, turn| {
-                        consumer.on_timeout(turn, member, timeout)
+                self.on_group(id, now, wall, &mut effects, |group, context| {
+                    group.on_consumer(context, |consumer, context| {
+                        consumer.on_timeout(context, member, timeout)
                     });
                 });
             };
             match key {
                 TimerKey::Session(id, member) => {
-                    self.on_group(&id, now, wall, &mut effects, |group, turn| {
+                    self.on_group(&id, now, wall, &mut effects, |group, context| {
                         if let Some(classic) = group.classic() {
-                            classic.on_session_end(turn, &member);
+                            classic.on_session_end(context, &member);
                         }
                     });
                 }
                 TimerKey::Rebalance(id) => {
-                    self.on_group(&id, now, wall, &mut effects, |group, turn| {
+                    self.on_group(&id, now, wall, &mut effects, |group, context| {
                         if let Some(classic) = group.classic()
-                            && classic.alarm_came(turn)
+                            && classic.take_due_alarm(context)
                         {
-                            classic.on_alarm(turn);
+                            classic.on_alarm(context);
                         }
                     });
                 }
@@ -432,8 +432,8 @@ impl<T> Coordinator<T> {
                     on_timeout(&id, member, Timeout::Rebalance)
                 }
                 TimerKey::ShareSession(id, member) => {
-                    self.on_group(&id, now, wall, &mut effects, |group, turn| {
-                        group.on_share(turn, |share, turn| share.on_session_alarm(turn, member));
+                    self.on_group(&id, now, wall, &mut effects, |group, context| {
+                        group.on_share(context, |share, context| share.on_session_alarm(context, member));
                     });
                 }
                 TimerKey::Rewrite(id) => {
@@ -446,21 +446,21 @@ impl<T> Coordinator<T> {
             self.sweep.begin(now, again, self.groups.keys().cloned());
         }
         for id in self.sweep.take(GROUPS_SWEPT_PER_TICK_MAX) {
-            self.on_group(&id, now, wall, &mut effects, |group, turn| {
-                group.expire(turn, judging);
-                group.forget_deleted_topics(turn, topic_ids);
+            self.on_group(&id, now, wall, &mut effects, |group, context| {
+                group.expire(context, judging);
+                group.forget_deleted_topics(context, topic_ids);
             });
         }
         effects
     }
 
-    /// When `tick` has something to do. It may turn out to be nothing.
+    /// When to call `tick` next. That call may find nothing to do.
     pub fn next_deadline(&self) -> Option<Monotonic> {
         let sweep = self.sweep.next().filter(|_| !self.groups.is_empty());
         [self.timers.next(), sweep].into_iter().flatten().min()
     }
 
-    /// The high watermark has passed the records of that write.
+    /// Reports that the high watermark has passed the records of `write`.
     pub fn on_confirmed(
         &mut self,
         write: GroupWriteId,
@@ -480,14 +480,14 @@ impl<T> Coordinator<T> {
                         .add(*producer, &id, &offset.topic, offset.partition);
                 }
             }
-            self.on_group(&id, now, wall, &mut effects, |group, turn| {
-                group.on_confirmed(turn, awaited);
+            self.on_group(&id, now, wall, &mut effects, |group, context| {
+                group.on_confirmed(context, awaited);
             });
         }
         effects
     }
 
-    /// The records of that write are in the log, but the high watermark did not pass them in time. It still may.
+    /// Reports that the records of `write` are in the log, but were not committed in time. They may still be committed later.
     pub fn on_timed_out(
         &mut self,
         write: GroupWriteId,
@@ -497,15 +497,15 @@ impl<T> Coordinator<T> {
     ) -> Effects<T> {
         let mut effects = Effects::default();
         if let Some((id, awaited)) = self.writes.end(write) {
-            self.on_group(&id, now, wall, &mut effects, |group, turn| {
-                let left = group.on_timed_out(turn, awaited, why);
-                turn.writes.resume(write, id.clone(), left);
+            self.on_group(&id, now, wall, &mut effects, |group, context| {
+                let left = group.on_timed_out(context, awaited, why);
+                context.writes.resume(write, id.clone(), left);
             });
         }
         effects
     }
 
-    /// The records of that write will never be in the log.
+    /// Reports that the records of `write` will never be in the log.
     pub fn on_refused(
         &mut self,
         write: GroupWriteId,
@@ -515,8 +515,8 @@ impl<T> Coordinator<T> {
     ) -> Effects<T> {
         let mut effects = Effects::default();
         if let Some((id, awaited)) = self.writes.end(write) {
-            self.on_group(&id, now, wall, &mut effects, |group, turn| {
-                group.on_refused(turn, awaited, why);
+            self.on_group(&id, now, wall, &mut effects, |group, context| {
+                group.on_refused(context, awaited, why);
             });
         }
         effects
@@ -532,14 +532,14 @@ impl<T> Coordinator<T> {
     ) -> Effects<T> {
         let mut effects = Effects::default();
         for id in groups {
-            self.on_group(id, now, wall, &mut effects, |group, turn| {
-                group.forget_deleted_topics(turn, topic_ids);
+            self.on_group(id, now, wall, &mut effects, |group, context| {
+                group.forget_deleted_topics(context, topic_ids);
             });
         }
         effects
     }
 
-    /// This is not the coordinator any more: everybody who waits is told so.
+    /// Resigns as coordinator. Returns a NOT_COORDINATOR response for every pending request.
     pub fn stop(&mut self) -> Vec<(T, GroupAnswer)> {
         let mut answers: Vec<_> = self.writes.drain().filter_map(Awaited::stopped).collect();
         for group in self.groups.values_mut() {
@@ -549,7 +549,7 @@ impl<T> Coordinator<T> {
     }
 }
 
-/// Where a request goes.
+/// Whether a request still has to run on its group, or already has its response.
 enum Admitted {
     ToGroup(GroupId),
     Answered(GroupAnswer),

@@ -66,7 +66,7 @@ impl<'a> Subscription<'a> {
         Ok(())
     }
 
-    /// What the member kept when it joined. An eager member keeps nothing.
+    /// The partitions that the member still owned when it joined. A member with an eager assignor owns none.
     pub fn owned_partitions(&self, topics: &dyn Topics) -> Partitions {
         existing(&self.owned, topics)
     }
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_subscription_has_no_topics() {
+    fn an_invalid_subscription_has_no_topics() {
         for other in [
             &b""[..],
             b"\0",

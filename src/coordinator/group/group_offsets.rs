@@ -12,7 +12,7 @@ use corelog_base::model::{
     TransactionOutcome,
 };
 
-/// What one group has committed. An offset is seen once its record is on disk; until then its place is only taken.
+/// The offsets of one group. An offset becomes visible once its record is committed. Until then the offset only reserves a slot.
 ///
 /// The invariants:
 /// - A slot has an offset that is committed, pending or being written.
@@ -96,7 +96,7 @@ impl Slot {
     }
 }
 
-/// Looks up the id of the topic that has a name now.
+/// Looks up the current id of the topic with a given name.
 pub type TopicIds<'a> = &'a dyn Fn(&TopicName) -> Option<TopicId>;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -105,7 +105,7 @@ pub struct StoredOffset {
     pub leader_epoch: LeaderEpoch,
     pub metadata: Arc<str>,
     pub commit_time: TimestampMs,
-    /// `NONE`: as the settings say.
+    /// If `NONE`, `offsets.retention.minutes` decides when the offset expires.
     pub expire_time: TimestampMs,
     pub topic_id: TopicId,
 }
@@ -135,13 +135,13 @@ impl StoredOffset {
 }
 
 impl GroupOffsets {
-    /// What the place of one takes in memory, roughly.
+    /// The estimated memory use of one slot, without its offset metadata.
     pub const SLOT_BYTES: usize = 160;
 
-    /// The memory of one pending offset without its metadata, roughly.
+    /// The estimated memory use of one pending offset, without its metadata.
     pub const PENDING_BYTES: usize = 96;
 
-    /// Partitions with an offset, or with one that is pending or being written.
+    /// The number of partitions whose offset is committed, pending or being written.
     pub fn len(&self) -> usize {
         self.count
     }
@@ -150,7 +150,7 @@ impl GroupOffsets {
         self.count == 0
     }
 
-    /// What they take in memory, roughly.
+    /// The estimated memory use of all offsets.
     pub fn bytes(&self) -> usize {
         const TOPIC_BYTES: usize = 512;
         self.count * Self::SLOT_BYTES
@@ -163,7 +163,7 @@ impl GroupOffsets {
         self.slot(topic, partition).is_some()
     }
 
-    /// What one offset takes, roughly; 0 where there is none.
+    /// The estimated memory use of one partition's offset, or 0 if the partition has no slot.
     pub fn bytes_of(&self, topic: &TopicName, partition: PartitionIndex) -> usize {
         let slot = self.slot(topic, partition);
         slot.map_or(0, |slot| {
@@ -189,7 +189,7 @@ impl GroupOffsets {
         })
     }
 
-    /// With those that are only pending or being written.
+    /// Iterates over all slots. The offset is `None` if it is only pending or being written.
     pub fn iter(
         &self,
     ) -> impl Iterator<Item = (&TopicName, PartitionIndex, Option<&StoredOffset>)> {
@@ -213,7 +213,7 @@ impl GroupOffsets {
         deleted
     }
 
-    /// A commit of this partition is being written. `producer` is set if the commit belongs to a transaction.
+    /// Records that a commit for this partition is being written. `producer` is set if the commit belongs to a transaction.
     pub fn begin(
         &mut self,
         topic: &TopicName,
@@ -227,8 +227,8 @@ impl GroupOffsets {
         slot.writing_for = Some(topic_id);
     }
 
-    /// It is on disk.
-    pub fn confirm(
+    /// Ends a write from `begin` whose record is committed, and applies its offset.
+    pub fn on_write_committed(
         &mut self,
         topic: &TopicName,
         partition: PartitionIndex,
@@ -239,7 +239,7 @@ impl GroupOffsets {
         self.put(topic, partition, stored, producer);
     }
 
-    /// It never will be.
+    /// Ends a write from `begin` that the log has refused.
     pub fn refuse(
         &mut self,
         topic: &TopicName,
@@ -311,7 +311,7 @@ impl GroupOffsets {
         }
     }
 
-    /// Its tombstone is on disk, which also deletes the pending offsets. A commit that is written after the tombstone keeps the slot.
+    /// Applies a committed tombstone, which also deletes the pending offsets. A commit that is written after the tombstone keeps the slot.
     pub fn remove(&mut self, topic: &TopicName, partition: PartitionIndex) {
         if self.has(topic, partition) {
             let slot = self.slot_mut(topic, partition);
@@ -322,7 +322,7 @@ impl GroupOffsets {
         }
     }
 
-    /// Their tombstones are on disk, and those of commits before.
+    /// Applies a committed tombstone to every partition. See `remove`.
     pub fn remove_all(&mut self) {
         let all: Vec<_> = self
             .iter()
@@ -418,7 +418,7 @@ mod tests {
     }
 
     #[test]
-    fn an_offset_is_seen_once_it_is_confirmed() {
+    fn an_offset_is_visible_once_its_write_is_committed() {
         let (topic, zero) = (TopicName::new("t").unwrap(), PartitionIndex(0));
         let mut offsets = GroupOffsets::default();
         offsets.begin(&topic, TopicId::ZERO, zero, None);
@@ -426,7 +426,7 @@ mod tests {
             (offsets.len(), offsets.get_with_stability(&topic, zero).0),
             (1, None)
         );
-        offsets.confirm(&topic, zero, stored(5), None);
+        offsets.on_write_committed(&topic, zero, stored(5), None);
         assert_eq!(offsets.get_with_stability(&topic, zero).0, Some(&stored(5)));
         offsets.begin(&topic, TopicId::ZERO, zero, None);
         offsets.refuse(&topic, zero, None);
@@ -447,7 +447,7 @@ mod tests {
     }
 
     #[test]
-    fn a_commit_behind_a_tombstone_keeps_its_place() {
+    fn a_commit_after_a_tombstone_keeps_its_slot() {
         let (topic, zero) = (TopicName::new("t").unwrap(), PartitionIndex(0));
         let mut offsets = GroupOffsets::default();
         offsets.put(&topic, zero, stored(5), None);
@@ -457,7 +457,7 @@ mod tests {
             (offsets.len(), offsets.get_with_stability(&topic, zero).0),
             (1, None)
         );
-        offsets.confirm(&topic, zero, stored(6), None);
+        offsets.on_write_committed(&topic, zero, stored(6), None);
         assert_eq!(offsets.get_with_stability(&topic, zero).0, Some(&stored(6)));
     }
 }

@@ -4,7 +4,7 @@ use std::borrow::Borrow;
 use std::fmt;
 use std::sync::Arc;
 
-/// A name that clients choose or are given. It is data: it never becomes part of a path.
+/// Defines a string id that a client chooses or is assigned. Such an id never becomes part of a file path.
 macro_rules! name_type {
     ($(#[$doc:meta])* $name:ident) => {
         $(#[$doc])*
@@ -47,41 +47,41 @@ name_type!(
 );
 
 name_type!(
-    /// What the coordinator calls a member: the client's id (or a static member's instance id) with a random suffix. Empty on
-    /// the wire where the member has none yet.
+    /// The id that the coordinator assigns to a member: the client id, or a static member's instance id, with a random suffix. Empty in
+    /// a request if the member has no id yet.
     MemberId
 );
 
 name_type!(
-    /// What a static member calls itself over its restarts (`group.instance.id`, KIP-345).
+    /// The id that a static member keeps across restarts (`group.instance.id`, KIP-345).
     InstanceId
 );
 
 impl GroupId {
-    /// The id without a copy of its text.
+    /// Returns the id as a shared string, without copying the text.
     pub fn shared(&self) -> Arc<str> {
         self.0.clone()
     }
 }
 
 impl MemberId {
-    /// The member does not have its id yet, or, in a commit, is no member.
+    /// Whether the id is empty: the member has no id yet, or a commit comes from a client outside the group.
     pub fn is_unknown(&self) -> bool {
         self.0.is_empty()
     }
 }
 
-/// Which rebalance of a group: each one that completes has a higher number, the first is 1.
+/// A group's generation id. It starts at 1 and increases with each completed rebalance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Generation(pub i32);
 
 impl Generation {
-    /// What the wire carries where there is no generation: a commit of somebody who is no member.
+    /// The generation in a commit from a client that is not a member of the group.
     pub const NONE: Self = Self(-1);
     /// Before a group's first rebalance.
     pub const BEFORE_FIRST: Self = Self(0);
 
-    /// Wraps to 1: a generation is never negative.
+    /// Wraps around to 1, so that a generation is never negative.
     pub fn next(self) -> Self {
         Self(self.0.checked_add(1).unwrap_or(1))
     }
@@ -105,7 +105,7 @@ impl MemberEpoch {
     pub const LEAVE: Self = Self(-1);
     /// A static member has left and will return. Its partitions stay reserved until its session ends.
     pub const STATIC_LEAVE: Self = Self(-2);
-    /// Of a new group. It is above `JOIN`, so a member can take it before the first assignment.
+    /// The epoch of a new group. It is above `JOIN`, so a member can take it before the first assignment.
     pub const FIRST: Self = Self(1);
 
     /// Wraps to 1, because lower epochs have other meanings.

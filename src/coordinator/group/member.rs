@@ -9,7 +9,7 @@ use super::id::{InstanceId, MemberId};
 use super::request::{JoinProtocol, JoinRequest};
 use super::timers::Alarm;
 
-/// One member of a group, with the requests of its that wait. All of its bytes are its own: nothing here keeps a receive buffer.
+/// One member of a classic group, with its pending requests. The member owns all its bytes, so it keeps no receive buffer alive.
 #[derive(Debug)]
 pub struct Member<T> {
     pub id: MemberId,
@@ -20,7 +20,7 @@ pub struct Member<T> {
     pub rebalance_timeout_ms: i32,
     pub protocols: Protocols,
     pub assignment: Bytes,
-    /// It has not been through a rebalance: it does not know its id yet, so it cannot send a heartbeat while it waits.
+    /// The member has not completed its first rebalance. It may not know its member id yet, so it cannot send heartbeats while it waits.
     pub is_new: bool,
     pub joining: Option<T>,
     pub syncing: Option<T>,
@@ -28,7 +28,7 @@ pub struct Member<T> {
 }
 
 impl<T> Member<T> {
-    /// A member takes this much beside what it brings, roughly, with the structs around it.
+    /// The estimated memory overhead of a member, in addition to its variable-length data.
     pub const FIXED_BYTES: usize = 512;
 
     pub fn new(id: MemberId, request: &JoinRequest) -> Self {
@@ -52,12 +52,12 @@ impl<T> Member<T> {
         millis(self.session_timeout_ms)
     }
 
-    /// Somebody who waits for an answer needs no heartbeat.
+    /// Whether the member has a pending JoinGroup or SyncGroup. Such a member need not send heartbeats.
     pub fn is_waiting(&self) -> bool {
         self.joining.is_some() || self.syncing.is_some()
     }
 
-    /// What it takes in memory, roughly: what it holds, and a fixed part for the structs around it.
+    /// The estimated memory use of the member: its data plus `FIXED_BYTES`.
     pub fn bytes(&self) -> usize {
         let instance = self
             .instance
@@ -73,12 +73,12 @@ impl<T> Member<T> {
     }
 }
 
-/// A time-out of the wire; below zero is none at all.
+/// Converts a timeout from a request. A negative timeout becomes zero.
 pub fn millis(ms: i32) -> Duration {
     Duration::from_millis(u64::try_from(ms).unwrap_or(0))
 }
 
-/// A member's assignors with what each is told about it; the one it likes best is first.
+/// A member's protocols (assignors), each with its metadata, in order of preference.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Protocols {
     list: Vec<(Arc<str>, Bytes)>,
@@ -95,15 +95,15 @@ impl Protocols {
         }
     }
 
-    /// What a stored group says of a member: its metadata for the chosen one.
+    /// The protocols of a member that is loaded from the log, which stores only the metadata for the chosen protocol.
     pub fn chosen(name: &str, metadata: &[u8]) -> Self {
         Self {
             list: vec![(name.into(), Bytes::copy_from_slice(metadata))],
         }
     }
 
-    /// Whether a request brings the same, in the same order.
-    pub fn are(&self, protocols: &[JoinProtocol]) -> bool {
+    /// Whether `protocols` has the same names and metadata, in the same order.
+    pub fn same_as(&self, protocols: &[JoinProtocol]) -> bool {
         let same = |((name, metadata), other): (&(Arc<str>, Bytes), &JoinProtocol)| {
             **name == *other.name && *metadata == other.metadata
         };
@@ -119,7 +119,7 @@ impl Protocols {
         self.list.iter().map(|(name, _)| name)
     }
 
-    /// Empty if the protocol is not one of these.
+    /// Returns empty metadata if the member does not support the protocol.
     pub fn metadata(&self, name: &str) -> Bytes {
         let found = self.list.iter().find(|(own, _)| **own == *name);
         found
@@ -127,14 +127,14 @@ impl Protocols {
             .unwrap_or_default()
     }
 
-    /// What they take in memory, roughly.
+    /// The estimated memory use of the protocols.
     pub fn bytes(&self) -> usize {
         let each = self.list.iter();
         each.map(|(name, metadata)| protocol_bytes(name, metadata))
             .sum()
     }
 
-    /// What those of a request would take.
+    /// The estimated memory needed to store the protocols of a request.
     pub fn bytes_wanted(protocols: &[JoinProtocol]) -> usize {
         let each = protocols.iter();
         each.map(|protocol| protocol_bytes(&protocol.name, &protocol.metadata))

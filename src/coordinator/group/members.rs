@@ -7,7 +7,7 @@ use super::answer::GroupError;
 use super::id::{InstanceId, MemberId};
 use super::member::{Member, Protocols};
 
-/// The members of one group: who leads, who is static, who waits, which protocols all of them have.
+/// The members of one classic group. Also tracks the leader, the static members, the pending joins and the supported protocols.
 ///
 /// The invariants: one of the members leads, each instance id belongs to one member, and the counts are exact.
 #[derive(Debug)]
@@ -16,8 +16,8 @@ pub struct Members<T> {
     statics: BTreeMap<InstanceId, MemberId>,
     leader: Option<MemberId>,
     joining_count: usize,
-    /// How many members have each protocol.
-    having: BTreeMap<Arc<str>, usize>,
+    /// The number of members that support each protocol.
+    protocol_counts: BTreeMap<Arc<str>, usize>,
     bytes: usize,
 }
 
@@ -28,7 +28,7 @@ impl<T> Default for Members<T> {
             statics: BTreeMap::new(),
             leader: None,
             joining_count: 0,
-            having: BTreeMap::new(),
+            protocol_counts: BTreeMap::new(),
             bytes: 0,
         }
     }
@@ -71,7 +71,7 @@ impl<T> Members<T> {
         self.leader.as_ref() == Some(id)
     }
 
-    /// Who bears the instance id now.
+    /// The member that currently holds the instance id.
     pub fn with_instance(&self, instance: &InstanceId) -> Option<&MemberId> {
         self.statics.get(instance)
     }
@@ -84,7 +84,7 @@ impl<T> Members<T> {
         self.joining_count == self.by_id.len()
     }
 
-    /// Whether the request comes from a member as it is now: known, and with an instance id that nobody has taken over.
+    /// Checks that `id` is a current member, and that no other member has taken over `instance`.
     pub fn check(&self, id: &MemberId, instance: Option<&InstanceId>) -> Result<(), GroupError> {
         if let Some(instance) = instance {
             match self.statics.get(instance) {
@@ -99,7 +99,7 @@ impl<T> Members<T> {
         }
     }
 
-    /// The first to come leads.
+    /// The first member becomes the leader.
     pub fn insert(&mut self, member: Member<T>) {
         debug_assert!(!self.contains(&member.id));
         if self.leader.is_none() {
@@ -112,7 +112,7 @@ impl<T> Members<T> {
         self.by_id.insert(member.id.clone(), member);
     }
 
-    /// Another leads where the leader goes; a rebalance chooses among those who take part.
+    /// If the leader is removed, another member becomes the leader. A rebalance then chooses a leader among the members that rejoin.
     pub fn remove(&mut self, id: &MemberId) -> Option<Member<T>> {
         let member = self.by_id.remove(id)?;
         self.count_out(&member);
@@ -125,7 +125,7 @@ impl<T> Members<T> {
         Some(member)
     }
 
-    /// Lets `change` change a member. What it changes is counted anew.
+    /// Applies `change` to a member and updates the counts.
     pub fn update<R>(
         &mut self,
         id: &MemberId,
@@ -140,12 +140,12 @@ impl<T> Members<T> {
         Some(result)
     }
 
-    /// The session of a member, which changes often and counts for nothing else.
+    /// Returns a member without updating the counts, which is cheaper than `update`. The caller may change only the session.
     pub fn session_mut(&mut self, id: &MemberId) -> Option<&mut Member<T>> {
         self.by_id.get_mut(id)
     }
 
-    /// The bearer of an instance id goes on under another member id, as leader too if it was.
+    /// Gives a static member a new member id. If the member is the leader, it stays the leader.
     pub fn rename(&mut self, old: &MemberId, new: MemberId) {
         let Some(mut member) = self.by_id.remove(old) else {
             return;
@@ -167,7 +167,7 @@ impl<T> Members<T> {
         self.leader = Some(id.clone());
     }
 
-    /// A leader that takes part in the rebalance: the one it is, or else the first who does.
+    /// Keeps the leader if it has rejoined, and otherwise elects the first member that has. Returns false if no member has rejoined.
     pub fn elect_joined_leader(&mut self) -> bool {
         let leader = self.leader.as_ref().and_then(|leader| self.get(leader));
         if leader.is_some_and(|leader| leader.joining.is_some()) {
@@ -180,22 +180,21 @@ impl<T> Members<T> {
         found
     }
 
-    /// The longest that any member may take to rejoin.
+    /// The largest rebalance timeout of any member.
     pub fn rebalance_timeout_ms(&self) -> i32 {
         let timeouts = self.iter().map(|member| member.rebalance_timeout_ms);
         timeouts.max().unwrap_or(0)
     }
 
-    /// Whether all members have one of these.
+    /// Whether at least one of the protocols in `names` is supported by all members.
     pub fn all_have_any<'a>(&self, mut names: impl Iterator<Item = &'a str>) -> bool {
-        names.any(|name| self.having.get(name) == Some(&self.by_id.len()))
+        names.any(|name| self.protocol_counts.get(name) == Some(&self.by_id.len()))
     }
 
-    /// Every member votes for the first of its protocols that all of them have. Where two have as many votes, the leader's wish
-    /// decides.
+    /// Each member votes for its most preferred protocol that all members support. The leader's order of preference breaks a tie.
     pub fn choose_protocol(&self) -> Option<Arc<str>> {
         let all = self.by_id.len();
-        let by_all = |name: &&Arc<str>| self.having.get(*name) == Some(&all);
+        let by_all = |name: &&Arc<str>| self.protocol_counts.get(*name) == Some(&all);
         let mut votes: BTreeMap<&Arc<str>, usize> = BTreeMap::new();
         for member in self.iter() {
             if let Some(vote) = member.protocols.names().find(by_all) {
@@ -204,8 +203,8 @@ impl<T> Members<T> {
         }
         let most = votes.values().max()?;
         let leader = self.get(self.leader()?)?;
-        let mut wishes = leader.protocols.names();
-        let chosen = wishes.find(|name| votes.get(*name) == Some(most));
+        let mut preferences = leader.protocols.names();
+        let chosen = preferences.find(|name| votes.get(*name) == Some(most));
         chosen.cloned()
     }
 
@@ -230,7 +229,7 @@ impl<T> Members<T> {
         assert!(
             self.statics.len() == static_count
                 && self.joining_count == counted.joining_count
-                && self.having == counted.having
+                && self.protocol_counts == counted.protocol_counts
                 && self.bytes == counted.bytes,
             "the counts are those of the members"
         );
@@ -240,7 +239,7 @@ impl<T> Members<T> {
         self.bytes += member.bytes();
         self.joining_count += usize::from(member.joining.is_some());
         for name in distinct(&member.protocols) {
-            *self.having.entry(name).or_default() += 1;
+            *self.protocol_counts.entry(name).or_default() += 1;
         }
     }
 
@@ -248,16 +247,16 @@ impl<T> Members<T> {
         self.bytes -= member.bytes();
         self.joining_count -= usize::from(member.joining.is_some());
         for name in distinct(&member.protocols) {
-            let count = self.having.get_mut(&name).expect("the member was counted");
+            let count = self.protocol_counts.get_mut(&name).expect("the member was counted");
             *count -= 1;
             if *count == 0 {
-                self.having.remove(&name);
+                self.protocol_counts.remove(&name);
             }
         }
     }
 }
 
-/// A client may name a protocol twice; it has it once.
+/// Removes duplicate names, because a client may list a protocol twice.
 fn distinct(protocols: &Protocols) -> std::collections::BTreeSet<Arc<str>> {
     protocols.names().cloned().collect()
 }

@@ -15,7 +15,7 @@ use super::protocol::Protocol;
 use super::request::GroupRequest;
 use super::share::{ShareEntry, ShareGroup};
 use super::timers::Alarm;
-use super::turn::Turn;
+use super::turn::CallContext;
 use conversion::Conversion;
 use corelog_base::metrics::GroupSample;
 use corelog_base::model::TopicPartition;
@@ -33,10 +33,10 @@ pub struct Group<T> {
     offsets: GroupOffsets,
     /// Writes of this group that are not committed yet.
     writing: usize,
-    /// The log has a classic group's record, which takes a tombstone.
+    /// The log has a classic group record, so deleting the group needs a tombstone for that record.
     is_logged: bool,
-    /// Its tombstones are being written.
-    is_ending: bool,
+    /// The group's tombstones are being written.
+    is_deleting: bool,
     /// When a classic group's record that the log refused is written again.
     rewrite: Alarm,
 }
@@ -50,7 +50,7 @@ impl<T> Group<T> {
             offsets: GroupOffsets::default(),
             writing: 0,
             is_logged: false,
-            is_ending: false,
+            is_deleting: false,
             rewrite: Alarm::default(),
         }
     }
@@ -106,12 +106,12 @@ impl<T> Group<T> {
         matches!(&self.protocol, Protocol::Consumer(consumer) if consumer.uses_regex(regex))
     }
 
-    pub fn is_ending(&self) -> bool {
-        self.is_ending
+    pub fn is_deleting(&self) -> bool {
+        self.is_deleting
     }
 
-    /// Nothing would be lost without it.
-    pub fn is_nothing(&self) -> bool {
+    /// Whether the group has no state, so that the coordinator can remove it.
+    pub fn has_no_state(&self) -> bool {
         self.protocol.is_classic()
             && self.protocol.is_deserted()
             && self.offsets.is_empty()
@@ -124,7 +124,7 @@ impl<T> Group<T> {
         FIXED_BYTES + 3 * self.id.as_str().len() + self.protocol.bytes() + self.offsets.bytes()
     }
 
-    /// Writes were begun for this group; `is_logged`: one has a classic group's record.
+    /// Adds `count` writes in flight. `is_logged` is true if one of them has a classic group record.
     pub fn count_writes(&mut self, count: usize, is_logged: bool) {
         self.writing += count;
         self.is_logged |= is_logged;
@@ -137,11 +137,11 @@ impl<T> Group<T> {
     pub fn assert_invariants(&self, open: &OpenTransactions) {
         let (id, is_converting) = (&self.id, self.conversion.is_some());
         assert!(
-            !self.is_nothing(),
+            !self.has_no_state(),
             "a group without state is removed: {id:?}"
         );
         assert!(
-            self.writing > 0 || !(self.is_ending || is_converting),
+            self.writing > 0 || !(self.is_deleting || is_converting),
             "a deletion or a conversion has a write in flight: {id:?}"
         );
         self.offsets
@@ -155,7 +155,7 @@ impl<T> Group<T> {
         }
     }
 
-    /// How much more memory the request wants, roughly; what would be answered with an error counts all the same.
+    /// Estimates the additional memory that the request needs. Includes the parts of the request that will fail.
     pub fn growth(&self, request: &GroupRequest) -> usize {
         match request {
             GroupRequest::Commit(request) => self.commit_growth(request),
@@ -163,57 +163,57 @@ impl<T> Group<T> {
         }
     }
 
-    pub fn execute(&mut self, turn: &mut Turn<'_, T>, request: GroupRequest, token: T) {
+    pub fn execute(&mut self, context: &mut CallContext<'_, T>, request: GroupRequest, token: T) {
         match request {
             // The host puts every write of a transactional commit into the transaction, so a commit must write nothing but its offsets.
-            GroupRequest::Commit(request) => self.commit(turn, request, token),
-            GroupRequest::DeleteOffsets(request) => self.delete_offsets(turn, request, token),
+            GroupRequest::Commit(request) => self.commit(context, request, token),
+            GroupRequest::DeleteOffsets(request) => self.delete_offsets(context, request, token),
             GroupRequest::FetchOffsets(_) | GroupRequest::Describe(_) | GroupRequest::List(_) => {
-                unreachable!("the coordinator answers these without a turn")
+                unreachable!("the coordinator answers these directly")
             }
             request => {
-                self.execute_on_members(turn, request, token);
-                self.settle(turn);
+                self.execute_on_members(context, request, token);
+                self.settle(context);
             }
         }
     }
 
-    fn execute_on_members(&mut self, turn: &mut Turn<'_, T>, request: GroupRequest, token: T) {
+    fn execute_on_members(&mut self, context: &mut CallContext<'_, T>, request: GroupRequest, token: T) {
         if matches!(request, GroupRequest::Share(..))
             && !matches!(self.protocol, Protocol::Share(_))
         {
-            if !self.is_nothing() {
-                return turn.answer(token, request.refused(GroupError::NotShareGroup));
+            if !self.has_no_state() {
+                return context.answer(token, request.refused(GroupError::NotShareGroup));
             }
             self.protocol = Protocol::Share(Box::new(ShareGroup::new(self.id.clone())));
         }
         if self.conversion.is_none()
-            && let Err(error) = self.convert_for(turn, &request)
+            && let Err(error) = self.convert_for(context, &request)
         {
-            return turn.answer(token, request.refused(error));
+            return context.answer(token, request.refused(error));
         }
         if let Some(conversion) = &mut self.conversion {
-            return conversion.park(turn, request, token);
+            return conversion.park(context, request, token);
         }
         match (&mut self.protocol, request) {
-            (_, GroupRequest::DeleteGroup(_)) => self.delete(turn, token),
-            (Protocol::Classic(classic), request) => classic.execute(turn, request, token),
-            (Protocol::Consumer(consumer), request) => consumer.execute(turn, request, token),
-            (Protocol::Share(share), request) => share.execute(turn, request, token),
+            (_, GroupRequest::DeleteGroup(_)) => self.delete(context, token),
+            (Protocol::Classic(classic), request) => classic.execute(context, request, token),
+            (Protocol::Consumer(consumer), request) => consumer.execute(context, request, token),
+            (Protocol::Share(share), request) => share.execute(context, request, token),
         }
     }
 
-    /// Writes what a consumer group has changed. Follows every call that may have changed one.
-    fn settle(&mut self, turn: &mut Turn<'_, T>) {
-        if self.conversion.is_some() || self.is_ending {
+    /// Writes a consumer group's queued changes. Must follow every call that may have changed a consumer group.
+    fn settle(&mut self, context: &mut CallContext<'_, T>) {
+        if self.conversion.is_some() || self.is_deleting {
             return;
         }
         if let Protocol::Consumer(consumer) = &mut self.protocol {
-            consumer.flush(turn);
+            consumer.flush(context);
             if consumer.is_blank() {
                 self.clear_protocol();
             }
-            self.downgrade_if_wanted(turn);
+            self.downgrade_if_wanted(context);
         }
         self.clear_blank_share_group();
     }
@@ -224,15 +224,15 @@ impl<T> Group<T> {
         }
     }
 
-    /// Calls the share group, if this is one.
+    /// Runs `call` if this group is a share group.
     pub fn on_share(
         &mut self,
-        turn: &mut Turn<'_, T>,
-        call: impl FnOnce(&mut ShareGroup, &mut Turn<'_, T>),
+        context: &mut CallContext<'_, T>,
+        call: impl FnOnce(&mut ShareGroup, &mut CallContext<'_, T>),
     ) {
         if let Protocol::Share(share) = &mut self.protocol {
-            call(share, turn);
-            self.settle(turn);
+            call(share, context);
+            self.settle(context);
         }
     }
 
@@ -252,22 +252,22 @@ impl<T> Group<T> {
     /// valid job, so the call changes nothing.
     pub fn on_consumer(
         &mut self,
-        turn: &mut Turn<'_, T>,
-        call: impl FnOnce(&mut ConsumerGroup<T>, &mut Turn<'_, T>),
+        context: &mut CallContext<'_, T>,
+        call: impl FnOnce(&mut ConsumerGroup<T>, &mut CallContext<'_, T>),
     ) {
         if let Protocol::Consumer(consumer) = &mut self.protocol {
-            call(consumer, turn);
-            self.settle(turn);
+            call(consumer, context);
+            self.settle(context);
         }
     }
 
-    /// The log was read: each member has a whole session to send a heartbeat.
-    pub fn begin_sessions(&mut self, turn: &mut Turn<'_, T>) {
-        self.protocol.resume(turn);
-        self.settle(turn);
+    /// Gives each member a full session timeout to send a heartbeat. Called after the log is loaded.
+    pub fn begin_sessions(&mut self, context: &mut CallContext<'_, T>) {
+        self.protocol.resume(context);
+        self.settle(context);
     }
 
-    /// The requests that wait in the protocol, when the coordinator ends.
+    /// Fails the requests that wait in the protocol or for a conversion, because this broker is no longer the coordinator.
     pub fn stop(&mut self) -> Vec<(T, GroupAnswer)> {
         let mut answers = self.protocol.stop();
         if let Some(conversion) = &mut self.conversion {

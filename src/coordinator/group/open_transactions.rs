@@ -1,4 +1,4 @@
-//! Finds the pending offsets of a producer, so that its marker visits no others.
+//! Indexes the pending offsets by producer, so that a marker visits only the offsets of its own transaction.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +16,7 @@ pub struct OpenTransactions {
 }
 
 impl OpenTransactions {
-    /// The memory of one entry, roughly.
+    /// The estimated memory use of one entry.
     pub const ENTRY_BYTES: usize = 128;
 
     pub fn bytes(&self) -> usize {

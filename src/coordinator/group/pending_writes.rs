@@ -12,7 +12,7 @@ use super::share::ShareChange;
 use super::write::GroupWriteId;
 use corelog_base::model::{PartitionIndex, ProducerId, TopicName};
 
-/// What happens once a write is on disk, and who waits for it.
+/// The change to apply when a write is committed, and the request that waits for the write.
 #[derive(Debug)]
 pub enum Awaited<T> {
     Commit {
@@ -22,7 +22,7 @@ pub enum Awaited<T> {
         /// The client and the results of its whole request, in which `offsets` count as successful. `None` after a timeout.
         answer: Option<(T, Vec<Result<(), GroupError>>)>,
     },
-    /// The leader's assignment of a generation: then its members are told theirs.
+    /// The leader's assignment for a generation. Once it is committed, each member gets its SyncGroup response.
     Assignment {
         generation: Generation,
         assignments: BTreeMap<MemberId, Bytes>,
@@ -30,15 +30,15 @@ pub enum Awaited<T> {
     Takeover(Takeover),
     /// Group metadata that is already in memory, such as that of a group that became empty. No client waits.
     Metadata,
-    OffsetsGone {
+    OffsetDeletion {
         offsets: Vec<(TopicName, PartitionIndex)>,
-        /// Nobody waits for those that have expired.
+        /// `None` if no client waits, for example because the offsets have expired.
         answer: Option<(T, Vec<Result<(), GroupError>>)>,
     },
-    GroupGone {
+    GroupDeletion {
         token: Option<T>,
     },
-    /// The first changes in a consumer group's queue, where the responses wait too.
+    /// The oldest changes in a consumer group's queue. That queue also holds the waiting responses.
     ConsumerChanges,
     /// The group changes its protocol. The requests wait in the group.
     Conversion,
@@ -49,30 +49,30 @@ pub enum Awaited<T> {
 }
 
 impl<T> Awaited<T> {
-    /// The write has a classic group's record.
-    pub fn is_of_group(&self) -> bool {
+    /// Whether the write has a classic group record.
+    pub fn has_group_record(&self) -> bool {
         match self {
             Self::Assignment { .. } | Self::Takeover(_) | Self::Metadata => true,
             Self::Commit { .. }
-            | Self::OffsetsGone { .. }
-            | Self::GroupGone { .. }
+            | Self::OffsetDeletion { .. }
+            | Self::GroupDeletion { .. }
             | Self::ConsumerChanges
             | Self::Share { .. }
             | Self::Conversion => false,
         }
     }
 
-    /// Who waits, with what it is told when the coordinator ends.
+    /// Returns the NOT_COORDINATOR response for the request that waits for this write, if any.
     pub fn stopped(self) -> Option<(T, GroupAnswer)> {
         let error = GroupError::NotCoordinator;
         match self {
             Self::Commit { answer, .. } => answer.map(|(token, results)| {
                 (token, GroupAnswer::Commit(vec![Err(error); results.len()]))
             }),
-            Self::OffsetsGone { answer, .. } => {
+            Self::OffsetDeletion { answer, .. } => {
                 answer.map(|(token, _)| (token, GroupAnswer::DeleteOffsets(Err(error))))
             }
-            Self::GroupGone { token } => {
+            Self::GroupDeletion { token } => {
                 token.map(|token| (token, GroupAnswer::DeleteGroup(Err(error))))
             }
             Self::Share { token, .. } => token.map(|token| (token, GroupAnswer::Share(Err(error)))),
@@ -85,7 +85,7 @@ impl<T> Awaited<T> {
     }
 }
 
-/// One offset of a commit, by its place in the request.
+/// One offset of a commit. `index` is its position in the request.
 #[derive(Debug)]
 pub struct CommittingOffset {
     pub index: usize,
@@ -94,8 +94,8 @@ pub struct CommittingOffset {
     pub stored: StoredOffset,
 }
 
-/// A static member came back under a new member id, and the group goes on without a rebalance. With what it was before. The
-/// answer waits with the member, which a rebalance may overtake.
+/// A static member that has rejoined under a new member id, without a rebalance. The `old_` fields allow a rollback if the write is
+/// refused. The pending JoinGroup stays with the member, because a rebalance may start and answer it first.
 #[derive(Debug)]
 pub struct Takeover {
     pub generation: Generation,
@@ -108,8 +108,8 @@ pub struct Takeover {
     pub old_rebalance_timeout_ms: i32,
 }
 
-/// The writes that are on their way to the disk, each of one group. Bounded by the requests under way, each of which makes one at
-/// most, by the groups, and by the host's limit on writes that have timed out.
+/// The writes in flight, each for one group. Their number is bounded by the requests in flight (at most one write each), by the number
+/// of groups, and by the host's limit on timed-out writes.
 #[derive(Debug)]
 pub struct PendingWrites<T> {
     next: u64,

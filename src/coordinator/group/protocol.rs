@@ -9,10 +9,10 @@ use super::embedded_protocol::CONSUMER;
 use super::request::{CommitRequest, FetchOffsetsRequest, GroupRequest};
 use super::share::{SHARE, ShareGroup};
 use super::state::GroupState;
-use super::turn::Turn;
+use super::turn::CallContext;
 use corelog_base::model::{TimestampMs, TopicName};
 
-/// How many members that hold up a rebalance the metrics name for one group.
+/// For each group, the metrics name at most this many members that block a rebalance.
 const BLOCKING_MEMBERS_MAX: usize = 5;
 
 /// A group that only stores offsets is a classic group without members.
@@ -20,7 +20,7 @@ const BLOCKING_MEMBERS_MAX: usize = 5;
 pub enum Protocol<T> {
     Classic(Box<Membership<T>>),
     Consumer(Box<ConsumerGroup<T>>),
-    /// It has no committed offsets.
+    /// A share group has no committed offsets.
     Share(Box<ShareGroup>),
 }
 
@@ -84,7 +84,7 @@ impl<T> Protocol<T> {
         }
     }
 
-    /// How much more memory a request about members would take, roughly.
+    /// Estimates the additional memory that a membership request needs.
     pub fn growth(&self, request: &GroupRequest) -> usize {
         match (self, request) {
             (Self::Consumer(consumer), _) => consumer.growth(request),
@@ -103,7 +103,7 @@ impl<T> Protocol<T> {
 
     pub fn check_commit(
         &mut self,
-        turn: &mut Turn<'_, T>,
+        context: &mut CallContext<'_, T>,
         request: &CommitRequest,
     ) -> Result<(), GroupError> {
         let (generation, member) = (request.generation, &request.member);
@@ -112,7 +112,7 @@ impl<T> Protocol<T> {
             Self::Classic(classic) if request.transaction.is_some() => {
                 classic.check_transactional_commit(generation, member, instance)
             }
-            Self::Classic(classic) => classic.check_commit(turn, generation, member, instance),
+            Self::Classic(classic) => classic.check_commit(context, generation, member, instance),
             Self::Consumer(consumer) => consumer.check_commit(request),
             Self::Share(_) => Err(GroupError::GroupNotFound),
         }
@@ -129,7 +129,7 @@ impl<T> Protocol<T> {
     pub fn has_opaque_members(&self) -> bool {
         match self {
             Self::Classic(classic) => {
-                classic.state() != GroupState::Empty && !classic.is_consumers()
+                classic.state() != GroupState::Empty && !classic.is_consumer_type()
             }
             Self::Consumer(_) | Self::Share(_) => false,
         }
@@ -164,24 +164,24 @@ impl<T> Protocol<T> {
     }
 
     /// Stops the timers and answers the requests that wait, before another protocol takes over.
-    pub fn suspend(&mut self, turn: &mut Turn<'_, T>) {
+    pub fn suspend(&mut self, context: &mut CallContext<'_, T>) {
         match self {
-            Self::Classic(classic) => classic.suspend(turn),
-            Self::Consumer(consumer) => consumer.suspend(turn),
+            Self::Classic(classic) => classic.suspend(context),
+            Self::Consumer(consumer) => consumer.suspend(context),
             Self::Share(_) => unreachable!("a share group keeps its type"),
         }
     }
 
     /// Starts the timers, after a load, a conversion or `suspend`.
-    pub fn resume(&mut self, turn: &mut Turn<'_, T>) {
+    pub fn resume(&mut self, context: &mut CallContext<'_, T>) {
         match self {
-            Self::Classic(classic) => classic.resume(turn),
-            Self::Consumer(consumer) => consumer.resume(turn),
-            Self::Share(share) => share.resume(turn),
+            Self::Classic(classic) => classic.resume(context),
+            Self::Consumer(consumer) => consumer.resume(context),
+            Self::Share(share) => share.resume(context),
         }
     }
 
-    /// The coordinator ends.
+    /// Fails all pending requests with NOT_COORDINATOR.
     pub fn stop(&mut self) -> Vec<(T, GroupAnswer)> {
         match self {
             Self::Classic(classic) => classic.stop(),

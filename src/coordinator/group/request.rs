@@ -12,7 +12,7 @@ use corelog_base::model::{
     TransactionFlow, TransactionalId,
 };
 
-/// Each is answered with the variant of `GroupAnswer` of the same name, exactly once.
+/// Each request gets exactly one response: the `GroupAnswer` variant of the same name.
 #[derive(Clone, Debug)]
 pub enum GroupRequest {
     Join(JoinRequest),
@@ -34,7 +34,7 @@ pub enum GroupRequest {
 }
 
 impl GroupRequest {
-    /// The answer to it that says this of the whole request.
+    /// Builds the response that fails the whole request with `error`.
     pub fn refused(&self, error: GroupError) -> GroupAnswer {
         match self {
             Self::Join(request) => GroupAnswer::Join(Err(JoinRefused {
@@ -60,29 +60,29 @@ impl GroupRequest {
     }
 }
 
-/// Answered when the rebalance that it takes part in has gathered its members, or at once where none is needed.
+/// JoinGroup. The response is sent when the join phase of the rebalance ends, or immediately if no rebalance is needed.
 #[derive(Clone, Debug)]
 pub struct JoinRequest {
     pub group: GroupId,
-    /// Unknown (empty) the first time.
+    /// Empty in a member's first join.
     pub member: MemberId,
     pub instance: Option<InstanceId>,
     pub client_id: String,
-    /// Where the client is seen, as Kafka shows it: `/127.0.0.1`.
+    /// The client's address in Kafka's format, such as `/127.0.0.1`.
     pub client_host: String,
     pub session_timeout_ms: i32,
-    /// Version 0 has none: the session time-out then.
+    /// Equals the session timeout in version 0, which lacks this field.
     pub rebalance_timeout_ms: i32,
     /// `consumer`, `connect`, ...
     pub protocol_type: String,
-    /// The member's assignors, the one it likes best first.
+    /// The member's protocols (assignors), in order of preference.
     pub protocols: Vec<JoinProtocol>,
-    /// From version 4 on a new dynamic member is first given its id, with MEMBER_ID_REQUIRED (KIP-394).
+    /// From version 4 on, a new dynamic member first gets its id with MEMBER_ID_REQUIRED, and then joins again (KIP-394).
     pub member_id_required: bool,
-    /// From version 9 on a static leader that comes back can be told to skip the assignment (KIP-814).
+    /// From version 9 on, the response can tell a returning static leader to skip the assignment (KIP-814).
     pub can_skip_assignment: bool,
-    /// Makes this member's id unique if it needs a new one. Any random number will do; it comes from outside so that the same
-    /// requests always have the same results.
+    /// A random suffix for the member id, in case the member needs a new id. The caller supplies it, so that the coordinator stays
+    /// deterministic.
     pub fresh: uuid::Uuid,
 }
 
@@ -100,21 +100,21 @@ impl JoinRequest {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JoinProtocol {
     pub name: String,
-    /// What the assignor is told about this member; opaque to the coordinator but for the topics of a `consumer`.
+    /// The member's input to the assignor. The coordinator treats it as opaque, except for the subscription of protocol type `consumer`.
     pub metadata: Bytes,
 }
 
-/// Answered when the leader's assignment is on disk.
+/// SyncGroup. The response is sent when the leader's assignment is committed.
 #[derive(Clone, Debug)]
 pub struct SyncRequest {
     pub group: GroupId,
     pub generation: Generation,
     pub member: MemberId,
     pub instance: Option<InstanceId>,
-    /// From version 5 on the member repeats what it believes to be the group's; checked where it is there.
+    /// From version 5 on, the member sends the protocol type and name that it expects. If present, they must match the group's.
     pub protocol_type: Option<String>,
     pub protocol_name: Option<String>,
-    /// The leader's alone; others send none.
+    /// Only the group leader sends assignments.
     pub assignments: Vec<(MemberId, Bytes)>,
 }
 
@@ -126,29 +126,29 @@ pub struct HeartbeatRequest {
     pub instance: Option<InstanceId>,
 }
 
-/// Up to version 2 one member leaves, from version 3 on any number.
+/// LeaveGroup. It has one member up to version 2, and any number of members from version 3 on.
 #[derive(Clone, Debug)]
 pub struct LeaveRequest {
     pub group: GroupId,
     pub members: Vec<LeavingMember>,
 }
 
-/// An instance id without a member id: an administrator removes a static member.
+/// An administrator removes a static member by sending its instance id with an empty member id.
 #[derive(Clone, Debug)]
 pub struct LeavingMember {
     pub member: MemberId,
     pub instance: Option<InstanceId>,
 }
 
-/// Answered when the offsets are on disk. Unknown topics and partitions are sorted out by who asks, before.
+/// An offset commit. The response is sent when its records are committed. The caller has already removed unknown topics and partitions.
 #[derive(Clone, Debug)]
 pub struct CommitRequest {
     pub group: GroupId,
-    /// `NONE` together with an unknown member: a consumer that does not use the group for its partitions, or a tool.
+    /// `NONE`, with an empty member id, if the commit comes from a tool or from a consumer that assigns its own partitions.
     pub generation: Generation,
     pub member: MemberId,
     pub instance: Option<InstanceId>,
-    /// Versions 2 to 4 carry `retention_time_ms`: the offsets expire that long after the commit, whatever the setting says.
+    /// `retention_time_ms` of versions 2 to 4. The offsets expire this long after the commit, regardless of `offsets.retention.minutes`.
     pub retention_ms: Option<i64>,
     pub offsets: Vec<OffsetToCommit>,
     /// Set by TxnOffsetCommit: the offsets stay pending until the transaction's marker.
@@ -169,13 +169,13 @@ pub struct OffsetTransaction {
 #[derive(Clone, Debug)]
 pub struct OffsetToCommit {
     pub topic: TopicName,
-    /// An offset is not shown for a topic of the same name and another id.
+    /// OffsetFetch does not return the offset for a recreated topic, which has the same name but another id.
     pub topic_id: TopicId,
     pub partition: PartitionIndex,
     pub offset: Offset,
-    /// `UNKNOWN` where the version has none.
+    /// `UNKNOWN` if the request version has no leader epoch.
     pub leader_epoch: LeaderEpoch,
-    /// A null of the wire is the empty string.
+    /// Null in the request becomes the empty string.
     pub metadata: String,
 }
 
@@ -191,7 +191,7 @@ pub struct FetchOffsetsRequest {
 
 #[derive(Clone, Debug)]
 pub enum FetchPartitions {
-    /// Whatever the group has committed (a null array of topics).
+    /// All partitions with a committed offset. The request has a null topic array.
     All,
     These(Vec<TopicPartitions>),
 }
@@ -199,7 +199,7 @@ pub enum FetchPartitions {
 #[derive(Clone, Debug)]
 pub struct TopicPartitions {
     pub topic: TopicName,
-    /// `ZERO`: whichever topic had the name at the commit.
+    /// `ZERO` matches any topic id that the offset was committed for.
     pub topic_id: TopicId,
     pub partitions: Vec<PartitionIndex>,
 }
@@ -212,6 +212,6 @@ pub struct DeleteOffsetsRequest {
 
 #[derive(Clone, Debug)]
 pub struct ListRequest {
-    /// `None`: in whatever state. An empty list matches no group (a filter of words that name no state).
+    /// `None` matches all states. An empty list, which results from a filter with only unknown state names, matches no group.
     pub states: Option<Vec<GroupState>>,
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use corelog_base::config::{Assignor, GroupTiming, MigrationPolicy};
 
-/// The settings that a coordinator follows, each under the name of its setting; their defaults are Kafka's.
+/// The broker configs that a group coordinator uses. Their defaults are Kafka's.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupRules {
     /// `group.min.session.timeout.ms`
@@ -13,9 +13,9 @@ pub struct GroupRules {
     pub max_session_timeout_ms: i32,
     /// `group.initial.rebalance.delay.ms`
     pub initial_rebalance_delay: Duration,
-    /// `group.max.size`: members of one group. More: GROUP_MAX_SIZE_REACHED.
+    /// `group.max.size`. A member beyond the limit gets GROUP_MAX_SIZE_REACHED.
     pub max_size: usize,
-    /// `offset.metadata.max.bytes`. More: OFFSET_METADATA_TOO_LARGE.
+    /// `offset.metadata.max.bytes`. Longer metadata gets OFFSET_METADATA_TOO_LARGE.
     pub offset_metadata_max_bytes: usize,
     /// `offsets.retention.minutes`
     pub offsets_retention: Duration,

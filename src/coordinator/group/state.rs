@@ -1,19 +1,19 @@
 //! The states of a consumer group, with Kafka's names.
 
-/// A group's state, by Kafka's names.
+/// A group's state, with Kafka's names.
 ///
 /// ```text
 ///            first member                all members joined, or
-///          ┌──────────────┐              the rebalance time-out
+///          ┌──────────────┐              the rebalance timeout
 ///  Empty ──┘              └─> PreparingRebalance ──────────────────> CompletingRebalance
 ///    ^                            ^   │    ^                          │   leader's assignment
-///    │      no member is left     │   │    │ somebody joins, leaves,  │   is on disk
-///    └────────────────────────────┼───┘    │ is late or dies          v
+///    │      no member is left     │   │    │ a member joins, leaves   │   is committed
+///    └────────────────────────────┼───┘    │ or times out             v
 ///                                 │        └───────────────────────── ┤
 ///                                 └────────────────────────────────── Stable
 /// ```
 ///
-/// `Dead`: the group is not known. A group of the consumer protocol is `Empty`, `Assigning`, `Reconciling` or `Stable`.
+/// `Dead` means that the group does not exist. A group of the consumer protocol is `Empty`, `Assigning`, `Reconciling` or `Stable`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum GroupState {
     Empty,
@@ -38,7 +38,7 @@ impl GroupState {
         Self::Reconciling,
     ];
 
-    /// As Kafka's tools print it.
+    /// The name that Kafka's tools print.
     pub fn name(self) -> &'static str {
         match self {
             Self::Empty => "Empty",
@@ -51,7 +51,7 @@ impl GroupState {
         }
     }
 
-    /// The state of that name, in capitals or not, as ListGroups takes it.
+    /// Parses a state name from a ListGroups filter, ignoring case.
     pub fn named(name: &str) -> Option<Self> {
         Self::ALL
             .into_iter()

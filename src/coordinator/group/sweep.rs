@@ -5,11 +5,10 @@ use std::time::Duration;
 use super::id::GroupId;
 use corelog_io::clock::Monotonic;
 
-/// How often full memory for groups is looked through for what has expired, whatever `offsets.retention.check.interval.ms` says.
+/// The minimum interval between sweeps while the memory for groups is full. These sweeps ignore `offsets.retention.check.interval.ms`.
 const GROUP_SWEEP_WHEN_FULL_MS: u64 = 10_000;
 
-/// The round through all groups that looks for what has expired: every so often, a few groups at a time, so that no round holds up
-/// a shard.
+/// A periodic scan of all groups for expired offsets. Each step visits only a few groups, so that the scan does not stall the shard.
 #[derive(Debug, Default)]
 pub struct Sweep {
     due: Monotonic,
@@ -18,12 +17,12 @@ pub struct Sweep {
 }
 
 impl Sweep {
-    pub fn put_off(&mut self, due: Monotonic) {
+    pub fn postpone(&mut self, due: Monotonic) {
         self.due = due;
     }
 
-    /// Room is needed: the next round comes at once, unless one has just been made.
-    pub fn hurry(&mut self, now: Monotonic) {
+    /// Brings the next sweep forward to free memory: to now, or to `GROUP_SWEEP_WHEN_FULL_MS` after the last sweep began if that is later.
+    pub fn bring_forward(&mut self, now: Monotonic) {
         let earliest = self.begun + Duration::from_millis(GROUP_SWEEP_WHEN_FULL_MS);
         self.due = self.due.min(earliest.max(now));
     }
@@ -43,12 +42,12 @@ impl Sweep {
         self.due = next;
     }
 
-    /// The next groups of this round.
+    /// Takes the next `count` groups of the current sweep.
     pub fn take(&mut self, count: usize) -> Vec<GroupId> {
         self.left.split_off(self.left.len().saturating_sub(count))
     }
 
-    /// At once where a round is under way.
+    /// When the next step is due. During a sweep, the next step is due immediately.
     pub fn next(&self) -> Option<Monotonic> {
         match self.left.is_empty() {
             true => Some(self.due),

@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 use super::id::{GroupId, MemberId};
 use corelog_io::clock::Monotonic;
 
-/// What a deadline is for.
+/// Identifies a timer.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TimerKey {
-    /// A member, or somebody who was given an id and did not come with it yet, is not heard of.
+    /// The session timeout of a classic member, or of a client that was assigned a member id and has not joined with it yet.
     Session(GroupId, MemberId),
-    /// Whatever the group's state waits for: members to join, or to ask for their assignments.
+    /// The deadline by which a classic group's members must send JoinGroup or SyncGroup, depending on the group's state.
     Rebalance(GroupId),
-    /// The log refused the group's metadata, which is written again.
+    /// The time to retry a group metadata write that the log refused.
     Rewrite(GroupId),
     /// A member of a consumer group has sent no heartbeat.
     ConsumerSession(GroupId, MemberId),
@@ -22,11 +22,11 @@ pub enum TimerKey {
     ShareSession(GroupId, MemberId),
 }
 
-/// One deadline of somebody. It stands in `Timers` at most once.
+/// One deadline of a group or member. It has at most one entry in `Timers`.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Alarm {
     due: Option<Monotonic>,
-    /// Where it stands in `Timers`: never later than `due`.
+    /// The time of the entry in `Timers`. Never later than `due`.
     placed: Option<Monotonic>,
 }
 
@@ -36,8 +36,8 @@ impl Alarm {
     }
 }
 
-/// The deadlines of all groups. A deadline that is put off, as each heartbeat does with a session's, costs nothing: only when its old
-/// time comes is it put where it belongs.
+/// The deadlines of all groups. Postponing a deadline, as every heartbeat does, is cheap: the entry stays at its old time, and is moved
+/// only when that time arrives.
 #[derive(Debug, Default)]
 pub struct Timers {
     places: BTreeSet<(Monotonic, TimerKey)>,
@@ -66,7 +66,7 @@ impl Timers {
         *alarm = Alarm::default();
     }
 
-    /// The next whose place in time has come. Its alarm must be told with `came`.
+    /// Removes the earliest entry if its time has arrived. The caller must then pass the entry's alarm to `take_if_due`.
     pub fn pop(&mut self, now: Monotonic) -> Option<TimerKey> {
         let (placed, _) = self.places.first()?;
         if *placed > now {
@@ -75,8 +75,8 @@ impl Timers {
         self.places.pop_first().map(|(_, key)| key)
     }
 
-    /// Whether the alarm that `pop` named is due. If it was put off it is placed anew.
-    pub fn came(&mut self, alarm: &mut Alarm, now: Monotonic, key: TimerKey) -> bool {
+    /// Returns whether the alarm of a popped entry is really due. If the alarm was postponed, reinserts it at its new time.
+    pub fn take_if_due(&mut self, alarm: &mut Alarm, now: Monotonic, key: TimerKey) -> bool {
         alarm.placed = None;
         match alarm.due {
             Some(due) if due > now => {
@@ -115,22 +115,22 @@ mod tests {
     }
 
     #[test]
-    fn a_deadline_that_is_put_off_comes_at_its_last_time_only() {
+    fn a_postponed_deadline_fires_only_at_its_new_time() {
         let (mut timers, mut alarm) = (Timers::default(), Alarm::default());
         timers.set(&mut alarm, at(10), key);
         timers.set(&mut alarm, at(30), key);
         assert_eq!((timers.len(), timers.next()), (1, Some(at(10))));
         assert_eq!(timers.pop(at(9)), None);
         assert_eq!(timers.pop(at(10)), Some(key()));
-        assert!(!timers.came(&mut alarm, at(10), key()));
+        assert!(!timers.take_if_due(&mut alarm, at(10), key()));
         assert_eq!(timers.next(), Some(at(30)));
         assert_eq!(timers.pop(at(31)), Some(key()));
-        assert!(timers.came(&mut alarm, at(31), key()));
+        assert!(timers.take_if_due(&mut alarm, at(31), key()));
         assert_eq!(timers.next(), None);
     }
 
     #[test]
-    fn a_deadline_that_is_brought_forward_stands_once() {
+    fn a_deadline_that_is_brought_forward_has_one_entry() {
         let (mut timers, mut alarm) = (Timers::default(), Alarm::default());
         timers.set(&mut alarm, at(30), key);
         timers.set(&mut alarm, at(10), key);

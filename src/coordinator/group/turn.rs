@@ -11,24 +11,24 @@ use super::write::{Effects, GroupRecord, GroupWrite};
 use corelog_base::model::TimestampMs;
 use corelog_io::clock::Monotonic;
 
-/// One call of the coordinator: what a group needs of it, and what comes of it.
-pub struct Turn<'a, T> {
+/// The coordinator state that a group may use during one call, and the effects that the call produces.
+pub struct CallContext<'a, T> {
     pub rules: &'a GroupRules,
     pub cluster: Option<&'a dyn Cluster>,
     pub last_job_id: &'a mut JobId,
     pub now: Monotonic,
-    /// What is written down as the time of this turn.
+    /// The wall clock time of this call, used as the timestamp in records.
     pub wall: TimestampMs,
     pub timers: &'a mut Timers,
     pub writes: &'a mut PendingWrites<T>,
     pub effects: &'a mut Effects<T>,
-    /// Writes that were begun in this turn.
+    /// The number of writes begun during this call.
     pub written: usize,
-    /// One of them has a classic group's record.
+    /// One of those writes has a classic group record.
     pub is_logged: bool,
 }
 
-impl<'a, T> Turn<'a, T> {
+impl<'a, T> CallContext<'a, T> {
     pub fn cluster(&self) -> &'a dyn Cluster {
         self.cluster
             .expect("a coordinator without a cluster has no consumer group")
@@ -49,7 +49,7 @@ impl<'a, T> Turn<'a, T> {
 
     pub fn write(&mut self, group: &GroupId, records: Vec<GroupRecord>, awaited: Awaited<T>) {
         self.written += 1;
-        self.is_logged |= awaited.is_of_group();
+        self.is_logged |= awaited.has_group_record();
         let id = self.writes.begin(group.clone(), awaited);
         self.effects.writes.push(GroupWrite { id, records });
     }

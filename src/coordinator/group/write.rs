@@ -7,7 +7,7 @@ use super::job::Job;
 pub use crate::WriteRefused;
 use corelog_base::model::TopicId;
 
-/// Names one write of a coordinator. Later writes have higher numbers.
+/// Identifies one write of a coordinator. Later writes have higher numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct GroupWriteId(pub u64);
 
@@ -21,7 +21,7 @@ pub struct GroupRecord {
     pub topic_id: Option<TopicId>,
 }
 
-/// Records that go into the log together, in their order.
+/// Records that are appended to the log together, in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupWrite {
     pub id: GroupWriteId,
@@ -29,7 +29,7 @@ pub struct GroupWrite {
 }
 
 impl WriteRefused {
-    /// What who waited for a group's metadata is told.
+    /// The error for a request that waited for a write of group metadata.
     pub fn error(self) -> GroupError {
         match self {
             Self::Unavailable => GroupError::CoordinatorNotAvailable,
@@ -38,7 +38,7 @@ impl WriteRefused {
         }
     }
 
-    /// What who waited for offsets is told.
+    /// The error for a request that waited for a write of offsets.
     pub fn commit_error(self) -> GroupError {
         match self {
             Self::TooLarge => GroupError::CommitTooLarge,
@@ -47,11 +47,11 @@ impl WriteRefused {
     }
 }
 
-/// What comes of one call of the coordinator: who is answered, what has to be written, and what is counted.
+/// The results of one call to the coordinator: responses to send, records to write, and counts for the metrics.
 #[derive(Debug)]
 pub struct Effects<T> {
     pub answers: Vec<(T, GroupAnswer)>,
-    /// To be appended in this order, each as a whole.
+    /// The host must append these writes in order, each one atomically.
     pub writes: Vec<GroupWrite>,
     /// Generations with members that classic groups have begun, and target assignments of consumer groups.
     pub generation_count: u64,

@@ -36,7 +36,7 @@ pub struct ListedTransaction {
     pub started: TimestampMs,
 }
 
-/// After a retriable error the request may still take effect. After any other error it has had none.
+/// After a retriable error the request may still take effect. After any other error the request has had no effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TransactionError {
     #[error("this broker is not the coordinator of the transactional id")]

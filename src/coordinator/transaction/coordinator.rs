@@ -28,13 +28,13 @@ use corelog_base::model::{
 use corelog_io::clock::Monotonic;
 use corelog_io::planted::Planted;
 
-/// The record's key stores the length in 16 bits. Longer: `InvalidId`.
+/// The record's key stores the length in 16 bits. A longer id gets `InvalidId`.
 const ID_BYTES_MAX: usize = i16::MAX as usize;
 
-/// Keeps a record below 1 MiB, the smallest segment size. More: `Limit::Partitions`.
+/// Keeps a record below 1 MiB, the smallest segment size. Adding more topics fails with `Limit::Partitions`.
 const TOPICS_PER_TRANSACTION_MAX: usize = 2_000;
 
-/// Requests that wait for prepared transactions to complete. At the limit further ones get `Concurrent` at once.
+/// The maximum number of requests that wait for prepared transactions to complete. Further requests get `Concurrent` immediately.
 const BLOCKED_REQUESTS_MAX: usize = 10_000;
 
 /// Estimates of the memory for an id without its text, and for a partition of an open transaction.
@@ -48,7 +48,7 @@ const PARTITIONS_RESERVED: usize = 2_048;
 #[derive(Clone, Copy, Debug)]
 pub struct Time {
     pub now: Monotonic,
-    /// What records are stamped with.
+    /// The wall clock time, used as the timestamp in records.
     pub wall: TimestampMs,
 }
 
@@ -56,16 +56,16 @@ pub struct Time {
 #[derive(Clone, Copy, Debug)]
 pub struct Memory {
     pub used_by_others_bytes: usize,
-    /// New ids may fill three quarters of it, so that the existing ids can still open transactions.
+    /// New ids may fill only three quarters of this limit, so that the existing ids can still open transactions.
     pub bytes_max: usize,
 }
 
 #[derive(Debug)]
 struct Entry {
     transaction: ProducerTransaction,
-    /// The last write, until it has ended.
+    /// The id's latest write, while that write is in flight.
     write: Option<TransactionWriteId>,
-    /// What this entry counts as in `Coordinator::partition_count`.
+    /// This entry's contribution to `Coordinator::partition_count`.
     partition_count: usize,
     /// A limit has refused an `Add` since the last change. The producer will abort, even if that `Add` was to open its transaction.
     is_add_refused: bool,
@@ -80,7 +80,7 @@ struct BlockedRequest<T> {
     since: Monotonic,
 }
 
-/// When an open transaction began: `earlier` before `at`. A loaded transaction may be older than the monotonic clock.
+/// The start of an open transaction, which is `at` minus `earlier`. A loaded transaction may predate the start of the monotonic clock.
 #[derive(Clone, Copy, Debug)]
 struct Began {
     at: Monotonic,
@@ -93,7 +93,7 @@ impl Began {
     }
 }
 
-/// `T` is where an answer goes. Each token is returned with its answer exactly once.
+/// `T` is a token that identifies a pending request. Each token is returned exactly once, together with the response.
 ///
 /// The order of calls: `new`, `replay` of every record, `loaded`, then all others in any order, and last `stop`.
 ///
@@ -112,7 +112,7 @@ pub struct Coordinator<T> {
     idle: BTreeSet<(TimestampMs, TransactionalId)>,
     judging: TimestampMs,
     evicted_count: u64,
-    /// In arrival order, for ids in `Prepare`.
+    /// The requests that wait for an id in `Prepare`, in arrival order.
     blocked: BTreeMap<TransactionalId, Vec<BlockedRequest<T>>>,
     blocked_count: usize,
     /// Ids whose last write was refused.
@@ -120,7 +120,7 @@ pub struct Coordinator<T> {
     writes: PendingWrites<T>,
     deadlines: Deadlines,
     id_bytes: usize,
-    /// Of all open transactions.
+    /// The total number of partitions in open transactions.
     partition_count: usize,
     memory: Memory,
 }
@@ -376,7 +376,7 @@ impl<T> Coordinator<T> {
         {
             entry.write = None;
             if outcome == WriteOutcome::Committed {
-                // A prepared transaction does not change, so this happens once for each.
+                // A prepared transaction does not change, so each one is reported only once.
                 effects.prepared.extend(self.prepared(&id));
             } else {
                 self.unwritten.insert(id);
@@ -387,8 +387,8 @@ impl<T> Coordinator<T> {
         effects
     }
 
-    /// The markers of a `PreparedTransaction` are committed in all its partitions. The record that says so shares its write with the
-    /// requests that were blocked.
+    /// Reports that the markers of a `PreparedTransaction` are committed in all its partitions. The completion shares one write with the
+    /// changes of the requests that were blocked.
     pub fn on_markers_written(&mut self, id: &TransactionalId, time: Time) -> Effects<T> {
         let mut effects = Effects::default();
         let entry = self.entries.get_mut(id).expect("an open id never expires");

@@ -1,4 +1,4 @@
-//! What a transaction coordinator asks its host to do.
+//! The actions that a transaction coordinator asks its host to perform.
 
 use bytes::Bytes;
 
@@ -6,7 +6,7 @@ use super::answer::TransactionReply;
 use super::request::Producer;
 use corelog_base::model::{TopicPartition, TransactionFlow, TransactionOutcome, TransactionalId};
 
-/// Names one write of a coordinator. Later writes have higher numbers.
+/// Identifies one write of a coordinator. Later writes have higher numbers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TransactionWriteId(pub u64);
 
@@ -29,7 +29,7 @@ pub struct PreparedTransaction {
     pub partitions: Vec<TopicPartition>,
 }
 
-/// The results of one call. `T` is where an answer goes.
+/// The results of one call. `T` is a token that identifies a pending request.
 #[derive(Debug)]
 pub struct Effects<T> {
     pub answers: Vec<(T, TransactionReply)>,

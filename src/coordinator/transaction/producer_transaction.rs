@@ -10,7 +10,7 @@ use corelog_base::model::{
     ProducerEpoch, ProducerId, TimestampMs, TopicPartition, TransactionFlow,
 };
 
-/// No producer gets this epoch, so that there is always one to fence with.
+/// No producer gets this epoch, so that the coordinator can always bump the epoch to fence a producer.
 const FENCING_ONLY_EPOCH: ProducerEpoch = ProducerEpoch(i16::MAX);
 
 /// The rules, which `is_valid` checks:
@@ -35,7 +35,7 @@ pub struct ProducerTransaction {
     pub updated: TimestampMs,
 }
 
-/// What a request has done.
+/// The result of applying a request to the state.
 #[derive(Debug)]
 pub enum Step {
     Unchanged(TransactionReply),
@@ -68,7 +68,7 @@ impl Producer {
         }
     }
 
-    /// The next id and epoch that a producer may use. `None` if that takes a new producer id, and `unused_id` has none.
+    /// The next producer id and epoch. Returns `None` if the epochs are exhausted and `unused_id` is `None`.
     fn successor(self, unused_id: Option<ProducerId>) -> Option<Self> {
         if self.epoch.0 < FENCING_ONLY_EPOCH.0 - 1 {
             Some(self.bumped())
@@ -208,7 +208,7 @@ impl ProducerTransaction {
             Prepare(decided) | Complete(decided) if decided == outcome => {
                 Step::Unchanged(Ok(answer))
             }
-            // The producer aborts a transaction that a limit kept from opening. An error would be fatal for librdkafka.
+            // The producer aborts a transaction that never opened because it hit a limit. An error would be fatal for librdkafka.
             Empty | Complete(_) if is_add_refused && outcome == Abort => {
                 Step::Unchanged(Ok(answer))
             }
@@ -216,7 +216,7 @@ impl ProducerTransaction {
         }
     }
 
-    /// Every end bumps the epoch (KIP-890), so a repeated request has the previous epoch.
+    /// Every EndTxn bumps the epoch (KIP-890), so a retried request carries the previous epoch.
     pub fn end_v2(
         &mut self,
         producer: Producer,
@@ -254,7 +254,7 @@ impl ProducerTransaction {
             self.next_id = (next.id != self.producer.id).then_some(next.id);
             (self.producer, self.state) = (self.producer.bumped(), Prepare(outcome));
         } else {
-            // No partition was added. The bump fences the requests that are still on their way.
+            // No partition was added. The epoch bump fences the requests that are still in flight.
             (self.producer, self.state, self.started) = (next, Complete(Abort), wall);
         }
         (self.previous, self.flow, self.updated) = (Some(producer), TransactionFlow::V2, wall);
@@ -271,7 +271,7 @@ impl ProducerTransaction {
         (self.state, self.updated) = (Prepare(Abort), wall);
     }
 
-    /// Every partition has its marker.
+    /// Completes the prepared transaction after every partition has its marker.
     pub fn complete(&mut self, wall: TimestampMs) {
         let Prepare(outcome) = self.state else {
             panic!("markers were written in state {:?}", self.state);

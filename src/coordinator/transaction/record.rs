@@ -11,8 +11,8 @@
 //! tags of a topic    10000 topic id
 //! ```
 //!
-//! Tag 10000 is Corelog's, and Kafka skips it. The previous epoch lets the next coordinator recognise a retry. The topic id tells a
-//! deleted topic from a new one with the same name.
+//! Tag 10000 is Corelog's, and Kafka skips it. The previous epoch lets the next coordinator recognise a retry. The topic id distinguishes
+//! a deleted topic from a new topic with the same name.
 
 use std::collections::BTreeSet;
 
@@ -56,7 +56,7 @@ pub fn decode_key(key: &[u8]) -> Result<TransactionalId, BadRecord> {
     reader.end().map(|()| id)
 }
 
-/// Topics for which `topic_name` has no name are deleted. They need no marker and are left out.
+/// `topic_name` returns `None` for a deleted topic. Such a topic needs no marker and is omitted.
 pub fn encode_value(
     transaction: &ProducerTransaction,
     topic_name: impl Fn(TopicId) -> Option<TopicName>,
@@ -104,7 +104,7 @@ fn as_slice<const N: usize>(bytes: &Option<[u8; N]>) -> Option<&[u8]> {
     bytes.as_ref().map(|bytes| &bytes[..])
 }
 
-/// `topic_id` is asked about the topics of a value that has no topic ids.
+/// `topic_id` looks up the topics of a value that has no topic ids.
 pub fn decode_value(
     value: &[u8],
     topic_id: impl Fn(&str) -> Option<TopicId>,

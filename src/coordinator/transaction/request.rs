@@ -45,7 +45,7 @@ pub enum TransactionRequest {
 pub struct InitRequest {
     pub id: TransactionalId,
     pub timeout_ms: i32,
-    /// What the producer had so far, if it only wants a new epoch (KIP-360).
+    /// The producer's current id and epoch, if it only wants an epoch bump (KIP-360).
     pub present: Option<Producer>,
     /// Set after the answer `NeedsProducerId`.
     pub unused_id: Option<ProducerId>,

@@ -39,13 +39,13 @@ impl TransactionState {
         }
     }
 
-    /// Kafka also has two states that exist only during a transition.
+    /// Whether Kafka has a state with this name. Kafka has two more states, which exist only during a transition.
     pub fn is_kafka_name(name: &str) -> bool {
         Self::ALL.iter().any(|state| state.name() == name)
             || ["Dead", "PrepareEpochFence"].contains(&name)
     }
 
-    /// Kafka's number in the log.
+    /// The number that Kafka stores for this state in `__transaction_state`.
     pub(super) fn code(self) -> i8 {
         let index = Self::ALL.iter().position(|state| *state == self);
         index.expect("every state is listed") as i8

@@ -110,7 +110,7 @@ impl<'a> Authorizer<'a> {
         };
         let leaves_a_topic = |acl: &'a Acl| match acl.pattern_type {
             PatternType::Literal => may_write(&acl.name),
-            // A denial for one literal name leaves the other names with this prefix.
+            // Denying one literal name still leaves the other names with this prefix writable.
             PatternType::Prefixed => {
                 let wildcard = self.acls.applying_to(ResourceType::Topic, "");
                 let prefixes = self.acls.prefixes_of(ResourceType::Topic, &acl.name);

@@ -15,7 +15,7 @@ const GAP_BYTES_MIN: u64 = 16 << 20;
 /// The movable partitions of one broker, as size and partition.
 type BySize = BTreeSet<(u64, usize)>;
 
-/// One replica for the lighter broker, and possibly a smaller one in return.
+/// A replica that moves to the broker with fewer bytes, and possibly a smaller replica that moves back in exchange.
 struct Exchange {
     given: (u64, usize),
     returned: Option<(u64, usize)>,

@@ -1,7 +1,7 @@
 //! Evens out the preferred leaders by reordering replica lists.
 //!
-//! A broker can pass the leadership of a partition to any of that partition's followers. If no follower is light enough, a chain of such
-//! changes reaches a broker that is. The result is as even as the replica lists allow.
+//! A broker can pass the leadership of a partition to any of that partition's followers. If no follower leads few enough partitions, a chain
+//! of such changes reaches a broker that does. The result is as even as the replica lists allow.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -23,7 +23,7 @@ struct Leaders {
 /// Reorders only the partitions that `may_change` accepts.
 pub(super) fn run(layout: &mut Layout, may_change: impl Fn(&Layout, usize) -> bool) {
     let mut leaders = Leaders::new(layout, may_change);
-    // A broker that reaches no lighter broker is settled for good, because later chains start at brokers that are no heavier.
+    // If a broker has no chain to a less loaded broker, it never gets one, because later chains start at brokers with no higher load.
     let mut unsettled: Vec<_> = layout.open_brokers().collect();
     while let Some(position) = (0..unsettled.len()).max_by_key(|at| leaders.counts[unsettled[*at]])
     {
@@ -104,7 +104,7 @@ impl Leaders {
         Some(links)
     }
 
-    /// Passes one partition from `from` to `to`, preferably of a topic of which `from` leads more.
+    /// Passes the leadership of one partition from `from` to `to`. Prefers a topic in which `from` leads more partitions than `to`.
     fn pass(&mut self, layout: &mut Layout, from: BrokerIndex, to: BrokerIndex) {
         let row = |partition: usize| layout.partitions()[partition].topic * self.broker_count;
         let candidates = self.passable[from * self.broker_count + to].iter();

@@ -14,7 +14,7 @@ use corelog_base::model::{NodeId, counted};
 pub struct StopReport {
     pub node: i32,
     pub can_stop: bool,
-    /// What stopping the node would cause, including the allowed kinds.
+    /// The problems that stopping the node would cause, including those of the allowed kinds.
     pub problems: Vec<Problem>,
 }
 
@@ -110,7 +110,7 @@ fn partition_problem(
     Problem::of_partitions(kind, summary, partitions, cluster, faults).with(spare)
 }
 
-/// How a partition that needs all of its replicas comes to have one to spare.
+/// The remedy that gives a spare replica to a partition that needs all of its replicas.
 fn spare_replica(partition: &AffectedPartition, cluster: &ClusterState) -> Remedy {
     let (topic, factor) = (&partition.topic, partition.replicas.len());
     let add = command::set_replication_factor(topic, factor + 1);

@@ -328,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn faults_read_back_as_far_as_they_are_whole() {
+    fn only_complete_fault_entries_are_decoded() {
         let faults = FAULTS.map(of_node_2);
         let bytes = NodeFault::encode_all(&faults);
         for length in 0..=bytes.len() {

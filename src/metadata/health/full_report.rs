@@ -35,10 +35,10 @@ impl From<&Problem> for Finding {
     }
 }
 
-/// Its JSON is that of a [`HealthReport`], with all findings under `problems`.
+/// A full report has the JSON format of a [`HealthReport`], with all findings under `problems`.
 #[derive(Clone, Debug)]
 pub struct FullReport {
-    /// Its verdict also covers the store's faults.
+    /// The verdict in this report also covers the store's faults.
     pub cluster: HealthReport,
     pub(super) store_faults: Vec<Finding>,
 }

@@ -30,7 +30,7 @@ pub use released::{
 pub use state::METADATA_AGE_MAX;
 pub use verdict::Verdict;
 
-/// What the command line and the console use. The types of 0.2.0 cannot grow, so `FullReport` holds the newer kinds of problems.
+/// The types that the command line and the console use. The types of 0.2.0 cannot grow, so `FullReport` holds the newer kinds of problems.
 #[doc(hidden)]
 pub mod detailed {
     pub use super::can_stop::{StopReport, can_stop, can_stop_with_faults};

@@ -9,7 +9,7 @@ use super::faults::{self, NodeFault};
 use super::state::{ClusterState, PartitionState};
 use corelog_base::model::{NodeId, counted};
 
-/// A report for a human stays short however many brokers are down.
+/// Limits the suggested drain commands, so that a report stays short when many brokers are down.
 const DRAIN_REMEDIES_MAX: usize = 3;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -34,7 +34,7 @@ pub enum ProblemKind {
 }
 
 impl ProblemKind {
-    /// Parses an effect of a stop that an operator may accept.
+    /// Parses the name of a problem kind that an operator may accept when stopping a node.
     pub fn parse_allowed(name: &str) -> Result<Self, String> {
         match name {
             "quorum_loss" => Ok(Self::QuorumLoss),
@@ -110,7 +110,7 @@ impl Problem {
         }
     }
 
-    /// A problem of partitions. Its first remedies bring their missing replicas back.
+    /// Builds a problem that affects `partitions`. Its first remedies bring back the missing replicas.
     pub(super) fn of_partitions(
         kind: ProblemKind,
         summary: String,

@@ -94,7 +94,7 @@ pub struct HealthReport {
 pub struct StopReport {
     pub node: i32,
     pub can_stop: bool,
-    /// What stopping the node would cause, including the allowed kinds.
+    /// The problems that stopping the node would cause, including those of the allowed kinds.
     pub problems: Vec<Problem>,
 }
 
@@ -117,7 +117,7 @@ impl PartitionState {
 }
 
 impl ProblemKind {
-    /// Parses an effect of a stop that an operator may accept.
+    /// Parses the name of a problem kind that an operator may accept when stopping a node.
     pub fn parse_allowed(name: &str) -> Result<Self, String> {
         detailed::ProblemKind::parse_allowed(name).map(Into::into)
     }

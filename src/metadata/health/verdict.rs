@@ -116,7 +116,7 @@ fn partition_problem(
     Problem::of_partitions(kind, summary, partitions, cluster, faults).with(last_resort)
 }
 
-/// For the first partition that has a running replica to elect.
+/// Suggests an unclean election for the first offline partition that has a running replica.
 fn unclean_election(
     offline: &[AffectedPartition],
     cluster: &ClusterState,
@@ -134,7 +134,7 @@ fn unclean_election(
     ))
 }
 
-/// For the first topic.
+/// Suggests a lower `min.insync.replicas` for the topic of the first partition.
 fn lower_min_isr(partitions: &[AffectedPartition]) -> Option<Remedy> {
     let topic = &partitions.first()?.topic;
     let of_topic = partitions.iter().filter(|other| other.topic == *topic);

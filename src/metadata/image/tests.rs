@@ -83,7 +83,7 @@ fn a_new_partition_is_led_by_its_first_replica_at_epoch_0() {
 }
 
 #[test]
-fn a_delta_says_what_a_shard_must_do() {
+fn a_delta_lists_the_changes_that_a_shard_must_apply() {
     let image = with_topics(&[created(7, "t", 2)]);
     let more = MetadataRecord::PartitionsAdded {
         topic_id: 7,
@@ -134,7 +134,7 @@ fn a_delta_says_what_a_shard_must_do() {
 }
 
 #[test]
-fn a_topic_made_and_deleted_in_one_batch_leaves_no_change() {
+fn a_topic_created_and_deleted_in_one_batch_leaves_no_change() {
     let records = [
         created(7, "t", 2),
         MetadataRecord::TopicDeleted { topic_id: 7 },
@@ -144,7 +144,7 @@ fn a_topic_made_and_deleted_in_one_batch_leaves_no_change() {
 }
 
 #[test]
-fn a_topic_made_again_under_its_name_is_another_one() {
+fn a_topic_recreated_with_the_same_name_is_a_different_topic() {
     let image = with_topics(&[created(7, "t", 2)]);
     let (after, delta) = changed(
         &image,

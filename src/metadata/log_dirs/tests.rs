@@ -85,14 +85,14 @@ impl Cluster {
     }
 
     fn ask(&mut self, from: i32, wish: Wish) {
-        let petition = Petition {
+        let partition_request = Petition {
             partition: FIRST,
             from: NodeId(from),
             broker_epoch: BrokerEpoch(1),
             leader_epoch: self.state().leader_epoch,
             wish,
         };
-        let after = petition.grant(self.state(), self.0.nodes()).unwrap();
+        let after = partition_request.grant(self.state(), self.0.nodes()).unwrap();
         self.apply(MetadataRecord::setting(FIRST, &after));
     }
 

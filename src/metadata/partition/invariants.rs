@@ -169,7 +169,7 @@ mod tests {
             8 => Wish::Withdraw(loss),
             _ => Wish::Forfeit,
         };
-        let petition = Petition {
+        let partition_request = Petition {
             partition: TopicPartition {
                 topic: TopicId::ZERO,
                 partition: PartitionIndex(0),
@@ -179,7 +179,7 @@ mod tests {
             leader_epoch: state.leader_epoch,
             wish,
         };
-        petition.grant(state, nodes)
+        partition_request.grant(state, nodes)
     }
 
     #[test]

@@ -9,9 +9,9 @@ use corelog_io::clock::Monotonic;
 /// How much unused quota a client may spend at once, as the time in which its rate earns that much.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Windows {
-    /// For a new budget.
+    /// The initial credit of a new budget.
     pub first: Duration,
-    /// The most that a budget saves up.
+    /// The maximum credit that a budget can accumulate.
     pub saved_max: Duration,
 }
 
@@ -25,7 +25,7 @@ pub struct Budget {
 
 #[derive(Debug)]
 struct Balance {
-    /// Negative: a debt.
+    /// Negative while the budget is in debt.
     bytes: f64,
     at: Monotonic,
     bytes_per_second: f64,
@@ -68,7 +68,7 @@ impl Budget {
         balance.bytes >= balance.bytes_per_second * balance.windows.first.as_secs_f64()
     }
 
-    /// A debt remains, and is paid at the new rate.
+    /// Changes the rate. An existing debt remains, and is paid off at the new rate.
     pub(super) fn set_rate(&self, bytes_per_second: f64, now: Monotonic) {
         self.at(now).bytes_per_second = bytes_per_second;
     }

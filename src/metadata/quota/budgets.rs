@@ -27,7 +27,7 @@ struct Table {
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Key {
     Own(Sharers),
-    /// Their number is bounded by the number of configured quotas.
+    /// A budget shared by clients beyond `BUDGETS_MAX`. The number of configured quotas bounds the number of such budgets.
     Overflow(super::Direction, u64),
 }
 

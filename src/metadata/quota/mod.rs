@@ -3,7 +3,7 @@
 //! Owns: the precedence of quota entities, and the budgets that all shards of a broker share.
 //! Must never know: sockets, requests, or how a connection is paused.
 //! Runs on: any shard. Only clients that have a quota take a lock.
-//! After a crash: the quotas are in the metadata log, and all budgets start anew.
+//! After a crash: the quotas are in the metadata log, and all budgets are reset.
 
 mod budget;
 mod budgets;

@@ -29,7 +29,7 @@ impl Direction {
 pub(super) struct Sharers {
     pub(super) direction: Direction,
     pub(super) user: Option<Principal>,
-    /// A hash, because a client id may have 32 KiB.
+    /// A hash of the client id, because the id may be 32 KiB long.
     pub(super) client_id: Option<u64>,
 }
 

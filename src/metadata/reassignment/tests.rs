@@ -21,14 +21,14 @@ fn started(original: &[i32], target: &[i32]) -> Partition {
 }
 
 fn granted(from: NodeId, state: &Partition, wish: Wish) -> Option<Partition> {
-    let petition = Petition {
+    let partition_request = Petition {
         partition: ID,
         from,
         broker_epoch: BrokerEpoch(1),
         leader_epoch: state.leader_epoch,
         wish,
     };
-    petition.grant(state, &Nodes::example())
+    partition_request.grant(state, &Nodes::example())
 }
 
 fn isr_change(state: &Partition, joining: &[i32], leaving: &[i32]) -> Wish {

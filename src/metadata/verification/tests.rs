@@ -89,14 +89,14 @@ impl Cluster {
 
     /// Returns whether the request is granted.
     fn ask(&mut self, node: i32, wish: Wish) -> bool {
-        let petition = Petition {
+        let partition_request = Petition {
             partition: ID,
             from: NodeId(node),
             broker_epoch: self.broker(node).epoch,
             leader_epoch: self.state().leader_epoch,
             wish,
         };
-        let granted = petition.grant(self.state(), self.0.nodes());
+        let granted = partition_request.grant(self.state(), self.0.nodes());
         granted.map(|state| self.set(&state)).is_some()
     }
 

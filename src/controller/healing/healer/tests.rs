@@ -8,7 +8,7 @@ use corelog_metadata::{
 const DELAY_S: u64 = 60;
 const PARTITION_BYTES: u64 = 10;
 
-/// A healer, and a cluster that answers its questions and starts its moves.
+/// A healer, and a simulated cluster that sends it disk reports and starts its moves.
 struct World {
     healer: Healer,
     image: MetadataImage,
@@ -19,7 +19,7 @@ struct World {
 }
 
 impl World {
-    /// Brokers 1 to `broker_count`, and 12 partitions that go round the first `used_count` of them.
+    /// Brokers 1 to `broker_count`, and 12 partitions placed round-robin on the first `used_count` brokers.
     fn new(broker_count: i32, used_count: i32, replication_factor: i32) -> Self {
         let partition = |index: i32| {
             let replicas =

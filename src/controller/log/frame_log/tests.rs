@@ -84,7 +84,7 @@ fn topic(id: u128) -> Vec<u8> {
 }
 
 #[test]
-fn what_was_appended_is_there_after_a_restart() {
+fn appended_batches_survive_a_restart() {
     let log = TestLog::with_topics(3);
     let (_, image) = log.open().unwrap();
     assert_eq!(image, [0, 1, 2, 3].map(topic).concat());
@@ -92,7 +92,7 @@ fn what_was_appended_is_there_after_a_restart() {
 }
 
 #[test]
-fn a_torn_last_frame_is_cut_at_whatever_byte_the_crash_came() {
+fn a_last_frame_torn_at_any_byte_is_truncated() {
     let log = TestLog::with_topics(2);
     let healthy = log.bytes();
     let torn = log.unpromised_frame(4, 3);
@@ -110,7 +110,7 @@ fn a_torn_last_frame_is_cut_at_whatever_byte_the_crash_came() {
 }
 
 #[test]
-fn the_log_goes_on_after_a_cut() {
+fn the_log_accepts_appends_after_a_truncation() {
     let log = TestLog::with_topics(1);
     let torn = log.unpromised_frame(3, 2);
     log.write(&[&log.bytes()[..], &torn[..torn.len() - 1]].concat());
@@ -133,7 +133,7 @@ fn a_whole_frame_that_was_never_promised_is_kept() {
 }
 
 #[test]
-fn a_log_cut_between_frames_is_a_named_error() {
+fn a_log_truncated_between_frames_is_a_named_error() {
     let log = TestLog::with_topics(3);
     let (bytes, positions) = (log.bytes(), log.frame_positions());
     for kept in 0..3 {
@@ -157,7 +157,7 @@ fn a_log_cut_between_frames_is_a_named_error() {
 }
 
 #[test]
-fn a_log_cut_inside_a_promised_frame_is_a_named_error() {
+fn a_log_truncated_inside_a_promised_frame_is_a_named_error() {
     let log = TestLog::with_topics(2);
     let bytes = log.bytes();
     for kept in 1..bytes.len() {
@@ -192,7 +192,7 @@ fn a_flipped_bit_anywhere_is_a_named_error() {
 }
 
 #[test]
-fn damage_with_a_whole_frame_behind_it_is_never_cut() {
+fn damage_followed_by_a_valid_frame_is_never_truncated() {
     let log = TestLog::with_topics(1);
     let healthy = log.bytes();
     let mut damaged = log.unpromised_frame(3, 2);
@@ -319,7 +319,7 @@ fn a_damaged_or_missing_snapshot_is_a_named_error() {
 }
 
 #[test]
-fn an_old_snapshot_is_found_out() {
+fn an_outdated_snapshot_is_detected() {
     let log = TestLog::with_topics(2);
     let (mut open, image) = log.open().unwrap();
     open.compact(&image).unwrap();
@@ -351,13 +351,13 @@ fn a_log_that_grows_past_its_limit_is_replaced_by_a_snapshot() {
 }
 
 #[test]
-fn a_change_that_is_taken_back_leaves_the_zeros_to_the_next_one() {
+fn an_erased_append_leaves_the_preallocated_zeros_for_the_next_one() {
     let log = TestLog::with_topics(2);
     let (mut open, _) = log.open().unwrap();
     let before = (log.bytes(), log.file_bytes());
     let torn = vec![0xa5; METADATA_RESERVE_BYTES as usize * 2];
     open.file.write_all_at(&torn, open.length_bytes).unwrap();
-    open.take_back().unwrap();
+    open.erase_partial_frame().unwrap();
     assert_eq!((log.bytes(), log.file_bytes()), before);
     let (mut open, _) = log.open().unwrap();
     open.append(&topic(3)).unwrap();
@@ -388,7 +388,7 @@ fn a_snapshot_leaves_zeros_for_small_changes() {
 }
 
 #[test]
-fn the_zeros_ahead_are_no_damage_and_stay_ahead() {
+fn preallocated_zeros_are_not_damage_and_stay_ahead_of_the_log_end() {
     let log = TestLog::with_topics(3);
     let frames_bytes = log.bytes().len() as u64;
     assert!(log.file_bytes() >= frames_bytes + METADATA_RESERVE_BYTES / 2);

@@ -47,7 +47,7 @@ impl TestController {
             .execute(command(Box::new(move |value| sender.send(value).unwrap())));
         assert!(
             receiver.try_recv().is_err(),
-            "nobody is told before the update was followed"
+            "the reply waits until the shards have applied the update"
         );
         (execution.reply)(self.followed.take().unwrap_or_default());
         feed.offer(self.controller.image());
@@ -169,7 +169,7 @@ fn a_created_topic_is_in_the_update_and_survives_a_restart() {
 }
 
 #[test]
-fn each_topic_of_a_request_stands_or_falls_alone() {
+fn each_topic_of_a_request_succeeds_or_fails_independently() {
     let mut test = TestController::new();
     test.create(vec![topic("exists", 1)]);
     let results = test.create(vec![
@@ -188,7 +188,7 @@ fn each_topic_of_a_request_stands_or_falls_alone() {
 }
 
 #[test]
-fn a_name_that_stands_twice_is_created_not_even_once() {
+fn a_topic_listed_twice_in_a_request_is_not_created() {
     let mut test = TestController::new();
     let results = test.create(vec![topic("t", 1), topic("u", 1), topic("t", 2)]);
     assert!(matches!(results[0], Err(CreateTopicError::Twice(_))));
@@ -197,7 +197,7 @@ fn a_name_that_stands_twice_is_created_not_even_once() {
 }
 
 #[test]
-fn asking_only_whether_it_would_work_changes_nothing() {
+fn a_validate_only_request_changes_nothing() {
     let mut test = TestController::new();
     let command = |reply| ControllerCommand::CreateTopics {
         topics: vec![topic("t", 4)],
@@ -210,7 +210,7 @@ fn asking_only_whether_it_would_work_changes_nothing() {
 }
 
 #[test]
-fn a_layout_that_cannot_be_is_refused() {
+fn an_invalid_partition_layout_is_rejected() {
     let mut test = TestController::new();
     let mut refused = |new_topic: NewTopic| match test.create(vec![new_topic]).remove(0) {
         Err(CreateTopicError::Layout(error)) => error,
@@ -455,7 +455,7 @@ fn a_brokers_settings_change_online_and_come_back_after_a_restart() {
 }
 
 #[test]
-fn a_resource_stands_once_in_a_request() {
+fn a_resource_may_appear_only_once_in_a_request() {
     let mut test = TestController::new();
     let change = set(ConfigResource::AllBrokers, "log.flush.interval.ms", "20");
     let (results, update) = test.alter(vec![change.clone(), change]);
@@ -498,7 +498,7 @@ fn a_change_that_cannot_be_stored_is_not_made() {
 }
 
 #[test]
-fn the_brokers_own_topics_are_neither_deleted_nor_given_more_partitions() {
+fn internal_topics_cannot_be_deleted_or_given_more_partitions() {
     let mut controller = TestController::new();
     controller.create(vec![topic(OFFSETS_TOPIC, 3)])[0]
         .as_ref()
@@ -517,7 +517,7 @@ fn the_brokers_own_topics_are_neither_deleted_nor_given_more_partitions() {
 }
 
 #[test]
-fn a_stored_topic_whose_partitions_are_not_open_is_no_success_and_stays() {
+fn a_stored_topic_with_unopened_partitions_reports_an_error_but_still_exists() {
     let mut controller = TestController::new();
     controller.create(vec![topic("a", 1)])[0].as_ref().unwrap();
     let mut late = Followed::default();

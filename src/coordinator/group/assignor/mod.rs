@@ -28,7 +28,7 @@ pub struct Problem {
 struct Partition {
     topic: usize,
     racks: RackSet,
-    /// Its member in the last target, if that member still subscribes to the topic.
+    /// The partition's owner in the previous target assignment, if that member still subscribes to the topic.
     previous: Option<usize>,
 }
 

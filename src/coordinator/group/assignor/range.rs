@@ -1,5 +1,5 @@
-//! The `range` assignor: each topic is cut into consecutive ranges, one for each subscriber. Topics with the same partition count and the
-//! same subscribers are cut alike, so that a member can join them.
+//! The `range` assignor: each topic is split into consecutive ranges, one for each subscriber. Topics with the same partition count and the
+//! same subscribers are split identically, so that a member can join their records.
 
 use std::collections::BTreeMap;
 

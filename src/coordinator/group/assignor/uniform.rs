@@ -13,7 +13,7 @@ use std::ops::Range;
 use super::owners::Owners;
 use super::{Problem, racks};
 
-/// How many of a member's partitions are compared for the one that suits the receiver's rack best.
+/// The maximum number of a member's partitions that are compared to find the best match for the receiver's rack.
 const RACK_CANDIDATES_MAX: usize = 64;
 
 /// Partitions with their new members. The first move is that to the member whose load rises.
@@ -39,9 +39,9 @@ pub fn assign(problem: &Problem) -> Vec<usize> {
 struct Balancer<'a> {
     problem: &'a Problem,
     owners: Owners<'a>,
-    /// By subscription.
+    /// For each subscription, the members that have it.
     members_of: Vec<Vec<usize>>,
-    /// By topic.
+    /// For each topic, the subscriptions that include it.
     subscriptions_of: Vec<Vec<usize>>,
     /// The members whose load may still change, as pairs of load and member.
     unsettled: BTreeSet<(usize, usize)>,

@@ -9,34 +9,34 @@ use crate::group::pending_writes::{Awaited, Takeover};
 use crate::group::request::JoinRequest;
 use crate::group::state::GroupState;
 use crate::group::timers::{Alarm, TimerKey};
-use crate::group::turn::Turn;
+use crate::group::turn::CallContext;
 use crate::group::write::WriteRefused;
 use corelog_base::model::limits::GIVEN_MEMBER_IDS_PER_GROUP_MAX;
 
-/// How long a new member may wait for its first rebalance, since nothing tells whether its client still lives. Then its join is refused
-/// with UNKNOWN_MEMBER_ID, and it may join again (Kafka's time).
+/// How long a new member may wait for its first rebalance, as in Kafka. The coordinator cannot tell whether such a client is still alive.
+/// After this time the join fails with UNKNOWN_MEMBER_ID, and the client may join again.
 const NEW_MEMBER_JOIN_MS_MAX: u64 = 300_000;
 
 impl<T> Membership<T> {
-    /// The request was checked for what has nothing to do with the group.
-    pub fn join(&mut self, turn: &mut Turn<'_, T>, request: &JoinRequest, token: T) {
-        if !self.has_room_for(turn, &request.member) {
+    /// Handles a JoinGroup that has already passed the checks that do not depend on the group.
+    pub fn join(&mut self, context: &mut CallContext<'_, T>, request: &JoinRequest, token: T) {
+        if !self.has_room_for(context, &request.member) {
             let unknown = MemberId::new("");
-            self.forget_member(turn, &request.member);
-            turn.refuse_join(token, GroupError::GroupFull, unknown);
-            return self.complete_if_all_joined(turn);
+            self.forget_member(context, &request.member);
+            context.refuse_join(token, GroupError::GroupFull, unknown);
+            return self.complete_if_all_joined(context);
         }
-        if !self.can_speak_with(request) {
+        if !self.supports_protocols(request) {
             let error = GroupError::InconsistentProtocol;
-            return turn.refuse_join(token, error, request.member.clone());
+            return context.refuse_join(token, error, request.member.clone());
         }
         match request.member.is_unknown() {
-            true => self.join_new(turn, request, token),
-            false => self.join_known(turn, request, token),
+            true => self.join_new(context, request, token),
+            false => self.join_known(context, request, token),
         }
     }
 
-    /// How much more memory the member would take, roughly.
+    /// Estimates the additional memory that the join needs.
     pub fn join_growth(&self, request: &JoinRequest) -> usize {
         let wanted = Protocols::bytes_wanted(&request.protocols);
         match self.members.get(&request.member) {
@@ -45,9 +45,9 @@ impl<T> Membership<T> {
         }
     }
 
-    /// While members gather, those count who came: where the limit was lowered, the last to come are left out.
-    fn has_room_for(&self, turn: &Turn<'_, T>, member: &MemberId) -> bool {
-        let max = turn.rules.max_size;
+    /// During the join phase, only members that have rejoined count. If `group.max.size` was lowered, the last members to rejoin are removed.
+    fn has_room_for(&self, context: &CallContext<'_, T>, member: &MemberId) -> bool {
+        let max = context.rules.max_size;
         match self.state {
             GroupState::Empty
             | GroupState::Dead
@@ -64,7 +64,7 @@ impl<T> Membership<T> {
         }
     }
 
-    fn can_speak_with(&self, request: &JoinRequest) -> bool {
+    fn supports_protocols(&self, request: &JoinRequest) -> bool {
         if self.members.is_empty() {
             return !request.protocol_type.is_empty() && !request.protocols.is_empty();
         }
@@ -75,99 +75,99 @@ impl<T> Membership<T> {
                 .all_have_any(names.map(|protocol| &*protocol.name))
     }
 
-    fn join_new(&mut self, turn: &mut Turn<'_, T>, request: &JoinRequest, token: T) {
+    fn join_new(&mut self, context: &mut CallContext<'_, T>, request: &JoinRequest, token: T) {
         let id = request.new_member_id();
         let Some(instance) = &request.instance else {
             return match request.member_id_required {
-                true => self.give_id(turn, request, id, token),
-                false => self.add(turn, request, id, token),
+                true => self.require_member_id(context, request, id, token),
+                false => self.add(context, request, id, token),
             };
         };
         match self.members.with_instance(instance).cloned() {
-            Some(old) => self.take_over(turn, request, &old, id, token),
-            None => self.add(turn, request, id, token),
+            Some(old) => self.take_over(context, request, &old, id, token),
+            None => self.add(context, request, id, token),
         }
     }
 
-    /// The client has to come back with its id. So one that gives up waiting and asks anew is not two members (KIP-394).
-    fn give_id(&mut self, turn: &mut Turn<'_, T>, request: &JoinRequest, id: MemberId, token: T) {
-        if self.given_ids.len() >= GIVEN_MEMBER_IDS_PER_GROUP_MAX {
-            return turn.refuse_join(token, GroupError::GroupFull, MemberId::new(""));
+    /// Assigns a member id with which the client must join again. A client that times out and retries is then not added twice (KIP-394).
+    fn require_member_id(&mut self, context: &mut CallContext<'_, T>, request: &JoinRequest, id: MemberId, token: T) {
+        if self.pending_member_ids.len() >= GIVEN_MEMBER_IDS_PER_GROUP_MAX {
+            return context.refuse_join(token, GroupError::GroupFull, MemberId::new(""));
         }
         let mut session = Alarm::default();
-        let due = turn.now + millis(request.session_timeout_ms);
+        let due = context.now + millis(request.session_timeout_ms);
         let key = || TimerKey::Session(self.group.clone(), id.clone());
-        turn.timers.set(&mut session, due, key);
-        self.given_ids.insert(id.clone(), session);
-        turn.refuse_join(token, GroupError::MemberIdRequired, id);
+        context.timers.set(&mut session, due, key);
+        self.pending_member_ids.insert(id.clone(), session);
+        context.refuse_join(token, GroupError::MemberIdRequired, id);
     }
 
-    fn add(&mut self, turn: &mut Turn<'_, T>, request: &JoinRequest, id: MemberId, token: T) {
+    fn add(&mut self, context: &mut CallContext<'_, T>, request: &JoinRequest, id: MemberId, token: T) {
         if self.members.is_empty() {
             self.protocol_type = Some(request.protocol_type.as_str().into());
         }
         self.note_new_member();
         let mut member = Member::new(id.clone(), request);
         member.joining = Some(token);
-        // Nothing tells whether a client that waits still lives, so it may not wait for ever: it tries again.
-        let due = turn.now + std::time::Duration::from_millis(NEW_MEMBER_JOIN_MS_MAX);
+        // The coordinator cannot tell whether a waiting client is alive, so the wait is limited. A live client retries.
+        let due = context.now + std::time::Duration::from_millis(NEW_MEMBER_JOIN_MS_MAX);
         let key = || TimerKey::Session(self.group.clone(), id.clone());
-        turn.timers.set(&mut member.session, due, key);
+        context.timers.set(&mut member.session, due, key);
         self.members.insert(member);
-        self.rebalance(turn);
+        self.rebalance(context);
     }
 
-    fn join_known(&mut self, turn: &mut Turn<'_, T>, request: &JoinRequest, token: T) {
+    fn join_known(&mut self, context: &mut CallContext<'_, T>, request: &JoinRequest, token: T) {
         let id = &request.member;
-        // Ids are given to dynamic members only.
+        // Only dynamic members get an id through MEMBER_ID_REQUIRED.
         if request.instance.is_none()
-            && let Some(mut session) = self.given_ids.remove(id)
+            && let Some(mut session) = self.pending_member_ids.remove(id)
         {
             let key = || TimerKey::Session(self.group.clone(), id.clone());
-            turn.timers.cancel(&mut session, key);
-            return self.add(turn, request, id.clone(), token);
+            context.timers.cancel(&mut session, key);
+            return self.add(context, request, id.clone(), token);
         }
         if let Err(error) = self.members.check(id, request.instance.as_ref()) {
-            return turn.refuse_join(token, error, id.clone());
+            return context.refuse_join(token, error, id.clone());
         }
         let member = self.members.get(id).expect("it was just checked");
-        let is_same = member.protocols.are(&request.protocols);
+        let is_same = member.protocols.same_as(&request.protocols);
         let is_leader = self.members.is_leader(id);
         match self.state {
-            GroupState::PreparingRebalance => self.rejoin(turn, request, token),
-            // The answer of its join was lost.
+            GroupState::PreparingRebalance => self.rejoin(context, request, token),
+            // The member has lost its JoinGroup response, so send the response again.
             GroupState::CompletingRebalance if is_same => {
                 let members = match is_leader {
                     true => self.joined_members(),
                     false => Vec::new(),
                 };
                 let answer = self.joined(id.clone(), members, false);
-                turn.answer(token, answer);
+                context.answer(token, answer);
             }
-            // A leader asks where it wants another assignment: topics have changed.
+            // A follower with unchanged metadata needs no rebalance. A leader's join does, because the leader rejoins when topics have changed.
             GroupState::Stable if is_same && !is_leader => {
                 let answer = self.joined(id.clone(), Vec::new(), false);
-                turn.answer(token, answer);
+                context.answer(token, answer);
             }
             GroupState::CompletingRebalance | GroupState::Stable => {
-                self.rejoin(turn, request, token);
+                self.rejoin(context, request, token);
             }
             GroupState::Empty
             | GroupState::Dead
             | GroupState::Assigning
             | GroupState::Reconciling => {
-                turn.refuse_join(token, GroupError::UnknownMember, id.clone());
+                context.refuse_join(token, GroupError::UnknownMember, id.clone());
             }
         }
     }
 
-    fn rejoin(&mut self, turn: &mut Turn<'_, T>, request: &JoinRequest, token: T) {
-        self.renew(turn, &request.member, request, token);
-        self.rebalance(turn);
+    fn rejoin(&mut self, context: &mut CallContext<'_, T>, request: &JoinRequest, token: T) {
+        self.renew(context, &request.member, request, token);
+        self.rebalance(context);
     }
 
-    /// The member says anew what it is, and waits. A request of it that waits already is answered: nobody listens there any more.
-    fn renew(&mut self, turn: &mut Turn<'_, T>, id: &MemberId, request: &JoinRequest, token: T) {
+    /// Updates the member from `request` and parks the request. Fails an earlier pending JoinGroup, which the client has abandoned.
+    fn renew(&mut self, context: &mut CallContext<'_, T>, id: &MemberId, request: &JoinRequest, token: T) {
         let waited = self.members.update(id, |member| {
             member.protocols = Protocols::new(&request.protocols);
             member.session_timeout_ms = request.session_timeout_ms;
@@ -175,14 +175,14 @@ impl<T> Membership<T> {
             member.joining.replace(token)
         });
         if let Some(token) = waited.flatten() {
-            turn.refuse_join(token, GroupError::RebalanceInProgress, id.clone());
+            context.refuse_join(token, GroupError::RebalanceInProgress, id.clone());
         }
     }
 
-    /// A static member came back: it is the one that it was, under a new member id, and whoever still uses the old one is fenced.
+    /// Lets a returning static member take over its previous state under a new member id. Any client that still uses the old id is fenced.
     fn take_over(
         &mut self,
-        turn: &mut Turn<'_, T>,
+        context: &mut CallContext<'_, T>,
         request: &JoinRequest,
         old_id: &MemberId,
         id: MemberId,
@@ -204,46 +204,46 @@ impl<T> Membership<T> {
             old_session_timeout_ms: old.session_timeout_ms,
             old_rebalance_timeout_ms: old.rebalance_timeout_ms,
         };
-        self.replace_id(turn, old_id, id.clone());
-        self.renew(turn, &id, request, token);
-        // It has its place, so it may wait as a member does, even if the one that it was never came to a rebalance.
+        self.replace_id(context, old_id, id.clone());
+        self.renew(context, &id, request, token);
+        // The member replaces an existing one, so the timeout for new members does not apply, even if it has never completed a rebalance.
         self.members.update(&id, |member| member.is_new = false);
-        self.touch(turn, &id);
+        self.touch(context, &id);
         let renewed = self.members.get(&id).expect("it was just renamed");
-        let goes_on = self.state == GroupState::Stable
+        let skips_rebalance = self.state == GroupState::Stable
             && self.members.choose_protocol() == self.protocol
             && self.topics_of(&renewed.protocols) == old_topics;
-        if goes_on {
-            let record = self.record(turn, None);
-            turn.write(&self.group, vec![record], Awaited::Takeover(takeover));
+        if skips_rebalance {
+            let record = self.record(context, None);
+            context.write(&self.group, vec![record], Awaited::Takeover(takeover));
         } else {
-            self.rebalance(turn);
+            self.rebalance(context);
         }
     }
 
-    /// What a consumer is subscribed to, as far as it can be told.
+    /// The topics that a consumer subscribes to. `None` if the group is not a consumer group or the subscription cannot be decoded.
     fn topics_of(
         &self,
         protocols: &Protocols,
     ) -> Option<std::collections::BTreeSet<corelog_base::model::TopicName>> {
-        let protocol = self.protocol.as_deref().filter(|_| self.is_consumers())?;
+        let protocol = self.protocol.as_deref().filter(|_| self.is_consumer_type())?;
         subscribed_topics(&protocols.metadata(protocol))
     }
 
-    fn replace_id(&mut self, turn: &mut Turn<'_, T>, old: &MemberId, new: MemberId) {
+    fn replace_id(&mut self, context: &mut CallContext<'_, T>, old: &MemberId, new: MemberId) {
         let group = self.group.clone();
         let waited = self.members.update(old, |member| {
             let key = || TimerKey::Session(group, old.clone());
-            turn.timers.cancel(&mut member.session, key);
+            context.timers.cancel(&mut member.session, key);
             (member.joining.take(), member.syncing.take())
         });
         let (joining, syncing) = waited.unwrap_or_default();
         let error = GroupError::FencedInstance;
         if let Some(token) = joining {
-            turn.answer(token, refused_join(error, old.clone()));
+            context.answer(token, refused_join(error, old.clone()));
         }
         if let Some(token) = syncing {
-            turn.answer(token, GroupAnswer::Sync(Err(error)));
+            context.answer(token, GroupAnswer::Sync(Err(error)));
         }
         if self.unsynced.remove(old) {
             self.unsynced.insert(new.clone());
@@ -251,9 +251,9 @@ impl<T> Membership<T> {
         self.members.rename(old, new);
     }
 
-    /// The group with the member's new id is on disk. A rebalance that began meanwhile answers the member instead.
-    pub fn on_takeover_confirmed(&mut self, turn: &mut Turn<'_, T>, takeover: Takeover) {
-        let Some(token) = self.overtaken(&takeover) else {
+    /// Handles the commit of the group record with the member's new id. If a rebalance has begun meanwhile, that rebalance answers the join.
+    pub fn on_takeover_committed(&mut self, context: &mut CallContext<'_, T>, takeover: Takeover) {
+        let Some(token) = self.take_pending_join(&takeover) else {
             return;
         };
         let id = &takeover.member;
@@ -266,48 +266,48 @@ impl<T> Membership<T> {
         let mut answer = self.joined(id.clone(), members, skips);
         if let (GroupAnswer::Join(Ok(joined)), false) = (&mut answer, takeover.can_skip_assignment)
         {
-            // A client that is told that it leads would have to assign anew, so an older one hears of the leader that was.
+            // A client that cannot skip the assignment would compute a new one if it were named as leader. So report the old leader id.
             joined.leader = takeover.old_leader.unwrap_or_else(|| joined.leader.clone());
         }
-        turn.answer(token, answer);
-        self.touch(turn, id);
+        context.answer(token, answer);
+        self.touch(context, id);
     }
 
     /// The record is in the log but not committed yet. The member keeps its new id, as the log does; its client joins again.
     pub fn on_takeover_timed_out(
         &mut self,
-        turn: &mut Turn<'_, T>,
+        context: &mut CallContext<'_, T>,
         takeover: &Takeover,
         why: WriteRefused,
     ) {
-        if let Some(token) = self.overtaken(takeover) {
-            turn.refuse_join(token, why.error(), MemberId::new(""));
-            self.touch(turn, &takeover.member);
+        if let Some(token) = self.take_pending_join(takeover) {
+            context.refuse_join(token, why.error(), MemberId::new(""));
+            self.touch(context, &takeover.member);
         }
     }
 
-    /// The record will never be in the log: the member gets its old id back.
+    /// The record will never be in the log, so the member gets its old id back.
     pub fn on_takeover_refused(
         &mut self,
-        turn: &mut Turn<'_, T>,
+        context: &mut CallContext<'_, T>,
         takeover: Takeover,
         why: WriteRefused,
     ) {
-        let Some(token) = self.overtaken(&takeover) else {
+        let Some(token) = self.take_pending_join(&takeover) else {
             return;
         };
-        turn.refuse_join(token, why.error(), MemberId::new(""));
-        self.replace_id(turn, &takeover.member, takeover.old_member.clone());
+        context.refuse_join(token, why.error(), MemberId::new(""));
+        self.replace_id(context, &takeover.member, takeover.old_member.clone());
         self.members.update(&takeover.old_member, |member| {
             member.protocols = takeover.old_protocols;
             member.session_timeout_ms = takeover.old_session_timeout_ms;
             member.rebalance_timeout_ms = takeover.old_rebalance_timeout_ms;
         });
-        self.touch(turn, &takeover.old_member);
+        self.touch(context, &takeover.old_member);
     }
 
-    /// The join that still waits for the write of its takeover.
-    fn overtaken(&mut self, takeover: &Takeover) -> Option<T> {
+    /// Takes the JoinGroup that waits for the write of `takeover`. Returns `None` if a rebalance has begun since.
+    fn take_pending_join(&mut self, takeover: &Takeover) -> Option<T> {
         if self.state != GroupState::Stable || self.generation != takeover.generation {
             return None;
         }

@@ -1,7 +1,7 @@
 //! The members and the rebalance state of a group: the state machine of the classic protocol, as Kafka's coordinator runs it.
 //!
 //! `join` admits members, `rebalance` waits for them and starts a generation, `sync` distributes the generation's assignments, and
-//! `session` removes members. Every transition is a method in this module or one of those four, and takes the current `Turn` as an
+//! `session` removes members. Every transition is a method in this module or one of those four, and takes the current `CallContext` as an
 //! argument.
 
 mod invariants;
@@ -25,7 +25,7 @@ use super::record::{GroupValue, MemberValue, encode_group_key};
 use super::request::GroupRequest;
 use super::state::GroupState;
 use super::timers::{Alarm, TimerKey};
-use super::turn::Turn;
+use super::turn::CallContext;
 use super::write::GroupRecord;
 use corelog_base::model::{TimestampMs, TopicName};
 use rebalance::InitialDelay;
@@ -33,31 +33,31 @@ use rebalance::InitialDelay;
 /// The invariants:
 /// - An `Empty` group has no members. A `CompletingRebalance` or `Stable` group has some.
 /// - `PreparingRebalance` has a deadline, unless the group is suspended. Only that state has an initial delay.
-/// - Only in `CompletingRebalance` is an assignment being stored, or does a SyncGroup wait. No JoinGroup waits in that state.
+/// - An assignment is being stored, or a SyncGroup waits, only in `CompletingRebalance`. No JoinGroup waits in that state.
 /// - The group expects SyncGroup only from members.
 #[derive(Debug)]
 pub struct Membership<T> {
     group: GroupId,
     state: GroupState,
     generation: Generation,
-    /// `None`: the group has had no member yet.
+    /// `None` until the group has had a member.
     protocol_type: Option<Arc<str>>,
     /// The assignor of this generation.
     protocol: Option<Arc<str>>,
-    /// Of the last change of state by the wall clock; `NONE` where an old record does not say.
+    /// The wall clock time of the last state change. `NONE` if the group was loaded from an old record without this field.
     state_time: TimestampMs,
     members: Members<T>,
-    /// Ids that were given to clients who must join again with them, each until its session would end.
-    given_ids: BTreeMap<MemberId, Alarm>,
-    /// Who has not asked for its assignment in this generation.
+    /// Member ids assigned with MEMBER_ID_REQUIRED whose clients have not joined again yet. Each id expires after its session timeout.
+    pending_member_ids: BTreeMap<MemberId, Alarm>,
+    /// The members that have not sent SyncGroup in this generation.
     unsynced: BTreeSet<MemberId>,
-    /// The leader's assignment is on its way to the disk.
+    /// The leader's assignment is being written to the log.
     is_storing: bool,
-    /// What the state waits for: members to join, or to sync.
+    /// The deadline for the members' JoinGroup or SyncGroup requests, depending on the state.
     alarm: Alarm,
-    /// The rebalance began with the group's first member, and waits for more to come.
+    /// Set while the rebalance of a previously empty group waits for more members.
     initial: Option<InitialDelay>,
-    /// Topics of all members; `None` where that cannot be told.
+    /// The topics that any member subscribes to. `None` if the subscriptions are unknown.
     subscribed: Option<BTreeSet<TopicName>>,
     /// The group was restored from the record of a downgrade, whose assignments are incomplete.
     is_downgraded: bool,
@@ -73,7 +73,7 @@ impl<T> Membership<T> {
             protocol: None,
             state_time: TimestampMs::NONE,
             members: Members::default(),
-            given_ids: BTreeMap::new(),
+            pending_member_ids: BTreeMap::new(),
             unsynced: BTreeSet::new(),
             is_storing: false,
             alarm: Alarm::default(),
@@ -83,7 +83,7 @@ impl<T> Membership<T> {
         }
     }
 
-    /// As the log has it: stable, or empty.
+    /// Builds the group from its record in the log. The group is `Stable` or `Empty`.
     pub fn restored(group: GroupId, value: &GroupValue<'_>) -> Self {
         let mut membership = Self::new(group);
         membership.generation = value.generation;
@@ -94,14 +94,14 @@ impl<T> Membership<T> {
         membership.protocol = value.protocol.map(Into::into);
         for stored in &value.members {
             let id = MemberId::new(stored.member);
-            // A record that names a member, or an instance, twice: the later one counts.
+            // If the record lists a member id or an instance id twice, the later entry wins.
             membership.members.remove(&id);
             let instance = stored.instance.map(InstanceId::new);
-            if let Some(bearer) = instance
+            if let Some(holder) = instance
                 .as_ref()
                 .and_then(|instance| membership.members.with_instance(instance).cloned())
             {
-                membership.members.remove(&bearer);
+                membership.members.remove(&holder);
             }
             membership.members.insert(Member {
                 id,
@@ -134,54 +134,54 @@ impl<T> Membership<T> {
     }
 
     /// The group was loaded, converted or suspended: each member has a whole session to send a heartbeat.
-    pub fn resume(&mut self, turn: &mut Turn<'_, T>) {
+    pub fn resume(&mut self, context: &mut CallContext<'_, T>) {
         for id in self.members.ids() {
-            self.touch(turn, &id);
+            self.touch(context, &id);
         }
         if self.state == GroupState::PreparingRebalance {
-            self.set_alarm(turn, self.rebalance_timeout());
+            self.set_alarm(context, self.rebalance_timeout());
         }
-        if std::mem::take(&mut self.is_downgraded) || self.members.len() > turn.rules.max_size {
-            self.rebalance(turn);
+        if std::mem::take(&mut self.is_downgraded) || self.members.len() > context.rules.max_size {
+            self.rebalance(context);
         }
     }
 
     /// Stops all timers, and tells the members that wait to join again. A rebalance in progress starts over in `resume`.
-    pub fn suspend(&mut self, turn: &mut Turn<'_, T>) {
-        self.take_back_ids(turn);
+    pub fn suspend(&mut self, context: &mut CallContext<'_, T>) {
+        self.clear_pending_member_ids(context);
         if self.state == GroupState::CompletingRebalance {
-            self.fail_syncs(turn, GroupError::RebalanceInProgress);
-            self.enter(turn, GroupState::PreparingRebalance);
+            self.fail_syncs(context, GroupError::RebalanceInProgress);
+            self.enter(context, GroupState::PreparingRebalance);
         }
         for id in self.members.ids() {
             let joining = self.members.update(&id, |member| {
                 let key = || TimerKey::Session(self.group.clone(), id.clone());
-                turn.timers.cancel(&mut member.session, key);
+                context.timers.cancel(&mut member.session, key);
                 member.joining.take()
             });
             if let Some(token) = joining.flatten() {
-                turn.refuse_join(token, GroupError::RebalanceInProgress, id);
+                context.refuse_join(token, GroupError::RebalanceInProgress, id);
             }
         }
-        self.cancel_alarm(turn);
+        self.cancel_alarm(context);
         self.initial = None;
         self.unsynced.clear();
     }
 
-    /// Takes the requests about members.
-    pub fn execute(&mut self, turn: &mut Turn<'_, T>, request: GroupRequest, token: T) {
+    /// Handles JoinGroup, SyncGroup, Heartbeat and LeaveGroup.
+    pub fn execute(&mut self, context: &mut CallContext<'_, T>, request: GroupRequest, token: T) {
         let answer = match &request {
-            GroupRequest::Join(request) => return self.join(turn, request, token),
-            GroupRequest::Sync(request) => return self.sync(turn, request, token),
+            GroupRequest::Join(request) => return self.join(context, request, token),
+            GroupRequest::Sync(request) => return self.sync(context, request, token),
             GroupRequest::Heartbeat(request) => {
-                GroupAnswer::Heartbeat(self.heartbeat(turn, request))
+                GroupAnswer::Heartbeat(self.heartbeat(context, request))
             }
             GroupRequest::Leave(request) => {
-                GroupAnswer::Leave(Ok(self.leave(turn, &request.members)))
+                GroupAnswer::Leave(Ok(self.leave(context, &request.members)))
             }
             other => other.refused(GroupError::GroupNotFound),
         };
-        turn.answer(token, answer);
+        context.answer(token, answer);
     }
 
     pub fn generation(&self) -> Generation {
@@ -208,37 +208,37 @@ impl<T> Membership<T> {
         self.members.len()
     }
 
-    /// Nobody is here, and nobody was given an id to come with.
+    /// Whether the group is `Empty` and no client has been assigned a member id to join with.
     pub fn is_deserted(&self) -> bool {
-        self.members.is_empty() && self.given_ids.is_empty() && self.state == GroupState::Empty
+        self.members.is_empty() && self.pending_member_ids.is_empty() && self.state == GroupState::Empty
     }
 
-    /// Only offsets were ever committed to the group.
+    /// Whether the group has only ever been used to store offsets (a simple consumer group in Kafka).
     pub fn is_simple(&self) -> bool {
         self.protocol_type.is_none()
     }
 
-    pub fn is_consumers(&self) -> bool {
+    pub fn is_consumer_type(&self) -> bool {
         self.protocol_type.as_deref() == Some(CONSUMER)
     }
 
-    /// Whether members want the topic, as far as it can be told; if it cannot, whether they could.
+    /// Whether any member subscribes to `topic`. If the subscriptions are unknown, true for every topic in a group of consumers.
     pub fn is_subscribed(&self, topic: &TopicName) -> bool {
         match &self.subscribed {
             Some(topics) => topics.contains(topic),
-            None => self.is_consumers(),
+            None => self.is_consumer_type(),
         }
     }
 
-    /// Whether it is known of every member which topics it wants.
+    /// Whether the subscribed topics of all members are known.
     pub fn knows_subscriptions(&self) -> bool {
         self.subscribed.is_some()
     }
 
-    /// What it takes in memory, roughly.
+    /// The estimated memory use of the members and the pending member ids.
     pub fn bytes(&self) -> usize {
-        const GIVEN_ID_BYTES: usize = 192;
-        self.members.bytes() + self.given_ids.len() * GIVEN_ID_BYTES
+        const PENDING_ID_BYTES: usize = 192;
+        self.members.bytes() + self.pending_member_ids.len() * PENDING_ID_BYTES
     }
 
     pub fn protocol_type(&self) -> Arc<str> {
@@ -302,11 +302,11 @@ impl<T> Membership<T> {
         }
     }
 
-    /// Whether somebody may commit offsets (KIP-211 and KIP-345 for members; tools and consumers on their own only while nobody is
-    /// here). A member that may is heard of by it.
+    /// Checks that a client may commit offsets (KIP-211, KIP-345). A client that is not a member, such as a tool, may commit only while
+    /// the group is empty. A member's accepted commit counts as a heartbeat.
     pub fn check_commit(
         &mut self,
-        turn: &mut Turn<'_, T>,
+        context: &mut CallContext<'_, T>,
         generation: Generation,
         member: &MemberId,
         instance: Option<&InstanceId>,
@@ -323,10 +323,10 @@ impl<T> Membership<T> {
             return Err(GroupError::IllegalGeneration);
         }
         if self.state == GroupState::CompletingRebalance {
-            // It knows the new generation, so it has to sync first.
+            // The member knows the new generation but not its assignment, so it must send SyncGroup first.
             return Err(GroupError::RebalanceInProgress);
         }
-        self.touch(turn, member);
+        self.touch(context, member);
         Ok(())
     }
 
@@ -349,7 +349,7 @@ impl<T> Membership<T> {
         Ok(())
     }
 
-    /// Everybody who waits, when the coordinator ends.
+    /// Fails every pending JoinGroup and SyncGroup with NOT_COORDINATOR.
     pub fn stop(&mut self) -> Vec<(T, GroupAnswer)> {
         let mut answers = Vec::new();
         for id in self.members.ids() {
@@ -364,32 +364,32 @@ impl<T> Membership<T> {
         answers
     }
 
-    fn enter(&mut self, turn: &Turn<'_, T>, state: GroupState) {
+    fn enter(&mut self, context: &CallContext<'_, T>, state: GroupState) {
         self.state = state;
-        self.state_time = turn.wall;
+        self.state_time = context.wall;
     }
 
-    /// The member was heard of, or has just been answered: its session begins anew.
-    fn touch(&mut self, turn: &mut Turn<'_, T>, id: &MemberId) {
+    /// Restarts the member's session timeout. Called after a request from the member or a response to it.
+    fn touch(&mut self, context: &mut CallContext<'_, T>, id: &MemberId) {
         let group = &self.group;
         if let Some(member) = self.members.session_mut(id) {
-            let due = turn.now + member.session_timeout();
+            let due = context.now + member.session_timeout();
             let key = || TimerKey::Session(group.clone(), id.clone());
-            turn.timers.set(&mut member.session, due, key);
+            context.timers.set(&mut member.session, due, key);
         }
     }
 
-    fn set_alarm(&mut self, turn: &mut Turn<'_, T>, after: std::time::Duration) {
+    fn set_alarm(&mut self, context: &mut CallContext<'_, T>, after: std::time::Duration) {
         let key = || TimerKey::Rebalance(self.group.clone());
-        turn.timers.set(&mut self.alarm, turn.now + after, key);
+        context.timers.set(&mut self.alarm, context.now + after, key);
     }
 
-    fn cancel_alarm(&mut self, turn: &mut Turn<'_, T>) {
+    fn cancel_alarm(&mut self, context: &mut CallContext<'_, T>) {
         let key = || TimerKey::Rebalance(self.group.clone());
-        turn.timers.cancel(&mut self.alarm, key);
+        context.timers.cancel(&mut self.alarm, key);
     }
 
-    /// Everybody, with what the chosen assignor is told about them.
+    /// All members, each with its metadata for the chosen protocol.
     fn joined_members(&self) -> Vec<JoinedMember> {
         let protocol = self.protocol_name();
         let members = self.members.iter().map(|member| JoinedMember {
@@ -404,7 +404,7 @@ impl<T> Membership<T> {
         if self.members.is_empty() {
             return self.protocol_type.as_ref().map(|_| BTreeSet::new());
         }
-        let protocol = self.protocol.as_deref().filter(|_| self.is_consumers())?;
+        let protocol = self.protocol.as_deref().filter(|_| self.is_consumer_type())?;
         let mut topics = BTreeSet::new();
         for member in self.members.iter() {
             topics.extend(subscribed_topics(&member.protocols.metadata(protocol))?);
@@ -412,18 +412,18 @@ impl<T> Membership<T> {
         Some(topics)
     }
 
-    /// Writes the group as it is, with no client waiting. During a rebalance this does nothing: the rebalance ends with a write.
-    pub fn write_metadata(&self, turn: &mut Turn<'_, T>) {
+    /// Writes the group's current state, with no client waiting. Does nothing during a rebalance, because the rebalance ends with a write.
+    pub fn write_metadata(&self, context: &mut CallContext<'_, T>) {
         if matches!(self.state, GroupState::Empty | GroupState::Stable) {
-            let record = self.record(turn, None);
-            turn.write(&self.group, vec![record], Awaited::Metadata);
+            let record = self.record(context, None);
+            context.write(&self.group, vec![record], Awaited::Metadata);
         }
     }
 
-    /// The group as it is, with these assignments or else those that it has.
+    /// Builds the group metadata record. If `assignments` is `None`, the record has the members' current assignments.
     fn record(
         &self,
-        turn: &Turn<'_, T>,
+        context: &CallContext<'_, T>,
         assignments: Option<&BTreeMap<MemberId, Bytes>>,
     ) -> GroupRecord {
         let protocol = self.protocol_name();
@@ -456,7 +456,7 @@ impl<T> Membership<T> {
             leader: self.members.leader().map(MemberId::as_str),
             state_time: match self.state {
                 GroupState::Empty => self.state_time,
-                _ => turn.wall,
+                _ => context.wall,
             },
             members: members.collect(),
         };
@@ -468,7 +468,7 @@ impl<T> Membership<T> {
     }
 
     fn rebalance_timeout(&self) -> std::time::Duration {
-        // A client may well say 0, or less: the others need a moment all the same.
+        // A client may send a timeout of 0 or less, but the other members still need time to rejoin.
         millis(self.members.rebalance_timeout_ms().max(1))
     }
 }

@@ -6,48 +6,48 @@ use super::Membership;
 use crate::group::answer::{GroupAnswer, GroupError, Joined};
 use crate::group::id::{Generation, MemberId};
 use crate::group::state::GroupState;
-use crate::group::turn::Turn;
+use crate::group::turn::CallContext;
 
-/// How long a group that had no member waits for more of them: `group.initial.rebalance.delay.ms`, and again as long while new ones
-/// come, up to the rebalance time-out.
+/// The wait of a previously empty group for more members. It lasts `group.initial.rebalance.delay.ms`, and is extended by the same delay
+/// while new members keep joining, up to the rebalance timeout.
 #[derive(Debug)]
 pub struct InitialDelay {
     step: Duration,
     remaining: Duration,
-    somebody_came: bool,
+    has_new_member: bool,
 }
 
 impl<T> Membership<T> {
-    /// Something changed that takes a rebalance; where one is under way already, it may be what that was waiting for.
-    pub(super) fn rebalance(&mut self, turn: &mut Turn<'_, T>) {
+    /// Starts a rebalance. If the group is already in the join phase, completes that phase if all members have joined.
+    pub(super) fn rebalance(&mut self, context: &mut CallContext<'_, T>) {
         match self.state {
-            GroupState::PreparingRebalance => self.complete_if_all_joined(turn),
+            GroupState::PreparingRebalance => self.complete_if_all_joined(context),
             GroupState::Empty | GroupState::CompletingRebalance | GroupState::Stable => {
-                self.prepare_rebalance(turn);
+                self.prepare_rebalance(context);
             }
             GroupState::Dead | GroupState::Assigning | GroupState::Reconciling => {}
         }
     }
 
-    fn prepare_rebalance(&mut self, turn: &mut Turn<'_, T>) {
+    fn prepare_rebalance(&mut self, context: &mut CallContext<'_, T>) {
         if self.state == GroupState::CompletingRebalance {
-            self.fail_syncs(turn, GroupError::RebalanceInProgress);
+            self.fail_syncs(context, GroupError::RebalanceInProgress);
         }
         self.unsynced.clear();
-        self.cancel_alarm(turn);
+        self.cancel_alarm(context);
         let is_first = self.state == GroupState::Empty;
-        self.enter(turn, GroupState::PreparingRebalance);
-        let delay = turn.rules.initial_rebalance_delay;
+        self.enter(context, GroupState::PreparingRebalance);
+        let delay = context.rules.initial_rebalance_delay;
         if is_first && !delay.is_zero() {
             self.initial = Some(InitialDelay {
                 step: delay,
                 remaining: self.rebalance_timeout().saturating_sub(delay),
-                somebody_came: false,
+                has_new_member: false,
             });
-            self.set_alarm(turn, delay);
+            self.set_alarm(context, delay);
         } else {
-            self.set_alarm(turn, self.rebalance_timeout());
-            self.complete_if_all_joined(turn);
+            self.set_alarm(context, self.rebalance_timeout());
+            self.complete_if_all_joined(context);
         }
     }
 
@@ -55,25 +55,25 @@ impl<T> Membership<T> {
         if self.generation == Generation::BEFORE_FIRST
             && let Some(initial) = &mut self.initial
         {
-            initial.somebody_came = true;
+            initial.has_new_member = true;
         }
     }
 
-    pub(super) fn complete_if_all_joined(&mut self, turn: &mut Turn<'_, T>) {
+    pub(super) fn complete_if_all_joined(&mut self, context: &mut CallContext<'_, T>) {
         if self.state == GroupState::PreparingRebalance
             && self.initial.is_none()
             && self.members.all_are_joining()
-            && self.given_ids.is_empty()
+            && self.pending_member_ids.is_empty()
         {
-            self.complete_join(turn);
+            self.complete_join(context);
         }
     }
 
-    /// What the state waits for has not come in time.
-    pub fn on_alarm(&mut self, turn: &mut Turn<'_, T>) {
+    /// Handles the timeout of the join phase or the sync phase.
+    pub fn on_alarm(&mut self, context: &mut CallContext<'_, T>) {
         match self.state {
-            GroupState::PreparingRebalance => self.on_join_time_out(turn),
-            GroupState::CompletingRebalance | GroupState::Stable => self.on_sync_time_out(turn),
+            GroupState::PreparingRebalance => self.on_join_timeout(context),
+            GroupState::CompletingRebalance | GroupState::Stable => self.on_sync_timeout(context),
             GroupState::Empty
             | GroupState::Dead
             | GroupState::Assigning
@@ -81,53 +81,53 @@ impl<T> Membership<T> {
         }
     }
 
-    fn on_join_time_out(&mut self, turn: &mut Turn<'_, T>) {
+    fn on_join_timeout(&mut self, context: &mut CallContext<'_, T>) {
         if let Some(mut initial) = self.initial.take()
-            && initial.somebody_came
+            && initial.has_new_member
             && !initial.remaining.is_zero()
         {
             let step = initial
                 .remaining
-                .min(turn.rules.initial_rebalance_delay)
+                .min(context.rules.initial_rebalance_delay)
                 .max(Duration::from_millis(1));
             initial.remaining = initial.remaining.saturating_sub(initial.step);
             initial.step = step;
-            initial.somebody_came = false;
+            initial.has_new_member = false;
             self.initial = Some(initial);
-            self.set_alarm(turn, step);
+            self.set_alarm(context, step);
             return;
         }
-        self.complete_join(turn);
+        self.complete_join(context);
     }
 
-    /// Ends the gathering. Dynamic members that did not come are out. Static ones stay until their sessions end; while none of the
-    /// members came, the gathering goes on.
-    fn complete_join(&mut self, turn: &mut Turn<'_, T>) {
+    /// Ends the join phase. Removes the dynamic members that have not rejoined. Static members stay until their sessions expire. If members
+    /// remain but none has rejoined, the join phase continues.
+    fn complete_join(&mut self, context: &mut CallContext<'_, T>) {
         self.initial = None;
-        self.cancel_alarm(turn);
+        self.cancel_alarm(context);
         for id in self.members.ids() {
             let member = self.members.get(&id);
             if member.is_some_and(|member| member.joining.is_none() && member.instance.is_none()) {
-                self.forget_member(turn, &id);
+                self.forget_member(context, &id);
             }
         }
         if self.members.is_empty() {
-            return self.become_empty(turn);
+            return self.become_empty(context);
         }
         if !self.members.elect_joined_leader() {
-            self.set_alarm(turn, self.rebalance_timeout());
+            self.set_alarm(context, self.rebalance_timeout());
             return;
         }
         self.generation = self.generation.next();
-        turn.effects.generation_count += 1;
+        context.effects.generation_count += 1;
         self.protocol = self.members.choose_protocol();
         self.subscribed = self.find_subscribed();
-        self.enter(turn, GroupState::CompletingRebalance);
+        self.enter(context, GroupState::CompletingRebalance);
         self.unsynced = self.members.ids().into_iter().collect();
-        let everybody = self.joined_members();
+        let all_members = self.joined_members();
         for id in self.members.ids() {
             let members = match self.members.is_leader(&id) {
-                true => everybody.clone(),
+                true => all_members.clone(),
                 false => Vec::new(),
             };
             let answer = self.joined(id.clone(), members, false);
@@ -136,19 +136,19 @@ impl<T> Membership<T> {
                 member.joining.take()
             });
             if let Some(token) = joining.flatten() {
-                turn.answer(token, answer);
+                context.answer(token, answer);
             }
-            self.touch(turn, &id);
+            self.touch(context, &id);
         }
-        self.set_alarm(turn, self.rebalance_timeout());
+        self.set_alarm(context, self.rebalance_timeout());
     }
 
-    fn become_empty(&mut self, turn: &mut Turn<'_, T>) {
+    fn become_empty(&mut self, context: &mut CallContext<'_, T>) {
         self.generation = self.generation.next();
         self.protocol = None;
-        self.enter(turn, GroupState::Empty);
+        self.enter(context, GroupState::Empty);
         self.subscribed = self.find_subscribed();
-        self.write_metadata(turn);
+        self.write_metadata(context);
     }
 
     pub(super) fn joined(

@@ -6,12 +6,12 @@ use crate::group::id::MemberId;
 use crate::group::request::{HeartbeatRequest, LeavingMember};
 use crate::group::state::GroupState;
 use crate::group::timers::TimerKey;
-use crate::group::turn::Turn;
+use crate::group::turn::CallContext;
 
 impl<T> Membership<T> {
     pub fn heartbeat(
         &mut self,
-        turn: &mut Turn<'_, T>,
+        context: &mut CallContext<'_, T>,
         request: &HeartbeatRequest,
     ) -> Result<(), GroupError> {
         self.members
@@ -19,108 +19,108 @@ impl<T> Membership<T> {
         if request.generation != self.generation {
             return Err(GroupError::IllegalGeneration);
         }
-        self.touch(turn, &request.member);
+        self.touch(context, &request.member);
         match self.state {
             GroupState::PreparingRebalance => Err(GroupError::RebalanceInProgress),
             _ => Ok(()),
         }
     }
 
-    /// For each member, in order. What they leave behind is shared anew once.
+    /// Handles LeaveGroup and returns one result per member, in request order. All removals together cause at most one rebalance.
     pub fn leave(
         &mut self,
-        turn: &mut Turn<'_, T>,
+        context: &mut CallContext<'_, T>,
         leaving: &[LeavingMember],
     ) -> Vec<Result<(), GroupError>> {
         let count = self.members.len();
         let results = leaving
             .iter()
-            .map(|leaving| self.leave_one(turn, leaving))
+            .map(|leaving| self.leave_one(context, leaving))
             .collect();
         match self.members.len() < count {
-            true => self.rebalance_without(turn),
-            // An id that was given out may be what was waited for.
-            false => self.complete_if_all_joined(turn),
+            true => self.rebalance_after_removal(context),
+            // The request may have removed the last pending member id that the join phase was waiting for.
+            false => self.complete_if_all_joined(context),
         }
         results
     }
 
     fn leave_one(
         &mut self,
-        turn: &mut Turn<'_, T>,
+        context: &mut CallContext<'_, T>,
         leaving: &LeavingMember,
     ) -> Result<(), GroupError> {
         let mut id = leaving.member.clone();
         if id.is_unknown() {
-            let bearer = leaving.instance.as_ref();
-            let bearer = bearer.and_then(|instance| self.members.with_instance(instance));
-            id = bearer.cloned().ok_or(GroupError::UnknownMember)?;
-        } else if !self.given_ids.contains_key(&id) {
+            let holder = leaving.instance.as_ref();
+            let holder = holder.and_then(|instance| self.members.with_instance(instance));
+            id = holder.cloned().ok_or(GroupError::UnknownMember)?;
+        } else if !self.pending_member_ids.contains_key(&id) {
             self.members.check(&id, leaving.instance.as_ref())?;
         }
-        self.forget_member(turn, &id);
+        self.forget_member(context, &id);
         Ok(())
     }
 
-    /// A session has ended. Who waits for an answer cannot send a heartbeat, and is let be; but not a new member, whose client may
-    /// be gone.
-    pub fn on_session_end(&mut self, turn: &mut Turn<'_, T>, id: &MemberId) {
+    /// Handles a session timeout. A member with a pending request cannot send heartbeats, so it stays in the group. A new member is removed
+    /// even then, because its client may be gone.
+    pub fn on_session_end(&mut self, context: &mut CallContext<'_, T>, id: &MemberId) {
         let key = || TimerKey::Session(self.group.clone(), id.clone());
-        if let Some(session) = self.given_ids.get_mut(id) {
-            if !turn.timers.came(session, turn.now, key()) {
+        if let Some(session) = self.pending_member_ids.get_mut(id) {
+            if !context.timers.take_if_due(session, context.now, key()) {
                 return;
             }
-            self.forget_member(turn, id);
-            self.complete_if_all_joined(turn);
+            self.forget_member(context, id);
+            self.complete_if_all_joined(context);
         } else if let Some(member) = self.members.session_mut(id) {
-            let has_ended = turn.timers.came(&mut member.session, turn.now, key());
+            let has_ended = context.timers.take_if_due(&mut member.session, context.now, key());
             if !has_ended || (member.is_waiting() && !member.is_new) {
                 return;
             }
-            self.forget_member(turn, id);
-            self.rebalance_without(turn);
+            self.forget_member(context, id);
+            self.rebalance_after_removal(context);
         }
     }
 
-    /// Whether the alarm that came is due.
-    pub fn alarm_came(&mut self, turn: &mut Turn<'_, T>) -> bool {
+    /// Whether the group's rebalance timer, which `Timers::pop` has just returned, is really due.
+    pub fn take_due_alarm(&mut self, context: &mut CallContext<'_, T>) -> bool {
         let key = TimerKey::Rebalance(self.group.clone());
-        turn.timers.came(&mut self.alarm, turn.now, key)
+        context.timers.take_if_due(&mut self.alarm, context.now, key)
     }
 
-    /// The member, or the id that was given out, is no more. Requests of it that wait are answered.
-    pub(super) fn forget_member(&mut self, turn: &mut Turn<'_, T>, id: &MemberId) {
+    /// Removes a member or a pending member id. The member's pending requests fail with UNKNOWN_MEMBER_ID.
+    pub(super) fn forget_member(&mut self, context: &mut CallContext<'_, T>, id: &MemberId) {
         let key = || TimerKey::Session(self.group.clone(), id.clone());
-        if let Some(mut session) = self.given_ids.remove(id) {
-            turn.timers.cancel(&mut session, key);
+        if let Some(mut session) = self.pending_member_ids.remove(id) {
+            context.timers.cancel(&mut session, key);
         }
         let Some(mut member) = self.members.remove(id) else {
             return;
         };
-        turn.timers.cancel(&mut member.session, key);
+        context.timers.cancel(&mut member.session, key);
         self.unsynced.remove(id);
         let error = GroupError::UnknownMember;
         if let Some(token) = member.joining {
-            turn.answer(token, refused_join(error, id.clone()));
+            context.answer(token, refused_join(error, id.clone()));
         }
         if let Some(token) = member.syncing {
-            turn.answer(token, GroupAnswer::Sync(Err(error)));
+            context.answer(token, GroupAnswer::Sync(Err(error)));
         }
     }
 
-    /// The group has ended: nobody can come with an id that was given out any more.
-    pub fn take_back_ids(&mut self, turn: &mut Turn<'_, T>) {
-        let ids: Vec<MemberId> = self.given_ids.keys().cloned().collect();
+    /// Invalidates all pending member ids, so that no client can join with them.
+    pub fn clear_pending_member_ids(&mut self, context: &mut CallContext<'_, T>) {
+        let ids: Vec<MemberId> = self.pending_member_ids.keys().cloned().collect();
         for id in ids {
-            self.forget_member(turn, &id);
+            self.forget_member(context, &id);
         }
     }
 
-    /// Members went.
-    fn rebalance_without(&mut self, turn: &mut Turn<'_, T>) {
+    /// Starts or advances a rebalance after members were removed.
+    fn rebalance_after_removal(&mut self, context: &mut CallContext<'_, T>) {
         match self.state {
-            GroupState::Stable | GroupState::CompletingRebalance => self.rebalance(turn),
-            GroupState::PreparingRebalance => self.complete_if_all_joined(turn),
+            GroupState::Stable | GroupState::CompletingRebalance => self.rebalance(context),
+            GroupState::PreparingRebalance => self.complete_if_all_joined(context),
             GroupState::Empty
             | GroupState::Dead
             | GroupState::Assigning

@@ -10,36 +10,36 @@ use crate::group::id::{Generation, MemberId};
 use crate::group::pending_writes::Awaited;
 use crate::group::request::SyncRequest;
 use crate::group::state::GroupState;
-use crate::group::turn::Turn;
+use crate::group::turn::CallContext;
 use crate::group::write::WriteRefused;
 
 impl<T> Membership<T> {
-    pub fn sync(&mut self, turn: &mut Turn<'_, T>, request: &SyncRequest, token: T) {
+    pub fn sync(&mut self, context: &mut CallContext<'_, T>, request: &SyncRequest, token: T) {
         if let Err(error) = self.check_sync(request) {
-            return turn.answer(token, GroupAnswer::Sync(Err(error)));
+            return context.answer(token, GroupAnswer::Sync(Err(error)));
         }
         let id = &request.member;
         self.unsynced.remove(id);
         if self.unsynced.is_empty() {
-            self.cancel_alarm(turn);
+            self.cancel_alarm(context);
         }
         if self.state == GroupState::Stable {
-            turn.answer(token, self.synced(id));
-            return self.touch(turn, id);
+            context.answer(token, self.synced(id));
+            return self.touch(context, id);
         }
         let waited = self
             .members
             .update(id, |member| member.syncing.replace(token));
         if let Some(token) = waited.flatten() {
             let error = GroupError::RebalanceInProgress;
-            turn.answer(token, GroupAnswer::Sync(Err(error)));
+            context.answer(token, GroupAnswer::Sync(Err(error)));
         }
         if self.members.is_leader(id) && !self.is_storing {
-            self.store_assignments(turn, request);
+            self.store_assignments(context, request);
         }
     }
 
-    /// How much more memory the assignments would take.
+    /// The additional memory that the request's assignments need.
     pub fn sync_growth(&self, request: &SyncRequest) -> usize {
         let wanted = request.assignments.iter();
         let wanted: usize = wanted.map(|(_, assignment)| assignment.len()).sum();
@@ -76,8 +76,8 @@ impl<T> Membership<T> {
         }
     }
 
-    /// Members that the leader left out get an empty assignment; who is not a member gets none.
-    fn store_assignments(&mut self, turn: &mut Turn<'_, T>, request: &SyncRequest) {
+    /// Members that the leader omitted get an empty assignment. Assignments for unknown member ids are dropped.
+    fn store_assignments(&mut self, context: &mut CallContext<'_, T>, request: &SyncRequest) {
         let mut assignments: BTreeMap<MemberId, Bytes> = BTreeMap::new();
         for (id, assignment) in &request.assignments {
             if self.members.contains(id) {
@@ -85,18 +85,18 @@ impl<T> Membership<T> {
             }
         }
         self.is_storing = true;
-        let record = self.record(turn, Some(&assignments));
+        let record = self.record(context, Some(&assignments));
         let awaited = Awaited::Assignment {
             generation: self.generation,
             assignments,
         };
-        turn.write(&self.group, vec![record], awaited);
+        context.write(&self.group, vec![record], awaited);
     }
 
-    /// The generation is on disk. Another rebalance may have begun meanwhile; then nobody waits for this one.
-    pub fn on_assignment_confirmed(
+    /// Sends the members their assignments once the record is committed. Does nothing if another rebalance has begun meanwhile.
+    pub fn on_assignment_committed(
         &mut self,
-        turn: &mut Turn<'_, T>,
+        context: &mut CallContext<'_, T>,
         generation: Generation,
         mut assignments: BTreeMap<MemberId, Bytes>,
     ) {
@@ -104,7 +104,7 @@ impl<T> Membership<T> {
             return;
         }
         self.is_storing = false;
-        self.enter(turn, GroupState::Stable);
+        self.enter(context, GroupState::Stable);
         for id in self.members.ids() {
             let assignment = assignments.remove(&id).unwrap_or_default();
             let waiting = self.members.update(&id, |member| {
@@ -112,29 +112,29 @@ impl<T> Membership<T> {
                 member.syncing.take()
             });
             if let Some(token) = waiting.flatten() {
-                turn.answer(token, self.synced(&id));
+                context.answer(token, self.synced(&id));
             }
-            // A session that ended while the member waited was let pass, so it needs a new one.
-            self.touch(turn, &id);
+            // A session timeout is ignored while the member waits, so the timer may have stopped. Restart it.
+            self.touch(context, &id);
         }
     }
 
-    /// It could not be written: the members join again.
+    /// Fails the pending SyncGroup requests and starts a rebalance, because the assignment could not be written.
     pub fn on_assignment_refused(
         &mut self,
-        turn: &mut Turn<'_, T>,
+        context: &mut CallContext<'_, T>,
         generation: Generation,
         why: WriteRefused,
     ) {
         if self.state != GroupState::CompletingRebalance || self.generation != generation {
             return;
         }
-        self.fail_syncs(turn, why.error());
-        self.rebalance(turn);
+        self.fail_syncs(context, why.error());
+        self.rebalance(context);
     }
 
-    /// Ends what waits for this generation's assignments.
-    pub(super) fn fail_syncs(&mut self, turn: &mut Turn<'_, T>, error: GroupError) {
+    /// Fails all pending SyncGroup requests with `error`, and clears the members' assignments.
+    pub(super) fn fail_syncs(&mut self, context: &mut CallContext<'_, T>, error: GroupError) {
         self.is_storing = false;
         for id in self.members.ids() {
             let waiting = self.members.update(&id, |member| {
@@ -142,22 +142,22 @@ impl<T> Membership<T> {
                 member.syncing.take()
             });
             if let Some(token) = waiting.flatten() {
-                turn.answer(token, GroupAnswer::Sync(Err(error)));
-                self.touch(turn, &id);
+                context.answer(token, GroupAnswer::Sync(Err(error)));
+                self.touch(context, &id);
             }
         }
     }
 
-    /// Who has not asked for its assignment within the rebalance time-out is out, and the others share anew.
-    pub(super) fn on_sync_time_out(&mut self, turn: &mut Turn<'_, T>) {
+    /// Removes the members that have not sent SyncGroup within the rebalance timeout, and starts a rebalance for the others.
+    pub(super) fn on_sync_timeout(&mut self, context: &mut CallContext<'_, T>) {
         let late = std::mem::take(&mut self.unsynced);
         if late.is_empty() {
             return;
         }
         for id in late {
-            self.forget_member(turn, &id);
+            self.forget_member(context, &id);
         }
-        self.rebalance(turn);
+        self.rebalance(context);
     }
 
     fn synced(&self, id: &MemberId) -> GroupAnswer {

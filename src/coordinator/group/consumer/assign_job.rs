@@ -31,7 +31,7 @@ pub struct AssignJob {
     known_hash: Option<i64>,
     assignor: Assignor,
     topics: Arc<dyn Topics>,
-    /// Each has the topics by name and those that a regex has matched.
+    /// Each subscription has two lists: the topics subscribed by name, and the topics that its regex has matched.
     subscriptions: Vec<[TopicNames; 2]>,
     members: Vec<Candidate>,
 }
@@ -62,7 +62,7 @@ pub struct Assigned {
 pub(super) struct ChangedTarget {
     pub member: MemberId,
     pub entry: Entry,
-    /// Of `entry`. Encoding takes longer than applying, so the job does it.
+    /// The encoded form of `entry`. The job encodes it, because encoding takes longer than applying the entry.
     pub record: GroupRecord,
 }
 

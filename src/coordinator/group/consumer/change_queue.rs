@@ -11,7 +11,7 @@ use super::entry::Entry;
 use crate::group::answer::{GroupAnswer, GroupError};
 use crate::group::id::GroupId;
 use crate::group::pending_writes::Awaited;
-use crate::group::turn::Turn;
+use crate::group::turn::CallContext;
 use crate::group::write::{GroupRecord, WriteRefused};
 
 /// Changes share a write up to this size, far below the log's limit for a batch.
@@ -25,7 +25,7 @@ pub struct ChangeQueue<T> {
     /// The change that the current call is making.
     open: Change<T>,
     changes: VecDeque<Change<T>>,
-    /// How many of the first `changes` are in the write in flight.
+    /// The number of changes at the front of `changes` that belong to the write in flight.
     in_flight_count: usize,
     has_timed_out: bool,
     bytes: usize,
@@ -122,19 +122,19 @@ impl<T> ChangeQueue<T> {
     }
 
     /// Sends the response once every change so far is replicated.
-    pub fn respond(&mut self, turn: &mut Turn<'_, T>, token: T, answer: GroupAnswer) {
+    pub fn respond(&mut self, context: &mut CallContext<'_, T>, token: T, answer: GroupAnswer) {
         if !self.open.undo.is_empty() {
             self.open.author = Some((token, answer));
             return self.close();
         }
         match self.changes.back_mut() {
             Some(last) => last.readers.push((token, answer)),
-            None => turn.answer(token, answer),
+            None => context.answer(token, answer),
         }
     }
 
     /// Ends the current call's change, and begins a write unless one is in flight.
-    pub fn flush(&mut self, turn: &mut Turn<'_, T>, group: &GroupId) {
+    pub fn flush(&mut self, context: &mut CallContext<'_, T>, group: &GroupId) {
         self.close();
         if self.in_flight_count > 0 || self.changes.is_empty() {
             return;
@@ -148,28 +148,28 @@ impl<T> ChangeQueue<T> {
             records.append(&mut change.records);
             self.in_flight_count += 1;
         }
-        turn.write(group, records, Awaited::ConsumerChanges);
+        context.write(group, records, Awaited::ConsumerChanges);
     }
 
-    pub fn on_confirmed(&mut self, turn: &mut Turn<'_, T>) {
+    pub fn on_confirmed(&mut self, context: &mut CallContext<'_, T>) {
         self.has_timed_out = false;
         for change in self.changes.drain(..mem::take(&mut self.in_flight_count)) {
             self.bytes -= change.bytes;
-            turn.effects.answers.extend(change.author);
-            turn.effects.answers.extend(change.readers);
+            context.effects.answers.extend(change.author);
+            context.effects.answers.extend(change.readers);
         }
     }
 
     /// The changes stay, because the log has the records.
-    pub fn on_timed_out(&mut self, turn: &mut Turn<'_, T>, why: WriteRefused) {
+    pub fn on_timed_out(&mut self, context: &mut CallContext<'_, T>, why: WriteRefused) {
         self.has_timed_out = true;
-        turn.effects
+        context.effects
             .answers
             .extend(self.fail_responses(why.error()));
     }
 
     /// Returns the entries that restore the replicated state, in the order in which to apply them.
-    pub fn on_refused(&mut self, turn: &mut Turn<'_, T>, why: WriteRefused) -> Vec<Entry> {
+    pub fn on_refused(&mut self, context: &mut CallContext<'_, T>, why: WriteRefused) -> Vec<Entry> {
         let mut error = why.error();
         if why == WriteRefused::TooLarge {
             // Clients give up on that error, so only the cause gets it.
@@ -178,11 +178,11 @@ impl<T> ChangeQueue<T> {
                 .front_mut()
                 .and_then(|first| first.author.take());
             if let Some((token, answer)) = cause {
-                turn.answer(token, answer.failed(error));
+                context.answer(token, answer.failed(error));
             }
             error = GroupError::CoordinatorNotAvailable;
         }
-        turn.effects.answers.extend(self.fail_responses(error));
+        context.effects.answers.extend(self.fail_responses(error));
         let changes = mem::take(self).changes.into_iter();
         changes.flat_map(|change| change.undo).rev().collect()
     }

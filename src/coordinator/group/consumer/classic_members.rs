@@ -14,7 +14,7 @@ use crate::group::id::{Generation, InstanceId, MemberId};
 use crate::group::member::Protocols;
 use crate::group::request::{HeartbeatRequest, JoinRequest, SyncRequest};
 use crate::group::rules::ConsumerRules;
-use crate::group::turn::Turn;
+use crate::group::turn::CallContext;
 use corelog_base::config::MigrationPolicy;
 
 /// A member id that the coordinator made is a client id or an instance id, with a suffix.
@@ -23,7 +23,7 @@ const CLASSIC_MEMBER_ID_BYTES_MAX: usize = GROUP_NAME_BYTES_MAX + 64;
 impl<T> ConsumerGroup<T> {
     pub(super) fn classic_join(
         &mut self,
-        turn: &mut Turn<'_, T>,
+        context: &mut CallContext<'_, T>,
         rules: &ConsumerRules,
         request: &JoinRequest,
     ) -> Result<Joined, JoinRefused> {
@@ -32,7 +32,7 @@ impl<T> ConsumerGroup<T> {
         } else {
             request.member.clone()
         };
-        self.classic_join_as(turn, rules, request, &id)
+        self.classic_join_as(context, rules, request, &id)
             .map_err(|error| {
                 let member = if error == GroupError::MemberIdRequired {
                     id.clone()
@@ -45,7 +45,7 @@ impl<T> ConsumerGroup<T> {
 
     fn classic_join_as(
         &mut self,
-        turn: &mut Turn<'_, T>,
+        context: &mut CallContext<'_, T>,
         rules: &ConsumerRules,
         request: &JoinRequest,
         id: &MemberId,
@@ -73,7 +73,7 @@ impl<T> ConsumerGroup<T> {
             return Err(GroupError::MemberIdRequired);
         }
 
-        let owned = subscription.owned_partitions(&*turn.cluster().topics());
+        let owned = subscription.owned_partitions(&*context.cluster().topics());
         let profile = Profile {
             instance: request.instance.clone(),
             rack: subscription.rack,
@@ -89,18 +89,18 @@ impl<T> ConsumerGroup<T> {
             }),
         };
         if let Some(replaced) = replaced {
-            self.replace(turn, &replaced, id);
+            self.replace(context, &replaced, id);
         }
         let has_resubscribed = self.set_profile(rules, id, profile);
-        self.renew_target_if_due(turn, rules);
+        self.renew_target_if_due(context, rules);
         let report = Report {
             epoch: self.roster.current(id).epoch,
             owned: Some(&owned),
             has_resubscribed,
         };
-        let current = self.reconcile(turn, id, &report);
-        self.touch(turn, rules, id);
-        self.start_rebalance_timeout(turn, id);
+        let current = self.reconcile(context, id, &report);
+        self.touch(context, rules, id);
+        self.start_rebalance_timeout(context, id);
         Ok(Joined {
             member: id.clone(),
             generation: Generation(current.epoch.0),
@@ -114,7 +114,7 @@ impl<T> ConsumerGroup<T> {
 
     pub(super) fn classic_sync(
         &mut self,
-        turn: &mut Turn<'_, T>,
+        context: &mut CallContext<'_, T>,
         rules: &ConsumerRules,
         request: &SyncRequest,
     ) -> Result<Synced, GroupError> {
@@ -143,30 +143,30 @@ impl<T> ConsumerGroup<T> {
         {
             return Err(GroupError::RebalanceInProgress);
         }
-        let topics = turn.cluster().topics();
+        let topics = context.cluster().topics();
         let synced = Synced {
             protocol_type: CONSUMER.into(),
             protocol_name: name.clone(),
             assignment: encode_assignment(metadata, current.assigned.partitions(), &*topics),
         };
-        self.touch(turn, rules, id);
-        self.sessions.cancel(turn.timers, id, Timeout::Rebalance);
+        self.touch(context, rules, id);
+        self.sessions.cancel(context.timers, id, Timeout::Rebalance);
         Ok(synced)
     }
 
     pub(super) fn classic_heartbeat(
         &mut self,
-        turn: &mut Turn<'_, T>,
+        context: &mut CallContext<'_, T>,
         rules: &ConsumerRules,
         request: &HeartbeatRequest,
     ) -> Result<(), GroupError> {
         let id = &request.member;
         let (_, current) = self.check_classic(id, request.instance.as_ref(), request.generation)?;
-        self.touch(turn, rules, id);
-        self.renew_target_if_due(turn, rules);
+        self.touch(context, rules, id);
+        self.renew_target_if_due(context, rules);
         // An eager member stops consuming to rejoin, so it waits until its whole target is free.
         let is_target_free = || {
-            let target = self.wanted_target(turn, id);
+            let target = self.wanted_target(context, id);
             !target
                 .iter()
                 .any(|partition| self.roster.is_held_by_other(partition, &current))
@@ -181,7 +181,7 @@ impl<T> ConsumerGroup<T> {
             return Ok(());
         }
         if !self.sessions.is_running(id, Timeout::Rebalance) {
-            self.start_rebalance_timeout(turn, id);
+            self.start_rebalance_timeout(context, id);
         }
         Err(GroupError::RebalanceInProgress)
     }

@@ -31,7 +31,7 @@ impl Entry {
         }
     }
 
-    /// In Kafka's order.
+    /// The tombstones that remove a member, in the order in which Kafka writes them.
     pub fn tombstones_of(member: &MemberId) -> [Self; 3] {
         [
             Self::Current(member.clone(), None),
@@ -44,7 +44,7 @@ impl Entry {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GroupEpoch {
     pub epoch: MemberEpoch,
-    /// Of the ids, partition counts and racks of the topics in the target assignment.
+    /// A hash of the ids, partition counts and racks of the topics in the target assignment.
     pub topics_hash: i64,
 }
 
@@ -56,7 +56,7 @@ pub struct TargetEpoch {
     pub time: TimestampMs,
 }
 
-/// What a member says about itself.
+/// The member metadata that a client sends: its identity, subscription and preferences.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Profile {
     pub instance: Option<InstanceId>,
@@ -71,14 +71,14 @@ pub struct Profile {
     pub classic: Option<ClassicProfile>,
 }
 
-/// Of a member that uses JoinGroup, SyncGroup and Heartbeat.
+/// The additional metadata of a member that uses the classic protocol (JoinGroup, SyncGroup and Heartbeat).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClassicProfile {
     pub session_timeout_ms: i32,
     pub protocols: Protocols,
 }
 
-/// How far a member has come towards its target.
+/// A member's current assignment, and its progress in reconciling with the target assignment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Current {
     pub epoch: MemberEpoch,
@@ -86,7 +86,7 @@ pub struct Current {
     pub previous_epoch: MemberEpoch,
     pub progress: Progress,
     pub assigned: Holding,
-    /// The member was told to give these up and has not confirmed it. No other member may get them.
+    /// Partitions that the member must revoke and has not yet reported as revoked. No other member may get them.
     pub revoking: Holding,
 }
 
@@ -110,7 +110,7 @@ pub enum Progress {
     /// The member has the target of its epoch.
     #[default]
     Stable = 0,
-    /// The member must confirm that it has revoked partitions.
+    /// The member must acknowledge that it has revoked partitions.
     Unrevoked = 1,
     /// Other members still hold partitions of this member's target.
     Unreleased = 2,
@@ -165,7 +165,7 @@ impl FromIterator<(TopicPartition, MemberEpoch)> for Holding {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ResolvedRegex {
     pub topics: TopicNames,
-    /// Of the metadata that the regex was matched against.
+    /// The version of the metadata that the regex was matched against.
     pub version: i64,
     pub time: TimestampMs,
 }

@@ -11,12 +11,12 @@ use crate::group::answer::GroupError;
 use crate::group::consumer_messages::{ConsumerHeartbeat, ConsumerHeartbeatRequest};
 use crate::group::id::MemberEpoch;
 use crate::group::rules::ConsumerRules;
-use crate::group::turn::Turn;
+use crate::group::turn::CallContext;
 
 impl<T> ConsumerGroup<T> {
     pub(super) fn heartbeat(
         &mut self,
-        turn: &mut Turn<'_, T>,
+        context: &mut CallContext<'_, T>,
         rules: &ConsumerRules,
         request: &ConsumerHeartbeatRequest,
     ) -> Result<ConsumerHeartbeat, GroupError> {
@@ -24,7 +24,7 @@ impl<T> ConsumerGroup<T> {
             request.epoch,
             MemberEpoch::LEAVE | MemberEpoch::STATIC_LEAVE
         ) {
-            return self.leave(turn, rules, request);
+            return self.leave(context, rules, request);
         }
         let (id, instance) = (&request.member, request.instance.as_ref());
         let is_join = request.epoch == MemberEpoch::JOIN;
@@ -42,40 +42,40 @@ impl<T> ConsumerGroup<T> {
         }
 
         if let Some(replaced) = replaced {
-            self.replace(turn, &replaced, id);
+            self.replace(context, &replaced, id);
         }
         let has_resubscribed = self.set_profile(rules, id, profile);
         if let Some(regex) = regex {
-            self.match_regex_if_due(turn, regex, &request.caller);
+            self.match_regex_if_due(context, regex, &request.caller);
         }
-        self.renew_target_if_due(turn, rules);
+        self.renew_target_if_due(context, rules);
         let before = self.roster.current(id);
         let report = Report {
             epoch: request.epoch,
             owned: request.owned.as_deref(),
             has_resubscribed,
         };
-        let current = self.reconcile(turn, id, &report);
+        let current = self.reconcile(context, id, &report);
         if current.progress != Progress::Unrevoked {
-            self.sessions.cancel(turn.timers, id, Timeout::Rebalance);
+            self.sessions.cancel(context.timers, id, Timeout::Rebalance);
         } else if current.revoking != before.revoking {
-            self.start_rebalance_timeout(turn, id);
+            self.start_rebalance_timeout(context, id);
         }
-        self.touch(turn, rules, id);
+        self.touch(context, rules, id);
 
         let assigned = current.assigned.partitions();
         let is_news = is_join || is_full(request) || assigned != before.assigned.partitions();
         Ok(ConsumerHeartbeat {
             member: id.clone(),
             epoch: current.epoch,
-            interval: self.next_interval(turn.now, rules, id, current.progress),
+            interval: self.next_interval(context.now, rules, id, current.progress),
             assignment: is_news.then(|| assigned.clone()),
         })
     }
 
     fn leave(
         &mut self,
-        turn: &mut Turn<'_, T>,
+        context: &mut CallContext<'_, T>,
         rules: &ConsumerRules,
         request: &ConsumerHeartbeatRequest,
     ) -> Result<ConsumerHeartbeat, GroupError> {
@@ -95,11 +95,11 @@ impl<T> ConsumerGroup<T> {
             };
             if away != before {
                 self.set(Entry::Current(id.clone(), Some(away)));
-                self.sessions.cancel(turn.timers, id, Timeout::Rebalance);
-                self.touch(turn, rules, id);
+                self.sessions.cancel(context.timers, id, Timeout::Rebalance);
+                self.touch(context, rules, id);
             }
         } else {
-            self.remove_members(turn, std::slice::from_ref(id));
+            self.remove_members(context, std::slice::from_ref(id));
         }
         Ok(ConsumerHeartbeat {
             member: id.clone(),

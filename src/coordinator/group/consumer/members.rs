@@ -8,7 +8,7 @@ use crate::group::id::{InstanceId, MemberEpoch, MemberId};
 use crate::group::member::millis;
 use crate::group::request::LeavingMember;
 use crate::group::rules::ConsumerRules;
-use crate::group::turn::Turn;
+use crate::group::turn::CallContext;
 
 /// Members of one consumer group, whatever `group.consumer.max.size` says. One more: GROUP_MAX_SIZE_REACHED.
 const CONSUMER_GROUP_MEMBERS_MAX: usize = 10_000;
@@ -49,7 +49,7 @@ impl<T> ConsumerGroup<T> {
     }
 
     /// A static member continues under a new member id, with its partitions and without a new group epoch.
-    pub(super) fn replace(&mut self, turn: &mut Turn<'_, T>, old: &MemberId, new: &MemberId) {
+    pub(super) fn replace(&mut self, context: &mut CallContext<'_, T>, old: &MemberId, new: &MemberId) {
         let (profile, target) = (
             self.roster.profile(old).cloned(),
             self.roster.target(old).cloned(),
@@ -58,7 +58,7 @@ impl<T> ConsumerGroup<T> {
         for tombstone in Entry::tombstones_of(old) {
             self.set(tombstone);
         }
-        self.sessions.end(turn.timers, old);
+        self.sessions.end(context.timers, old);
         self.set(Entry::Profile(new.clone(), profile));
         self.set(Entry::Target(new.clone(), Some(target.unwrap_or_default())));
         let current = Current {
@@ -94,7 +94,7 @@ impl<T> ConsumerGroup<T> {
     }
 
     /// The members exist and differ. Their partitions are free at once.
-    pub(super) fn remove_members(&mut self, turn: &mut Turn<'_, T>, ids: &[MemberId]) {
+    pub(super) fn remove_members(&mut self, context: &mut CallContext<'_, T>, ids: &[MemberId]) {
         for (index, id) in ids.iter().enumerate() {
             self.changes.split_if_large();
             let regex = self
@@ -104,7 +104,7 @@ impl<T> ConsumerGroup<T> {
             for tombstone in Entry::tombstones_of(id) {
                 self.set(tombstone);
             }
-            self.sessions.end(turn.timers, id);
+            self.sessions.end(context.timers, id);
             self.forget_regex_if_unused(regex);
             if index == 0 {
                 self.bump_epoch();
@@ -113,7 +113,7 @@ impl<T> ConsumerGroup<T> {
         if !ids.is_empty() && self.member_count() == 0 {
             self.set(Entry::TargetEpoch(Some(TargetEpoch {
                 epoch: self.roster.epoch(),
-                time: turn.wall,
+                time: context.wall,
             })));
             self.target_schedule.reset();
         }
@@ -122,7 +122,7 @@ impl<T> ConsumerGroup<T> {
     /// LeaveGroup: a classic member leaves, or an administrator removes members of either protocol.
     pub(super) fn leave_group(
         &mut self,
-        turn: &mut Turn<'_, T>,
+        context: &mut CallContext<'_, T>,
         leaving: &[LeavingMember],
     ) -> Vec<Result<(), GroupError>> {
         let mut gone = std::collections::BTreeSet::new();
@@ -136,26 +136,26 @@ impl<T> ConsumerGroup<T> {
             is_first.then_some(()).ok_or(GroupError::UnknownMember)
         });
         let results = results.collect();
-        self.remove_members(turn, &Vec::from_iter(gone));
+        self.remove_members(context, &Vec::from_iter(gone));
         results
     }
 
     /// Restarts the session of a member, if it exists.
-    pub(super) fn touch(&mut self, turn: &mut Turn<'_, T>, rules: &ConsumerRules, id: &MemberId) {
+    pub(super) fn touch(&mut self, context: &mut CallContext<'_, T>, rules: &ConsumerRules, id: &MemberId) {
         if let Some(profile) = self.roster.profile(id) {
             let timeout = match &profile.classic {
                 Some(classic) => millis(classic.session_timeout_ms),
                 None => rules.timing.session_timeout,
             };
             self.sessions
-                .set(turn.timers, id, Timeout::Session, turn.now + timeout);
+                .set(context.timers, id, Timeout::Session, context.now + timeout);
         }
     }
 
-    pub(super) fn start_rebalance_timeout(&mut self, turn: &mut Turn<'_, T>, id: &MemberId) {
+    pub(super) fn start_rebalance_timeout(&mut self, context: &mut CallContext<'_, T>, id: &MemberId) {
         if let Some(profile) = self.roster.profile(id) {
-            let due = turn.now + millis(profile.rebalance_timeout_ms);
-            self.sessions.set(turn.timers, id, Timeout::Rebalance, due);
+            let due = context.now + millis(profile.rebalance_timeout_ms);
+            self.sessions.set(context.timers, id, Timeout::Rebalance, due);
         }
     }
 
@@ -163,31 +163,31 @@ impl<T> ConsumerGroup<T> {
     /// starts its rebalance timeout.
     pub(super) fn align_timers(
         &mut self,
-        turn: &mut Turn<'_, T>,
+        context: &mut CallContext<'_, T>,
         rules: &ConsumerRules,
         id: &MemberId,
     ) {
         let Some(profile) = self.roster.profile(id) else {
-            return self.sessions.end(turn.timers, id);
+            return self.sessions.end(context.timers, id);
         };
         let must_revoke =
             profile.classic.is_none() && self.roster.current(id).progress == Progress::Unrevoked;
         if !must_revoke {
-            self.sessions.cancel(turn.timers, id, Timeout::Rebalance);
+            self.sessions.cancel(context.timers, id, Timeout::Rebalance);
         } else if !self.sessions.is_running(id, Timeout::Rebalance) {
-            self.start_rebalance_timeout(turn, id);
+            self.start_rebalance_timeout(context, id);
         }
         if !self.sessions.is_running(id, Timeout::Session) {
-            self.touch(turn, rules, id);
+            self.touch(context, rules, id);
         }
     }
 
-    pub fn on_timeout(&mut self, turn: &mut Turn<'_, T>, id: MemberId, timeout: Timeout) {
+    pub fn on_timeout(&mut self, context: &mut CallContext<'_, T>, id: MemberId, timeout: Timeout) {
         if self
             .sessions
-            .has_expired(turn.timers, &id, timeout, turn.now)
+            .has_expired(context.timers, &id, timeout, context.now)
         {
-            self.remove_members(turn, &[id]);
+            self.remove_members(context, &[id]);
         }
     }
 }

@@ -14,7 +14,7 @@ use crate::group::consumer_messages::ConsumerHeartbeatRequest;
 use crate::group::embedded_protocol::{Assignment, CONSUMER, Subscription, encode_assignment};
 use crate::group::id::{Generation, InstanceId, MemberEpoch};
 use crate::group::record::{GroupValue, MemberValue, encode_entry, encode_group_key};
-use crate::group::turn::Turn;
+use crate::group::turn::CallContext;
 use crate::group::write::GroupRecord;
 
 const DOWNGRADE_RETRY: Duration = Duration::from_secs(10);
@@ -28,7 +28,7 @@ const MALFORMED: GroupError =
 impl<T> ConsumerGroup<T> {
     /// The group that `request` can join in place of `classic`, and its records.
     pub fn upgraded(
-        turn: &Turn<'_, T>,
+        context: &CallContext<'_, T>,
         classic: &Membership<T>,
         request: &ConsumerHeartbeatRequest,
     ) -> Result<(Self, Vec<GroupRecord>), GroupError> {
@@ -36,10 +36,10 @@ impl<T> ConsumerGroup<T> {
         if classic.member_count() == 0 {
             return Ok((group, Vec::new()));
         }
-        let rules = turn.cluster().rules(&group.id);
+        let rules = context.cluster().rules(&group.id);
         let refusal = if !rules.migration_policy.allows_upgrade() {
             Some("group.consumer.migration.policy does not allow it")
-        } else if !classic.is_consumers() {
+        } else if !classic.is_consumer_type() {
             Some("its protocol type is not consumer")
         } else if classic.member_count() > member_count_max(&rules) {
             Some("it has more members than a consumer group may have")
@@ -49,7 +49,7 @@ impl<T> ConsumerGroup<T> {
         if let Some(reason) = refusal {
             return Err(GroupError::UpgradeRefused(reason));
         }
-        group.adopt_members(turn, classic)?;
+        group.adopt_members(context, classic)?;
         group.admit(&rules, &request.member, request.instance.as_ref(), false)?;
         let entries = group.roster.entries().into_iter();
         let records = entries
@@ -60,10 +60,10 @@ impl<T> ConsumerGroup<T> {
 
     fn adopt_members(
         &mut self,
-        turn: &Turn<'_, T>,
+        context: &CallContext<'_, T>,
         classic: &Membership<T>,
     ) -> Result<(), GroupError> {
-        let topics = turn.cluster().topics();
+        let topics = context.cluster().topics();
         let epoch = MemberEpoch(classic.generation().0);
         let (mut all_assigned, mut members) = (BTreeSet::new(), Vec::new());
         for member in classic.members() {
@@ -113,7 +113,7 @@ impl<T> ConsumerGroup<T> {
             self.restore(Entry::Target(member.id.clone(), Some(assigned)));
             self.restore(Entry::Current(member.id.clone(), Some(current)));
         }
-        let (epoch, time) = (epoch.max(MemberEpoch::FIRST), turn.wall);
+        let (epoch, time) = (epoch.max(MemberEpoch::FIRST), context.wall);
         self.restore(Entry::GroupEpoch(Some(GroupEpoch {
             epoch,
             topics_hash: 0,
@@ -123,11 +123,11 @@ impl<T> ConsumerGroup<T> {
     }
 
     /// Only classic members are left, and the configs allow a classic group.
-    pub fn wants_downgrade(&self, turn: &Turn<'_, T>) -> bool {
+    pub fn wants_downgrade(&self, context: &CallContext<'_, T>) -> bool {
         self.roster.has_only_classic_members()
-            && turn.now >= self.next_downgrade
-            && self.member_count() <= turn.rules.max_size
-            && turn
+            && context.now >= self.next_downgrade
+            && self.member_count() <= context.rules.max_size
+            && context
                 .cluster()
                 .rules(&self.id)
                 .migration_policy
@@ -136,9 +136,9 @@ impl<T> ConsumerGroup<T> {
 
     /// The classic group with the same members, and its record. The record names no leader, so whichever coordinator loads it begins a
     /// rebalance. `None` if the members have no protocol in common. The next attempt is due after `DOWNGRADE_RETRY`.
-    pub fn downgraded(&mut self, turn: &Turn<'_, T>) -> Option<(Membership<T>, GroupRecord)> {
-        self.next_downgrade = turn.now + DOWNGRADE_RETRY;
-        let topics = turn.cluster().topics();
+    pub fn downgraded(&mut self, context: &CallContext<'_, T>) -> Option<(Membership<T>, GroupRecord)> {
+        self.next_downgrade = context.now + DOWNGRADE_RETRY;
+        let topics = context.cluster().topics();
         let (_, first) = self.roster.members().next()?;
         let mut protocols = first.classic.as_ref()?.protocols.names();
         let protocol = protocols.find(|name| self.roster.all_classic_members_support(name))?;
@@ -168,7 +168,7 @@ impl<T> ConsumerGroup<T> {
             generation,
             protocol: Some(protocol),
             leader: None,
-            state_time: turn.wall,
+            state_time: context.wall,
             members: members.collect(),
         };
         let record = GroupRecord {

@@ -37,7 +37,7 @@ use super::member::Protocols;
 use super::record::encode_entry;
 use super::request::GroupRequest;
 use super::state::GroupState;
-use super::turn::Turn;
+use super::turn::CallContext;
 use super::write::WriteRefused;
 use change_queue::ChangeQueue;
 use corelog_base::model::{TimestampMs, TopicName};
@@ -86,7 +86,7 @@ impl<T> ConsumerGroup<T> {
         self.roster.member_count()
     }
 
-    /// Every change is replicated.
+    /// Whether all changes are replicated.
     pub fn is_idle(&self) -> bool {
         self.changes.is_idle()
     }
@@ -117,7 +117,7 @@ impl<T> ConsumerGroup<T> {
         FIXED_BYTES + self.roster.bytes() + self.changes.bytes()
     }
 
-    /// How much more memory the request would take, roughly.
+    /// Estimates the additional memory that the request needs.
     pub fn growth(&self, request: &GroupRequest) -> usize {
         match request {
             GroupRequest::ConsumerHeartbeat(request) => self.heartbeat_growth(request),
@@ -144,36 +144,36 @@ impl<T> ConsumerGroup<T> {
     }
 
     /// Takes the requests about members. Every other request belongs to the group's offsets.
-    pub fn execute(&mut self, turn: &mut Turn<'_, T>, request: GroupRequest, token: T) {
-        let rules = turn.cluster().rules(&self.id);
+    pub fn execute(&mut self, context: &mut CallContext<'_, T>, request: GroupRequest, token: T) {
+        let rules = context.cluster().rules(&self.id);
         if self.changes.is_stalled() {
             if let Some(member) = sender_of(&request) {
-                self.touch(turn, &rules, member);
+                self.touch(context, &rules, member);
             }
-            return turn.answer(token, request.refused(GroupError::CoordinatorNotAvailable));
+            return context.answer(token, request.refused(GroupError::CoordinatorNotAvailable));
         }
         let answer = match &request {
             GroupRequest::ConsumerHeartbeat(request) => {
-                GroupAnswer::ConsumerHeartbeat(self.heartbeat(turn, &rules, request))
+                GroupAnswer::ConsumerHeartbeat(self.heartbeat(context, &rules, request))
             }
             GroupRequest::ConsumerDescribe(_) => {
                 GroupAnswer::ConsumerDescribe(Ok(self.describe(&rules)))
             }
             GroupRequest::Join(request) => {
-                GroupAnswer::Join(self.classic_join(turn, &rules, request))
+                GroupAnswer::Join(self.classic_join(context, &rules, request))
             }
             GroupRequest::Sync(request) => {
-                GroupAnswer::Sync(self.classic_sync(turn, &rules, request))
+                GroupAnswer::Sync(self.classic_sync(context, &rules, request))
             }
             GroupRequest::Heartbeat(request) => {
-                GroupAnswer::Heartbeat(self.classic_heartbeat(turn, &rules, request))
+                GroupAnswer::Heartbeat(self.classic_heartbeat(context, &rules, request))
             }
             GroupRequest::Leave(request) => {
-                GroupAnswer::Leave(Ok(self.leave_group(turn, &request.members)))
+                GroupAnswer::Leave(Ok(self.leave_group(context, &request.members)))
             }
             other => other.refused(GroupError::GroupNotFound),
         };
-        self.changes.respond(turn, token, answer);
+        self.changes.respond(context, token, answer);
     }
 
     /// Changes the group in memory, and queues the record.
@@ -190,8 +190,8 @@ impl<T> ConsumerGroup<T> {
     }
 
     /// Must follow every call that may have changed the group.
-    pub fn flush(&mut self, turn: &mut Turn<'_, T>) {
-        self.changes.flush(turn, &self.id);
+    pub fn flush(&mut self, context: &mut CallContext<'_, T>) {
+        self.changes.flush(context, &self.id);
     }
 
     pub fn assert_invariants(&self) {
@@ -204,26 +204,26 @@ impl<T> ConsumerGroup<T> {
         );
     }
 
-    pub fn on_confirmed(&mut self, turn: &mut Turn<'_, T>) {
-        self.changes.on_confirmed(turn);
+    pub fn on_confirmed(&mut self, context: &mut CallContext<'_, T>) {
+        self.changes.on_confirmed(context);
     }
 
-    pub fn on_timed_out(&mut self, turn: &mut Turn<'_, T>, why: WriteRefused) {
-        self.changes.on_timed_out(turn, why);
+    pub fn on_timed_out(&mut self, context: &mut CallContext<'_, T>, why: WriteRefused) {
+        self.changes.on_timed_out(context, why);
     }
 
     /// Rolls back to the replicated state.
-    pub fn on_refused(&mut self, turn: &mut Turn<'_, T>, why: WriteRefused) {
+    pub fn on_refused(&mut self, context: &mut CallContext<'_, T>, why: WriteRefused) {
         let mut members = BTreeSet::new();
-        for undo in self.changes.on_refused(turn, why) {
+        for undo in self.changes.on_refused(context, why) {
             if let Entry::Profile(id, _) | Entry::Current(id, _) = &undo {
                 members.insert(id.clone());
             }
             self.roster.apply(undo);
         }
-        let rules = turn.cluster().rules(&self.id);
+        let rules = context.cluster().rules(&self.id);
         for id in &members {
-            self.align_timers(turn, &rules, id);
+            self.align_timers(context, &rules, id);
         }
         self.target_schedule.invalidate();
         self.regex_schedule.invalidate();
@@ -235,15 +235,15 @@ impl<T> ConsumerGroup<T> {
     }
 
     /// The group was loaded or converted: each member has a whole session to send a heartbeat.
-    pub fn resume(&mut self, turn: &mut Turn<'_, T>) {
+    pub fn resume(&mut self, context: &mut CallContext<'_, T>) {
         for orphan in self.roster.orphans() {
             self.set(orphan);
         }
-        let rules = turn.cluster().rules(&self.id);
+        let rules = context.cluster().rules(&self.id);
         let members: Vec<MemberId> = self.roster.members().map(|(id, _)| id.clone()).collect();
         let mut newest = self.roster.assignment_epoch();
         for id in &members {
-            self.align_timers(turn, &rules, id);
+            self.align_timers(context, &rules, id);
             newest = newest.max(self.roster.current(id).epoch);
         }
         // The load has skipped a damaged batch. Clients reject an epoch that falls.
@@ -256,8 +256,8 @@ impl<T> ConsumerGroup<T> {
     }
 
     /// Stops the timers, and ignores a computation in progress.
-    pub fn suspend(&mut self, turn: &mut Turn<'_, T>) {
-        self.sessions.end_all(turn.timers);
+    pub fn suspend(&mut self, context: &mut CallContext<'_, T>) {
+        self.sessions.end_all(context.timers);
         self.target_schedule.invalidate();
     }
 
@@ -269,7 +269,7 @@ impl<T> ConsumerGroup<T> {
             .collect()
     }
 
-    /// The coordinator ends.
+    /// Fails all pending requests with NOT_COORDINATOR.
     pub fn stop(&mut self) -> Vec<(T, GroupAnswer)> {
         self.changes.fail_responses(GroupError::NotCoordinator)
     }

@@ -7,15 +7,15 @@ use super::entry::{Current, Entry, Holding, Progress};
 use super::roster::Roster;
 use crate::group::consumer_messages::Partitions;
 use crate::group::id::{MemberEpoch, MemberId};
-use crate::group::turn::Turn;
+use crate::group::turn::CallContext;
 use corelog_base::model::TopicPartition;
 use corelog_io::planted::Planted;
 
-/// What a request says about its member.
+/// The state that a member reports in a request.
 pub struct Report<'a> {
     /// The epoch that the client knows.
     pub epoch: MemberEpoch,
-    /// Sorted. `None` confirms no revocation.
+    /// The partitions that the client owns, sorted. `None` does not acknowledge any revocation.
     pub owned: Option<&'a [TopicPartition]>,
     pub has_resubscribed: bool,
 }
@@ -34,7 +34,7 @@ impl<T> ConsumerGroup<T> {
     /// Returns the member's state afterwards.
     pub(super) fn reconcile(
         &mut self,
-        turn: &Turn<'_, T>,
+        context: &CallContext<'_, T>,
         id: &MemberId,
         report: &Report<'_>,
     ) -> Current {
@@ -50,7 +50,7 @@ impl<T> ConsumerGroup<T> {
         let next = advance(
             &self.roster,
             &current,
-            &self.wanted_target(turn, id),
+            &self.wanted_target(context, id),
             report,
         );
         if next != current {
@@ -61,7 +61,7 @@ impl<T> ConsumerGroup<T> {
     }
 
     /// The member's target, without the topics that it has stopped subscribing to since the target was computed.
-    pub(super) fn wanted_target(&self, turn: &Turn<'_, T>, id: &MemberId) -> Partitions {
+    pub(super) fn wanted_target(&self, context: &CallContext<'_, T>, id: &MemberId) -> Partitions {
         let (Some(target), Some(profile)) = (self.roster.target(id), self.roster.profile(id))
         else {
             return Arc::default();
@@ -69,7 +69,7 @@ impl<T> ConsumerGroup<T> {
         if !self.roster.is_target_behind() {
             return target.clone();
         }
-        let topics = turn.cluster().topics();
+        let topics = context.cluster().topics();
         let by_topic = target.chunk_by(|left, right| left.topic == right.topic);
         let wanted = by_topic.filter(|partitions| {
             let name = topics.name_of(partitions[0].topic);

@@ -10,7 +10,7 @@ use crate::group::answer::GroupError;
 use crate::group::consumer_messages::{Caller, TopicNames};
 use crate::group::id::GroupId;
 use crate::group::job::Job;
-use crate::group::turn::Turn;
+use crate::group::turn::CallContext;
 use corelog_base::model::TopicName;
 use corelog_io::clock::Monotonic;
 
@@ -85,11 +85,11 @@ impl<T> ConsumerGroup<T> {
     /// `caller` is a member that subscribes with `regex`.
     pub(super) fn match_regex_if_due(
         &mut self,
-        turn: &mut Turn<'_, T>,
+        context: &mut CallContext<'_, T>,
         regex: Arc<str>,
         caller: &Caller,
     ) {
-        let (now, names_version) = (turn.now, turn.cluster().names_version());
+        let (now, names_version) = (context.now, context.cluster().names_version());
         let schedule = &mut self.regex_schedule;
         let is_due = schedule.last_matches.get(&regex).is_none_or(|last| {
             now >= last.latest_repeat
@@ -97,7 +97,7 @@ impl<T> ConsumerGroup<T> {
         });
         if is_due && !schedule.is_matching {
             schedule.is_matching = true;
-            turn.effects.jobs.push(Job::Match(MatchJob {
+            context.effects.jobs.push(Job::Match(MatchJob {
                 group: self.id.clone(),
                 regex,
                 caller: caller.clone(),
@@ -124,7 +124,7 @@ impl<T> ConsumerGroup<T> {
 
     pub fn on_matched(
         &mut self,
-        turn: &mut Turn<'_, T>,
+        context: &mut CallContext<'_, T>,
         job: MatchJob,
         matched: Result<TopicNames, GroupError>,
     ) {
@@ -149,12 +149,12 @@ impl<T> ConsumerGroup<T> {
             }
             Ok(topics)
         });
-        let rules = turn.cluster().rules(&self.id);
-        let pause = MATCH_PAUSE_MIN.max(MATCH_PAUSE_FACTOR * turn.now.since(job.started));
+        let rules = context.cluster().rules(&self.id);
+        let pause = MATCH_PAUSE_MIN.max(MATCH_PAUSE_FACTOR * context.now.since(job.started));
         let last = LastMatch {
             names_version: job.names_version,
-            earliest_repeat: turn.now + pause,
-            latest_repeat: turn.now + pause.max(rules.regex_refresh_interval),
+            earliest_repeat: context.now + pause,
+            latest_repeat: context.now + pause.max(rules.regex_refresh_interval),
             error: matched.as_ref().err().copied(),
         };
         self.regex_schedule
@@ -170,13 +170,13 @@ impl<T> ConsumerGroup<T> {
         {
             let resolved = ResolvedRegex {
                 topics,
-                version: turn.cluster().topics().version() as i64,
-                time: turn.wall,
+                version: context.cluster().topics().version() as i64,
+                time: context.wall,
             };
             self.set(Entry::Regex(job.regex, Some(resolved)));
             self.bump_epoch();
             self.changes.split_if_large();
-            self.renew_target_if_due(turn, &rules);
+            self.renew_target_if_due(context, &rules);
         }
     }
 

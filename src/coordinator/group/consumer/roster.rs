@@ -24,7 +24,7 @@ const NAME_BYTES: usize = 40;
 
 const TARGET_PARTITION_BYTES: usize = 20;
 
-/// With its place in `holders`.
+/// The estimated memory use of a partition that a member holds, including its entry in `holders`.
 const HELD_PARTITION_BYTES: usize = 64;
 
 /// A member exists as long as it has a profile.
@@ -249,7 +249,7 @@ impl Roster {
             .collect()
     }
 
-    /// The group has no entry at all.
+    /// Whether the group has no entries at all.
     pub fn is_blank(&self) -> bool {
         self.group_epoch.is_none()
             && self.target_epoch.is_none()

@@ -1,4 +1,4 @@
-//! The timers of a consumer group's members. They are not replicated: a new coordinator starts them anew.
+//! The timers of a consumer group's members. They are not replicated, so a new coordinator restarts them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -78,7 +78,7 @@ impl Sessions {
     ) -> bool {
         self.members.get_mut(id).is_some_and(|session| {
             let alarm = &mut session.alarms[timeout as usize];
-            timers.came(alarm, now, timeout.key(&self.group, id))
+            timers.take_if_due(alarm, now, timeout.key(&self.group, id))
         })
     }
 

@@ -7,7 +7,7 @@ use super::assign_job::{AssignJob, Assigned};
 use super::entry::{Entry, GroupEpoch, TargetEpoch};
 use crate::group::job::{Job, JobId};
 use crate::group::rules::ConsumerRules;
-use crate::group::turn::Turn;
+use crate::group::turn::CallContext;
 use corelog_io::clock::Monotonic;
 
 /// Any change to the metadata makes a group compare its topics. A large group does so at most this often.
@@ -51,43 +51,43 @@ impl TargetSchedule {
 
 impl<T> ConsumerGroup<T> {
     /// A small group has its new target on return. A large one gets it in `on_assigned`.
-    pub(super) fn renew_target_if_due(&mut self, turn: &mut Turn<'_, T>, rules: &ConsumerRules) {
-        if self.awaits_first_match(turn.now) {
+    pub(super) fn renew_target_if_due(&mut self, context: &mut CallContext<'_, T>, rules: &ConsumerRules) {
+        if self.awaits_first_match(context.now) {
             return;
         }
         let schedule = &self.target_schedule;
         if self.member_count() == 0
             || schedule.job.is_some()
-            || turn.now < schedule.due(rules)
-            || self.wants_downgrade(turn)
+            || context.now < schedule.due(rules)
+            || self.wants_downgrade(context)
         {
             return;
         }
-        let topics = turn.cluster().topics();
+        let topics = context.cluster().topics();
         let is_checked =
-            schedule.checked_version == Some(topics.version()) || turn.now < schedule.next_check;
+            schedule.checked_version == Some(topics.version()) || context.now < schedule.next_check;
         if is_checked && !self.roster.is_target_behind() {
             return;
         }
         let assignor = self.roster.assignor(&rules.assignors);
-        let job = AssignJob::new(turn.next_job_id(), &self.id, &self.roster, assignor, topics);
+        let job = AssignJob::new(context.next_job_id(), &self.id, &self.roster, assignor, topics);
         if job.is_small() {
-            return self.store_target(turn, job.run());
+            return self.store_target(context, job.run());
         }
         self.target_schedule.job = Some(job.id());
         self.target_schedule.is_job_stale = false;
-        self.target_schedule.next_check = turn.now + LARGE_CHECK_INTERVAL;
-        turn.effects.jobs.push(Job::Assign(job));
+        self.target_schedule.next_check = context.now + LARGE_CHECK_INTERVAL;
+        context.effects.jobs.push(Job::Assign(job));
     }
 
-    pub fn on_assigned(&mut self, turn: &mut Turn<'_, T>, result: Assigned) {
+    pub fn on_assigned(&mut self, context: &mut CallContext<'_, T>, result: Assigned) {
         let schedule = &mut self.target_schedule;
         if schedule.job.take_if(|job| *job == result.id).is_some() && !schedule.is_job_stale {
-            self.store_target(turn, result);
+            self.store_target(context, result);
         }
     }
 
-    fn store_target(&mut self, turn: &mut Turn<'_, T>, result: Assigned) {
+    fn store_target(&mut self, context: &mut CallContext<'_, T>, result: Assigned) {
         self.target_schedule.checked_version = Some(result.topics_version);
         let Some(targets) = result.changed_targets else {
             return;
@@ -116,9 +116,9 @@ impl<T> ConsumerGroup<T> {
             }
         }
         self.target_schedule.had_churn = epoch != self.roster.assignment_epoch().next();
-        self.target_schedule.assigned_at = Some(turn.now);
-        let time = turn.wall;
+        self.target_schedule.assigned_at = Some(context.now);
+        let time = context.wall;
         self.set(Entry::TargetEpoch(Some(TargetEpoch { epoch, time })));
-        turn.effects.generation_count += 1;
+        context.effects.generation_count += 1;
     }
 }

@@ -30,8 +30,8 @@ impl<T> Coordinator<T> {
             now,
             wall,
             &mut effects,
-            |group, turn| {
-                group.on_consumer(turn, |consumer, turn| consumer.on_assigned(turn, result));
+            |group, context| {
+                group.on_consumer(context, |consumer, context| consumer.on_assigned(context, result));
             },
         );
         effects
@@ -51,9 +51,9 @@ impl<T> Coordinator<T> {
             now,
             wall,
             &mut effects,
-            |group, turn| {
-                group.on_consumer(turn, |consumer, turn| {
-                    consumer.on_matched(turn, job, matched)
+            |group, context| {
+                group.on_consumer(context, |consumer, context| {
+                    consumer.on_matched(context, job, matched)
                 });
             },
         );

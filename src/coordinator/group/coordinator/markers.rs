@@ -6,7 +6,7 @@ use corelog_io::planted::Planted;
 
 impl<T> Coordinator<T> {
     /// Commits or drops the producer's pending offsets. The caller passes each marker once it is committed, in log order with the replayed
-    /// records or the confirmed writes. A marker without pending offsets changes nothing.
+    /// records or the committed writes. A marker without pending offsets changes nothing.
     pub fn on_marker(&mut self, producer: ProducerId, mut outcome: TransactionOutcome) {
         if Planted::AbortedOffsetsApplied.is_here() {
             outcome = TransactionOutcome::Commit;
@@ -21,8 +21,8 @@ impl<T> Coordinator<T> {
         }
     }
 
-    /// For a load that may have skipped a marker. Otherwise the producer's next marker would decide these offsets, and could commit aborted
-    /// ones. `outcome_of` returns `None` for a transaction that is still open.
+    /// Decides the pending offsets after a load that may have skipped a marker. Otherwise the producer's next marker would decide them, and
+    /// could commit aborted offsets. `outcome_of` returns `None` for a transaction that is still open.
     pub fn settle_pending_offsets(
         &mut self,
         outcome_of: impl Fn(ProducerId) -> Option<TransactionOutcome>,

@@ -11,7 +11,7 @@ use crate::group::id::MemberEpoch;
 use crate::group::pending_writes::Awaited;
 use crate::group::protocol::Protocol;
 use crate::group::request::GroupRequest;
-use crate::group::turn::Turn;
+use crate::group::turn::CallContext;
 use crate::group::write::{GroupRecord, WriteRefused};
 
 #[derive(Debug)]
@@ -23,9 +23,9 @@ pub struct Conversion<T> {
 }
 
 impl<T> Conversion<T> {
-    pub fn park(&mut self, turn: &mut Turn<'_, T>, request: GroupRequest, token: T) {
+    pub fn park(&mut self, context: &mut CallContext<'_, T>, request: GroupRequest, token: T) {
         if self.has_timed_out {
-            return turn.answer(token, request.refused(GroupError::CoordinatorNotAvailable));
+            return context.answer(token, request.refused(GroupError::CoordinatorNotAvailable));
         }
         self.parked.push((request, token));
     }
@@ -37,9 +37,9 @@ impl<T> Conversion<T> {
             .collect()
     }
 
-    pub fn on_timed_out(&mut self, turn: &mut Turn<'_, T>, why: WriteRefused) {
+    pub fn on_timed_out(&mut self, context: &mut CallContext<'_, T>, why: WriteRefused) {
         self.has_timed_out = true;
-        turn.effects.answers.extend(self.fail_parked(why.error()));
+        context.effects.answers.extend(self.fail_parked(why.error()));
     }
 }
 
@@ -47,7 +47,7 @@ impl<T> Group<T> {
     /// Begins the conversion that a request needs, if any.
     pub(super) fn convert_for(
         &mut self,
-        turn: &mut Turn<'_, T>,
+        context: &mut CallContext<'_, T>,
         request: &GroupRequest,
     ) -> Result<(), GroupError> {
         match (&self.protocol, request) {
@@ -55,10 +55,10 @@ impl<T> Group<T> {
                 if request.epoch != MemberEpoch::JOIN {
                     return Err(GroupError::GroupNotFound);
                 }
-                let (consumer, created) = ConsumerGroup::upgraded(turn, classic, request)?;
+                let (consumer, created) = ConsumerGroup::upgraded(context, classic, request)?;
                 let mut records = self.protocol_tombstones();
                 records.extend(created);
-                self.convert(turn, Protocol::Consumer(Box::new(consumer)), records);
+                self.convert(context, Protocol::Consumer(Box::new(consumer)), records);
             }
             (Protocol::Consumer(consumer), GroupRequest::Join(request))
                 if consumer.member_count() == 0 =>
@@ -70,32 +70,32 @@ impl<T> Group<T> {
                     return Err(GroupError::UnknownMember);
                 }
                 let classic = Box::new(Membership::new(self.id.clone()));
-                self.convert(turn, Protocol::Classic(classic), self.protocol_tombstones());
+                self.convert(context, Protocol::Classic(classic), self.protocol_tombstones());
             }
             _ => {}
         }
         Ok(())
     }
 
-    pub(super) fn downgrade_if_wanted(&mut self, turn: &mut Turn<'_, T>) {
+    pub(super) fn downgrade_if_wanted(&mut self, context: &mut CallContext<'_, T>) {
         if let Protocol::Consumer(consumer) = &mut self.protocol
             && consumer.is_idle()
-            && consumer.wants_downgrade(turn)
-            && let Some((classic, record)) = consumer.downgraded(turn)
+            && consumer.wants_downgrade(context)
+            && let Some((classic, record)) = consumer.downgraded(context)
         {
             let mut records = consumer.tombstones();
             records.push(record);
-            self.convert(turn, Protocol::Classic(Box::new(classic)), records);
+            self.convert(context, Protocol::Classic(Box::new(classic)), records);
         }
     }
 
-    fn convert(&mut self, turn: &mut Turn<'_, T>, next: Protocol<T>, records: Vec<GroupRecord>) {
-        self.protocol.suspend(turn);
+    fn convert(&mut self, context: &mut CallContext<'_, T>, next: Protocol<T>, records: Vec<GroupRecord>) {
+        self.protocol.suspend(context);
         if records.is_empty() {
             self.protocol = next;
             return;
         }
-        turn.write(&self.id, records, Awaited::Conversion);
+        context.write(&self.id, records, Awaited::Conversion);
         self.conversion = Some(Box::new(Conversion {
             next,
             parked: Vec::new(),
@@ -103,22 +103,22 @@ impl<T> Group<T> {
         }));
     }
 
-    pub(super) fn on_conversion_confirmed(&mut self, turn: &mut Turn<'_, T>) {
-        let Conversion { next, parked, .. } = self.end_conversion(turn);
+    pub(super) fn on_conversion_committed(&mut self, context: &mut CallContext<'_, T>) {
+        let Conversion { next, parked, .. } = self.end_conversion(context);
         self.is_logged = next.is_classic() && next.member_count() > 0;
         self.protocol = next;
-        self.protocol.resume(turn);
+        self.protocol.resume(context);
         for (request, token) in parked {
-            if self.is_ending {
-                turn.answer(token, request.refused(GroupError::CoordinatorLoading));
+            if self.is_deleting {
+                context.answer(token, request.refused(GroupError::CoordinatorLoading));
             } else {
-                self.execute(turn, request, token);
+                self.execute(context, request, token);
             }
         }
     }
 
-    pub(super) fn on_conversion_refused(&mut self, turn: &mut Turn<'_, T>, why: WriteRefused) {
-        let mut conversion = self.end_conversion(turn);
+    pub(super) fn on_conversion_refused(&mut self, context: &mut CallContext<'_, T>, why: WriteRefused) {
+        let mut conversion = self.end_conversion(context);
         if why == WriteRefused::TooLarge
             && self.protocol.is_classic()
             && !conversion.parked.is_empty()
@@ -126,19 +126,19 @@ impl<T> Group<T> {
             // The first request is the join that began the upgrade.
             let (request, token) = conversion.parked.remove(0);
             let error = GroupError::UpgradeRefused("its records do not fit in one batch");
-            turn.answer(token, request.refused(error));
+            context.answer(token, request.refused(error));
         }
         let error = match why {
             WriteRefused::TooLarge => GroupError::CoordinatorNotAvailable,
             WriteRefused::Unavailable | WriteRefused::NotCoordinator => why.error(),
         };
-        turn.effects.answers.extend(conversion.fail_parked(error));
-        self.protocol.resume(turn);
+        context.effects.answers.extend(conversion.fail_parked(error));
+        self.protocol.resume(context);
     }
 
-    fn end_conversion(&mut self, turn: &mut Turn<'_, T>) -> Conversion<T> {
+    fn end_conversion(&mut self, context: &mut CallContext<'_, T>) -> Conversion<T> {
         // A classic member's commit may have started its session again.
-        self.protocol.suspend(turn);
+        self.protocol.suspend(context);
         *self
             .conversion
             .take()

@@ -10,38 +10,38 @@ use crate::group::protocol::Protocol;
 use crate::group::record::encode_group_key;
 use crate::group::rules::GroupRules;
 use crate::group::state::GroupState;
-use crate::group::turn::Turn;
+use crate::group::turn::CallContext;
 use crate::group::write::GroupRecord;
 use corelog_base::model::TimestampMs;
 
 impl<T> Group<T> {
-    pub(super) fn delete(&mut self, turn: &mut Turn<'_, T>, token: T) {
+    pub(super) fn delete(&mut self, context: &mut CallContext<'_, T>, token: T) {
         let error = match &self.protocol {
             protocol if protocol.state() != GroupState::Empty => GroupError::NonEmptyGroup,
             // A rollback could bring the last member back.
             Protocol::Consumer(consumer) if !consumer.is_idle() => GroupError::CoordinatorLoading,
             Protocol::Consumer(_) | Protocol::Classic(_) | Protocol::Share(_) => {
-                return self.end(turn, Some(token));
+                return self.end(context, Some(token));
             }
         };
-        turn.answer(token, GroupAnswer::DeleteGroup(Err(error)));
+        context.answer(token, GroupAnswer::DeleteGroup(Err(error)));
     }
 
-    fn end(&mut self, turn: &mut Turn<'_, T>, token: Option<T>) {
+    fn end(&mut self, context: &mut CallContext<'_, T>, token: Option<T>) {
         let offsets = self.offsets.iter();
         let mut records: Vec<GroupRecord> = offsets
             .map(|(topic, partition, _)| self.offset_tombstone(topic, partition))
             .collect();
         records.extend(self.protocol_tombstones());
         if records.is_empty() {
-            // The group has nothing but ids that it gave out.
+            // The group has nothing in the log. Its only state is pending member ids.
             if let Some(token) = token {
-                turn.answer(token, GroupAnswer::DeleteGroup(Ok(())));
+                context.answer(token, GroupAnswer::DeleteGroup(Ok(())));
             }
-            return self.forget_protocol(turn);
+            return self.forget_protocol(context);
         }
-        self.is_ending = true;
-        turn.write(&self.id, records, Awaited::GroupGone { token });
+        self.is_deleting = true;
+        context.write(&self.id, records, Awaited::GroupDeletion { token });
     }
 
     /// The records that delete what the log has of the group, except for its offsets.
@@ -57,20 +57,20 @@ impl<T> Group<T> {
         }
     }
 
-    /// The log has no record of the protocol any more.
-    pub(super) fn forget_protocol(&mut self, turn: &mut Turn<'_, T>) {
+    /// Clears the protocol's state after its records have been deleted from the log.
+    pub(super) fn forget_protocol(&mut self, context: &mut CallContext<'_, T>) {
         self.is_logged = false;
         match &mut self.protocol {
-            Protocol::Classic(classic) => classic.take_back_ids(turn),
+            Protocol::Classic(classic) => classic.clear_pending_member_ids(context),
             Protocol::Consumer(_) | Protocol::Share(_) => self.clear_protocol(),
         }
     }
 
-    /// KIP-211: the offsets of a group that has been empty for the retention time, those of topics that no member wants any more and of
-    /// groups without members by their own age, all as of `judging`. The group goes with the last of them. A partition with a pending
-    /// offset does not expire.
-    pub fn expire(&mut self, turn: &mut Turn<'_, T>, judging: TimestampMs) {
-        if self.writing > 0 || self.is_ending {
+    /// Deletes the offsets that have expired at time `judging` (KIP-211). An offset expires if the group is empty or no member subscribes to
+    /// its topic, and the retention time has passed since both the commit and the group's last use. A partition with a pending offset does
+    /// not expire. An empty group is deleted together with its last offset.
+    pub fn expire(&mut self, context: &mut CallContext<'_, T>, judging: TimestampMs) {
+        if self.writing > 0 || self.is_deleting {
             return;
         }
         let mut gone = Vec::new();
@@ -80,17 +80,17 @@ impl<T> Group<T> {
                 unused_since = self.protocol.unused_since(topic);
             }
             if let Some((stored, since)) = stored.zip(unused_since)
-                && is_expired(turn.rules, judging, since, stored)
+                && is_expired(context.rules, judging, since, stored)
                 && self.offsets.transaction_count(topic, partition) == 0
             {
                 gone.push((topic.clone(), partition));
             }
         }
         if gone.len() == self.offsets.len() && self.protocol.is_deserted() {
-            return self.end(turn, None);
+            return self.end(context, None);
         }
         if !gone.is_empty() {
-            self.write_offset_tombstones(turn, gone, None);
+            self.write_offset_tombstones(context, gone, None);
         }
     }
 }

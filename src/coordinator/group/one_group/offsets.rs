@@ -11,16 +11,17 @@ use crate::group::request::{
     CommitRequest, DeleteOffsetsRequest, FetchOffsetsRequest, FetchPartitions, OffsetToCommit,
 };
 use crate::group::share::ShareGroup;
-use crate::group::turn::Turn;
+use crate::group::turn::CallContext;
 use crate::group::write::GroupRecord;
 use corelog_base::model::{
     PartitionIndex, ProducerId, TimestampMs, TopicId, TopicName, TransactionOutcome,
 };
 
-/// Partitions that one group has committed offsets for. At the limit a commit to a further one: INVALID_COMMIT_OFFSET_SIZE.
+/// The maximum number of partitions with offsets in one group. A commit for a further partition gets INVALID_COMMIT_OFFSET_SIZE.
 pub const OFFSETS_PER_GROUP_MAX: usize = 100_000;
 
-/// Transactional commits for one partition of one group that are pending or being written. At the limit: INVALID_COMMIT_OFFSET_SIZE.
+/// The maximum number of transactional commits that are pending or being written for one partition of one group. A further commit gets
+/// INVALID_COMMIT_OFFSET_SIZE.
 pub const PENDING_OFFSETS_PER_PARTITION_MAX: usize = 1_000;
 
 /// The longest metadata that a record can hold.
@@ -71,24 +72,24 @@ impl<T> Group<T> {
             .end_pending(topic, partition, producer, outcome);
     }
 
-    pub(super) fn commit(&mut self, turn: &mut Turn<'_, T>, request: CommitRequest, token: T) {
+    pub(super) fn commit(&mut self, context: &mut CallContext<'_, T>, request: CommitRequest, token: T) {
         let producer = request
             .transaction
             .as_ref()
             .map(|transaction| transaction.producer_id);
-        if let Err(error) = self.protocol.check_commit(turn, &request) {
+        if let Err(error) = self.protocol.check_commit(context, &request) {
             let results = vec![Err(error); request.offsets.len()];
-            return turn.answer(token, GroupAnswer::Commit(results));
+            return context.answer(token, GroupAnswer::Commit(results));
         }
         let expire_time = match request.retention_ms {
-            Some(retention_ms) => TimestampMs(turn.wall.0.saturating_add(retention_ms)),
+            Some(retention_ms) => TimestampMs(context.wall.0.saturating_add(retention_ms)),
             None => TimestampMs::NONE,
         };
         let mut results = Vec::with_capacity(request.offsets.len());
         let mut records = Vec::new();
         let mut offsets = Vec::new();
         for (index, wanted) in request.offsets.into_iter().enumerate() {
-            let checked = self.check_offset(turn, &wanted, producer);
+            let checked = self.check_offset(context, &wanted, producer);
             results.push(checked);
             if checked.is_ok() {
                 self.offsets
@@ -97,7 +98,7 @@ impl<T> Group<T> {
                     offset: wanted.offset,
                     leader_epoch: wanted.leader_epoch,
                     metadata: wanted.metadata.into(),
-                    commit_time: turn.wall,
+                    commit_time: context.wall,
                     expire_time,
                     topic_id: wanted.topic_id,
                 };
@@ -111,23 +112,23 @@ impl<T> Group<T> {
             }
         }
         if records.is_empty() {
-            return turn.answer(token, GroupAnswer::Commit(results));
+            return context.answer(token, GroupAnswer::Commit(results));
         }
         let awaited = Awaited::Commit {
             offsets,
             producer,
             answer: Some((token, results)),
         };
-        turn.write(self.id(), records, awaited);
+        context.write(self.id(), records, awaited);
     }
 
     fn check_offset(
         &self,
-        turn: &Turn<'_, T>,
+        context: &CallContext<'_, T>,
         wanted: &OffsetToCommit,
         producer: Option<ProducerId>,
     ) -> Result<(), GroupError> {
-        let metadata_max = turn.rules.offset_metadata_max_bytes;
+        let metadata_max = context.rules.offset_metadata_max_bytes;
         if wanted.metadata.len() > metadata_max.min(RECORD_STRING_BYTES_MAX) {
             return Err(GroupError::OffsetMetadataTooLarge);
         }
@@ -179,7 +180,7 @@ impl<T> Group<T> {
 
     pub(super) fn delete_offsets(
         &mut self,
-        turn: &mut Turn<'_, T>,
+        context: &mut CallContext<'_, T>,
         request: DeleteOffsetsRequest,
         token: T,
     ) {
@@ -190,7 +191,7 @@ impl<T> Group<T> {
                 .then_some(GroupError::NonEmptyGroup),
         };
         if let Some(error) = refusal {
-            return turn.answer(token, GroupAnswer::DeleteOffsets(Err(error)));
+            return context.answer(token, GroupAnswer::DeleteOffsets(Err(error)));
         }
         let (mut results, mut gone) = (Vec::new(), Vec::new());
         for (topic, partitions) in request.partitions {
@@ -207,25 +208,25 @@ impl<T> Group<T> {
             }
         }
         if gone.is_empty() {
-            return turn.answer(token, GroupAnswer::DeleteOffsets(Ok(results)));
+            return context.answer(token, GroupAnswer::DeleteOffsets(Ok(results)));
         }
-        self.write_offset_tombstones(turn, gone, Some((token, results)));
+        self.write_offset_tombstones(context, gone, Some((token, results)));
     }
 
     /// Deletes the offsets of topics that no longer exist.
-    pub fn forget_deleted_topics(&mut self, turn: &mut Turn<'_, T>, topic_ids: TopicIds<'_>) {
+    pub fn forget_deleted_topics(&mut self, context: &mut CallContext<'_, T>, topic_ids: TopicIds<'_>) {
         let gone = self.offsets.of_deleted_topics(topic_ids);
-        if !gone.is_empty() && !self.is_ending {
-            self.write_offset_tombstones(turn, gone, None);
+        if !gone.is_empty() && !self.is_deleting {
+            self.write_offset_tombstones(context, gone, None);
         }
-        if !self.is_ending {
-            self.on_share(turn, ShareGroup::forget_deleted_topics);
+        if !self.is_deleting {
+            self.on_share(context, ShareGroup::forget_deleted_topics);
         }
     }
 
     pub(super) fn write_offset_tombstones(
         &mut self,
-        turn: &mut Turn<'_, T>,
+        context: &mut CallContext<'_, T>,
         gone: Vec<(TopicName, PartitionIndex)>,
         answer: Option<(T, Vec<Result<(), GroupError>>)>,
     ) {
@@ -233,11 +234,11 @@ impl<T> Group<T> {
             .iter()
             .map(|(topic, partition)| self.offset_tombstone(topic, *partition))
             .collect();
-        let awaited = Awaited::OffsetsGone {
+        let awaited = Awaited::OffsetDeletion {
             offsets: gone,
             answer,
         };
-        turn.write(self.id(), records, awaited);
+        context.write(self.id(), records, awaited);
     }
 
     fn offset_record(
@@ -286,7 +287,7 @@ fn fetched(
     }
 }
 
-/// An offset of a topic that was deleted says nothing about the one that has its name now.
+/// The offset of a deleted topic does not apply to a new topic with the same name. An id of `ZERO` matches any topic.
 fn is_same_topic(stored: TopicId, asked: TopicId) -> bool {
     stored == asked || stored == TopicId::ZERO || asked == TopicId::ZERO
 }

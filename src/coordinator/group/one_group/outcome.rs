@@ -10,14 +10,14 @@ use crate::group::answer::GroupAnswer;
 use crate::group::consumer::ConsumerGroup;
 use crate::group::pending_writes::Awaited;
 use crate::group::timers::TimerKey;
-use crate::group::turn::Turn;
+use crate::group::turn::CallContext;
 use crate::group::write::WriteRefused;
 
-/// How long after the log refused a group's metadata it is written again.
+/// The delay before retrying a group metadata write that the log refused.
 const REWRITE_BACKOFF: Duration = Duration::from_secs(1);
 
 impl<T> Group<T> {
-    pub fn on_confirmed(&mut self, turn: &mut Turn<'_, T>, awaited: Awaited<T>) {
+    pub fn on_confirmed(&mut self, context: &mut CallContext<'_, T>, awaited: Awaited<T>) {
         self.writing -= 1;
         match awaited {
             Awaited::Commit {
@@ -27,10 +27,10 @@ impl<T> Group<T> {
             } => {
                 for offset in offsets {
                     self.offsets
-                        .confirm(&offset.topic, offset.partition, offset.stored, producer);
+                        .on_write_committed(&offset.topic, offset.partition, offset.stored, producer);
                 }
                 if let Some((token, results)) = answer {
-                    turn.answer(token, GroupAnswer::Commit(results));
+                    context.answer(token, GroupAnswer::Commit(results));
                 }
             }
             Awaited::Assignment {
@@ -38,94 +38,94 @@ impl<T> Group<T> {
                 assignments,
             } => {
                 if let Some(classic) = self.classic() {
-                    classic.on_assignment_confirmed(turn, generation, assignments);
+                    classic.on_assignment_committed(context, generation, assignments);
                 }
             }
             Awaited::Takeover(takeover) => {
                 if let Some(classic) = self.classic() {
-                    classic.on_takeover_confirmed(turn, takeover);
+                    classic.on_takeover_committed(context, takeover);
                 }
             }
             Awaited::Metadata => {}
             Awaited::Share { change, token } => {
-                self.on_share(turn, |share, turn| share.on_confirmed(turn, *change, token))
+                self.on_share(context, |share, context| share.on_confirmed(context, *change, token))
             }
-            Awaited::ConsumerChanges => self.on_consumer(turn, ConsumerGroup::on_confirmed),
+            Awaited::ConsumerChanges => self.on_consumer(context, ConsumerGroup::on_confirmed),
             Awaited::Conversion => {
-                self.on_conversion_confirmed(turn);
-                self.settle(turn);
+                self.on_conversion_committed(context);
+                self.settle(context);
             }
-            Awaited::OffsetsGone { offsets, answer } => {
+            Awaited::OffsetDeletion { offsets, answer } => {
                 for (topic, partition) in offsets {
                     self.offsets.remove(&topic, partition);
                 }
                 if let Some((token, results)) = answer {
-                    turn.answer(token, GroupAnswer::DeleteOffsets(Ok(results)));
+                    context.answer(token, GroupAnswer::DeleteOffsets(Ok(results)));
                 }
             }
-            Awaited::GroupGone { token } => {
-                self.is_ending = false;
+            Awaited::GroupDeletion { token } => {
+                self.is_deleting = false;
                 self.offsets.remove_all();
-                self.forget_protocol(turn);
+                self.forget_protocol(context);
                 let key = self.rewrite_key();
-                turn.timers.cancel(&mut self.rewrite, || key);
+                context.timers.cancel(&mut self.rewrite, || key);
                 if let Some(token) = token {
-                    turn.answer(token, GroupAnswer::DeleteGroup(Ok(())));
+                    context.answer(token, GroupAnswer::DeleteGroup(Ok(())));
                 }
             }
         }
     }
 
-    /// Fails the clients that wait. Returns what is left to do when the write is committed after all.
+    /// Fails the waiting requests. Returns the change that must still be applied if the write is committed later.
     pub fn on_timed_out(
         &mut self,
-        turn: &mut Turn<'_, T>,
+        context: &mut CallContext<'_, T>,
         mut awaited: Awaited<T>,
         why: WriteRefused,
     ) -> Awaited<T> {
-        fail_client(turn, &mut awaited, why);
+        fail_client(context, &mut awaited, why);
         match awaited {
             Awaited::Assignment { generation, .. } => {
                 if let Some(classic) = self.classic() {
-                    classic.on_assignment_refused(turn, generation, why);
+                    classic.on_assignment_refused(context, generation, why);
                 }
                 Awaited::Metadata
             }
             Awaited::Takeover(takeover) => {
                 if let Some(classic) = self.classic() {
-                    classic.on_takeover_timed_out(turn, &takeover, why);
+                    classic.on_takeover_timed_out(context, &takeover, why);
                 }
                 Awaited::Metadata
             }
             Awaited::ConsumerChanges => {
-                self.on_consumer(turn, |consumer, turn| consumer.on_timed_out(turn, why));
+                self.on_consumer(context, |consumer, context| consumer.on_timed_out(context, why));
                 awaited
             }
             Awaited::Conversion => {
                 if let Some(conversion) = &mut self.conversion {
-                    conversion.on_timed_out(turn, why);
+                    conversion.on_timed_out(context, why);
                 }
                 awaited
             }
             Awaited::Commit { .. }
             | Awaited::Metadata
-            | Awaited::OffsetsGone { .. }
+            | Awaited::OffsetDeletion { .. }
             | Awaited::Share { .. }
-            | Awaited::GroupGone { .. } => awaited,
+            | Awaited::GroupDeletion { .. } => awaited,
         }
     }
 
     pub fn on_refused(
         &mut self,
-        turn: &mut Turn<'_, T>,
+        context: &mut CallContext<'_, T>,
         mut awaited: Awaited<T>,
         why: WriteRefused,
     ) {
         self.writing -= 1;
-        fail_client(turn, &mut awaited, why);
-        // Otherwise the next coordinator would load members that have left, or ids that were taken back.
-        if awaited.is_of_group() && why == WriteRefused::Unavailable {
-            self.rewrite_later(turn);
+        fail_client(context, &mut awaited, why);
+        // Retry the write. Otherwise the next coordinator would load members that have left, or member ids that were rolled back.
+        if awaited.has_group_record() && why == WriteRefused::Unavailable {
+            self.rewrite_later(context);
         }
         match awaited {
             Awaited::Commit {
@@ -138,43 +138,43 @@ impl<T> Group<T> {
             }
             Awaited::Assignment { generation, .. } => {
                 if let Some(classic) = self.classic() {
-                    classic.on_assignment_refused(turn, generation, why);
+                    classic.on_assignment_refused(context, generation, why);
                 }
             }
             Awaited::Takeover(takeover) => {
                 if let Some(classic) = self.classic() {
-                    classic.on_takeover_refused(turn, takeover, why);
+                    classic.on_takeover_refused(context, takeover, why);
                 }
             }
-            Awaited::Metadata | Awaited::OffsetsGone { .. } => {}
-            Awaited::GroupGone { .. } => self.is_ending = false,
+            Awaited::Metadata | Awaited::OffsetDeletion { .. } => {}
+            Awaited::GroupDeletion { .. } => self.is_deleting = false,
             Awaited::ConsumerChanges => {
-                self.on_consumer(turn, |consumer, turn| consumer.on_refused(turn, why));
+                self.on_consumer(context, |consumer, context| consumer.on_refused(context, why));
             }
             Awaited::Share { change, .. } => {
-                self.on_share(turn, |share, turn| share.on_refused(turn, &change))
+                self.on_share(context, |share, context| share.on_refused(context, &change))
             }
-            Awaited::Conversion => self.on_conversion_refused(turn, why),
+            Awaited::Conversion => self.on_conversion_refused(context, why),
         }
     }
 
-    pub fn on_rewrite_alarm(&mut self, turn: &mut Turn<'_, T>) {
+    pub fn on_rewrite_alarm(&mut self, context: &mut CallContext<'_, T>) {
         let key = self.rewrite_key();
-        if !turn.timers.came(&mut self.rewrite, turn.now, key) {
+        if !context.timers.take_if_due(&mut self.rewrite, context.now, key) {
             return;
         }
-        if self.is_ending || self.conversion.is_some() {
+        if self.is_deleting || self.conversion.is_some() {
             // A record after the tombstone would revive the group, but the tombstone may yet be refused.
-            self.rewrite_later(turn);
+            self.rewrite_later(context);
         } else if let Some(classic) = self.classic() {
-            classic.write_metadata(turn);
+            classic.write_metadata(context);
         }
     }
 
-    fn rewrite_later(&mut self, turn: &mut Turn<'_, T>) {
+    fn rewrite_later(&mut self, context: &mut CallContext<'_, T>) {
         let key = self.rewrite_key();
-        turn.timers
-            .set(&mut self.rewrite, turn.now + REWRITE_BACKOFF, || key);
+        context.timers
+            .set(&mut self.rewrite, context.now + REWRITE_BACKOFF, || key);
     }
 
     fn rewrite_key(&self) -> TimerKey {
@@ -182,8 +182,8 @@ impl<T> Group<T> {
     }
 }
 
-/// Answers the client that waits in `awaited` with an error. Members wait in the membership instead.
-fn fail_client<T>(turn: &mut Turn<'_, T>, awaited: &mut Awaited<T>, why: WriteRefused) {
+/// Fails the request that waits in `awaited`. Pending JoinGroup and SyncGroup requests are held by the membership instead.
+fn fail_client<T>(context: &mut CallContext<'_, T>, awaited: &mut Awaited<T>, why: WriteRefused) {
     match awaited {
         Awaited::Commit {
             offsets, answer, ..
@@ -192,22 +192,22 @@ fn fail_client<T>(turn: &mut Turn<'_, T>, awaited: &mut Awaited<T>, why: WriteRe
                 for offset in offsets {
                     results[offset.index] = Err(why.commit_error());
                 }
-                turn.answer(token, GroupAnswer::Commit(results));
+                context.answer(token, GroupAnswer::Commit(results));
             }
         }
-        Awaited::OffsetsGone { answer, .. } => {
+        Awaited::OffsetDeletion { answer, .. } => {
             if let Some((token, _)) = answer.take() {
-                turn.answer(token, GroupAnswer::DeleteOffsets(Err(why.commit_error())));
+                context.answer(token, GroupAnswer::DeleteOffsets(Err(why.commit_error())));
             }
         }
-        Awaited::GroupGone { token } => {
+        Awaited::GroupDeletion { token } => {
             if let Some(token) = token.take() {
-                turn.answer(token, GroupAnswer::DeleteGroup(Err(why.error())));
+                context.answer(token, GroupAnswer::DeleteGroup(Err(why.error())));
             }
         }
         Awaited::Share { token, .. } => {
             if let Some(token) = token.take() {
-                turn.answer(token, GroupAnswer::Share(Err(why.error())));
+                context.answer(token, GroupAnswer::Share(Err(why.error())));
             }
         }
         Awaited::Assignment { .. }

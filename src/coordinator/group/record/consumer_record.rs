@@ -261,7 +261,7 @@ fn read_current(reader: &mut FieldReader<'_>) -> Result<Current, BadRecord> {
         progress: match reader.i8("state")? {
             0 => Progress::Stable,
             1 => Progress::Unrevoked,
-            // For an unknown state too, because the member then reconciles at its next heartbeat.
+            // An unknown state also maps to `Unreleased`, so that the member reconciles at its next heartbeat.
             _ => Progress::Unreleased,
         },
         assigned: read_partitions(reader, since)?,

@@ -15,12 +15,12 @@ use corelog_base::model::TimestampMs;
 ///            member id string
 /// 3..        instance id string?
 ///            client id string   client host string
-/// 1..        rebalance time-out i32
-///            session time-out i32   subscription bytes   assignment bytes
-/// 4      all strings, bytes and arrays compact, and tagged fields behind each member and at the end
+/// 1..        rebalance timeout i32
+///            session timeout i32   subscription bytes   assignment bytes
+/// 4      all strings, bytes and arrays compact, and tagged fields after each member and at the end
 /// ```
 ///
-/// Version 3 is written, as Kafka does: brokers before KIP-915 cannot read 4, which has nothing more to say.
+/// Corelog writes version 3, as Kafka does. Brokers before KIP-915 cannot read version 4, which adds no fields.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupValue<'a> {
     pub protocol_type: &'a str,
@@ -38,7 +38,7 @@ pub struct MemberValue<'a> {
     pub instance: Option<&'a str>,
     pub client_id: &'a str,
     pub client_host: &'a str,
-    /// Version 0 has none: the session time-out then.
+    /// Equals the session timeout in version 0, which lacks this field.
     pub rebalance_timeout_ms: i32,
     pub session_timeout_ms: i32,
     pub subscription: &'a [u8],
@@ -51,7 +51,7 @@ const WITH_INSTANCE: i16 = 3;
 const WRITTEN: i16 = 3;
 const FLEXIBLE: i16 = 4;
 
-/// The least that a member can take: version 4's lengths of one byte, and two numbers.
+/// The smallest encoded size of a member: the one-byte lengths of version 4, and the two timeouts.
 const MEMBER_BYTES_MIN: usize = 15;
 
 impl<'a> GroupValue<'a> {
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_group_is_refused_and_a_lying_count_allocates_nothing() {
+    fn a_damaged_group_is_rejected_and_an_oversized_count_allocates_nothing() {
         for length in 0..THREE.len() {
             assert!(
                 GroupValue::decode(&THREE[..length]).is_err(),
@@ -243,9 +243,9 @@ mod tests {
                 length: 0x7fff_ffff
             })
         );
-        let nobody_knows_the_protocol =
+        let without_protocol =
             b"\0\x03\0\x08consumer\0\0\0\x05\xff\xff\xff\xff\0\0\0\0\0\0\x01\x02\
             \0\0\0\x01\0\x03m-1\0\x01i\0\x01c\0\x02/h\0\0\x03\x04\0\0\x05\x06\0\0\0\x03sub\0\0\0\0";
-        assert!(GroupValue::decode(nobody_knows_the_protocol).is_err());
+        assert!(GroupValue::decode(without_protocol).is_err());
     }
 }

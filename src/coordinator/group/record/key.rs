@@ -9,7 +9,7 @@ use crate::group::id::GroupId;
 use corelog_base::model::{PartitionIndex, TopicName};
 
 /// ```text
-/// an offset   version i16 = 1 (0 from long ago)   group string   topic string   partition i32
+/// an offset   version i16 = 1 (0 in old records)  group string   topic string   partition i32
 /// a group     version i16 = 2                     group string
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,7 +20,7 @@ pub enum RecordKey {
         partition: PartitionIndex,
     },
     Group(GroupId),
-    /// Of a kind that has another owner, by its version.
+    /// Any other record type, such as that of a consumer group or share group. Holds the version of the key.
     Other(i16),
 }
 
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_of_another_kind_is_not_a_bad_one() {
+    fn a_key_of_another_record_type_is_not_an_error() {
         for version in [3, 5, 16, 100, -1] {
             let bytes = [&i16::to_be_bytes(version)[..], b"whatever"].concat();
             assert_eq!(RecordKey::decode(&bytes), Ok(RecordKey::Other(version)));

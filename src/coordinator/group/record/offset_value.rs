@@ -15,15 +15,15 @@ use corelog_base::model::{LeaderEpoch, Offset, TimestampMs, TopicId};
 /// 4      offset i64   leader epoch i32   metadata compact string   commit time i64   tagged: 0 = topic id, 16 bytes
 /// ```
 ///
-/// Version 4 is written, as Kafka 4.4 does, with the topic's id where it is known; and 1 where the client wants the offset to expire at
-/// a time of its own, since no other version can say that.
+/// Corelog writes version 4, as Kafka 4.4 does, with the topic id if it is known. If the client sets its own retention time, Corelog writes
+/// version 1, the only version with an expire time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OffsetValue<'a> {
     pub offset: Offset,
     pub leader_epoch: LeaderEpoch,
     pub metadata: &'a str,
     pub commit_time: TimestampMs,
-    /// `NONE`: as the settings say.
+    /// If `NONE`, `offsets.retention.minutes` decides when the offset expires.
     pub expire_time: TimestampMs,
     pub topic_id: TopicId,
 }
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn every_version_is_read_and_tagged_fields_to_come_are_skipped() {
+    fn every_version_is_read_and_unknown_tagged_fields_are_skipped() {
         let old = OffsetValue {
             leader_epoch: LeaderEpoch::UNKNOWN,
             ..value()
@@ -188,7 +188,7 @@ mod tests {
         assert!(OffsetValue::decode(&longer).is_err());
         let lying = b"\0\x04\0\0\0\0\0\0\x01\x02\0\0\0\x09\xff\xff\xff\xff\x0fme";
         assert!(OffsetValue::decode(lying).is_err());
-        // 40000 bytes, where a string has at most 32767.
+        // The string has 40000 bytes, but the limit is 32767.
         let long = [
             &b"\0\x04\0\0\0\0\0\0\x01\x02\0\0\0\x09\xc1\xb8\x02"[..],
             &[b'x'; 40_000],

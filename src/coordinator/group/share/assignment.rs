@@ -7,7 +7,7 @@ use crate::group::consumer_messages::{Partitions, TopicNames};
 use crate::group::id::MemberId;
 use corelog_base::model::{PartitionIndex, TopicId, TopicName, TopicPartition};
 
-/// It follows from the members and the topics, so it is not stored.
+/// A share group's assignment. It is derived from the members and the topics, so it is not stored.
 #[derive(Debug)]
 pub struct Assignment {
     /// The id and partition count of each subscribed topic, in this version of the metadata.
@@ -31,7 +31,7 @@ impl Assignment {
                 .for_each(|name| subscribers.entry(name).or_default().push(assigned.len()));
             assigned.push((id, Vec::new()));
         }
-        // It runs on from topic to topic, so that topics with few partitions do not all go to the first members.
+        // `place_count` is not reset between topics, so that topics with few partitions do not all go to the first members.
         let (mut place_count, mut layout) = (0, Vec::new());
         for (name, members) in subscribers {
             let found = topics.find(name.as_str());

@@ -1,4 +1,4 @@
-//! What the log stores of a share group.
+//! The state of a share group that is stored in the log.
 
 use std::sync::Arc;
 
@@ -25,11 +25,11 @@ pub struct ShareProfile {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionState {
-    /// The load that may store. `None` after a reset.
+    /// The only load of this state, by a partition leader, that may store updates. `None` after a reset.
     pub load: Option<LoadId>,
-    /// Of that load's leader.
+    /// The leader epoch of the partition leader that made `load`.
     pub leader_epoch: LeaderEpoch,
-    /// Of that load's last store.
+    /// The sequence number of the last update that `load` stored.
     pub sequence: u64,
     /// `None` until the first leader has chosen the start offset.
     pub snapshot: Option<ShareSnapshot>,

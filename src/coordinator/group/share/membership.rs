@@ -11,7 +11,7 @@ use crate::group::consumer_messages::{
 use crate::group::id::{MemberEpoch, MemberId};
 use crate::group::share_messages::{ShareAnswer, ShareHeartbeatRequest};
 use crate::group::timers::TimerKey;
-use crate::group::turn::Turn;
+use crate::group::turn::CallContext;
 use corelog_base::config::Assignor;
 
 /// After the log has refused the removal of a member.
@@ -20,7 +20,7 @@ const REMOVAL_BACKOFF: Duration = Duration::from_secs(1);
 impl ShareGroup {
     pub(super) fn heartbeat<T>(
         &mut self,
-        turn: &mut Turn<'_, T>,
+        context: &mut CallContext<'_, T>,
         request: ShareHeartbeatRequest,
     ) -> Result<Plan, GroupError> {
         let (id, epoch) = (request.member, request.epoch);
@@ -49,11 +49,11 @@ impl ShareGroup {
             }
             Some(_) => return Err(GroupError::FencedMemberEpoch),
         };
-        let rules = turn.cluster().share_rules(&self.id);
+        let rules = context.cluster().share_rules(&self.id);
         if before.is_none() && self.members.len() + self.joining_count >= rules.member_count_max {
             return Err(GroupError::GroupFull);
         }
-        self.set_session(turn, &id, rules.session_timeout);
+        self.set_session(context, &id, rules.session_timeout);
         let is_full = request.topics.is_some();
         let profile = ShareProfile {
             rack: request
@@ -73,12 +73,12 @@ impl ShareGroup {
                 Then::Assign(id),
             ));
         }
-        if self.epoch_write_count == 0 && self.is_outdated(turn) {
+        if self.epoch_write_count == 0 && self.is_outdated(context) {
             return Ok(Plan::Write(vec![self.next_epoch()], Then::Assign(id)));
         }
         let lacks_assignment = is_full || Some(epoch) != self.epoch;
         Ok(Plan::Answer(ShareAnswer::Heartbeat(self.assign(
-            turn,
+            context,
             &id,
             lacks_assignment,
         )?)))
@@ -89,53 +89,53 @@ impl ShareGroup {
     }
 
     /// Whether the members may have an assignment that does not fit the topics.
-    fn is_outdated<T>(&mut self, turn: &Turn<'_, T>) -> bool {
+    fn is_outdated<T>(&mut self, context: &CallContext<'_, T>) -> bool {
         self.is_inherited
             || (self.assignment.as_mut())
-                .is_some_and(|assignment| !assignment.fits(&*turn.cluster().topics()))
+                .is_some_and(|assignment| !assignment.fits(&*context.cluster().topics()))
     }
 
     /// Gives the member the group epoch, and begins its next session.
     pub(super) fn assign<T>(
         &mut self,
-        turn: &mut Turn<'_, T>,
+        context: &mut CallContext<'_, T>,
         id: &MemberId,
         with_assignment: bool,
     ) -> Result<ConsumerHeartbeat, GroupError> {
         let (rules, epoch) = (
-            turn.cluster().share_rules(&self.id),
+            context.cluster().share_rules(&self.id),
             self.epoch.unwrap_or(MemberEpoch::FIRST),
         );
         self.members
             .get_mut(id)
             .ok_or(GroupError::UnknownMember)?
             .epoch = epoch;
-        self.set_session(turn, id, rules.session_timeout);
+        self.set_session(context, id, rules.session_timeout);
         Ok(ConsumerHeartbeat {
             member: id.clone(),
             epoch,
             interval: rules.heartbeat_interval,
-            assignment: with_assignment.then(|| self.partitions_of(turn, id)),
+            assignment: with_assignment.then(|| self.partitions_of(context, id)),
         })
     }
 
-    fn partitions_of<T>(&mut self, turn: &mut Turn<'_, T>, id: &MemberId) -> Partitions {
+    fn partitions_of<T>(&mut self, context: &mut CallContext<'_, T>, id: &MemberId) -> Partitions {
         let assignment = self.assignment.get_or_insert_with(|| {
-            turn.effects.generation_count += 1;
+            context.effects.generation_count += 1;
             let members = self
                 .members
                 .iter()
                 .map(|(id, member)| (id, &member.profile.topics));
-            Assignment::new(members, &*turn.cluster().topics())
+            Assignment::new(members, &*context.cluster().topics())
         });
         assignment.of(id)
     }
 
-    pub(super) fn describe<T>(&mut self, turn: &mut Turn<'_, T>) -> DescribedConsumerGroup {
+    pub(super) fn describe<T>(&mut self, context: &mut CallContext<'_, T>) -> DescribedConsumerGroup {
         let ids: Vec<_> = self.members.keys().cloned().collect();
         let epoch = self.epoch.unwrap_or(MemberEpoch::FIRST);
         let members = ids.into_iter().map(|id| {
-            let (assigned, member) = (self.partitions_of(turn, &id), &self.members[&id]);
+            let (assigned, member) = (self.partitions_of(context, &id), &self.members[&id]);
             let ShareProfile {
                 rack,
                 client_id,
@@ -172,42 +172,42 @@ impl ShareGroup {
     }
 
     /// After a load, each member has a whole session to send a heartbeat.
-    pub fn resume<T>(&mut self, turn: &mut Turn<'_, T>) {
+    pub fn resume<T>(&mut self, context: &mut CallContext<'_, T>) {
         self.is_inherited = !self.members.is_empty();
-        let timeout = turn.cluster().share_rules(&self.id).session_timeout;
+        let timeout = context.cluster().share_rules(&self.id).session_timeout;
         for id in Vec::from_iter(self.members.keys().cloned()) {
-            self.set_session(turn, &id, timeout);
+            self.set_session(context, &id, timeout);
         }
     }
 
-    pub fn on_session_alarm<T>(&mut self, turn: &mut Turn<'_, T>, id: MemberId) {
+    pub fn on_session_alarm<T>(&mut self, context: &mut CallContext<'_, T>, id: MemberId) {
         let key = TimerKey::ShareSession(self.id.clone(), id.clone());
         if self
             .members
             .get_mut(&id)
-            .is_some_and(|member| turn.timers.came(&mut member.session, turn.now, key))
+            .is_some_and(|member| context.timers.take_if_due(&mut member.session, context.now, key))
         {
             let entries = self.member_entries(id, None);
-            self.write(turn, entries, Then::Nothing, None);
+            self.write(context, entries, Then::Nothing, None);
         }
     }
 
-    pub(super) fn retry_removal<T>(&mut self, turn: &mut Turn<'_, T>, id: &MemberId) {
-        self.set_session(turn, id, REMOVAL_BACKOFF);
+    pub(super) fn retry_removal<T>(&mut self, context: &mut CallContext<'_, T>, id: &MemberId) {
+        self.set_session(context, id, REMOVAL_BACKOFF);
     }
 
-    fn set_session<T>(&mut self, turn: &mut Turn<'_, T>, id: &MemberId, timeout: Duration) {
+    fn set_session<T>(&mut self, context: &mut CallContext<'_, T>, id: &MemberId, timeout: Duration) {
         if let Some(member) = self.members.get_mut(id) {
             let key = || TimerKey::ShareSession(self.id.clone(), id.clone());
-            turn.timers
-                .set(&mut member.session, turn.now + timeout, key);
+            context.timers
+                .set(&mut member.session, context.now + timeout, key);
         }
     }
 
-    pub(super) fn end_session<T>(&mut self, turn: &mut Turn<'_, T>, id: &MemberId) {
+    pub(super) fn end_session<T>(&mut self, context: &mut CallContext<'_, T>, id: &MemberId) {
         if let Some(member) = self.members.get_mut(id) {
             let key = || TimerKey::ShareSession(self.id.clone(), id.clone());
-            turn.timers.cancel(&mut member.session, key);
+            context.timers.cancel(&mut member.session, key);
         }
     }
 }

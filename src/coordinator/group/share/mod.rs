@@ -24,7 +24,7 @@ use super::request::GroupRequest;
 use super::share_messages::{ShareAnswer, ShareRequest};
 use super::state::GroupState;
 use super::timers::Alarm;
-use super::turn::Turn;
+use super::turn::CallContext;
 use super::write::GroupRecord;
 use assignment::Assignment;
 use corelog_base::model::TopicName;
@@ -41,14 +41,14 @@ pub struct ShareGroup {
     id: GroupId,
     /// `None` until the group's record is committed.
     epoch: Option<MemberEpoch>,
-    /// Of the newest write.
+    /// The group epoch in the newest write.
     written_epoch: MemberEpoch,
     members: BTreeMap<MemberId, Member>,
     members_bytes: usize,
     /// Writes in flight that raise the epoch, and those of them that add a member.
     epoch_write_count: usize,
     joining_count: usize,
-    /// For `epoch`, once a member has asked.
+    /// The assignment for `epoch`. It is computed when a member first needs it.
     assignment: Option<Assignment>,
     /// The members have their assignments from an earlier coordinator, which may have seen other topics.
     is_inherited: bool,
@@ -61,7 +61,7 @@ struct Member {
     profile: ShareProfile,
     /// The highest epoch that the member has sent. It is fenced if it sends a lower one.
     sent_epoch: MemberEpoch,
-    /// Of its last response.
+    /// The epoch in the last response to the member.
     epoch: MemberEpoch,
     session: Alarm,
 }
@@ -75,7 +75,7 @@ pub struct ShareChange {
     then: Then,
 }
 
-/// What follows the commit.
+/// The action to take once the write is committed.
 #[derive(Debug)]
 enum Then {
     /// The member gets the new epoch and its assignment.
@@ -130,7 +130,7 @@ impl ShareGroup {
             + self.assignment.as_ref().map_or(0, Assignment::size_bytes)
     }
 
-    /// How much more memory the request would take, roughly.
+    /// Estimates the additional memory that the request needs.
     pub fn growth(&self, request: &ShareRequest) -> usize {
         match request {
             ShareRequest::Heartbeat(request) => {
@@ -150,34 +150,34 @@ impl ShareGroup {
         }
     }
 
-    pub fn execute<T>(&mut self, turn: &mut Turn<'_, T>, request: GroupRequest, token: T) {
+    pub fn execute<T>(&mut self, context: &mut CallContext<'_, T>, request: GroupRequest, token: T) {
         let request = match request {
             GroupRequest::Share(_, request) => *request,
             GroupRequest::Join(_) => {
-                return turn.answer(token, request.refused(GroupError::InconsistentProtocol));
+                return context.answer(token, request.refused(GroupError::InconsistentProtocol));
             }
-            other => return turn.answer(token, other.refused(GroupError::GroupNotFound)),
+            other => return context.answer(token, other.refused(GroupError::GroupNotFound)),
         };
         let plan = match request {
-            ShareRequest::Heartbeat(request) => self.heartbeat(turn, request),
-            ShareRequest::Describe => Ok(Plan::Answer(ShareAnswer::Describe(self.describe(turn)))),
+            ShareRequest::Heartbeat(request) => self.heartbeat(context, request),
+            ShareRequest::Describe => Ok(Plan::Answer(ShareAnswer::Describe(self.describe(context)))),
             ShareRequest::Offsets => {
                 Ok(Plan::Answer(ShareAnswer::Offsets(self.offsets().collect())))
             }
             ShareRequest::AlterOffsets(offsets) => self.alter_offsets(offsets),
             ShareRequest::DeleteOffsets(topics) => self.delete_offsets(&topics),
-            ShareRequest::State(request) => self.change_state(turn, request),
+            ShareRequest::State(request) => self.change_state(context, request),
         };
         match plan {
-            Ok(Plan::Write(entries, then)) => self.write(turn, entries, then, Some(token)),
-            Ok(Plan::Answer(answer)) => turn.answer(token, GroupAnswer::Share(Ok(answer))),
-            Err(error) => turn.answer(token, GroupAnswer::Share(Err(error))),
+            Ok(Plan::Write(entries, then)) => self.write(context, entries, then, Some(token)),
+            Ok(Plan::Answer(answer)) => context.answer(token, GroupAnswer::Share(Ok(answer))),
+            Err(error) => context.answer(token, GroupAnswer::Share(Err(error))),
         }
     }
 
     fn write<T>(
         &mut self,
-        turn: &mut Turn<'_, T>,
+        context: &mut CallContext<'_, T>,
         entries: Vec<ShareEntry>,
         then: Then,
         token: Option<T>,
@@ -201,7 +201,7 @@ impl ShareGroup {
             is_join,
             then,
         });
-        turn.write(&self.id, records, Awaited::Share { change, token });
+        context.write(&self.id, records, Awaited::Share { change, token });
     }
 
     fn end_write(&mut self, change: &ShareChange) {
@@ -217,33 +217,33 @@ impl ShareGroup {
 
     pub fn on_confirmed<T>(
         &mut self,
-        turn: &mut Turn<'_, T>,
+        context: &mut CallContext<'_, T>,
         change: ShareChange,
         token: Option<T>,
     ) {
         self.end_write(&change);
         for entry in change.entries {
             if let ShareEntry::Member(id, None) = &entry {
-                self.end_session(turn, id);
+                self.end_session(context, id);
             }
             self.is_inherited &= !matches!(entry, ShareEntry::Epoch(_));
             self.apply(entry);
         }
         let answer = match change.then {
-            Then::Assign(member) => self.assign(turn, &member, true).map(ShareAnswer::Heartbeat),
+            Then::Assign(member) => self.assign(context, &member, true).map(ShareAnswer::Heartbeat),
             Then::Answer(answer) => Ok(answer),
             Then::Nothing => return,
         };
         if let Some(token) = token {
-            turn.answer(token, GroupAnswer::Share(answer));
+            context.answer(token, GroupAnswer::Share(answer));
         }
     }
 
-    pub fn on_refused<T>(&mut self, turn: &mut Turn<'_, T>, change: &ShareChange) {
+    pub fn on_refused<T>(&mut self, context: &mut CallContext<'_, T>, change: &ShareChange) {
         self.end_write(change);
         for entry in &change.entries {
             if let ShareEntry::Member(id, None) = entry {
-                self.retry_removal(turn, id);
+                self.retry_removal(context, id);
             }
         }
     }
@@ -319,7 +319,7 @@ impl ShareGroup {
     }
 }
 
-/// What a request leads to.
+/// The planned handling of a request.
 enum Plan {
     Answer(ShareAnswer),
     Write(Vec<ShareEntry>, Then),

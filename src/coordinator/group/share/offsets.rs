@@ -8,7 +8,7 @@ use super::{PartitionState, Plan, ShareEntry, ShareGroup, Then};
 use crate::group::answer::GroupError;
 use crate::group::share_messages::{ShareAnswer, ShareOffset};
 use crate::group::state::GroupState;
-use crate::group::turn::Turn;
+use crate::group::turn::CallContext;
 use corelog_base::model::share_state::{
     ShareSnapshot, StateAction, StateRequest, StateResponse, StateRun,
 };
@@ -59,7 +59,7 @@ impl ShareGroup {
 
     pub(super) fn change_state<T>(
         &self,
-        turn: &Turn<'_, T>,
+        context: &CallContext<'_, T>,
         request: StateRequest,
     ) -> Result<Plan, GroupError> {
         let StateRequest {
@@ -73,7 +73,7 @@ impl ShareGroup {
             (StateAction::Load(leader_epoch), _)
                 if latest.is_none_or(|state| state.leader_epoch <= leader_epoch) =>
             {
-                if turn.cluster().topics().name_of(partition.topic).is_none() {
+                if context.cluster().topics().name_of(partition.topic).is_none() {
                     // The topic is deleted, or this broker has not seen it yet.
                     return Err(GroupError::CoordinatorLoading);
                 }
@@ -151,11 +151,11 @@ impl ShareGroup {
         })
     }
 
-    pub fn forget_deleted_topics<T>(&mut self, turn: &mut Turn<'_, T>) {
-        let topics = turn.cluster().topics();
+    pub fn forget_deleted_topics<T>(&mut self, context: &mut CallContext<'_, T>) {
+        let topics = context.cluster().topics();
         let entries = self.state_tombstones(|topic| topics.name_of(topic).is_none());
         if !entries.is_empty() {
-            self.write(turn, entries, Then::Nothing, None);
+            self.write(context, entries, Then::Nothing, None);
         }
     }
 

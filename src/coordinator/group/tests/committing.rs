@@ -11,7 +11,7 @@ use crate::group::{
 use corelog_base::model::{LeaderEpoch, PartitionIndex, TopicId, TopicName};
 
 #[test]
-fn an_offset_is_seen_once_it_is_on_disk_and_comes_back_as_it_was() {
+fn an_offset_is_visible_once_committed_and_is_fetched_unchanged() {
     let mut stage = Stage::new();
     let token = stage.ask(GroupRequest::Commit(simple_commit(0, 7)));
     let fetch = |stage: &mut Stage, partitions| {
@@ -29,7 +29,7 @@ fn an_offset_is_seen_once_it_is_on_disk_and_comes_back_as_it_was() {
     };
     assert_eq!(stage.take(token), None);
     assert!(fetch(&mut stage, FetchPartitions::All).is_empty());
-    stage.confirm_all();
+    stage.commit_all_writes();
     assert_eq!(stage.take(token), Some(GroupAnswer::Commit(vec![Ok(())])));
     let found = fetch(&mut stage, FetchPartitions::All);
     let committed = found[0].committed.as_ref().unwrap();
@@ -120,7 +120,7 @@ fn a_commit_during_a_rebalance_counts_until_the_new_generation_is_joined() {
 }
 
 #[test]
-fn a_member_of_a_group_that_nobody_knows_cannot_commit() {
+fn a_member_of_an_unknown_group_cannot_commit() {
     let mut stage = Stage::new();
     let request = CommitRequest {
         generation: Generation(1),
@@ -188,7 +188,7 @@ fn delete(partitions: &[i32]) -> GroupRequest {
 }
 
 #[test]
-fn offsets_are_deleted_unless_members_want_the_topic() {
+fn offsets_are_deleted_unless_members_subscribe_to_the_topic() {
     let mut stage = Stage::new();
     assert_eq!(
         stage.call(delete(&[0])),
@@ -212,7 +212,7 @@ fn offsets_are_deleted_unless_members_want_the_topic() {
 }
 
 #[test]
-fn a_group_is_deleted_once_nobody_is_in_it() {
+fn a_group_can_be_deleted_once_it_is_empty() {
     let mut stage = Stage::new();
     let deleted = |stage: &mut Stage| match stage.call(GroupRequest::DeleteGroup(group())) {
         GroupAnswer::DeleteGroup(result) => result,
@@ -231,7 +231,7 @@ fn a_group_is_deleted_once_nobody_is_in_it() {
 }
 
 #[test]
-fn while_a_group_is_being_deleted_everybody_is_asked_to_wait() {
+fn requests_get_a_retriable_error_while_a_group_is_being_deleted() {
     let mut stage = Stage::new();
     assert_eq!(stage.commit(simple_commit(0, 1)), Ok(()));
     let before = stage.ask(GroupRequest::Commit(simple_commit(1, 1)));
@@ -241,7 +241,7 @@ fn while_a_group_is_being_deleted_everybody_is_asked_to_wait() {
     let loading = Err(GroupError::CoordinatorLoading);
     let token = stage.ask(GroupRequest::Commit(simple_commit(0, 2)));
     assert_eq!(stage.take(token), Some(GroupAnswer::Commit(vec![loading])));
-    stage.confirm_all();
+    stage.commit_all_writes();
     assert_eq!(stage.take(before), Some(GroupAnswer::Commit(vec![Ok(())])));
     assert_eq!(stage.take(deleting), Some(GroupAnswer::DeleteGroup(Ok(()))));
     assert_eq!((stage.fetch(0), stage.fetch(1)), (None, None));
@@ -267,7 +267,7 @@ fn with_retention() -> Stage {
 }
 
 #[test]
-fn offsets_of_those_who_are_no_members_expire_by_their_own_age() {
+fn offsets_of_non_members_expire_by_their_commit_time() {
     let mut stage = with_retention();
     assert_eq!(stage.commit(simple_commit(0, 1)), Ok(()));
     stage.advance(seconds(1_800));
@@ -275,14 +275,14 @@ fn offsets_of_those_who_are_no_members_expire_by_their_own_age() {
     stage.advance(seconds(1_801));
     assert_eq!((stage.fetch(0), stage.fetch(1)), (None, Some(1)));
     stage.advance(seconds(2_400));
-    stage.confirm_all();
+    stage.commit_all_writes();
     assert_eq!(stage.coordinator.group_count(), 0);
     stage.restart();
     assert_eq!(stage.coordinator.group_count(), 0);
 }
 
 #[test]
-fn offsets_of_a_group_expire_when_it_has_been_empty_for_long() {
+fn offsets_expire_when_the_group_has_been_empty_for_the_retention_time() {
     let mut stage = with_retention();
     let joined = stage.stable();
     for at in 0..1_000 {
@@ -300,14 +300,14 @@ fn offsets_of_a_group_expire_when_it_has_been_empty_for_long() {
     assert_eq!(stage.fetch(0), Some(0));
     stage.restart();
     stage.advance(seconds(1_300));
-    stage.confirm_all();
+    stage.commit_all_writes();
     assert_eq!(stage.coordinator.group_count(), 0);
     let key = &stage.records().next_back().unwrap().key;
     assert_eq!(&key[..], b"\0\x02\0\x01g", "the group's own tombstone");
 }
 
 #[test]
-fn offsets_of_topics_that_nobody_wants_any_more_expire_in_a_stable_group() {
+fn offsets_of_unsubscribed_topics_expire_in_a_stable_group() {
     let mut stage = with_retention();
     let joined = stage.stable();
     let mut request = member_commit(&joined, 0, 1);
@@ -318,7 +318,7 @@ fn offsets_of_topics_that_nobody_wants_any_more_expire_in_a_stable_group() {
         stage.advance(seconds(8));
         assert_eq!(stage.commit(member_commit(&joined, 0, at)), Ok(()));
     }
-    stage.confirm_all();
+    stage.commit_all_writes();
     assert_eq!(stage.fetch(0), Some(599));
     let request = FetchOffsetsRequest {
         group: group(),
@@ -338,7 +338,7 @@ fn offsets_of_topics_that_nobody_wants_any_more_expire_in_a_stable_group() {
 }
 
 #[test]
-fn an_offset_with_a_retention_of_its_own_expires_by_that() {
+fn an_offset_with_its_own_retention_time_expires_after_that_time() {
     let mut stage = with_retention();
     let request = CommitRequest {
         retention_ms: Some(7_200_000),
@@ -353,7 +353,7 @@ fn an_offset_with_a_retention_of_its_own_expires_by_that() {
 }
 
 #[test]
-fn no_offset_expires_by_what_the_wall_clock_has_jumped_ahead() {
+fn a_forward_jump_of_the_wall_clock_expires_no_offset() {
     const JUMP_MS: i64 = 10 * 24 * 3_600_000;
     let mut stage = with_retention();
     let own = CommitRequest {
@@ -362,7 +362,7 @@ fn no_offset_expires_by_what_the_wall_clock_has_jumped_ahead() {
     };
     assert_eq!(stage.commit(simple_commit(0, 1)), Ok(()));
     assert_eq!(stage.commit(own), Ok(()));
-    (stage.wall.0, stage.held_ms) = (stage.wall.0 + JUMP_MS, JUMP_MS);
+    (stage.wall.0, stage.clock_jump_ms) = (stage.wall.0 + JUMP_MS, JUMP_MS);
     stage.advance(seconds(2_500));
     assert_eq!((stage.fetch(0), stage.fetch(1)), (Some(1), Some(1)));
     stage.advance(seconds(2_500));

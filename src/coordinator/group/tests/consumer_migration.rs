@@ -129,7 +129,7 @@ fn an_empty_group_changes_its_protocol_under_any_policy_and_keeps_its_offsets() 
         let old = joined_by(&mut stage, join(&[])).unwrap();
         assert_eq!((stage.is_classic(), &old.leader), (true, &old.member));
         stage.advance(seconds(10));
-        stage.confirm_all();
+        stage.commit_all_writes();
         stage.restart();
     }
     assert_eq!((stage.is_classic(), stage.fetch(0)), (true, Some(9)));
@@ -247,7 +247,7 @@ fn after_a_refused_downgrade_the_classic_members_get_all_partitions() {
     let mut stage = Stage::new();
     let (old, new) = mixed_group(&mut stage);
     stage.ask(new.at_epoch(-1).heartbeat());
-    stage.confirm_one();
+    stage.commit_one_write();
     stage.refuse_one(WriteRefused::Unavailable);
     stage.advance(seconds(5));
     let old = joined_by(&mut stage, rejoin(&old.member)).unwrap();

@@ -157,7 +157,7 @@ impl Schedule {
             0..30 => self.ask(place),
             30..60 => self.receive(place, false),
             60..63 => self.receive(place, true),
-            63..80 => _ = self.stage.confirm_one(),
+            63..80 => _ = self.stage.commit_one_write(),
             80..82 => _ = self.stage.refuse_one(WriteRefused::Unavailable),
             82 => _ = self.stage.time_out_one(),
             83..88 => _ = self.stage.finish_job(),
@@ -209,7 +209,7 @@ impl Schedule {
         for _ in 0..20 {
             for place in 0..self.clients.len() {
                 self.ask(place);
-                self.stage.confirm_all();
+                self.stage.commit_all_writes();
                 self.receive(place, false);
                 while self.stage.finish_job() {}
             }
@@ -259,7 +259,7 @@ fn run(seed: u64) {
     schedule.converge();
     let stage = &mut schedule.stage;
     stage.advance(SESSION_TIMEOUT);
-    stage.confirm_all();
+    stage.commit_all_writes();
     assert_eq!(
         stage.call(GroupRequest::DeleteGroup(group())),
         GroupAnswer::DeleteGroup(Ok(()))

@@ -16,7 +16,7 @@ use corelog_base::model::{Principal, TopicName};
 #[derive(Clone, Debug)]
 pub struct Consumer {
     pub request: ConsumerHeartbeatRequest,
-    /// Of the last response.
+    /// The heartbeat interval in the last response.
     pub interval: Duration,
 }
 
@@ -30,7 +30,7 @@ pub fn names(topics: &[&str]) -> TopicNames {
 }
 
 impl Consumer {
-    /// It subscribes to `t`, and has not joined.
+    /// Creates a consumer that subscribes to `t` and has not joined yet.
     pub fn new(id: &str) -> Self {
         let request = ConsumerHeartbeatRequest {
             group: group(),
@@ -159,7 +159,7 @@ impl Stage {
     }
 
     pub fn is_classic(&mut self) -> bool {
-        self.confirm_all();
+        self.commit_all_writes();
         match self.call(GroupRequest::List(ListRequest { states: None })) {
             GroupAnswer::List(groups) => groups[0].is_classic,
             other => panic!("{other:?}"),

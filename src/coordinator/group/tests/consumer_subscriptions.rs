@@ -1,4 +1,4 @@
-//! What changes the target of a consumer group: subscriptions, regexes, topics, racks and assignors.
+//! Tests of the changes that affect a consumer group's target assignment: subscriptions, regexes, topics, racks and assignors.
 
 use super::consumer_stage::{Consumer, names};
 use super::stage::{Stage, seconds};

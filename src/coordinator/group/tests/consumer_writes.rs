@@ -14,9 +14,9 @@ fn responses_wait_for_earlier_changes_and_later_changes_share_a_write() {
         stage.ask(GroupRequest::ConsumerDescribe(group())),
     );
     assert!(stage.answers.is_empty() && stage.writes.len() == 1);
-    stage.confirm_one();
+    stage.commit_one_write();
     assert_eq!(Vec::from_iter(stage.answers.keys().copied()), [joins[0]]);
-    stage.confirm_one();
+    stage.commit_one_write();
     assert!(
         stage.writes.is_empty()
             && stage.take(heartbeat).is_some()
@@ -85,7 +85,7 @@ fn heartbeats_fail_after_a_timeout_but_keep_their_sessions() {
         );
     }
     stage.advance(seconds(40));
-    stage.confirm_all();
+    stage.commit_all_writes();
     assert_eq!(stage.member_ids(), ["a"]);
 }
 
@@ -111,7 +111,7 @@ fn a_log_that_has_lost_any_one_record_still_converges() {
         }
         stage.log.remove(lost);
         stage.restart();
-        stage.confirm_all();
+        stage.commit_all_writes();
         stage.advance(seconds(45));
         assert_eq!(stage.converge([Consumer::new("c")])[0].owned().len(), 4);
     }

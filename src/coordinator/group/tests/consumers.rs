@@ -31,7 +31,7 @@ fn the_first_member_gets_everything_in_its_first_response() {
 }
 
 #[test]
-fn a_partition_moves_only_after_its_owner_has_confirmed_the_revocation() {
+fn a_partition_moves_only_after_its_owner_has_acknowledged_the_revocation() {
     let mut stage = Stage::new();
     let (mut a, mut b) = second_joins(&mut stage);
     let blocking = |stage: &mut Stage| stage.coordinator.sample(&group()).unwrap().blocking_members;
@@ -42,8 +42,8 @@ fn a_partition_moves_only_after_its_owner_has_confirmed_the_revocation() {
     let owns_all = a.clone();
     stage.beat(&mut a);
     assert_eq!((a.epoch(), a.indexes()), (2, vec![2, 3]));
-    for unconfirmed in [owns_all, a.bare()] {
-        stage.send(&unconfirmed).unwrap();
+    for unacknowledged in [owns_all, a.bare()] {
+        stage.send(&unacknowledged).unwrap();
         stage.beat(&mut b);
         assert!(b.owned().is_empty());
     }
@@ -261,7 +261,7 @@ fn a_thousand_members_converge_with_bounded_heartbeats_and_writes() {
                 write.records.len() < 600,
                 "a large target takes several writes"
             );
-            stage.confirm_one();
+            stage.commit_one_write();
         }
     }
     consumers

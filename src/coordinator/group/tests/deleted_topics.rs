@@ -24,7 +24,7 @@ fn recreated() -> Stage {
 }
 
 #[test]
-fn the_offsets_of_a_deleted_topic_go_and_those_of_other_topics_stay() {
+fn deleting_a_topic_deletes_only_its_own_offsets() {
     let mut stage = Stage::new();
     assert_eq!(stage.commit(commit_for(OLD, 0, 1)), Ok(()));
     let mut request = simple_commit(0, 5);

@@ -6,7 +6,7 @@ use crate::group::{
     InstanceId, JoinRequest, Joined, MemberId, SyncRequest, WriteRefused,
 };
 
-/// Two members in a stable group: the leader and the other.
+/// Creates a stable group with two members. Returns the leader and the follower.
 fn pair(stage: &mut Stage) -> (Joined, Joined) {
     let first = stage.stable();
     let second = stage.ask(join(&[]));
@@ -19,14 +19,14 @@ fn pair(stage: &mut Stage) -> (Joined, Joined) {
         )),
         stage.ask(sync(&other, &[])),
     ];
-    stage.confirm_all();
+    stage.commit_all_writes();
     assert_eq!(&stage.synced(syncs[0]).assignment[..], b"a");
     assert_eq!(&stage.synced(syncs[1]).assignment[..], b"b");
     (leader, other)
 }
 
 #[test]
-fn the_first_member_leads_and_is_told_of_everybody() {
+fn the_first_member_leads_and_receives_the_member_list() {
     let mut stage = Stage::new();
     let (leader, other) = pair(&mut stage);
     assert_eq!(
@@ -47,7 +47,7 @@ fn the_first_member_leads_and_is_told_of_everybody() {
 }
 
 #[test]
-fn a_new_group_waits_for_more_members_and_as_long_again_while_they_come() {
+fn a_new_group_extends_its_initial_delay_while_members_keep_joining() {
     let mut stage = Stage::with(GroupRules {
         initial_rebalance_delay: seconds(3),
         ..GroupRules::default()
@@ -56,7 +56,7 @@ fn a_new_group_waits_for_more_members_and_as_long_again_while_they_come() {
     stage.advance(seconds(2));
     let second = stage.ask(join(&[]));
     stage.advance(seconds(3));
-    assert_eq!(stage.take(first), None, "somebody came, so it waits again");
+    assert_eq!(stage.take(first), None, "a new member extends the delay");
     stage.advance(seconds(1));
     let (first, second) = (stage.joined(first), stage.joined(second));
     assert_eq!(
@@ -67,7 +67,7 @@ fn a_new_group_waits_for_more_members_and_as_long_again_while_they_come() {
 }
 
 #[test]
-fn the_delay_grows_no_further_than_the_rebalance_time_out() {
+fn the_initial_delay_is_capped_at_the_rebalance_timeout() {
     let mut stage = Stage::with(GroupRules {
         initial_rebalance_delay: seconds(3),
         ..GroupRules::default()
@@ -89,7 +89,7 @@ fn the_delay_grows_no_further_than_the_rebalance_time_out() {
 }
 
 #[test]
-fn a_member_that_must_have_an_id_first_is_given_one() {
+fn member_id_required_assigns_a_member_id() {
     let mut stage = Stage::new();
     let request = JoinRequest {
         member_id_required: true,
@@ -109,7 +109,7 @@ fn a_member_that_must_have_an_id_first_is_given_one() {
 }
 
 #[test]
-fn an_id_that_nobody_comes_with_holds_nothing_up_for_longer_than_its_session() {
+fn an_unused_member_id_delays_a_rebalance_only_until_its_session_expires() {
     let mut stage = Stage::new();
     let first = stage.stable();
     let token = stage.ask(GroupRequest::Join(JoinRequest {
@@ -129,7 +129,7 @@ fn an_id_that_nobody_comes_with_holds_nothing_up_for_longer_than_its_session() {
 }
 
 #[test]
-fn everybody_votes_for_an_assignor_that_all_have() {
+fn members_vote_for_an_assignor_that_all_support() {
     let mut stage = Stage::with(GroupRules {
         initial_rebalance_delay: seconds(3),
         ..GroupRules::default()
@@ -166,7 +166,7 @@ fn a_member_without_any_assignor_is_refused() {
 }
 
 #[test]
-fn who_does_not_rejoin_in_time_is_out() {
+fn a_member_that_does_not_rejoin_in_time_is_removed() {
     let mut stage = Stage::new();
     let (leader, other) = pair(&mut stage);
     let third = stage.ask(join(&[]));
@@ -184,14 +184,14 @@ fn who_does_not_rejoin_in_time_is_out() {
 }
 
 #[test]
-fn who_does_not_sync_in_time_is_out_and_the_others_share_anew() {
+fn a_member_that_does_not_sync_in_time_is_removed_and_the_group_rebalances() {
     let mut stage = Stage::new();
     let first = stage.stable();
     let second = stage.ask(join(&[]));
     let again = stage.ask(rejoin(&first.member));
     let (leader, other) = (stage.joined(again), stage.joined(second));
     let token = stage.ask(sync(&leader, &[(&leader.member, b"a")]));
-    stage.confirm_all();
+    stage.commit_all_writes();
     assert_eq!(&stage.synced(token).assignment[..], b"a");
     for _ in 0..12 {
         stage.advance(seconds(5));
@@ -209,7 +209,7 @@ fn who_does_not_sync_in_time_is_out_and_the_others_share_anew() {
 }
 
 #[test]
-fn a_silent_member_is_out_after_its_session() {
+fn a_silent_member_is_removed_after_its_session_timeout() {
     let mut stage = Stage::new();
     let (leader, other) = pair(&mut stage);
     stage.advance(seconds(8));
@@ -254,7 +254,7 @@ fn a_new_member_does_not_wait_for_ever() {
     }));
     let first = stage.joined(first);
     let token = stage.ask(sync(&first, &[(&first.member, b"a")]));
-    stage.confirm_all();
+    stage.commit_all_writes();
     stage.synced(token);
     let second = stage.ask(join(&[]));
     stage.advance(seconds(299));
@@ -264,11 +264,11 @@ fn a_new_member_does_not_wait_for_ever() {
 }
 
 #[test]
-fn members_that_leave_are_shared_anew_once() {
+fn members_that_leave_together_cause_one_rebalance() {
     let mut stage = Stage::new();
     let (leader, other) = pair(&mut stage);
-    let nobody = MemberId::new("nobody");
-    let answer = stage.call(leave(&[&other.member, &nobody]));
+    let unknown_id = MemberId::new("nobody");
+    let answer = stage.call(leave(&[&other.member, &unknown_id]));
     assert_eq!(
         answer,
         GroupAnswer::Leave(Ok(vec![Ok(()), Err(GroupError::UnknownMember)]))
@@ -283,7 +283,7 @@ fn members_that_leave_are_shared_anew_once() {
 }
 
 #[test]
-fn a_follower_that_says_the_same_again_is_only_told_where_the_group_stands() {
+fn a_follower_that_rejoins_unchanged_causes_no_rebalance() {
     let mut stage = Stage::new();
     let (_, other) = pair(&mut stage);
     let token = stage.ask(rejoin(&other.member));
@@ -294,7 +294,7 @@ fn a_follower_that_says_the_same_again_is_only_told_where_the_group_stands() {
 }
 
 #[test]
-fn a_follower_with_another_subscription_makes_the_group_share_anew() {
+fn a_follower_with_a_new_subscription_causes_a_rebalance() {
     let mut stage = Stage::new();
     let (_, other) = pair(&mut stage);
     let mut request = join_request(&[]);
@@ -305,7 +305,7 @@ fn a_follower_with_another_subscription_makes_the_group_share_anew() {
 }
 
 #[test]
-fn a_lost_answer_of_a_join_is_given_again() {
+fn a_lost_join_response_is_sent_again() {
     let mut stage = Stage::new();
     let token = stage.ask(join(&[]));
     let first = stage.joined(token);
@@ -315,7 +315,7 @@ fn a_lost_answer_of_a_join_is_given_again() {
 }
 
 #[test]
-fn a_second_join_of_a_member_that_waits_answers_the_first() {
+fn a_second_join_of_a_waiting_member_fails_the_first() {
     let mut stage = Stage::new();
     let (leader, _) = pair(&mut stage);
     let first = stage.ask(rejoin(&leader.member));
@@ -325,7 +325,7 @@ fn a_second_join_of_a_member_that_waits_answers_the_first() {
 }
 
 #[test]
-fn a_sync_must_fit_the_group() {
+fn a_sync_that_does_not_match_the_group_is_rejected() {
     let mut stage = Stage::new();
     let joined = stage.stable();
     let request = SyncRequest {
@@ -368,7 +368,7 @@ fn a_sync_must_fit_the_group() {
 }
 
 #[test]
-fn members_are_told_their_assignments_once_those_are_on_disk() {
+fn members_get_their_assignments_once_the_record_is_committed() {
     let mut stage = Stage::new();
     let token = stage.ask(join(&[]));
     let joined = stage.joined(token);
@@ -378,7 +378,7 @@ fn members_are_told_their_assignments_once_those_are_on_disk() {
         stage.state_without_writing(),
         GroupState::CompletingRebalance
     );
-    stage.confirm_all();
+    stage.commit_all_writes();
     assert_eq!(&stage.synced(token).assignment[..], b"all");
     assert_eq!(stage.state(), GroupState::Stable);
 }
@@ -405,14 +405,14 @@ fn an_assignment_that_cannot_be_written_makes_the_members_join_again() {
 }
 
 #[test]
-fn a_rebalance_overtakes_an_assignment_on_its_way_to_the_disk() {
+fn a_rebalance_supersedes_an_assignment_that_is_being_written() {
     let mut stage = Stage::new();
     let token = stage.ask(join(&[]));
     let joined = stage.joined(token);
     let syncing = stage.ask(sync(&joined, &[(&joined.member, b"all")]));
     let second = stage.ask(join(&[]));
     assert_eq!(stage.sync_error(syncing), GroupError::RebalanceInProgress);
-    stage.confirm_all();
+    stage.commit_all_writes();
     assert_eq!(stage.state(), GroupState::PreparingRebalance);
     let again = stage.ask(rejoin(&joined.member));
     assert_eq!(stage.joined(again).generation, Generation(2));
@@ -441,7 +441,7 @@ fn an_unknown_group_has_no_members() {
 }
 
 #[test]
-fn a_group_is_described_and_listed_as_it_stands() {
+fn a_group_is_described_and_listed_in_its_current_state() {
     let mut stage = Stage::new();
     let joined = stage.stable();
     let GroupAnswer::Describe(Ok(described)) = stage.call(GroupRequest::Describe(group())) else {

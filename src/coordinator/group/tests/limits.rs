@@ -13,7 +13,7 @@ use corelog_base::model::PartitionIndex;
 use corelog_base::model::limits::{GIVEN_MEMBER_IDS_PER_GROUP_MAX, GROUP_BYTES_PER_PARTITION_MAX};
 
 #[test]
-fn a_group_takes_no_more_members_than_the_setting_allows() {
+fn a_group_accepts_at_most_group_max_size_members() {
     let mut stage = Stage::with(GroupRules {
         initial_rebalance_delay: seconds(3),
         max_size: 2,
@@ -49,7 +49,7 @@ fn a_lowered_limit_leaves_out_the_last_to_rejoin() {
 }
 
 #[test]
-fn session_time_outs_are_held_to_the_settings() {
+fn session_timeouts_must_be_within_the_configured_range() {
     let mut stage = Stage::new();
     for (session_timeout_ms, is_allowed) in [
         (5_999, false),
@@ -108,7 +108,7 @@ fn names_and_metadata_have_bounds() {
 }
 
 #[test]
-fn groups_without_member_and_offset_take_nothing() {
+fn groups_without_members_or_offsets_use_no_memory() {
     let mut stage = Stage::new();
     for number in 0..100_000 {
         let mut request = join_request(&[]);
@@ -125,7 +125,7 @@ fn groups_without_member_and_offset_take_nothing() {
 }
 
 #[test]
-fn groups_beyond_the_limit_are_refused_and_those_that_are_there_go_on() {
+fn groups_beyond_the_limit_are_rejected_and_existing_groups_continue() {
     let mut stage = Stage::new();
     for number in 0..GROUPS_PER_PARTITION_MAX {
         let mut request = simple_commit(0, 1);
@@ -145,7 +145,7 @@ fn groups_beyond_the_limit_are_refused_and_those_that_are_there_go_on() {
 }
 
 #[test]
-fn a_full_coordinator_looks_for_groups_that_have_ended() {
+fn a_full_coordinator_sweeps_for_expired_groups() {
     let mut stage = Stage::new();
     for number in 0..GROUPS_PER_PARTITION_MAX {
         let mut request = join_request(&[]);
@@ -154,14 +154,14 @@ fn a_full_coordinator_looks_for_groups_that_have_ended() {
     }
     let token = stage.ask(join(&[]));
     assert_eq!(stage.join_error(token), GroupError::GroupFull);
-    // All members are gone: what is left are names with a generation.
+    // After all members have timed out, each group has only its id and generation left.
     for _ in 0..8 {
         stage.advance(seconds(20));
-        stage.confirm_all();
+        stage.commit_all_writes();
     }
     stage.ask(join(&[]));
     stage.advance(seconds(20));
-    stage.confirm_all();
+    stage.commit_all_writes();
     assert!(stage.coordinator.group_count() < 10);
 }
 
@@ -183,7 +183,7 @@ fn memory_for_groups_is_bounded() {
     assert_eq!(error, GroupError::GroupFull);
     assert!(number < GROUP_BYTES_PER_PARTITION_MAX / GROUP_MEMBER_METADATA_BYTES_MAX + 2);
     assert!(stage.coordinator.bytes() <= GROUP_BYTES_PER_PARTITION_MAX);
-    // A member may not grow into what is not there, but goes on as it is.
+    // A member cannot grow beyond the memory limit, but can continue at its current size.
     let small = stage.ask(join(&[]));
     let small = stage.joined(small);
     let mut request = join_request(&[]);
@@ -203,7 +203,7 @@ fn memory_for_groups_is_bounded() {
 }
 
 #[test]
-fn a_group_keeps_offsets_of_so_many_partitions() {
+fn the_number_of_offsets_in_a_group_is_limited() {
     let mut stage = Stage::new();
     let mut request = simple_commit(0, 1);
     request.offsets[0].metadata.clear();
@@ -223,7 +223,7 @@ fn a_group_keeps_offsets_of_so_many_partitions() {
 }
 
 #[test]
-fn ids_that_nobody_comes_with_are_bounded() {
+fn the_number_of_pending_member_ids_is_limited() {
     let mut stage = Stage::new();
     let request = JoinRequest {
         member_id_required: true,

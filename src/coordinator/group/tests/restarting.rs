@@ -6,7 +6,7 @@ use crate::group::{
 };
 
 #[test]
-fn a_stable_group_goes_on_after_a_restart() {
+fn a_stable_group_continues_after_a_restart() {
     let mut stage = Stage::new();
     let joined = stage.stable();
     assert_eq!(stage.commit(member_commit(&joined, 0, 9)), Ok(()));
@@ -20,7 +20,7 @@ fn a_stable_group_goes_on_after_a_restart() {
 }
 
 #[test]
-fn members_that_are_not_heard_of_after_a_restart_are_out_after_their_sessions() {
+fn members_that_stay_silent_after_a_restart_time_out() {
     let mut stage = Stage::new();
     let joined = stage.stable();
     stage.restart();
@@ -39,7 +39,7 @@ fn members_that_are_not_heard_of_after_a_restart_are_out_after_their_sessions() 
 }
 
 #[test]
-fn a_rebalance_that_was_cut_short_begins_from_the_last_generation_on_disk() {
+fn an_interrupted_rebalance_restarts_from_the_last_committed_generation() {
     let mut stage = Stage::new();
     let joined = stage.stable();
     let token = stage.ask(rejoin(&joined.member));
@@ -55,7 +55,7 @@ fn a_rebalance_that_was_cut_short_begins_from_the_last_generation_on_disk() {
 }
 
 #[test]
-fn a_bad_record_changes_nothing_and_one_of_another_kind_is_named() {
+fn a_bad_record_changes_nothing_and_an_unknown_record_type_is_reported() {
     let mut coordinator = Coordinator::<u32>::new(Default::default());
     assert!(matches!(
         coordinator.replay(None, b"\0\x01\0\x01g", Some(b""), |_| None),
@@ -84,7 +84,7 @@ fn a_bad_record_changes_nothing_and_one_of_another_kind_is_named() {
 }
 
 #[test]
-fn whoever_waits_when_the_coordinator_ends_is_told_so() {
+fn pending_requests_get_not_coordinator_when_the_coordinator_stops() {
     let mut stage = Stage::new();
     let joined = stage.stable();
     let joining = stage.ask(join(&[]));

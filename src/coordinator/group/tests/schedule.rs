@@ -28,7 +28,7 @@ use corelog_base::model::PartitionIndex;
 const CLIENTS: usize = 6;
 const PARTITIONS: i32 = 7;
 const REBALANCE_MS: i32 = 20_000;
-/// A rebalance time-out, the initial delay, and a step of the clock.
+/// Covers a rebalance timeout, the initial delay and one step of the clock.
 const WAIT_MAX: Duration = Duration::from_secs(30);
 
 enum Phase {
@@ -40,7 +40,7 @@ enum Phase {
 }
 
 struct Client {
-    /// Static members have one.
+    /// Set for static members.
     instance: Option<InstanceId>,
     member: MemberId,
     topics: usize,
@@ -51,14 +51,14 @@ struct Schedule {
     stage: Stage,
     random: StdRng,
     clients: Vec<Client>,
-    /// Who was given a partition in which generation.
+    /// The client that was assigned each partition, by generation and partition.
     owners: BTreeMap<(Generation, i32), usize>,
-    /// The newest generation that anybody was told of.
+    /// The newest generation that any client has seen in a response.
     newest: Generation,
-    /// Commits that were asked for, with whether they may succeed.
+    /// The commits in flight, by token: the partition, the offset, and whether the commit may succeed.
     committing: BTreeMap<u32, (i32, i64, bool)>,
     committed: BTreeMap<i32, i64>,
-    /// Requests that wait for other members, with how long they have.
+    /// The requests that wait for other members, by token, each with the time that it has waited.
     waiting: BTreeMap<u32, Duration>,
     next_offset: i64,
 }
@@ -102,7 +102,7 @@ impl Schedule {
                 }
             }
             60..82 => {
-                self.stage.confirm_one();
+                self.stage.commit_one_write();
             }
             82..85 => {
                 self.stage.time_out_one();
@@ -119,7 +119,7 @@ impl Schedule {
         self.observe();
     }
 
-    /// Time passes; whoever waits, waits for other members only while nothing is being written.
+    /// Advances the clock. The time counts against waiting requests only while no write is in flight.
     fn pass(&mut self, duration: Duration) {
         let is_written = self.stage.writes.is_empty();
         self.stage.advance(duration);
@@ -130,7 +130,7 @@ impl Schedule {
         }
     }
 
-    /// Looks at what was answered in this step.
+    /// Checks the responses of this step.
     fn observe(&mut self) {
         for (token, answer) in &self.stage.answers {
             self.waiting.remove(token);
@@ -157,7 +157,7 @@ impl Schedule {
         }
     }
 
-    /// The client does what a client does next.
+    /// Lets a client take its next step in the group protocol.
     fn act(&mut self, number: usize) {
         let phase = std::mem::replace(&mut self.clients[number].phase, Phase::Out);
         let next = match phase {
@@ -218,7 +218,7 @@ impl Schedule {
     fn sync(&mut self, number: usize, joined: Joined) -> Phase {
         let mut shares: Vec<Vec<u8>> = vec![Vec::new(); joined.members.len()];
         if !shares.is_empty() {
-            // Any way of sharing will do, as long as it shares.
+            // Any assignment will do, as long as each partition goes to exactly one member.
             let first = self.random.random_range(0..shares.len());
             for partition in 0..PARTITIONS {
                 let to = (first + partition as usize) % joined.members.len();
@@ -289,7 +289,7 @@ impl Schedule {
             .insert(token, (partition, offset, may_succeed));
     }
 
-    /// It forgets everything; what it has asked for is answered to nobody.
+    /// Crashes a client. It loses its state and never reads the responses to its pending requests.
     fn crash(&mut self, number: usize) {
         self.clients[number].phase = Phase::Out;
     }
@@ -306,7 +306,7 @@ impl Schedule {
         }
     }
 
-    /// Clients lose their connections and ask anew; members are still who they were.
+    /// Restarts the coordinator. Clients lose their connections and retry, and members keep their ids.
     fn restart(&mut self) {
         self.stage.restart();
         self.committing.clear();
@@ -317,7 +317,7 @@ impl Schedule {
             }
         }
         self.stage.answers.clear();
-        // A generation that did not come to be on disk was given to nobody, and its number may come again.
+        // No assignment of an uncommitted generation has reached a client, so the generation's number may be reused.
         self.newest = self.stage.logged_generation();
         let newest = self.newest;
         let lost = self
@@ -330,7 +330,7 @@ impl Schedule {
         );
     }
 
-    /// Everybody behaves from now on.
+    /// Stops injecting faults and gives the group time to become stable. Only the first `alive` clients keep running.
     fn settle(&mut self, alive: usize) {
         for number in alive..CLIENTS {
             self.crash(number);
@@ -339,12 +339,12 @@ impl Schedule {
             for number in 0..alive {
                 for _ in 0..4 {
                     self.act(number);
-                    self.stage.confirm_all();
+                    self.stage.commit_all_writes();
                     self.observe();
                 }
             }
             self.pass(seconds(1));
-            self.stage.confirm_all();
+            self.stage.commit_all_writes();
             self.observe();
         }
         let in_generation: Vec<Generation> = self
@@ -355,7 +355,7 @@ impl Schedule {
                 _ => None,
             })
             .collect();
-        assert_eq!(in_generation.len(), alive, "somebody was forgotten");
+        assert_eq!(in_generation.len(), alive, "a client is not in the group");
         assert!(in_generation.iter().all(|it| *it == in_generation[0]));
         for partition in 0..PARTITIONS {
             let owner = self.owners.get(&(in_generation[0], partition));
@@ -377,7 +377,7 @@ impl Stage {
         Some(value.expect("what was written can be read").offset.0)
     }
 
-    /// The group's generation on disk.
+    /// The group's generation in the committed log.
     fn logged_generation(&self) -> Generation {
         let is_group = |key: &[u8]| key.starts_with(b"\0\x02");
         let mut records = self.records().rev();
@@ -406,7 +406,7 @@ fn run(seed: u64) {
 }
 
 #[test]
-fn whatever_happens_the_groups_rules_hold() {
+fn the_group_invariants_hold_under_random_schedules() {
     let first = corelog_io::random::test_seed();
     (first..first + 20).for_each(run);
 }

@@ -132,7 +132,7 @@ fn a_silent_member_is_removed_even_if_the_first_write_is_refused() {
     stage.advance(seconds(46));
     assert!(stage.refuse_one(WriteRefused::Unavailable));
     stage.advance(seconds(2));
-    stage.confirm_all();
+    stage.commit_all_writes();
     stage.restart();
     assert_eq!(
         stage.share(heartbeat("a", 1)),
@@ -190,7 +190,7 @@ fn a_group_id_has_one_type_until_the_group_is_deleted() {
         .share(ShareRequest::AlterOffsets(vec![(PARTITION, Offset(5))]))
         .unwrap();
     stage.advance(seconds(30 * 24 * 3_600));
-    stage.confirm_all();
+    stage.commit_all_writes();
     stage.restart();
     let token = stage.ask(join(&["range"]));
     assert_eq!(stage.join_error(token), GroupError::InconsistentProtocol);
@@ -231,7 +231,7 @@ fn the_states_of_a_deleted_topic_are_deleted() {
         .unwrap();
     stage.cluster.set_topic("t", 0);
     stage.forget_deleted_topics();
-    stage.confirm_all();
+    stage.commit_all_writes();
     stage.restart();
     assert_eq!(
         stage.share(ShareRequest::Offsets),

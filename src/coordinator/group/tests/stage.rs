@@ -21,7 +21,7 @@ use corelog_base::model::{
 use corelog_io::clock::Monotonic;
 
 pub enum Logged {
-    /// With its producer, if it is in a transactional batch.
+    /// A record, with its producer if it is in a transactional batch.
     Record(Option<ProducerId>, GroupRecord),
     Marker(ProducerId, TransactionOutcome),
 }
@@ -30,17 +30,17 @@ pub struct Stage {
     pub coordinator: Coordinator<u32>,
     pub rules: GroupRules,
     pub cluster: Rc<FakeCluster>,
-    /// Begun and not finished.
+    /// The jobs that have started and not finished.
     pub jobs: VecDeque<Job>,
     pub now: Monotonic,
     pub wall: TimestampMs,
-    /// How far it has jumped ahead, which no age follows.
-    pub held_ms: i64,
-    /// What is on disk.
+    /// How far the wall clock has jumped forward. Offset expiry ignores the jump.
+    pub clock_jump_ms: i64,
+    /// The committed records and markers.
     pub log: Vec<Logged>,
     /// The producers of transactional writes.
     producers: BTreeMap<GroupWriteId, ProducerId>,
-    /// What is on its way there.
+    /// The writes in flight.
     pub writes: VecDeque<GroupWrite>,
     /// How many of the first `writes` have timed out. They are in the log, so none of them can be refused.
     pub timed_out_count: usize,
@@ -70,7 +70,7 @@ impl Stage {
             rules,
             now: Monotonic::ZERO + Duration::from_secs(1),
             wall: TimestampMs(1_000_000_000_000),
-            held_ms: 0,
+            clock_jump_ms: 0,
             log: Vec::new(),
             producers: BTreeMap::new(),
             writes: VecDeque::new(),
@@ -85,7 +85,7 @@ impl Stage {
         stage
     }
 
-    /// After everything was replayed.
+    /// Finishes loading after all records were replayed.
     fn begin(&mut self) {
         self.coordinator.loaded(self.now);
         let groups = self.coordinator.group_ids();
@@ -108,7 +108,7 @@ impl Stage {
         }
     }
 
-    /// Asks and leaves what has to be written unwritten.
+    /// Sends a request and returns its token. Does not commit the resulting writes.
     pub fn ask(&mut self, request: GroupRequest) -> u32 {
         let token = self.asked;
         self.asked += 1;
@@ -128,10 +128,10 @@ impl Stage {
         token
     }
 
-    /// Asks, writes whatever there is to write, and takes the answer.
+    /// Sends a request, commits all writes, and returns the response.
     pub fn call(&mut self, request: GroupRequest) -> GroupAnswer {
         let token = self.ask(request);
-        self.confirm_all();
+        self.commit_all_writes();
         self.take(token)
             .expect("the answer waits for nothing but the disk")
     }
@@ -140,7 +140,7 @@ impl Stage {
         self.answers.remove(&token)
     }
 
-    pub fn confirm_one(&mut self) -> bool {
+    pub fn commit_one_write(&mut self) -> bool {
         let Some(write) = self.writes.pop_front() else {
             return false;
         };
@@ -157,8 +157,8 @@ impl Stage {
         true
     }
 
-    pub fn confirm_all(&mut self) {
-        while self.confirm_one() {}
+    pub fn commit_all_writes(&mut self) {
+        while self.commit_one_write() {}
     }
 
     /// The log without its markers.
@@ -171,7 +171,7 @@ impl Stage {
 
     /// Commits all writes, and then the marker.
     pub fn marker(&mut self, producer: i64, outcome: TransactionOutcome) {
-        self.confirm_all();
+        self.commit_all_writes();
         self.log.push(Logged::Marker(ProducerId(producer), outcome));
         self.coordinator.on_marker(ProducerId(producer), outcome);
     }
@@ -211,7 +211,7 @@ impl Stage {
         }
     }
 
-    /// Tells the coordinator that some topic was deleted; writes wait.
+    /// Tells the coordinator that a topic was deleted. Does not commit the resulting writes.
     pub fn forget_deleted_topics(&mut self) {
         let (groups, topic_ids) = (self.coordinator.group_ids(), self.topic_ids());
         let effects = self
@@ -220,7 +220,7 @@ impl Stage {
         self.absorb(effects);
     }
 
-    /// Time passes, and at each deadline the coordinator does what is due; writes wait.
+    /// Advances the clock, and ticks the coordinator at each deadline. Does not commit the resulting writes.
     pub fn advance(&mut self, duration: Duration) {
         let end = self.now + duration;
         while let Some(deadline) = self.coordinator.next_deadline().filter(|it| *it <= end) {
@@ -232,7 +232,7 @@ impl Stage {
     }
 
     fn tick(&mut self) -> Effects<u32> {
-        let judging = TimestampMs(self.wall.0 - self.held_ms);
+        let judging = TimestampMs(self.wall.0 - self.clock_jump_ms);
         let topic_ids = self.topic_ids();
         self.coordinator
             .tick(self.now, self.wall, judging, &topic_ids)
@@ -243,7 +243,7 @@ impl Stage {
         self.now = now;
     }
 
-    /// The process is killed: what is not on disk is lost, and so is everybody who waits.
+    /// Simulates a crash and reloads the log. Uncommitted writes and pending requests are lost.
     pub fn restart(&mut self) {
         self.writes.clear();
         self.timed_out_count = 0;
@@ -270,7 +270,7 @@ impl Stage {
         self.begin();
     }
 
-    /// Whoever has not been answered is, and then nobody waits.
+    /// Stops the coordinator, and checks that every request has been answered exactly once.
     pub fn stop(&mut self) {
         for (token, answer) in self.coordinator.stop() {
             assert!(self.answered.insert(token), "{token} was answered twice");
@@ -279,10 +279,10 @@ impl Stage {
         let forgotten: Vec<u32> = (0..self.asked)
             .filter(|token| !self.answered.contains(token))
             .collect();
-        assert!(forgotten.is_empty(), "nobody answered {forgotten:?}");
+        assert!(forgotten.is_empty(), "unanswered requests: {forgotten:?}");
     }
 
-    // ---- in few words
+    // ---- shorthands
 
     pub fn joined(&mut self, token: u32) -> Joined {
         match self.take(token) {
@@ -329,18 +329,18 @@ impl Stage {
         }
     }
 
-    /// One member alone, in a stable group.
+    /// Creates a stable group with one member.
     pub fn stable(&mut self) -> Joined {
         let token = self.ask(join(&[]));
         let joined = self.joined(token);
         let token = self.ask(sync(&joined, &[(&joined.member, b"all")]));
-        self.confirm_all();
+        self.commit_all_writes();
         assert_eq!(&self.synced(token).assignment[..], b"all");
         joined
     }
 
     pub fn state(&mut self) -> GroupState {
-        self.confirm_all();
+        self.commit_all_writes();
         self.state_without_writing()
     }
 
@@ -353,15 +353,15 @@ impl Stage {
         }
     }
 
-    /// What a fetch says once whatever there is to write is written.
+    /// Commits all writes, and then fetches the partition's offset.
     pub fn fetch(&mut self, partition: i32) -> Option<i64> {
-        self.confirm_all();
+        self.commit_all_writes();
         self.fetched(partition)
             .committed
             .map(|committed| committed.offset.0)
     }
 
-    /// The whole answer for one partition, without writing anything first.
+    /// Returns the full OffsetFetch result for one partition, without committing any writes first.
     pub fn fetched(&mut self, partition: i32) -> FetchedOffset {
         let request = FetchOffsetsRequest {
             member: None,
@@ -379,14 +379,14 @@ impl Stage {
         }
     }
 
-    /// What a fetch sees now, without writing anything first.
+    /// Fetches the partition's offset without committing any writes first.
     pub fn peek(&mut self, partition: i32) -> Option<i64> {
         self.fetched(partition)
             .committed
             .map(|committed| committed.offset.0)
     }
 
-    /// The answers of a commit of one offset.
+    /// Commits one offset and returns its result.
     pub fn commit(&mut self, request: CommitRequest) -> Result<(), GroupError> {
         match self.call(GroupRequest::Commit(request)) {
             GroupAnswer::Commit(results) => results[0],
@@ -403,7 +403,7 @@ pub fn topic() -> TopicName {
     TopicName::new("t").expect("a legal name")
 }
 
-/// The metadata of a consumer that is subscribed to these.
+/// The protocol metadata of a consumer that subscribes to `topics`.
 pub fn subscription(topics: &[&str]) -> Bytes {
     let mut metadata = vec![0, 1];
     metadata.extend((topics.len() as i32).to_be_bytes());
@@ -422,7 +422,7 @@ pub fn protocol(name: &str, metadata: &Bytes) -> JoinProtocol {
     }
 }
 
-/// The first join of a dynamic member, with one assignor (`range` unless others are named), which is taken in at once.
+/// The first JoinGroup of a dynamic member, without the MEMBER_ID_REQUIRED step. The protocol is `range` if `protocols` is empty.
 pub fn join_request(protocols: &[&str]) -> JoinRequest {
     let names = match protocols {
         [] => &["range"],
@@ -500,7 +500,7 @@ pub fn offset(partition: i32, offset: i64) -> OffsetToCommit {
     }
 }
 
-/// A commit of somebody who is no member.
+/// A commit from a client that is not a member of the group.
 pub fn simple_commit(partition: i32, at: i64) -> CommitRequest {
     CommitRequest {
         group: group(),

@@ -6,13 +6,13 @@ use crate::group::{
     JoinRequest, Joined, LeaveRequest, LeavingMember, MemberId, WriteRefused,
 };
 
-/// A static member alone in a stable group.
+/// Creates a stable group with one static member.
 fn stable_static(stage: &mut Stage) -> Joined {
     let token = stage.ask(GroupRequest::Join(join_static("i")));
     let joined = stage.joined(token);
     assert!(joined.member.as_str().starts_with("i-"));
     let token = stage.ask(sync(&joined, &[(&joined.member, b"all")]));
-    stage.confirm_all();
+    stage.commit_all_writes();
     stage.synced(token);
     joined
 }
@@ -31,7 +31,7 @@ fn heartbeat_as(stage: &mut Stage, member: &MemberId, generation: i32) -> Result
 }
 
 #[test]
-fn a_static_member_that_comes_back_takes_its_place_without_a_rebalance() {
+fn a_static_member_rejoins_without_a_rebalance() {
     let mut stage = Stage::new();
     let old = stable_static(&mut stage);
     let token = stage.ask(GroupRequest::Join(join_static("i")));
@@ -40,14 +40,14 @@ fn a_static_member_that_comes_back_takes_its_place_without_a_rebalance() {
         None,
         "its new id has to be on disk first"
     );
-    stage.confirm_all();
+    stage.commit_all_writes();
     let new = stage.joined(token);
     assert_eq!(
         (new.generation, stage.state()),
         (Generation(1), GroupState::Stable)
     );
     assert_ne!(new.member, old.member);
-    // An older client must not believe that it has to assign.
+    // An older client must not be named as leader, because it would compute a new assignment.
     assert_eq!((&new.leader, new.members.len()), (&old.member, 0));
     let token = stage.ask(sync(&new, &[]));
     assert_eq!(&stage.synced(token).assignment[..], b"all");
@@ -59,21 +59,21 @@ fn a_static_member_that_comes_back_takes_its_place_without_a_rebalance() {
 }
 
 #[test]
-fn a_leader_that_comes_back_is_told_to_skip_the_assignment_if_it_can() {
+fn a_returning_static_leader_skips_the_assignment_if_its_version_allows() {
     let mut stage = Stage::new();
     stable_static(&mut stage);
     let token = stage.ask(GroupRequest::Join(JoinRequest {
         can_skip_assignment: true,
         ..join_static("i")
     }));
-    stage.confirm_all();
+    stage.commit_all_writes();
     let new = stage.joined(token);
     assert!(new.skip_assignment);
     assert_eq!((&new.leader, new.members.len()), (&new.member, 1));
 }
 
 #[test]
-fn one_that_comes_back_with_another_subscription_makes_the_group_share_anew() {
+fn a_static_member_that_returns_with_a_new_subscription_causes_a_rebalance() {
     let mut stage = Stage::new();
     stable_static(&mut stage);
     let mut request = join_static("i");
@@ -91,7 +91,7 @@ fn one_that_comes_back_with_another_subscription_makes_the_group_share_anew() {
 }
 
 #[test]
-fn who_waits_under_the_old_id_is_fenced_at_once() {
+fn a_pending_request_with_the_old_member_id_is_fenced_at_once() {
     let mut stage = Stage::new();
     let first = stable_static(&mut stage);
     let other = stage.ask(join(&[]));
@@ -117,14 +117,14 @@ fn a_new_id_that_cannot_be_written_leaves_the_old_one() {
 }
 
 #[test]
-fn a_rebalance_overtakes_a_new_id_on_its_way_to_the_disk() {
+fn a_rebalance_supersedes_a_new_member_id_that_is_being_written() {
     let mut stage = Stage::new();
     stable_static(&mut stage);
     let back = stage.ask(GroupRequest::Join(join_static("i")));
     let other = stage.ask(join(&[]));
     assert_eq!(stage.joined(back).generation, Generation(2));
     assert_eq!(stage.joined(other).generation, Generation(2));
-    stage.confirm_all();
+    stage.commit_all_writes();
     assert_eq!(stage.state(), GroupState::CompletingRebalance);
 }
 
@@ -171,7 +171,7 @@ fn an_administrator_removes_a_static_member_by_its_instance_id() {
 }
 
 #[test]
-fn one_that_comes_back_before_its_first_rebalance_waits_as_a_member_does() {
+fn a_static_member_that_returns_before_its_first_rebalance_is_not_treated_as_new() {
     let mut stage = Stage::new();
     let first = stage.stable();
     let waiting = stage.ask(GroupRequest::Join(join_static("i")));

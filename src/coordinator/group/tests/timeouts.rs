@@ -135,7 +135,7 @@ fn a_member_that_left_is_not_revived_after_the_log_refused_the_empty_group() {
         assert!(stage.refuse_one(WriteRefused::Unavailable));
         stage.advance(seconds(1));
     }
-    stage.confirm_all();
+    stage.commit_all_writes();
     stage.restart();
     assert_eq!(stage.state(), GroupState::Empty);
 }
@@ -148,9 +148,9 @@ fn refused_metadata_is_not_written_after_the_groups_tombstone() {
     assert!(stage.refuse_one(WriteRefused::Unavailable));
     stage.ask(GroupRequest::DeleteGroup(group()));
     stage.advance(seconds(2));
-    stage.confirm_all();
+    stage.commit_all_writes();
     stage.advance(seconds(2));
-    stage.confirm_all();
+    stage.commit_all_writes();
     stage.restart();
     assert_eq!(stage.coordinator.group_count(), 0);
 }

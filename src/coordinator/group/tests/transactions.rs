@@ -28,7 +28,7 @@ fn pending(stage: &mut Stage, producer: i64, offset: i64) {
     assert_eq!(stage.commit(by(producer, simple_commit(0, offset))), Ok(()));
 }
 
-/// Partition 0 has this offset and stability, also after a restart.
+/// Asserts the offset and stability of partition 0, before and after a restart.
 #[track_caller]
 fn assert_offset(stage: &mut Stage, offset: Option<i64>, is_unstable: bool) {
     for _ in 0..2 {
@@ -137,7 +137,7 @@ fn a_commit_that_names_a_member_must_come_from_the_current_generation() {
     );
     let token = stage.ask(GroupRequest::Join(join_static("one")));
     let joined = stage.joined(token);
-    // The member has not synced yet, which would refuse a plain commit.
+    // The member has not sent SyncGroup yet, so a plain commit would be rejected.
     let current = || member_commit(&joined, 0, 5);
     let old = CommitRequest {
         generation: Generation(joined.generation.0 - 1),

@@ -26,7 +26,7 @@ struct World {
     random: u64,
     clients: Vec<Client>,
     open: BTreeMap<(TopicPartition, ProducerId), TransactionNumber>,
-    /// As acknowledged, or as the first marker says.
+    /// The outcome of each transaction, from its EndTxn response or its first marker.
     outcomes: BTreeMap<TransactionNumber, TransactionOutcome>,
     transaction_count: u64,
 }

@@ -1,4 +1,4 @@
-//! A coordinator with the host's side of it: a log, a clock, and the answers so far.
+//! The test fixture: a coordinator with a simulated host, which has a log, a clock and the responses so far.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -23,7 +23,7 @@ pub struct Stage {
     pub time: Time,
     /// The committed records.
     pub log: Vec<TransactionWrite>,
-    /// Taken from the coordinator, and not committed yet.
+    /// Writes that were taken from the coordinator and are not committed yet.
     pub appended: VecDeque<TransactionWrite>,
     pub prepared: Vec<PreparedTransaction>,
     pub answers: BTreeMap<Token, TransactionReply>,

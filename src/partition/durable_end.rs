@@ -75,10 +75,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn without_flush_messages_a_completed_write_confirms() {
-        let mut confirmation = DurableEnd::new(u64::MAX, Offset(0));
+    fn without_flush_messages_a_completed_write_can_be_acknowledged() {
+        let mut durable_end = DurableEnd::new(u64::MAX, Offset(0));
         assert_eq!(
-            confirmation.advance(Offset(9), Offset(0)),
+            durable_end.advance(Offset(9), Offset(0)),
             Confirmed {
                 up_to: Offset(9),
                 needs_sync: false
@@ -87,18 +87,18 @@ mod tests {
     }
 
     #[test]
-    fn with_flush_messages_1_only_a_sync_confirms() {
-        let mut confirmation = DurableEnd::new(1, Offset(0));
+    fn with_flush_messages_1_only_synced_records_can_be_acknowledged() {
+        let mut durable_end = DurableEnd::new(1, Offset(0));
         assert_eq!(
-            confirmation.advance(Offset(9), Offset(0)),
+            durable_end.advance(Offset(9), Offset(0)),
             Confirmed {
                 up_to: Offset(0),
                 needs_sync: true
             }
         );
-        assert_eq!(confirmation.advance(Offset(12), Offset(9)).up_to, Offset(9));
+        assert_eq!(durable_end.advance(Offset(12), Offset(9)).up_to, Offset(9));
         assert_eq!(
-            confirmation.advance(Offset(12), Offset(12)),
+            durable_end.advance(Offset(12), Offset(12)),
             Confirmed {
                 up_to: Offset(12),
                 needs_sync: false
@@ -107,18 +107,18 @@ mod tests {
     }
 
     #[test]
-    fn the_write_that_reaches_flush_messages_waits_and_nothing_goes_back() {
-        let mut confirmation = DurableEnd::new(10, Offset(0));
-        assert_eq!(confirmation.advance(Offset(9), Offset(0)).up_to, Offset(9));
+    fn the_write_that_reaches_flush_messages_waits_and_the_durable_end_never_decreases() {
+        let mut durable_end = DurableEnd::new(10, Offset(0));
+        assert_eq!(durable_end.advance(Offset(9), Offset(0)).up_to, Offset(9));
         assert_eq!(
-            confirmation.advance(Offset(11), Offset(0)),
+            durable_end.advance(Offset(11), Offset(0)),
             Confirmed {
                 up_to: Offset(9),
                 needs_sync: true
             }
         );
         assert_eq!(
-            confirmation.advance(Offset(12), Offset(11)).up_to,
+            durable_end.advance(Offset(12), Offset(11)).up_to,
             Offset(12)
         );
     }

@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn a_poll_is_told_once_when_all_its_bytes_are_there() {
+    fn a_poll_is_woken_once_when_it_has_all_its_bytes() {
         let (mut waiters, poll) = (FetchWaiters::default(), Poll::lacking(1_000));
         waiters.push(poll.clone(), u64::MAX);
         for _ in 0..9 {
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn polls_that_are_over_are_swept_out_and_those_that_wait_are_kept() {
+    fn finished_polls_are_swept_out_and_waiting_polls_are_kept() {
         let mut waiters = FetchWaiters::default();
         let waiting: Vec<_> = (0..100).map(|_| Poll::lacking(1)).collect();
         for poll in &waiting {

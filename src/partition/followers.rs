@@ -42,7 +42,7 @@ enum Isr {
 
 /// The state of a replica. See [`corelog_metadata::Partition`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Standing {
+enum IsrStatus {
     InSync,
     Eligible,
     LastKnown,
@@ -53,6 +53,7 @@ enum Standing {
 /// connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SubscriptionId {
+    /// The follower's broker epoch.
     pub life: BrokerEpoch,
     pub number: u64,
 }
@@ -60,7 +61,7 @@ pub struct SubscriptionId {
 #[derive(Debug)]
 struct FollowerProgress {
     node: NodeId,
-    standing: Standing,
+    status: IsrStatus,
     /// The latest subscription seen. Messages from earlier subscriptions are ignored.
     subscription: Option<SubscriptionId>,
     is_subscribed: bool,
@@ -107,7 +108,7 @@ impl Followers {
             if Some(node) != state.leader && self.get(node).is_none() {
                 self.all.push(FollowerProgress {
                     node,
-                    standing: Standing::Out,
+                    status: IsrStatus::Out,
                     subscription: None,
                     is_subscribed: false,
                     is_silent: false,
@@ -122,11 +123,11 @@ impl Followers {
         }
         for it in &mut self.all {
             it.is_near = false;
-            it.standing = match it.node {
-                node if state.isr.contains(&node) => Standing::InSync,
-                node if state.elr.contains(&node) => Standing::Eligible,
-                node if state.last_known.contains(&node) => Standing::LastKnown,
-                _ => Standing::Out,
+            it.status = match it.node {
+                node if state.isr.contains(&node) => IsrStatus::InSync,
+                node if state.elr.contains(&node) => IsrStatus::Eligible,
+                node if state.last_known.contains(&node) => IsrStatus::LastKnown,
+                _ => IsrStatus::Out,
             };
         }
     }
@@ -165,7 +166,7 @@ impl Followers {
     }
 
     pub fn on_compacted(&mut self, node: NodeId, id: SubscriptionId, end: Offset) {
-        if let Some(follower) = self.hear_of(node, id) {
+        if let Some(follower) = self.follower_for_subscription(node, id) {
             follower.compacted_end = end;
         }
     }
@@ -193,7 +194,7 @@ impl Followers {
         self.is_joining(node)
             || self
                 .get(node)
-                .is_some_and(|it| matches!(it.standing, Standing::InSync | Standing::Eligible))
+                .is_some_and(|it| matches!(it.status, IsrStatus::InSync | IsrStatus::Eligible))
     }
 
     pub fn has_heard_of_later(&self, node: NodeId, id: SubscriptionId) -> bool {
@@ -224,7 +225,7 @@ impl Followers {
         own: Offset,
         now: Monotonic,
     ) {
-        if let Some(it) = self.hear_of(node, id) {
+        if let Some(it) = self.follower_for_subscription(node, id) {
             (it.is_subscribed, it.is_silent, it.durable) = (true, false, Some(durable));
             it.compare(own, now);
         }
@@ -232,7 +233,7 @@ impl Followers {
     }
 
     pub fn on_unsubscribed(&mut self, node: NodeId, id: SubscriptionId) {
-        if let Some(it) = self.hear_of(node, id) {
+        if let Some(it) = self.follower_for_subscription(node, id) {
             (it.is_subscribed, it.is_near) = (false, false);
             it.compacted_end = Offset::ZERO;
         }
@@ -240,7 +241,7 @@ impl Followers {
     }
 
     pub fn set_silent(&mut self, node: NodeId, id: SubscriptionId, is_silent: bool) {
-        if let Some(follower) = self.hear_of(node, id) {
+        if let Some(follower) = self.follower_for_subscription(node, id) {
             follower.is_silent = is_silent;
         }
     }
@@ -265,7 +266,7 @@ impl Followers {
             round <= self.probe_round,
             "only a leader check that has started is answered"
         );
-        if let Some(follower) = self.hear_of(node, id) {
+        if let Some(follower) = self.follower_for_subscription(node, id) {
             follower.answered_round = follower.answered_round.max(round);
         }
         self.assert_invariants();
@@ -291,15 +292,15 @@ impl Followers {
         for it in &mut self.all {
             it.compare(own, now);
             let lag = now.since(it.caught_up_at);
-            let life = it
+            let broker_epoch = it
                 .subscription
                 .map(|id| id.life)
-                .filter(|life| it.is_subscribed && nodes.serving_epoch(it.node) == Some(*life));
-            it.is_near = life.is_some() && it.goal.1 > it.caught_up_at && lag <= NEAR;
-            match (it.standing, life) {
-                (Standing::InSync, _) => leaving.extend((lag > lag_max).then_some(it.node)),
-                (_, Some(life)) if lag <= lag_max && it.durable >= Some(needed) => {
-                    joining.push((it.node, life))
+                .filter(|epoch| it.is_subscribed && nodes.serving_epoch(it.node) == Some(*epoch));
+            it.is_near = broker_epoch.is_some() && it.goal.1 > it.caught_up_at && lag <= NEAR;
+            match (it.status, broker_epoch) {
+                (IsrStatus::InSync, _) => leaving.extend((lag > lag_max).then_some(it.node)),
+                (_, Some(epoch)) if lag <= lag_max && it.durable >= Some(needed) => {
+                    joining.push((it.node, epoch))
                 }
                 _ => {}
             }
@@ -311,7 +312,7 @@ impl Followers {
             && self
                 .all
                 .iter()
-                .any(|it| matches!(it.standing, Standing::Eligible | Standing::LastKnown));
+                .any(|it| matches!(it.status, IsrStatus::Eligible | IsrStatus::LastKnown));
         if joining.is_empty() && leaving.is_empty() && !is_held_back {
             return None;
         }
@@ -364,14 +365,14 @@ impl Followers {
     }
 
     fn awaits(&self, it: &FollowerProgress) -> bool {
-        it.standing != Standing::Out || it.is_near || self.is_joining(it.node)
+        it.status != IsrStatus::Out || it.is_near || self.is_joining(it.node)
     }
 
     /// The followers that can become the next leader without an unclean election. The high watermark waits for all of them.
     fn possible_successors(&self) -> impl Iterator<Item = &FollowerProgress> {
         self.all
             .iter()
-            .filter(|follower| follower.standing != Standing::Out || self.is_joining(follower.node))
+            .filter(|follower| follower.status != IsrStatus::Out || self.is_joining(follower.node))
     }
 
     fn is_joining(&self, node: NodeId) -> bool {
@@ -379,12 +380,12 @@ impl Followers {
     }
 
     fn in_sync(&self) -> impl Iterator<Item = &FollowerProgress> {
-        self.all.iter().filter(|it| it.standing == Standing::InSync)
+        self.all.iter().filter(|it| it.status == IsrStatus::InSync)
     }
 
     /// Records `id` as the follower's latest subscription, and returns the follower. `None` if a later subscription has been seen, or if
     /// `node` is not a follower.
-    fn hear_of(&mut self, node: NodeId, id: SubscriptionId) -> Option<&mut FollowerProgress> {
+    fn follower_for_subscription(&mut self, node: NodeId, id: SubscriptionId) -> Option<&mut FollowerProgress> {
         let it = self
             .all
             .iter_mut()
@@ -463,7 +464,7 @@ mod tests {
     }
 
     #[test]
-    fn the_high_watermark_is_the_least_durable_end_in_sync_and_stands_still_with_too_few() {
+    fn the_high_watermark_is_the_lowest_durable_end_in_the_isr_and_stops_below_min_isr() {
         assert_eq!(
             followers(&[1, 2, 3], [8, 5]).confirmed_of(OWN),
             Some(Offset(5))
@@ -473,7 +474,7 @@ mod tests {
     }
 
     #[test]
-    fn a_follower_that_lags_is_waited_for_until_the_controller_has_put_it_out() {
+    fn a_lagging_follower_is_awaited_until_the_controller_removes_it_from_the_isr() {
         let mut followers = followers(&[1, 2, 3], [10, 5]);
         assert_eq!(review(&mut followers, 5, 30), None);
         assert_eq!(review(&mut followers, 5, 31).unwrap().leaving, [NodeId(3)]);
@@ -481,7 +482,7 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_late_of_an_earlier_subscription_counts_for_nothing() {
+    fn late_messages_of_an_earlier_subscription_are_ignored() {
         let mut followers = followers(&[1, 2, 3], [10, 5]);
         followers.on_report(NodeId(3), subscription(2), Offset(8), OWN, at(0));
         for late in [Offset(6), OWN] {

@@ -9,13 +9,13 @@ use corelog_base::model::{LogMark, Offset};
 
 /// How many ends of uncommitted batches are tracked. At the limit, a new batch is merged with the previous batch, and both count as
 /// committed once the new batch is.
-const UNCONFIRMED_ENDS_MAX: usize = 4096;
+const UNCOMMITTED_ENDS_MAX: usize = 4096;
 
 #[derive(Debug)]
 pub struct HighWatermark {
     end: LogMark,
     /// The ends of the uncommitted batches, oldest first.
-    unconfirmed: VecDeque<LogMark>,
+    uncommitted: VecDeque<LogMark>,
 }
 
 impl HighWatermark {
@@ -23,7 +23,7 @@ impl HighWatermark {
     pub fn new(end: LogMark) -> Self {
         Self {
             end,
-            unconfirmed: VecDeque::new(),
+            uncommitted: VecDeque::new(),
         }
     }
 
@@ -33,24 +33,24 @@ impl HighWatermark {
 
     /// The highest offset to which the high watermark can advance.
     pub(crate) fn appended_end(&self) -> Offset {
-        self.unconfirmed.back().unwrap_or(&self.end).offset
+        self.uncommitted.back().unwrap_or(&self.end).offset
     }
 
     /// Records that a batch ending at `end` was appended.
     pub fn on_appended(&mut self, end: LogMark) {
-        self.unconfirmed.truncate(UNCONFIRMED_ENDS_MAX - 1);
-        self.unconfirmed.push_back(end);
+        self.uncommitted.truncate(UNCOMMITTED_ENDS_MAX - 1);
+        self.uncommitted.push_back(end);
     }
 
     /// Marks everything below `up_to` as committed, and returns the number of newly committed bytes. If those bytes span more than one
     /// segment, returns `u64::MAX`, which satisfies any waiting fetch.
     pub fn advance(&mut self, up_to: Offset) -> u64 {
         let before = self.end;
-        while let Some(&next) = self.unconfirmed.front()
+        while let Some(&next) = self.uncommitted.front()
             && next.offset <= up_to
         {
             self.end = next;
-            self.unconfirmed.pop_front();
+            self.uncommitted.pop_front();
         }
         bytes_between(before, self.end)
     }
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn only_whole_confirmed_batches_count() {
+    fn only_whole_committed_batches_count() {
         let mut end = HighWatermark::new(mark(0, 100, 5));
         end.on_appended(mark(0, 150, 6));
         end.on_appended(mark(0, 300, 9));

@@ -34,7 +34,7 @@ pub struct HandOver {
 ///
 /// The invariants:
 /// - A verified leader's log has all records that the leader has inherited.
-/// - No ack waits for an offset that has been reached. A commit of inherited records may complete its acks later.
+/// - No ack waits for an offset that has been reached. The exception: when inherited records commit, their acks may complete later.
 pub struct Leader<A> {
     epoch: LeaderEpoch,
     elected_at: Monotonic,
@@ -42,8 +42,8 @@ pub struct Leader<A> {
     inherited_end: Offset,
     followers: Followers,
     hand_over: Option<HandOver>,
-    /// No controller can complete the leadership transfer at present, so the leader accepts batches again.
-    is_hand_over_paused: bool,
+    /// Whether the leader accepts batches again, because no controller can complete the leadership transfer at present.
+    is_transfer_paused: bool,
     acks_of_leader: PendingAcks<A>,
     acks_of_all: PendingAcks<A>,
 }
@@ -75,7 +75,7 @@ impl<A> Leader<A> {
         Self {
             epoch,
             elected_at: now,
-            is_hand_over_paused: false,
+            is_transfer_paused: false,
             inherited_end,
             followers: Followers::default(),
             hand_over: None,
@@ -121,13 +121,13 @@ impl<A> Leader<A> {
     /// Pauses or resumes the transfer. The controller may still grant a paused transfer at any time, so a batch accepted during the pause
     /// is acknowledged only when the whole ISR has it.
     pub fn set_hand_over_paused(&mut self, is_paused: bool) {
-        self.is_hand_over_paused = is_paused;
+        self.is_transfer_paused = is_paused;
     }
 
     /// Whether new batches wait for the successor.
     pub fn holds_batches(&self) -> bool {
         self.hand_over
-            .is_some_and(|hand_over| hand_over.to.is_none() || !self.is_hand_over_paused)
+            .is_some_and(|hand_over| hand_over.to.is_none() || !self.is_transfer_paused)
     }
 
     pub(super) fn wait_for_ack(&mut self, acks: Acks, confirm_at: Offset, token: A) {
@@ -138,7 +138,7 @@ impl<A> Leader<A> {
     }
 
     /// Holds the token of a batch that arrived during a leadership transfer. The token is returned when the leader resigns, so that the
-    /// producer can be told the new leader. `take_acks` can remove the token earlier.
+    /// response can name the new leader. `take_acks` can remove the token earlier.
     pub fn hold(&mut self, token: A) {
         self.acks_of_leader.push(Offset(i64::MAX), token);
     }

@@ -27,8 +27,8 @@ impl<T> PendingAcks<T> {
         self.waiting.insert(at, (end, token));
     }
 
-    pub fn complete(&mut self, confirmed: Offset) -> impl Iterator<Item = T> {
-        let done = self.waiting.partition_point(|(end, _)| *end <= confirmed);
+    pub fn complete(&mut self, reached: Offset) -> impl Iterator<Item = T> {
+        let done = self.waiting.partition_point(|(end, _)| *end <= reached);
         self.waiting.drain(..done).map(|(_, token)| token)
     }
 

@@ -23,14 +23,14 @@ mod invariants;
 mod known_commits;
 mod transactions;
 
-/// How long a new leader expects its followers to report. By then the controller has fenced a silent one.
+/// How long a new leader waits for its followers to report. After that time, the controller has fenced any silent follower.
 const SETTLING_TIME_MAX: Duration = Duration::from_secs(3);
 
 /// `A` is the token of a pending ack. `W` is the token of a waiting fetch, returned when there is enough data to read or the role ends.
 ///
 /// The invariants, besides those of the log and the leader:
 /// - `high watermark <= durable end <= the log's durable offset <= log end`. All builds check this.
-/// - The high watermark can reach the log end: it knows of every append.
+/// - The high watermark can reach the log end, because `HighWatermark` is notified of every append.
 /// - `read_committed` fetches have counted only committed bytes.
 /// - No fetch waits on a replica without a role.
 pub struct Replica<A, W> {
@@ -42,7 +42,7 @@ pub struct Replica<A, W> {
     waiters: FetchWaiters<W>,
     /// The `read_committed` fetches, which wait for the last stable offset.
     stable_waiters: FetchWaiters<W>,
-    /// The bytes up to here have been counted for `stable_waiters`.
+    /// The bytes up to this mark have been counted for `stable_waiters`.
     counted_stable_end: LogMark,
     /// The end of the last transactional batch or marker that was appended since the log was opened.
     transactional_end: Offset,
@@ -78,7 +78,7 @@ pub enum Outcome {
     NotNow(Admission),
     /// The replica is not the leader. Nothing has changed.
     NotLeader,
-    /// Nothing has changed: the leader is transferring its leadership.
+    /// A leadership transfer is in progress, so the leader accepts no batch. Nothing has changed.
     HandingOver,
     /// The producer state rejects the batch. Clients treat DUPLICATE_SEQUENCE_NUMBER as success, so that error may be sent only once the
     /// log can be acknowledged up to `confirm_at`. For the other errors, `confirm_at` is 0.
@@ -277,7 +277,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         }
     }
 
-    /// The end of what consumers may see.
+    /// The high watermark: the end of the records that consumers may see.
     pub fn high_watermark(&self) -> Offset {
         self.confirmed_end().offset
     }
@@ -584,11 +584,11 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
 
     /// Returns the number of bytes by which the high watermark advanced.
     fn raise_high_watermark(&mut self) -> u64 {
-        let confirmed = match &self.role {
+        let committed = match &self.role {
             Role::Leader(leader) => leader.followers().confirmed_of(self.durable_end()),
             Role::Follower(follower) => follower.confirmed_of(self.durable_end()),
             Role::Resigned => None,
         };
-        confirmed.map_or(0, |it| self.confirmed_end.advance(it))
+        committed.map_or(0, |it| self.confirmed_end.advance(it))
     }
 }

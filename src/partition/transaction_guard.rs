@@ -35,13 +35,13 @@ impl TransactionGuard {
     }
 }
 
-/// What a batch has to do with transactions.
+/// A batch's role in a transaction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum TransactionalAppend {
     #[default]
     None,
     Produced(TransactionGuard),
-    /// A group coordinator wrote the batch, so its sequence means nothing.
+    /// A group coordinator wrote the batch, so its sequence is not checked.
     Own(TransactionGuard),
     Marker(TransactionFlow),
 }
@@ -74,7 +74,7 @@ pub fn continues(state: &TransactionState, id: ProducerId, epoch: ProducerEpoch)
         .is_some_and(|producer| producer.open.is_some() && producer.epoch == epoch)
 }
 
-/// For a transactional batch that has passed [`check_epoch`].
+/// Checks a transactional batch that has passed [`check_epoch`].
 pub fn check_batch(
     state: &TransactionState,
     id: ProducerId,

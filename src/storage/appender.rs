@@ -29,14 +29,14 @@ use corelog_io::reached::Reached;
 #[cfg(test)]
 mod tests;
 
-/// How many writes one partition has in flight. At the limit the tail keeps filling chunks, and those writes merge.
+/// The limit on one partition's writes in flight. At the limit, appends keep filling the open chunk, so several writes merge into one.
 const WRITES_IN_FLIGHT_PER_PARTITION_MAX: usize = 4;
 
-/// Names one write between `next_write` and `on_written`.
+/// Identifies one write from `next_write` until `on_written`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WriteId(u64);
 
-/// One write to be made: the padded chunk, to `position` of the segment that starts at `segment`.
+/// A pending segment write: the padded `chunk` goes to `position` in the segment with base offset `segment`.
 pub struct TailWrite {
     pub id: WriteId,
     pub segment: Offset,
@@ -56,7 +56,7 @@ pub enum Urgency {
 #[derive(Clone)]
 pub struct FrozenChunk {
     pub segment: Offset,
-    /// Where the chunk's first byte lies, on a page boundary.
+    /// The file position of the chunk's first byte. It is page-aligned.
     pub position: FilePosition,
     pub chunk: Chunk,
 }
@@ -94,7 +94,7 @@ struct OpenTail {
     position: FilePosition,
 }
 
-/// A frozen chunk that is queued, in flight, or written after a gap.
+/// A frozen chunk whose write is queued or in flight, or has completed before an earlier write.
 struct Unwritten {
     frozen: FrozenChunk,
     end: Reach,
@@ -106,29 +106,29 @@ struct Unwritten {
 /// - `in_segment`, `journaled` and `awaited` are at most `covered`, which is at most `end`.
 pub struct Appender {
     pool: ChunkPool,
-    /// If present, it holds bytes that no frozen chunk has.
+    /// The chunk that appends fill. It exists only while some bytes are in no frozen chunk.
     open: Option<OpenTail>,
-    /// Without an open chunk: the partial page in which the log ends.
+    /// The log's partial last page, kept while there is no open chunk.
     tail_page: Box<[u8]>,
     /// Oldest first. The first `started_count` were returned by `next_write`.
     unwritten: VecDeque<Unwritten>,
     started_count: usize,
     /// The memory of `unwritten`, in bytes.
     unwritten_capacity: usize,
-    /// The id of the first of `unwritten`.
+    /// The write id of the first entry in `unwritten`.
     first_id: u64,
     end: Reach,
     /// A batch boundary at or before the start of the page in which the log ends.
     offset_before_tail_page: Offset,
     frozen_bytes: u64,
     in_segment_bytes: u64,
-    /// Everything below was passed to the journal, or is left to segment writes.
+    /// All bytes below this count were passed to the journal, or are left to segment writes.
     covered_bytes: u64,
     /// The end of the last journal entry.
     journaled_bytes: u64,
-    /// Acks wait for the segment writes below.
+    /// Acks wait for the segment writes of the bytes below this count.
     awaited_bytes: u64,
-    /// The open chunk is frozen early if it holds bytes below.
+    /// The open chunk is frozen early if it holds bytes below this count.
     write_back_bytes: u64,
     /// The end of the last chunk that was frozen to bypass the journal.
     bypass_bytes: u64,
@@ -139,7 +139,7 @@ pub struct Appender {
 }
 
 impl Appender {
-    /// Continues a log that ends at `end`; `tail_page` holds the bytes from the start of its last page up to there.
+    /// Continues a log that ends at `end`. `tail_page` holds the bytes from the start of the log's last page up to `end`.
     pub fn new(pool: ChunkPool, end: LogMark, tail_page: Box<[u8]>) -> Self {
         assert_eq!(
             tail_page.len(),
@@ -172,7 +172,7 @@ impl Appender {
         }
     }
 
-    /// The end of what was appended, written or not.
+    /// The end of the appended bytes, including bytes that are not written yet.
     pub fn end(&self) -> Reach {
         self.end
     }
@@ -207,7 +207,7 @@ impl Appender {
         self.end_at(next_offset);
     }
 
-    /// The same for batches that lie in `head` and then in `chunks`. A chunk that starts on a page boundary is not copied.
+    /// Like `append`, for batches whose bytes are in `head` followed by `chunks`. A chunk that starts on a page boundary is not copied.
     pub fn adopt(&mut self, head: &[u8], chunks: Vec<OpenChunk>, next_offset: Offset) {
         self.copy(head, 0);
         for chunk in chunks.into_iter().filter(|chunk| !chunk.is_empty()) {
@@ -224,7 +224,7 @@ impl Appender {
         self.end_at(next_offset);
     }
 
-    /// `following_bytes` more are about to be copied.
+    /// Copies `rest` to the end of the log. Reserves room for `following_bytes` too, which the caller copies next.
     fn copy(&mut self, mut rest: &[u8], following_bytes: usize) {
         while !rest.is_empty() {
             let chunk = self.reserve(rest.len() + following_bytes);
@@ -235,7 +235,7 @@ impl Appender {
         }
     }
 
-    /// The open chunk, with room for `more_bytes` unless it has the largest size.
+    /// Returns the open chunk, grown to have room for `more_bytes` or to `CHUNK_BYTES_MAX`.
     fn reserve(&mut self, more_bytes: usize) -> &mut OpenChunk {
         let fits = |open: &OpenTail| {
             open.chunk.remaining() >= more_bytes || open.chunk.capacity() == CHUNK_BYTES_MAX
@@ -257,7 +257,7 @@ impl Appender {
         self.open = Some(OpenTail { chunk, position });
     }
 
-    /// `len_bytes` were added to the open chunk.
+    /// Advances the log end by `len_bytes`, which were just added to the open chunk.
     fn advance(&mut self, len_bytes: usize) {
         let (before, page_bytes) = (self.end.mark.position, PAGE_BYTES as u64);
         self.end.bytes += len_bytes as u64;
@@ -284,7 +284,7 @@ impl Appender {
         }
     }
 
-    /// Ends the segment: what comes next goes to position 0 of a segment that starts at the log's end.
+    /// Ends the segment. The next append goes to position 0 of a new segment whose base offset is the log end offset.
     pub fn start_segment(&mut self) {
         self.write_back(Urgency::Awaited);
         self.freeze_padded();
@@ -303,17 +303,17 @@ impl Appender {
         self.end.bytes - self.covered_bytes
     }
 
-    /// If at least `threshold_bytes` are uncovered, leaves those of them that are in full chunks to the segment.
+    /// If at least `threshold_bytes` are uncovered, the uncovered bytes in full chunks skip the journal and go straight to the segment.
     pub fn bypass_full_chunks(&mut self, threshold_bytes: u64) {
         if self.uncovered_bytes() >= threshold_bytes {
             self.await_frozen();
         }
     }
 
-    /// Returns the uncovered bytes, which the caller must write to the journal. If they are `threshold_bytes` or more, it returns only
-    /// the partial last page, and leaves the rest to the segment. While such a write is in flight, the next one gathers.
+    /// Returns the uncovered bytes, which the caller must write to the journal. If there are `threshold_bytes` or more, returns only the
+    /// partial last page, and the rest goes straight to the segment. While such a segment write is in flight, the next one accumulates bytes.
     ///
-    /// The range also repeats the covered bytes of its first sector, except those that are in the journal or were in the log at its opening.
+    /// The range also repeats the covered bytes of its first sector, except bytes that are in the journal or were in the log when it was opened.
     /// Otherwise replay could leave zeros before the entry in that sector, and recovery would report a torn write as damage.
     pub fn take_for_journal(&mut self, threshold_bytes: u64) -> Option<JournalRange> {
         assert!(threshold_bytes >= PAGE_BYTES as u64);
@@ -343,7 +343,7 @@ impl Appender {
         })
     }
 
-    /// The uncovered bytes need no journal entry and no early write.
+    /// Marks the uncovered bytes as needing neither a journal entry nor an early segment write.
     pub fn skip_journal(&mut self) {
         self.covered_bytes = self.end.bytes;
     }
@@ -400,8 +400,8 @@ impl Appender {
         }
     }
 
-    /// The urgency of the write that may start now, if any. A chunk is frozen for write-back only when no padded chunk is in flight:
-    /// meanwhile it gathers, and one write takes the place of many.
+    /// The urgency of the write that may start now, if any. A chunk is frozen for write-back only when no padded chunk is in flight.
+    /// Meanwhile the open chunk keeps filling, so one write replaces many.
     pub fn next_urgency(&self) -> Option<Urgency> {
         let started = self.unwritten.range(..self.started_count);
         let mut running = started.filter(|write| !write.is_done);
@@ -431,7 +431,7 @@ impl Appender {
         last.map_or(self.in_segment_bytes, |write| write.end.bytes)
     }
 
-    /// The write that `next_urgency` announces.
+    /// Starts and returns the write whose urgency `next_urgency` reports.
     pub fn next_write(&mut self) -> Option<TailWrite> {
         self.next_urgency()?;
         if self.started_count == self.unwritten.len() {
@@ -453,8 +453,8 @@ impl Appender {
         })
     }
 
-    /// Write `id` has completed with its full length. Passes the chunks that are now in the segment without a gap to `written`, and
-    /// returns their end.
+    /// Records that write `id` has completed with its full length. Calls `written` with each chunk that is now in the segment with no gap
+    /// before it, and returns the end of the last such chunk.
     pub fn on_written(
         &mut self,
         id: WriteId,
@@ -487,7 +487,7 @@ impl Appender {
         self.queue(position, chunk.freeze(), self.end);
     }
 
-    /// The partial last page stays open.
+    /// Freezes the whole pages of the open chunk. The partial last page stays open.
     fn freeze_whole_pages(&mut self) {
         let partial_bytes = self.end.mark.position.0 as usize % PAGE_BYTES;
         if partial_bytes == 0 {
@@ -530,7 +530,7 @@ impl Appender {
 
     // ---- memory
 
-    /// The chunks that are not in their segments yet, oldest first, from the one that holds `position` of `segment`.
+    /// The chunks that are not in their segments yet, oldest first, starting with the chunk that holds `position` of `segment`.
     pub fn chunks_from(
         &self,
         segment: Offset,
@@ -559,7 +559,7 @@ impl Appender {
         self.frozen_bytes.saturating_sub(self.in_segment_bytes) as usize
     }
 
-    /// For a log that has gone idle: its next chunk starts small.
+    /// Makes the next chunk start small. Called when the log has gone idle.
     pub fn forget_chunk_size(&mut self) {
         self.last_chunk_len = 0;
     }

@@ -1,5 +1,5 @@
-//! An empty file in a partition's directory that exists while `write.caching` may acknowledge records from memory. If a start finds it, the
-//! replica may have lost records, whatever the topic's config says by then.
+//! An empty file in a partition's directory that exists while `write.caching` may acknowledge records from memory. If the broker finds the
+//! file at startup, the replica may have lost records, even if the topic's config has changed since.
 //!
 //! The file is not synced: after a power loss every replica counts as having lost records anyway.
 

@@ -21,7 +21,7 @@ const FRAME: ChecksumFrame = ChecksumFrame {
     version: 2,
 };
 
-/// Without a high watermark. Only single brokers wrote it, where everything below the recovery point is confirmed.
+/// Version 1 has no high watermark. Only single brokers wrote it, so everything below its recovery point is committed.
 const FRAME_VERSION_1: ChecksumFrame = ChecksumFrame {
     version: 1,
     ..FRAME
@@ -30,31 +30,31 @@ const FRAME_VERSION_1: ChecksumFrame = ChecksumFrame {
 /// One page, so that a checkpoint costs one block.
 const FILE_BYTES_MAX: u64 = 4096;
 
-/// From where recovery reads: everything below is on disk, synced, with its indexes, leader epochs and producers.
+/// The point from which recovery scans the log. Everything below it is synced, including indexes, leader epochs and producer state.
 ///
-/// The writer's order makes that true: (1) take all of this in one turn, at the log end; (2) wait until the log is written and
-/// synced up to `offset`; (3) write the index tails, the leader epochs and `<offset>.producers`; (4) write the checkpoint. And
-/// before the log is cut below the recovery point, a lower one is written.
+/// The writer guarantees this by its order: (1) capture these fields at the log end, in one event-loop iteration; (2) wait until the log
+/// is written and synced up to `offset`; (3) write the index tails, the leader epochs and `<offset>.producers`; (4) write the checkpoint.
+/// Before the log is truncated below the recovery point, a lower recovery point is written.
 ///
-/// A clean stop needs no mark of its own: its recovery point is the end of the file, so there is nothing behind it to read.
-/// A mark would have to be taken back before the first append after it, or a later crash would pass for a clean stop.
+/// A clean shutdown needs no marker file: its recovery point is the end of the log, so recovery has nothing to scan. A marker would have
+/// to be removed before the next append, or a later crash would look like a clean shutdown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RecoveryPoint {
     pub offset: Offset,
-    /// The base offset of the segment in which recovery starts to read, and where in it.
+    /// The base offset of the segment in which the scan starts. `position` is the start within that segment.
     pub segment: Offset,
     pub position: FilePosition,
-    /// The epoch of the last batch below; the one behind it must not be older.
+    /// The leader epoch of the last batch below the recovery point. The next batch must not have a lower epoch.
     pub leader_epoch: LeaderEpoch,
     /// How much of the segment's index files is valid.
     pub index_lengths: IndexLengths,
     /// The largest timestamp of the segment up to `position`.
     pub latest: Option<TimeIndexEntry>,
-    /// How many producers were known; 0: there is no `.producers` file.
+    /// The number of known producers. 0 means that there is no `.producers` file.
     pub producer_count: u32,
 }
 
-/// What a partition's directory says of the partition, in `partition.checkpoint`:
+/// The contents of `partition.checkpoint` in a partition's directory:
 ///
 /// ```text
 /// | checksum frame "CLPC", 16 bytes | rkyv, fields in this order:
@@ -68,7 +68,7 @@ pub struct PartitionCheckpoint {
     pub partition: TopicPartition,
     pub log_start_offset: Offset,
     pub recovery_point: RecoveryPoint,
-    /// Not above the recovery point. It may be older than what clients were told, never newer.
+    /// At most the recovery point. It may be lower than the high watermark that clients have seen, but never higher.
     pub high_watermark: LogMark,
 }
 
@@ -97,7 +97,7 @@ struct PointBody {
     producer_count: u32,
 }
 
-/// Why there is no usable checkpoint. Recovery then reads the whole log, and the log starts where its first segment does.
+/// Why there is no usable checkpoint. Recovery then scans the whole log, and the log start offset is the first segment's base offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CheckpointDamage {
     #[error("the file is missing")]
@@ -130,7 +130,7 @@ impl RecoveryPoint {
         }
     }
 
-    /// The start of a segment that nothing was appended to.
+    /// The recovery point at the start of an empty segment.
     pub fn segment_start(base_offset: Offset, leader_epoch: LeaderEpoch) -> Self {
         Self {
             offset: base_offset,
@@ -210,13 +210,13 @@ impl PartitionCheckpoint {
         })
     }
 
-    /// Replaces the file; it survives a power cut when this returns.
+    /// Replaces the file atomically. The new file survives a power loss once this returns.
     pub fn write(&self, dir: &Path) -> Result<(), FileError> {
         atomic_file::replace(&dir.join(CHECKPOINT_FILE), &self.encode())
     }
 
-    /// Writes over the file that is there, for which a full disk has room too. A checkpoint lies within a sector, and none is shorter than an older one, so
-    /// that a power cut leaves one or the other; were it to leave neither, the next start would read the whole log.
+    /// Overwrites the existing file in place, which also works on a full disk. A checkpoint fits in one sector and is never shorter than an older
+    /// checkpoint, so a power loss leaves the old or the new version. If it left neither, the next recovery would scan the whole log.
     pub fn overwrite(&self, dir: &Path) -> Result<(), FileError> {
         atomic_file::overwrite(&dir.join(CHECKPOINT_FILE), &self.encode())
     }
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn a_checkpoint_comes_back_and_fits_a_page() {
+    fn a_checkpoint_round_trips_and_fits_in_a_page() {
         let dir = tempfile::tempdir().unwrap();
         assert_eq!(
             PartitionCheckpoint::read(dir.path()).unwrap(),
@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn a_checkpoint_of_version_1_is_confirmed_up_to_its_recovery_point() {
+    fn a_version_1_checkpoint_is_committed_up_to_its_recovery_point() {
         let point = CheckpointBody::decode(&checkpoint().encode())
             .unwrap()
             .point;

@@ -6,14 +6,14 @@ use crate::log::Extent;
 use corelog_base::record::header::RecordBatchHeader;
 use corelog_io::chunk::OpenChunk;
 
-/// Whole batches that follow each other and fit their checksums; at least one. They go into one segment, as they lie in one at the leader.
+/// One or more consecutive, complete batches with valid checksums. They come from one segment of the leader, and go into one segment.
 pub struct CopiedRun {
     pub headers: Vec<RecordBatchHeader>,
-    /// Their first bytes, which are copied: all of a small run, and of a large one what fills the log's last page.
+    /// The first bytes, which the append copies: all of a small run, or the part of a large run that fills the log's last page.
     pub head: Bytes,
-    /// The rest, where the kernel put it.
+    /// The remaining bytes, in the chunks into which the kernel received them.
     pub chunks: Vec<OpenChunk>,
-    /// It is of a backlog, and others wait for the same disk.
+    /// Whether the run is catch-up data that must yield to other writes on the same disk.
     pub makes_way: bool,
 }
 

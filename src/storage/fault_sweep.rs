@@ -35,7 +35,7 @@ const RULES: RecoveryRules = RecoveryRules {
     may_lack_synced: true,
 };
 
-const CUT_RULES: TruncationRules = TruncationRules {
+const TRUNCATION_RULES: TruncationRules = TruncationRules {
     index_interval_bytes: RULES.index_interval_bytes,
     is_compacted: false,
     verified_from: None,
@@ -81,7 +81,7 @@ fn path(dir: &Path, base_offset: i64, kind: SegmentFileKind) -> std::path::PathB
     dir.join(SegmentFileName::new(Offset(base_offset), kind).to_string())
 }
 
-/// What follows from the batches of a log up to an offset.
+/// The state derived from a log's batches up to an offset.
 struct State {
     indexes: IndexBuilder,
     epochs: LeaderEpochs,
@@ -89,7 +89,7 @@ struct State {
     position: FilePosition,
 }
 
-/// With every segment but the last sealed, in `dir` if there is one.
+/// The state at offset `end`. All segments but the last are sealed, and their files are written to `dir` if it is given.
 fn state_at(end: i64, dir: Option<&Path>) -> State {
     let mut state = State {
         indexes: IndexBuilder::new(Offset(0), RULES.index_interval_bytes),
@@ -168,7 +168,7 @@ fn partition_directory() -> tempfile::TempDir {
     dir
 }
 
-/// What a start finds is all there from `log_start` on, and what is derived from it fits.
+/// Asserts that recovery found every record from `log_start` on, and that the derived state matches the records.
 fn assert_whole(recovered: &Recovered, dir: &Path, log_start: i64, what: &str) {
     assert_eq!(recovered.cuts, [], "{what}");
     assert_eq!(recovered.damaged, [], "{what}");
@@ -202,8 +202,8 @@ fn assert_whole(recovered: &Recovered, dir: &Path, log_start: i64, what: &str) {
     assert!(found == written, "{what}: other records");
 }
 
-/// Runs `step` on a fresh directory with each fault at each of its changes, and looks at what a start finds then. `may_fail` says whether
-/// the step may end with an error under a fault.
+/// Runs `step` on a fresh directory once for each fault at each of its file changes, and checks the result of recovery. `may_fail` says
+/// whether the step may return an error under a fault.
 fn sweep(
     log_start: i64,
     prepare: impl Fn(&Path),
@@ -217,7 +217,7 @@ fn sweep(
             let (result, has_met) = planned::with(at, fault, || step(dir.path()));
             let what = format!("{fault:?} at change {at}: {result:?}");
             assert!(result.is_ok() || may_fail(fault), "{what}");
-            // On a disk that stays full, and then with room again.
+            // Recover first while the disk is still full, and then again with free space.
             if fault == Fault::DiskFull {
                 let (recovered, _) =
                     planned::with(0, fault, || recover(dir.path(), partition(), &RULES));
@@ -239,13 +239,13 @@ fn as_text<E: std::fmt::Display>(error: E) -> String {
 }
 
 #[test]
-fn a_checkpoint_that_stops_anywhere_leaves_the_one_before_or_is_whole() {
+fn an_interrupted_checkpoint_leaves_the_previous_checkpoint_or_a_complete_new_one() {
     let write = |dir: &Path| snapshot(END, 0).write(dir, Offset(70)).map_err(as_text);
     sweep(0, |_| {}, |_| true, write);
 }
 
 #[test]
-fn the_indexes_of_a_sealed_segment_are_whole_or_made_anew() {
+fn the_indexes_of_a_sealed_segment_are_complete_or_rebuilt() {
     let prepare = |dir: &Path| {
         fs::remove_file(path(dir, 30, SegmentFileKind::TimeIndex)).unwrap();
         fs::write(path(dir, 30, SegmentFileKind::OffsetIndex), [0; 3]).unwrap();
@@ -269,7 +269,7 @@ fn the_indexes_of_a_sealed_segment_are_whole_or_made_anew() {
 }
 
 #[test]
-fn retention_that_stops_anywhere_leaves_the_log_at_its_new_start() {
+fn interrupted_retention_leaves_the_log_at_its_new_start() {
     let prepare = |dir: &Path| snapshot(END, 60).write(dir, Offset(70)).unwrap();
     let delete = |dir: &Path| {
         [0, 30].into_iter().try_for_each(|base_offset| {
@@ -292,7 +292,7 @@ fn retention_that_stops_anywhere_leaves_the_log_at_its_new_start() {
 }
 
 #[test]
-fn a_recovery_that_stops_anywhere_is_done_again_and_needs_no_space() {
+fn an_interrupted_recovery_can_be_repeated_and_needs_no_disk_space() {
     let lose = |name: &'static str| move |dir: &Path| fs::remove_file(dir.join(name)).unwrap();
     let zero_tail = |dir: &Path| {
         let mut bytes = fs::read(path(dir, 60, SegmentFileKind::Log)).unwrap();
@@ -329,7 +329,7 @@ fn a_recovery_that_stops_anywhere_is_done_again_and_needs_no_space() {
 }
 
 #[test]
-fn a_swap_that_stops_anywhere_leaves_the_old_segments_or_the_cleaned_one() {
+fn an_interrupted_swap_leaves_the_old_segments_or_the_cleaned_segment() {
     let write_cleaned = |dir: &Path| {
         let mut indexes = IndexBuilder::new(Offset(0), RULES.index_interval_bytes);
         let mut bytes = Vec::new();
@@ -349,7 +349,7 @@ fn a_swap_that_stops_anywhere_leaves_the_old_segments_or_the_cleaned_one() {
             .map_err(as_text)
     };
     sweep(0, write_cleaned, |_| true, run);
-    // Once it is decided it needs no more space.
+    // After its commit point, the swap needs no more disk space.
     let decide = |dir: &Path| {
         write_cleaned(dir);
         let swap = Swap::new(dir, &[Offset(0), Offset(30)]);
@@ -380,9 +380,9 @@ fn a_swap_that_found_no_room_has_changed_nothing() {
     assert_eq!(recovered.sealed.len(), 2);
 }
 
-/// The log is cut below its recovery point and there is no room for another checkpoint file.
+/// The log ends below its recovery point, and the disk has no room for another checkpoint file.
 #[test]
-fn a_recovery_point_that_is_no_more_is_taken_back_on_a_full_disk_too() {
+fn a_recovery_point_beyond_the_log_end_is_lowered_even_on_a_full_disk() {
     let dir = partition_directory();
     snapshot(END, 0).write(dir.path(), Offset(70)).unwrap();
     let path = path(dir.path(), 60, SegmentFileKind::Log);
@@ -406,7 +406,7 @@ fn a_recovery_point_that_is_no_more_is_taken_back_on_a_full_disk_too() {
 }
 
 #[test]
-fn a_small_file_is_the_old_or_the_new_one_wherever_its_replacement_stops() {
+fn an_interrupted_replacement_leaves_the_old_or_the_new_file() {
     for fault in FAULTS {
         let changes = planned::for_each_change(|at| {
             let dir = tempfile::tempdir().unwrap();
@@ -461,12 +461,12 @@ fn indexes_that_a_full_disk_has_no_room_for_are_kept_in_memory() {
     }
 }
 
-/// What a truncation to 55 leaves, whatever stopped it: a prefix of the log that is no shorter.
+/// An interrupted truncation to offset 55 leaves a prefix of the log that is at least as long as the result of a completed truncation.
 #[test]
-fn a_truncation_that_stops_anywhere_leaves_a_prefix_and_can_be_done_again() {
+fn an_interrupted_truncation_leaves_a_prefix_and_can_be_repeated() {
     let truncate = |dir: &Path| {
         let producers = state_at(END, None).producers;
-        truncate_to(dir, Offset(55), producers, CUT_RULES)
+        truncate_to(dir, Offset(55), producers, TRUNCATION_RULES)
     };
     let log_of = |dir: &Path, recovered: &Recovered| {
         let sealed = recovered.sealed.iter().map(|it| it.base_offset.0);
@@ -509,23 +509,23 @@ fn a_truncation_that_stops_anywhere_leaves_a_prefix_and_can_be_done_again() {
 }
 
 #[test]
-fn a_log_is_not_cut_below_its_start() {
+fn a_log_is_not_truncated_below_its_start() {
     let dir = partition_directory();
     snapshot(END, 60).write(dir.path(), Offset(70)).unwrap();
     let producers = ProducerState::default();
-    let refused = truncate_to(dir.path(), Offset(50), producers, CUT_RULES);
+    let refused = truncate_to(dir.path(), Offset(50), producers, TRUNCATION_RULES);
     assert!(matches!(refused, Err(TruncationError::BelowStart { .. })));
     let recovered = recover(dir.path(), partition(), &RULES).unwrap();
     assert_eq!(recovered.log_end_offset, Offset(END));
 }
 
 #[test]
-fn a_log_cut_at_any_offset_is_the_log_that_never_grew_beyond_it_and_opens_without_a_scan() {
+fn a_truncated_log_equals_a_log_that_never_grew_further_and_opens_without_a_scan() {
     for to in 0..END {
         let dir = partition_directory();
         snapshot(END, 0).write(dir.path(), Offset(70)).unwrap();
         let producers = state_at(END, None).producers;
-        let end = truncate_to(dir.path(), Offset(to), producers, CUT_RULES).unwrap();
+        let end = truncate_to(dir.path(), Offset(to), producers, TRUNCATION_RULES).unwrap();
         assert_eq!(end, Offset(to / 10 * 10));
         let recovered = recover(dir.path(), partition(), &RULES).unwrap();
         let state = state_at(end.0, None);
@@ -546,11 +546,11 @@ fn a_log_cut_at_any_offset_is_the_log_that_never_grew_beyond_it_and_opens_withou
 }
 
 #[test]
-fn a_cleaned_segment_that_is_cut_goes_as_a_whole_and_what_follows_is_dirty() {
+fn truncation_removes_a_whole_cleaned_segment_and_later_records_are_dirty() {
     use super::cleaner::checkpoint as cleaned;
     let dir = partition_directory();
     cleaned::write(dir.path(), Offset(60)).unwrap();
-    truncate_to(dir.path(), Offset(50), ProducerState::default(), CUT_RULES).unwrap();
+    truncate_to(dir.path(), Offset(50), ProducerState::default(), TRUNCATION_RULES).unwrap();
     let recovered = recover(dir.path(), partition(), &RULES).unwrap();
     assert_eq!(recovered.log_end_offset, Offset(30));
     assert_eq!(cleaned::read(dir.path()).unwrap(), Some(Ok(Offset(30))));

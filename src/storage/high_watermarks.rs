@@ -43,7 +43,7 @@ pub type HighWatermarks = BTreeMap<TopicPartition, StoredHighWatermark>;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StoredHighWatermark {
     pub mark: LogMark,
-    /// Of the last record below the mark. Two logs with the same epoch at an offset are equal up to that offset.
+    /// The leader epoch of the last record below the mark. Two logs with the same epoch at an offset are equal up to that offset.
     pub epoch: LeaderEpoch,
 }
 
@@ -66,8 +66,8 @@ impl StoredHighWatermark {
         }
     }
 
-    /// Where this high watermark lies in the recovered log in `dir`; at its end if a power loss has shortened the log. `None` if it is no
-    /// higher than the recovered one, or if the log was truncated and has other records there now. Blocks.
+    /// Locates this high watermark in the recovered log in `dir`. Returns the log end if a power loss has shortened the log. Returns `None` if
+    /// it is not above the recovered high watermark, or if the log was truncated and has other records at that offset. Blocks.
     pub fn locate(self, dir: &Path, log: &Recovered) -> Result<Option<LogMark>, FileError> {
         let end = LogMark {
             segment: log.active.base_offset,
@@ -172,7 +172,7 @@ pub fn read(log_dir: &Path) -> Result<HighWatermarks, FileError> {
     Ok(all)
 }
 
-/// Replaces the file, or writes over it in place if the disk has no room for a second one. It is synced when this returns. Blocks.
+/// Replaces the file, or overwrites it in place if the disk has no room for a second file. The file is synced when this returns. Blocks.
 pub fn write(log_dir: &Path, all: &HighWatermarks) -> Result<(), FileError> {
     let (path, file) = (log_dir.join(HIGH_WATERMARKS_FILE), encode(all));
     match atomic_file::replace(&path, &file) {

@@ -13,14 +13,14 @@ pub const LEADER_EPOCHS_FILE: &str = "leader-epoch-checkpoint";
 /// The format's version, in the first line.
 const VERSION: u32 = 0;
 
-/// A bound on what is read at a start: a million changes of leader, at up to 31 bytes a line.
+/// The largest file that is read at startup: a million leader changes, at up to 31 bytes per line.
 pub(crate) const FILE_BYTES_MAX: u64 = 32 * 1024 * 1024;
 
 /// Where each leader epoch of a partition starts (KIP-101): the first offset that its leader appended.
 ///
-/// Rules: epochs strictly increase; starts strictly increase; an epoch without records may stand last, at the log end. The
-/// entries cover the log from its start to its end; an epoch of which nothing is left is dropped, except that the entry
-/// at the log start stays.
+/// Rules: epochs and start offsets both strictly increase. Only the last epoch may have no records, and it then starts at the log end.
+/// The entries cover the log from its start to its end. An epoch with no remaining records is dropped, except for the entry at the
+/// log start offset.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LeaderEpochs {
     entries: Vec<EpochStart>,
@@ -32,11 +32,11 @@ pub struct EpochStart {
     pub start_offset: Offset,
 }
 
-/// The answer of OffsetForLeaderEpoch; both are -1 where the epoch says nothing (`UNDEFINED`).
+/// The result of OffsetForLeaderEpoch. Both fields are -1 if the requested epoch is unknown (`UNDEFINED`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EpochEnd {
     pub epoch: LeaderEpoch,
-    /// The first offset behind the epoch.
+    /// The first offset after the epoch.
     pub end_offset: Offset,
 }
 
@@ -47,7 +47,7 @@ impl EpochEnd {
     };
 }
 
-/// Why a `leader-epoch-checkpoint` is not one that we (or Kafka) wrote, whole. Recovery then takes the epochs from the batches.
+/// Why a `leader-epoch-checkpoint` is not a complete file as Corelog or Kafka writes it. Recovery then rebuilds the epochs from the batches.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LeaderEpochsDamage {
     #[error("line {line}: expected {expected}")]
@@ -70,8 +70,8 @@ impl LeaderEpochs {
         self.entries.last().copied()
     }
 
-    /// Notes that `epoch` appends from `start_offset` on; true if that is new (then the file is to be written). The same or an
-    /// older epoch changes nothing. An epoch in which nothing was appended gives way to its successor.
+    /// Records that `epoch` starts at `start_offset`. Returns true if the entry is new, in which case the file must be written. An epoch that
+    /// is not above the latest epoch changes nothing. The new entry replaces an epoch that has no records.
     pub fn assign(&mut self, epoch: LeaderEpoch, start_offset: Offset) -> bool {
         if !epoch.is_known() || self.latest().is_some_and(|latest| latest.epoch >= epoch) {
             return false;
@@ -111,7 +111,7 @@ impl LeaderEpochs {
         self.assign(epoch, *starts.end());
     }
 
-    /// Puts `earlier`, the epochs below `offset`, in front, unless these epochs reach below `offset` themselves.
+    /// Prepends `earlier`, the epochs below `offset`. Does nothing if the existing entries already reach below `offset`.
     pub(crate) fn prepend(&mut self, earlier: &Self, offset: Offset) {
         if self.epoch_of(offset.plus(-1)).is_none() {
             for entry in std::mem::replace(self, earlier.clone()).entries {
@@ -120,9 +120,8 @@ impl LeaderEpochs {
         }
     }
 
-    /// The largest epoch at or below `requested`, and where it ends (KIP-101, 279, 320):
-    /// the latest epoch ends at the log end; an epoch before the first ends where the first starts; a later one than the
-    /// latest is unknown.
+    /// The largest epoch at or below `requested`, and its end offset (KIP-101, 279, 320). The latest epoch ends at the log end offset. An
+    /// epoch below the first entry ends where that entry starts. An epoch above the latest epoch is undefined.
     pub fn end_offset_for(&self, requested: LeaderEpoch, log_end_offset: Offset) -> EpochEnd {
         let above = self
             .entries
@@ -154,7 +153,7 @@ impl LeaderEpochs {
         above.checked_sub(1).map(|at| self.entries[at].epoch)
     }
 
-    /// Drops the epochs that start at `log_end_offset` or above, since the log was cut there. True if anything changed.
+    /// Drops the epochs that start at or above `log_end_offset`, to which the log was truncated. Returns whether anything changed.
     pub fn truncate_from_end(&mut self, log_end_offset: Offset) -> bool {
         let kept = self
             .entries
@@ -164,7 +163,7 @@ impl LeaderEpochs {
         changed
     }
 
-    /// Drops the epochs that end at `log_start_offset` or below; the epoch there now starts there. True if anything changed.
+    /// Drops the epochs that end at or below `log_start_offset`, and moves the first remaining start up to it. Returns whether anything changed.
     pub fn truncate_from_start(&mut self, log_start_offset: Offset) -> bool {
         let started = self
             .entries
@@ -177,7 +176,7 @@ impl LeaderEpochs {
         true
     }
 
-    /// Kafka's text: the version, the number of entries, then an epoch and its start in each line.
+    /// Encodes Kafka's text format: the version, the number of entries, then one line per epoch with its start offset.
     ///
     /// ```text
     /// 0
@@ -196,7 +195,7 @@ impl LeaderEpochs {
 
     pub fn decode(text: &str) -> Result<Self, LeaderEpochsDamage> {
         if !text.is_empty() && !text.ends_with('\n') {
-            // A cut last line may read as a smaller number.
+            // A truncated last line could parse as a smaller number.
             return Err(LeaderEpochsDamage::Line {
                 line: text.lines().count(),
                 expected: "the end of the line",
@@ -231,7 +230,7 @@ impl LeaderEpochs {
             }
             epochs.entries.push(entry);
         }
-        // Also the only sign that the file was cut at the end of a line.
+        // The count is also the only way to detect a file that was truncated at the end of a line.
         if epochs.entries.len() != declared_count {
             return Err(LeaderEpochsDamage::Count {
                 declared_count,
@@ -241,7 +240,7 @@ impl LeaderEpochs {
         Ok(epochs)
     }
 
-    /// Replaces the file; it survives a power cut when this returns.
+    /// Replaces the file atomically. The new file survives a power loss once this returns.
     pub fn write(&self, dir: &Path) -> Result<(), FileError> {
         atomic_file::replace(&dir.join(LEADER_EPOCHS_FILE), self.encode().as_bytes())
     }
@@ -324,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn an_epoch_without_records_gives_way() {
+    fn an_epoch_without_records_is_replaced_by_the_next_epoch() {
         let epochs = epochs(&[(2, 10), (3, 20), (4, 20)]);
         assert_eq!(
             epochs
@@ -337,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn the_epoch_of_an_offset_is_the_one_that_had_started() {
+    fn an_offset_belongs_to_the_last_epoch_that_starts_at_or_below_it() {
         let epochs = epochs(&[(2, 10), (4, 30)]);
         assert_eq!(epochs.epoch_of(Offset(9)), None);
         assert_eq!(epochs.epoch_of(Offset(29)), Some(LeaderEpoch(2)));
@@ -345,26 +344,26 @@ mod tests {
     }
 
     #[test]
-    fn cutting_the_end_drops_the_epochs_behind_it() {
-        let mut cut = epochs(&[(2, 10), (4, 30), (7, 50)]);
-        assert!(!cut.truncate_from_end(Offset(51)));
-        assert!(cut.truncate_from_end(Offset(30)));
-        assert_eq!(cut, epochs(&[(2, 10)]));
+    fn truncating_the_end_drops_the_later_epochs() {
+        let mut truncated = epochs(&[(2, 10), (4, 30), (7, 50)]);
+        assert!(!truncated.truncate_from_end(Offset(51)));
+        assert!(truncated.truncate_from_end(Offset(30)));
+        assert_eq!(truncated, epochs(&[(2, 10)]));
     }
 
     #[test]
-    fn cutting_the_start_keeps_the_epoch_that_lies_there() {
-        let mut cut = epochs(&[(2, 10), (4, 30), (7, 50)]);
-        assert!(!cut.truncate_from_start(Offset(5)));
-        assert!(!cut.truncate_from_start(Offset(10)));
-        assert!(cut.truncate_from_start(Offset(40)));
-        assert_eq!(cut, epochs(&[(4, 40), (7, 50)]));
-        assert!(cut.truncate_from_start(Offset(50)));
-        assert_eq!(cut, epochs(&[(7, 50)]));
+    fn truncating_the_start_keeps_the_epoch_at_the_new_start() {
+        let mut truncated = epochs(&[(2, 10), (4, 30), (7, 50)]);
+        assert!(!truncated.truncate_from_start(Offset(5)));
+        assert!(!truncated.truncate_from_start(Offset(10)));
+        assert!(truncated.truncate_from_start(Offset(40)));
+        assert_eq!(truncated, epochs(&[(4, 40), (7, 50)]));
+        assert!(truncated.truncate_from_start(Offset(50)));
+        assert_eq!(truncated, epochs(&[(7, 50)]));
     }
 
     #[test]
-    fn the_file_is_kafkas() {
+    fn the_file_has_kafkas_format() {
         let epochs = epochs(&[(0, 0), (3, 120)]);
         assert_eq!(epochs.encode(), "0\n2\n0 0\n3 120\n");
         assert_eq!(LeaderEpochs::decode(&epochs.encode()), Ok(epochs));
@@ -399,7 +398,7 @@ mod tests {
     }
 
     #[test]
-    fn no_cut_of_a_file_is_taken_for_the_whole() {
+    fn a_truncated_file_is_never_accepted_as_complete() {
         let text = epochs(&[(0, 0), (3, 120), (4, 1_500)]).encode();
         for length in 0..text.len() {
             assert!(

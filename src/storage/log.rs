@@ -48,7 +48,7 @@ pub use read_plan::{
 };
 pub use writes::JournalPart;
 
-/// Names a log within its process, so that files and cached blocks of a log made anew are never taken for the old one's.
+/// Identifies a log within the process, so that the files and cached blocks of a recreated log are never confused with the old log's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LogId(pub u64);
 
@@ -57,12 +57,12 @@ pub struct LogId(pub u64);
 pub struct SegmentKey {
     pub log: LogId,
     pub segment: Offset,
-    /// How often the segment was replaced by a cleaned one, which has its name but not its bytes.
+    /// How many times compaction has replaced the segment. A cleaned segment has the same file name but different bytes.
     pub generation: u32,
 }
 
 impl SegmentKey {
-    /// The segment as it was appended to.
+    /// The key of a segment that compaction has not replaced (generation 0).
     pub fn appended(log: LogId, segment: Offset) -> Self {
         Self {
             log,
@@ -72,7 +72,7 @@ impl SegmentKey {
     }
 }
 
-/// What of the topic's settings a log needs to know.
+/// The topic configs that a log needs.
 #[derive(Clone, Copy, Debug)]
 pub struct LogSettings {
     pub roll: RollRules,
@@ -85,12 +85,12 @@ pub struct Appended {
     pub last_offset: Offset,
 }
 
-/// What something takes of a log that it is appended to.
+/// The bytes and offsets that a batch, or a run of batches, takes up in a log.
 #[derive(Clone, Copy, Debug)]
 pub struct Extent {
     pub size_bytes: u64,
     pub offset_count: i64,
-    /// The largest of its first batch.
+    /// The largest timestamp of the first batch.
     pub timestamp: TimestampMs,
 }
 
@@ -108,9 +108,9 @@ impl Extent {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Admission {
     Now,
-    /// Not before the active segment has more prepared space.
+    /// The batch must wait until more space is preallocated in the active segment.
     AfterSpace,
-    /// Not before the next segment is there.
+    /// The batch must wait until the log has rolled to a new segment.
     AfterRoll,
 }
 
@@ -119,7 +119,7 @@ pub struct Log {
     directory: PathBuf,
     settings: LogSettings,
     start: Offset,
-    /// Where the log will start once a checkpoint says so; never below `start`.
+    /// The log start offset that takes effect once a checkpoint has stored it. Never below `start`.
     planned_start: Offset,
     sealed: SealedSegments,
     active: ActiveSegment,
@@ -133,7 +133,7 @@ pub struct Log {
 }
 
 impl Log {
-    /// Takes over what recovery found.
+    /// Opens the log from the results of recovery.
     pub fn open(
         id: LogId,
         directory: PathBuf,
@@ -223,7 +223,7 @@ impl Log {
             .map_or(self.active.base_offset(), |it| it.base_offset())
     }
 
-    /// The log end offset: the next one to be assigned.
+    /// The log end offset, which is the next offset to be assigned.
     pub fn end(&self) -> LogMark {
         self.appender.end().mark
     }
@@ -232,7 +232,7 @@ impl Log {
         &self.marks
     }
 
-    /// The end of what may be acknowledged and read.
+    /// The end of the records that may be acknowledged and read.
     pub fn durable(&self) -> LogMark {
         self.marks.durable()
     }
@@ -249,7 +249,7 @@ impl Log {
         SegmentKey::appended(self.id, self.active.base_offset())
     }
 
-    /// What of the log is in memory.
+    /// The log's written chunks that are still cached in memory.
     pub fn tail(&self) -> &TailCache {
         &self.tail
     }
@@ -267,7 +267,7 @@ impl Log {
         self.appender.is_all_in_segment()
     }
 
-    /// Bytes of all segments.
+    /// The total size of all segments.
     pub fn size_bytes(&self) -> u64 {
         self.sealed.size_bytes() + self.active.size().0
     }
@@ -280,7 +280,7 @@ impl Log {
         self.size_bytes() - below.map(|segment| segment.size().0).sum::<u64>()
     }
 
-    /// Of all segments, in order.
+    /// The base offsets of all segments, in order.
     pub fn base_offsets(&self) -> impl Iterator<Item = Offset> {
         let sealed = self.sealed.iter().map(|segment| segment.base_offset());
         sealed.chain([self.active.base_offset()])
@@ -314,8 +314,8 @@ impl Log {
         }
     }
 
-    /// Appends one valid batch: assigns its offsets, stamps them and the leader epoch, copies it. `batch` is the whole of it as the
-    /// producer sent it. `admission` must have said `Now`.
+    /// Appends one valid batch: assigns its offsets, writes them and the leader epoch into its header, and copies it. `batch` is the whole
+    /// batch as the producer sent it. `admission` must have returned `Now`.
     pub fn append(
         &mut self,
         valid: &ValidBatch,
@@ -354,7 +354,7 @@ impl Log {
         }
     }
 
-    /// Appends batches that have their offsets and epochs, and continue the log. `admission` must have said `Now`.
+    /// Appends replicated batches, which already have offsets and epochs and start at the log end. `admission` must have returned `Now`.
     pub fn append_copied(
         &mut self,
         run: CopiedRun,
@@ -383,7 +383,7 @@ impl Log {
         self.assert_invariants();
     }
 
-    /// Goes on in a new segment that starts at the log's end and has `prepared` bytes of space.
+    /// Rolls to a new segment that starts at the log end offset and has `prepared` bytes preallocated.
     pub fn roll(&mut self, prepared: FilePosition) {
         let base_offset = self.end().offset;
         assert!(
@@ -463,13 +463,13 @@ impl Log {
         self.sealed.is_sealed_up()
     }
 
-    /// Whether the index files of `segment` may be written by who took their entries when it was the active one: neither has it been sealed
-    /// since, nor is it gone.
+    /// Whether index entries that were captured while `segment` was active may still be written to its index files. False once the segment
+    /// has been sealed or deleted.
     pub fn may_save_indexes(&self, segment: Offset) -> bool {
         self.active.base_offset() == segment || self.sealed.awaits_seal(segment)
     }
 
-    /// The active segment's index files now hold this much, if `segment` is still the active one.
+    /// Records how many entries the index files of `segment` hold. Does nothing if `segment` is no longer the active segment.
     pub fn on_indexes_saved(&mut self, segment: Offset, saved: IndexLengths) {
         if self.active.base_offset() == segment {
             self.active.set_saved(saved);
@@ -478,13 +478,13 @@ impl Log {
 
     // ---- clean
 
-    /// Whether readers are still sent to this file.
+    /// Whether this segment file is still part of the log, so that reads are directed to it.
     pub fn has_segment(&self, key: SegmentKey) -> bool {
         let sealed = self.sealed.find(key.segment);
         key == self.active_key() || sealed.is_some_and(|it| it.key(self.id) == key)
     }
 
-    /// Whether the active segment is as old as it may get, so that its records are kept from being compacted.
+    /// Whether the active segment has records and is older than `segment.ms`. Compaction cannot reach those records until the log rolls.
     pub fn is_active_aged(&self, now: TimestampMs) -> bool {
         let has_records = self.active.size() > FilePosition::ZERO && self.is_all_durable();
         has_records && self.active.is_aged(self.settings.roll, now)
@@ -495,7 +495,7 @@ impl Log {
         self.sealed.begin_swap(group)
     }
 
-    /// The files of `cleaned`, if there is one, have taken the place of the group's.
+    /// Ends the swap of `group`. If `cleaned` is given, its files have replaced the group's files.
     pub fn end_swap(&mut self, group: &SegmentGroup, cleaned: Option<CleanedSegment>) {
         let cleaned = cleaned.map(|cleaned| {
             let latest = cleaned.indexes.latest();
@@ -525,7 +525,7 @@ impl Log {
         self.sealed.max_timestamp().max(self.active.max_timestamp())
     }
 
-    /// For a log that nobody has written to for a while: lets go of what it holds besides its cache, if the disk has it too.
+    /// Frees an idle log's memory, other than its cached chunks. Does nothing unless all bytes are in their segments.
     pub fn release_memory(&mut self) {
         if self.is_all_in_segment() {
             self.appender.forget_chunk_size();
@@ -546,8 +546,8 @@ impl Log {
         &self.sealed
     }
 
-    /// Has the next checkpoint say that the log starts at `to`. Nobody is shown that before it is on disk: a start that was shown never
-    /// goes back.
+    /// Makes the next checkpoint store `to` as the log start offset. Clients see the new offset only once that checkpoint is on disk, so the
+    /// log start offset that they see never decreases.
     pub fn plan_start(&mut self, to: Offset) {
         assert!(
             to <= self.durable().offset,
@@ -557,12 +557,12 @@ impl Log {
         self.assert_invariants();
     }
 
-    /// What a checkpoint says.
+    /// The log start offset that the next checkpoint stores.
     pub fn planned_start(&self) -> Offset {
         self.planned_start
     }
 
-    /// Raises the log start offset to what was planned before a checkpoint that is on disk now; it never goes back.
+    /// Raises the log start offset to `to`, a planned start that a checkpoint has stored. The log start offset never decreases.
     pub fn raise_start(&mut self, to: Offset) {
         assert!(
             to <= self.planned_start,
@@ -572,8 +572,8 @@ impl Log {
         self.assert_invariants();
     }
 
-    /// Raises the log start offset as [`raise_start`](Self::raise_start) does, and takes the sealed segments that lie wholly below it out
-    /// of the log. Their files are the caller's to delete.
+    /// Raises the log start offset as [`raise_start`](Self::raise_start) does, and removes and returns the sealed segments that lie entirely
+    /// below it. The caller must delete their files.
     pub fn drop_below(&mut self, to: Offset) -> Vec<Rc<SealedSegment>> {
         self.raise_start(to);
         let dropped = self.sealed.drop_below(self.start);

@@ -1,5 +1,5 @@
-//! Tracks how far a log is durable: a kill cannot lose it. A byte becomes durable through the shard's ack buffer, its journal or its
-//! segment, whichever has the byte first.
+//! Tracks how far a log is durable, which means that killing the process cannot lose it. A byte becomes durable through the shard's ack
+//! buffer, the shard's journal or the log's segment, whichever has the byte first.
 //!
 //! ```text
 //! any of the three    durable                              acks, high watermark
@@ -44,7 +44,7 @@ pub struct JournalRange {
 /// The fdatasyncs that advance the synced marks.
 #[derive(Clone, Copy, Debug)]
 pub struct SyncPlan {
-    /// The segments are to be synced, and `segment_synced` then has this value.
+    /// If set, the segments must be synced, and `segment_synced` then advances to this value.
     pub segments: Option<Reach>,
     pub needs_journal: bool,
     durable: Reach,
@@ -58,14 +58,14 @@ pub struct LogMarks {
     durable_synced: Reach,
     in_segment: Reach,
     segment_synced: Reach,
-    /// The journal has all durable bytes from here on.
+    /// The journal holds all written bytes from this byte count on.
     journaled_from_bytes: u64,
     /// Written journal entries that follow bytes whose segment write has not completed.
     after_gap: VecDeque<JournalRange>,
 }
 
 impl LogMarks {
-    /// For a log that is synced up to its `end`.
+    /// Creates the marks of a log that is synced up to its `end`.
     pub fn new(end: Reach) -> Self {
         Self {
             written: end,
@@ -130,7 +130,7 @@ impl LogMarks {
         self.segment_synced.mark
     }
 
-    /// Whether bytes count as durable that are only in memory.
+    /// Whether some bytes count as durable although they are only in memory (`write.caching`).
     pub fn has_cached_writes(&self) -> bool {
         self.journaled_from_bytes > self.in_segment.bytes
     }
@@ -141,7 +141,7 @@ impl LogMarks {
         self.on_durable_without_journal(end);
     }
 
-    /// Counts the log as durable up to `end`: it is in its segments, or the topic acknowledges from memory.
+    /// Counts the log as durable up to `end`, because the bytes are in their segments or the topic acknowledges from memory.
     pub fn on_durable_without_journal(&mut self, end: Reach) {
         if end.bytes > self.written.bytes {
             self.journaled_from_bytes = end.bytes;
@@ -175,7 +175,7 @@ impl LogMarks {
         self.assert_invariants();
     }
 
-    /// What makes all written bytes survive a power loss. Segments are synced only for bytes that the journal lacks.
+    /// Plans the syncs that make all written bytes survive a power loss. Segments are synced only for bytes that the journal lacks.
     pub fn plan_sync(&self) -> SyncPlan {
         if self.has_cached_writes() {
             return self.plan_segment_sync();
@@ -190,7 +190,7 @@ impl LogMarks {
         }
     }
 
-    /// What advances `segment_synced` to `in_segment`.
+    /// Plans the sync that advances `segment_synced` to `in_segment`.
     pub fn plan_segment_sync(&self) -> SyncPlan {
         let is_behind = self.in_segment.bytes > self.segment_synced.bytes;
         SyncPlan {
@@ -228,7 +228,7 @@ mod tests {
     use super::*;
     use corelog_base::model::{FilePosition, Offset};
 
-    /// After `count` batches of 100 bytes.
+    /// The log end after `count` batches of 100 bytes.
     fn after(count: i64) -> Reach {
         let bytes = 100 * count as u64;
         let mark = LogMark {

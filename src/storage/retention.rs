@@ -15,21 +15,21 @@
 use crate::log::Log;
 use corelog_base::model::{FilePosition, Offset, TimestampMs};
 
-/// When old segments are due (`retention.bytes`, `retention.ms`); `None` is no limit.
+/// The retention limits, `retention.bytes` and `retention.ms`. `None` means no limit.
 #[derive(Clone, Copy, Debug)]
 pub struct RetentionRules {
     pub bytes: Option<u64>,
     pub ms: Option<u64>,
 }
 
-/// What a segment is judged by.
+/// The properties of a segment that decide whether retention deletes it.
 #[derive(Clone, Copy, Debug)]
 pub struct SegmentAge {
-    /// The offset behind its last record.
+    /// The offset after the segment's last record.
     pub next_offset: Offset,
-    /// The largest timestamp of its records, or when it was written where none has one.
+    /// The largest timestamp of the segment's records, or the time of its last write if no record has a timestamp.
     pub newest: TimestampMs,
-    /// Bytes of the log without it and what is older.
+    /// The size of the log without this segment and all older segments.
     pub left_bytes: u64,
 }
 
@@ -52,17 +52,17 @@ impl AgeBasis {
     }
 }
 
-/// Why a segment goes.
+/// Why a segment is due for deletion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Due {
-    /// It lies wholly below the log start offset, which DeleteRecords has moved.
+    /// The segment lies entirely below the log start offset, which DeleteRecords has advanced.
     LogStart,
     Size,
     Age,
 }
 
 impl RetentionRules {
-    /// Why the segment is due in a log that starts at `start`; `None` if it stays.
+    /// Returns why the segment is due for deletion in a log that starts at `start`, or `None` if the segment is kept.
     pub fn judge(self, segment: SegmentAge, start: Offset, now: TimestampMs) -> Option<Due> {
         let age_ms = now.0.saturating_sub(segment.newest.0);
         let is_older = |limit: u64| u64::try_from(age_ms).is_ok_and(|age| age > limit);
@@ -78,7 +78,7 @@ impl RetentionRules {
     }
 }
 
-/// What of a log is due at one moment.
+/// The segments of a log that are due for deletion at one moment.
 #[derive(Debug)]
 pub struct DueSegments {
     reasons: Vec<Due>,
@@ -88,7 +88,7 @@ pub struct DueSegments {
 }
 
 impl DueSegments {
-    /// None is due that reaches above `below`.
+    /// Finds the due segments. A segment that ends above `below` is never due.
     pub fn of(log: &Log, rules: RetentionRules, below: Offset, now: TimestampMs) -> Self {
         Self::by(AgeBasis::Records, log, rules, below, now)
     }
@@ -144,18 +144,18 @@ impl DueSegments {
         &self.bases
     }
 
-    /// Where the log starts without the sealed segments that are due.
+    /// The log start offset after the due sealed segments are deleted.
     pub fn start(&self) -> Offset {
         self.start
     }
 
-    /// Whether every sealed segment is due and the active one too, by its age or size: it is to be rolled first.
+    /// Whether all sealed segments are due, and the active segment is due too. The log must roll before that segment can be deleted.
     pub fn is_active_due(&self) -> bool {
         self.is_active_due
     }
 }
 
-/// Where DeleteRecords has emptied an active segment, that goes on: its space is used again only when it is full.
+/// Whether the active segment is due by age or size. The log start offset, which DeleteRecords moves, is ignored here: see `with_emptied_active`.
 fn is_active_due(
     basis: AgeBasis,
     log: &Log,
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_no_time_at_all_is_not_too_old() {
+    fn a_segment_without_a_timestamp_does_not_expire() {
         assert_eq!(judge(by_age(0), TimestampMs::NONE.0, 0), None);
     }
 
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn without_limits_only_what_lies_below_the_start_goes() {
+    fn without_limits_only_segments_below_the_log_start_are_deleted() {
         let rules = RetentionRules {
             bytes: None,
             ms: None,

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! `n` counts from 1, so nothing is overwritten. The broker never reads or deletes these files. No name here parses as a partition
-//! directory or a segment, so recovery, the removal of stray directories and Kafka's tools pass them by.
+//! directory or a segment, so recovery, the removal of stray directories and Kafka's tools all ignore these files.
 //!
 //! Every function blocks. A file is durable when its function returns. On a full disk the function fails with an error for which
 //! `is_disk_full` holds, and leaves the original unchanged: the caller decides whether to wait for space or to drop the bytes.
@@ -26,7 +26,7 @@ pub const SET_ASIDE_DIRECTORY: &str = "__set_aside";
 
 const SUFFIX: &str = ".saved";
 
-/// The name of a copy until it is complete. The next copy overwrites what a crash has left.
+/// The name of a copy until it is complete. If a crash leaves this file behind, the next copy overwrites it.
 const UNFINISHED_FILE: &str = "unfinished.tmp";
 
 const COPY_STEP_BYTES: usize = 256 * 1024;

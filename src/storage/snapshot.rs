@@ -18,7 +18,7 @@ use corelog_io::file_error::FileError;
 
 pub struct Snapshot {
     checkpoint: PartitionCheckpoint,
-    /// `None`: the files have them already.
+    /// The index entries to write. `None` if the index files already have them.
     index_tail: Option<IndexTail>,
     epochs: LeaderEpochs,
     producers: Option<Vec<u8>>,
@@ -26,7 +26,7 @@ pub struct Snapshot {
 }
 
 impl Snapshot {
-    /// Everything at the log's end. Every segment but the active one must be sealed.
+    /// Captures the state at the log end. All segments except the active segment must be sealed.
     pub fn take(
         partition: TopicPartition,
         log: &Log,
@@ -88,7 +88,7 @@ impl Snapshot {
         }
     }
 
-    /// A mistake, planted: the producers as they are now, although the log may not be synced up to what they know.
+    /// A planted fault for tests: captures the current producer state again, although it may include batches that are not synced.
     pub fn take_producers_again(&mut self, producers: &ProducerState) {
         if self.producers.is_some() {
             self.producers = Some(producer_snapshot::encode(producers, self.offset()));
@@ -96,18 +96,18 @@ impl Snapshot {
         }
     }
 
-    /// The high watermark has moved since the snapshot was taken. Returns the offset that the checkpoint will store.
+    /// Updates the high watermark, which may have advanced since the snapshot was taken. Returns the offset that the checkpoint will store.
     pub fn raise_high_watermark(&mut self, to: LogMark) -> Offset {
         self.checkpoint.high_watermark = to.at_most(self.checkpoint.recovery_point.mark());
         self.checkpoint.high_watermark.offset
     }
 
-    /// Nothing is written to the index files: they hold more than the snapshot by now.
+    /// Makes `write` skip the index files, because they already hold more entries than the snapshot.
     pub fn leave_indexes(&mut self) {
         self.index_tail = None;
     }
 
-    /// The log must be synced up to here before it is written.
+    /// The offset up to which the log must be synced before the snapshot is written.
     pub fn offset(&self) -> Offset {
         self.checkpoint.recovery_point.offset
     }
@@ -121,7 +121,7 @@ impl Snapshot {
         (!self.aborted.is_empty()).then(|| self.aborted.result())
     }
 
-    /// The segment whose index files it completes, and how far.
+    /// The segment whose index files the snapshot extends, and the resulting index lengths.
     pub fn saves(&self) -> (Offset, IndexLengths) {
         (
             self.checkpoint.recovery_point.segment,
@@ -129,11 +129,11 @@ impl Snapshot {
         )
     }
 
-    /// Writes everything that the checkpoint vouches for, and the checkpoint last; `before` is the offset of the one that it replaces. It
-    /// survives a power cut when this returns. Blocks.
+    /// Writes the files that the checkpoint refers to, and then the checkpoint. `before` is the recovery point of the previous checkpoint.
+    /// All files survive a power loss once this returns. Blocks.
     pub fn write(&self, directory: &Path, before: Offset) -> Result<(), FileError> {
-        // Until the last of these the checkpoint before still holds: it names the first entries of the index files, which stay, epochs
-        // that later ones only follow, and a snapshot of producers of its own.
+        // The previous checkpoint stays valid until the new one is written: indexes and leader epochs only gain entries at their ends, and each
+        // checkpoint has its own producer snapshot.
         if let Some(index_tail) = &self.index_tail {
             index_tail.write(directory)?;
         }

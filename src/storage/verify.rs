@@ -19,19 +19,19 @@ use super::segment::segment_walk::{Found, SegmentWalk};
 use super::transactions::index_check::{TransactionCheck, TransactionFault};
 use corelog_io::file_error::FileError;
 
-/// What was looked at, and everything in it that is not as it should be.
+/// The result of a verification: how much was checked, and every problem that was found.
 #[derive(Debug, Default)]
 pub struct Verification {
     pub segment_count: u64,
     pub batch_count: u64,
-    /// Of those, the batches that are only in the journal.
+    /// How many of the batches in `batch_count` are only in the journal.
     pub journal_batch_count: u64,
     pub record_count: u64,
     pub bytes: u64,
     pub problems: Vec<Problem>,
 }
 
-/// A fault, and where it is. `position` is a place in the file at `path`, `offset` the record's that is concerned.
+/// A fault and its location. `position` is a position in the file at `path`, and `offset` is the offset of the affected record.
 #[derive(Debug)]
 pub struct Problem {
     pub path: PathBuf,
@@ -96,8 +96,8 @@ fn known_epoch(known: &Option<LeaderEpoch>) -> String {
     })
 }
 
-/// Reads a whole partition, with the bytes that are only in the journal: every batch and its CRC, their order over all segments, leader epochs, the indexes
-/// of each segment, and the state files. With `records`, every record too.
+/// Verifies a whole partition, including the bytes that are only in the journal: every batch and its CRC, the batch order across segments,
+/// leader epochs, each segment's indexes, and the state files. If `records` is set, also verifies every record.
 pub fn verify_partition(
     dir: &Path,
     overlay: PartitionOverlay,
@@ -134,7 +134,7 @@ pub fn verify_partition(
     Ok(verifier.found)
 }
 
-/// Reads one segment of a partition, with its indexes, and what the state files say of it.
+/// Verifies one segment of a partition, its indexes, and the parts of the state files that refer to it.
 pub fn verify_segment(
     dir: &Path,
     base_offset: Offset,
@@ -155,9 +155,9 @@ struct Verifier<'a> {
     /// The log start offset, or the end of the evicted records.
     local_start: Offset,
     epochs: Option<LeaderEpochs>,
-    /// Of the batch in front, over all segments.
+    /// The leader epoch of the previous batch, which may be in an earlier segment.
     leader_epoch: LeaderEpoch,
-    /// Whether the gaps of the segment that is read are compaction's, once that was asked.
+    /// Whether compaction caused the gaps in the current segment. `None` until this is first needed.
     is_cleaned: Option<bool>,
     transactions: TransactionCheck,
     found: Verification,
@@ -186,7 +186,7 @@ impl<'a> Verifier<'a> {
         Ok(verifier)
     }
 
-    /// A new partition has none of the state files; a damaged one is a problem.
+    /// Reads the state files. A missing file is normal in a new partition, but a damaged file is reported.
     fn read_state(&mut self) -> Result<(), FileError> {
         match PartitionCheckpoint::read(self.dir)? {
             Ok(checkpoint) => {
@@ -229,14 +229,14 @@ impl<'a> Verifier<'a> {
     /// Returns where the segment's batches end.
     fn segment(&mut self, base_offset: Offset) -> Result<(FilePosition, Offset), FileError> {
         let path = self.path(base_offset, SegmentFileKind::Log);
-        let behind = (
+        let after = (
             std::ops::Bound::Excluded(base_offset),
             std::ops::Bound::Unbounded,
         );
         let next_segment = self
             .files
             .segments
-            .range(behind)
+            .range(after)
             .next()
             .map(|(&base, _)| base);
         let saved = self.point.filter(|point| point.segment == base_offset);
@@ -333,7 +333,7 @@ impl<'a> Verifier<'a> {
         }
     }
 
-    /// Whether the batch is the log's next one. Missing offsets and records are no fault where compaction took them.
+    /// Checks that the batch continues the log. Offsets and records that compaction has removed are not a fault.
     fn order(
         &mut self,
         path: &Path,
@@ -348,7 +348,7 @@ impl<'a> Verifier<'a> {
             ..
         } = *header;
         let is_next = found == expected;
-        // Also an active segment may lack records: a follower receives the batches that its leader has compacted.
+        // Batches in an active segment may lack records too, because a follower receives batches that its leader has compacted.
         let is_whole = header.counts_fit();
         if is_next && is_whole {
             return Ok(());
@@ -385,7 +385,7 @@ impl<'a> Verifier<'a> {
     ) {
         let fault = match max_timestamp(batch) {
             Err(error) => error.into(),
-            // Compaction has taken all of them; the time is kept as it was.
+            // Compaction has removed all records of the batch and left its timestamp unchanged.
             Ok(_) if header.record_count == 0 => return,
             Ok(records)
                 if header.attributes.timestamp_type() == TimestampType::CreateTime
@@ -425,7 +425,7 @@ impl<'a> Verifier<'a> {
     }
 }
 
-/// Reads every record of a batch.
+/// Reads every record of a batch, and returns the largest timestamp.
 fn max_timestamp(batch: &[u8]) -> Result<TimestampMs, RecordsError> {
     let mut reader = RecordReader::new(batch, InflateBounds::WIDEST)?;
     let mut latest = TimestampMs::NONE;

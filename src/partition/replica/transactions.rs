@@ -14,7 +14,7 @@ use corelog_storage::producers::roll_snapshot::RollSnapshot;
 use super::{ProducerRefusal, Replica};
 
 impl<A, W: WaitsForBytes> Replica<A, W> {
-    /// The end of what `read_committed` consumers may see. Retention does not wait for a transaction, so the offset is at least the log start.
+    /// The end of the records that `read_committed` consumers may see. Retention does not wait for a transaction, so this is at least the log start.
     pub fn last_stable_offset(&self) -> Offset {
         let start = self.log.start().min(self.high_watermark());
         self.stable_end().offset.max(start)
@@ -28,7 +28,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         unstable.map_or(end, |start| start.at_most(end))
     }
 
-    /// The end of what a consumer with this isolation level may read. It may lie below the log start offset.
+    /// The end of the records that a consumer with this isolation level may read. It may lie below the log start offset.
     pub fn visible_end(&self, isolation: IsolationLevel) -> LogMark {
         if isolation == IsolationLevel::ReadCommitted
             && !Planted::ReadBeyondLastStableOffset.is_here()
@@ -92,7 +92,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
             .collect()
     }
 
-    /// The checks that come before those of the sequence. A fenced producer must not be told that its batch is a duplicate.
+    /// Runs the checks that precede the sequence check. They come first so that a fenced producer never gets a duplicate response.
     pub(super) fn check_transaction(
         &self,
         batch: &CheckedBatch,

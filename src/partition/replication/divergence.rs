@@ -13,18 +13,19 @@ use corelog_storage::leader_epochs::LeaderEpochs;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
     Prefix,
+    /// The follower must truncate its log.
     Cut(Cut),
     /// The follower has committed records from this offset on, and the leader lacks them. The leader's log is the wrong one.
     LeaderLacks(Offset),
 }
 
 /// Compares the follower's position with the leader's log. `epochs` are the leader's epochs, and `held` is the offset range in its
-/// segments. `is_electable` says that the follower has all committed records.
+/// segments. `is_eligible` says that the follower has all committed records.
 pub fn judge(
     epochs: &LeaderEpochs,
     held: Range<Offset>,
     follower: Position,
-    is_electable: bool,
+    is_eligible: bool,
 ) -> Verdict {
     let theirs = follower.end;
     let common = match epochs.latest() {
@@ -43,13 +44,13 @@ pub fn judge(
     if Planted::TruncationSkipped.is_here() && (held.start..=held.end).contains(&theirs.offset) {
         return Verdict::Prefix;
     }
-    if is_electable && follower.high_watermark > common.offset {
+    if is_eligible && follower.high_watermark > common.offset {
         return Verdict::LeaderLacks(common.offset);
     }
     if theirs.epoch.is_known() && theirs > common {
         return Verdict::Cut(Cut::Diverged(common));
     }
-    let is_vouched_for = match theirs.epoch.is_known() {
+    let has_matching_epoch = match theirs.epoch.is_known() {
         true => epochs
             .entries()
             .binary_search_by_key(&theirs.epoch, |it| it.epoch)
@@ -58,7 +59,7 @@ pub fn judge(
             .is_ok_and(|at| at == 0 || epochs.entries()[at].start_offset <= theirs.offset),
         false => theirs.offset == held.start,
     };
-    match (is_electable || is_vouched_for) && (held.start..=held.end).contains(&theirs.offset) {
+    match (is_eligible || has_matching_epoch) && (held.start..=held.end).contains(&theirs.offset) {
         true => Verdict::Prefix,
         false => Verdict::Cut(Cut::StartOver(held.start)),
     }
@@ -99,7 +100,7 @@ mod tests {
         }
     }
 
-    fn verdict(end: LogEnd, high_watermark: i64, is_electable: bool) -> Verdict {
+    fn verdict(end: LogEnd, high_watermark: i64, is_eligible: bool) -> Verdict {
         judge(
             &epochs(&[(1, 5), (3, 20)]),
             Offset(5)..Offset(30),
@@ -107,14 +108,14 @@ mod tests {
                 end,
                 high_watermark: Offset(high_watermark),
             },
-            is_electable,
+            is_eligible,
         )
     }
 
     #[test]
     fn follower_truncates_to_leader_epoch_end_or_to_its_own_if_that_is_earlier() {
         assert_eq!(verdict(end(1, 20), 0, true), Verdict::Prefix);
-        for (own, last, cut) in [
+        for (own, last, truncated_to) in [
             (&[(1, 5)][..], end(1, 25), 20),
             (&[(1, 5), (2, 12)], end(2, 15), 12),
         ] {
@@ -124,7 +125,7 @@ mod tests {
             );
             assert_eq!(
                 cut_at(&epochs(own), Offset(5)..last.offset, end(1, 20)),
-                Some(Offset(cut))
+                Some(Offset(truncated_to))
             );
         }
     }
@@ -158,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_that_lacks_confirmed_records_truncates_no_electable_copy() {
+    fn a_leader_that_lacks_committed_records_truncates_no_eligible_replica() {
         assert_eq!(
             verdict(end(3, 40), 35, true),
             Verdict::LeaderLacks(Offset(30))

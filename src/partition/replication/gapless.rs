@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn what_compaction_has_removed_is_sent_as_an_empty_batch_for_each_epoch() {
+    fn a_compaction_gap_is_sent_as_an_empty_batch_for_each_epoch() {
         let taken = check(&gapless(&[(9, 2), (15, 4)]).unwrap().run.to_vec(), 99).unwrap();
         let taken: Vec<_> = taken
             .iter()

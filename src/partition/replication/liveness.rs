@@ -1,4 +1,4 @@
-//! What a leader knows about the follower at the other end of a connection, from the follower's reports and from their absence.
+//! Tracks whether the follower at the other end of a leader's connection is alive, based on the follower's reports.
 
 use corelog_io::clock::Monotonic;
 
@@ -18,7 +18,7 @@ pub struct Liveness {
 /// The findings of one heartbeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Heartbeat {
-    /// True at exactly one heartbeat of each silence.
+    /// Whether the follower has just become unreachable. True at only one heartbeat of each silence.
     pub fell_silent: bool,
     /// Either shard has served clients since the previous heartbeat.
     pub had_clients: bool,

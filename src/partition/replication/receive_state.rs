@@ -17,7 +17,7 @@ pub struct ReceiveState {
     ticket: Ticket,
     received: LogEnd,
     acknowledged: Offset,
-    /// The throttle has not yet paid for the batches from this offset on.
+    /// The batches from this offset on are not acknowledged until the throttle has quota for them.
     held_from: Option<Offset>,
 }
 
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn throttled_runs_are_acknowledged_when_they_are_paid_for() {
+    fn throttled_runs_are_acknowledged_when_the_throttle_releases_them() {
         let mut state = subscribed_at(5);
         state.on_run(end(7), true);
         state.on_run(end(9), true);

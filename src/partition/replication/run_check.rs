@@ -154,7 +154,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_run_is_taken_however_it_is_cut_and_refused_with_any_byte_changed_or_missing() {
+    fn a_run_is_accepted_however_it_is_split_and_rejected_with_any_byte_changed_or_missing() {
         let sound = run(&[(7, 2), (8, 4)]);
         for at in 0..sound.len() {
             assert_eq!(check(&sound, at + 1).unwrap().len(), 2);

@@ -76,7 +76,7 @@ impl SendState {
         self.lane = Lane::Live;
     }
 
-    /// Records that a run of `size_bytes` was sent in the current lane, and that the run ends at `end`.
+    /// Records that a run of `size_bytes` was sent in the current priority class, and that the run ends at `end`.
     pub fn on_run_sent(&mut self, end: Offset, size_bytes: usize, log_end: Offset) {
         assert!(
             self.next < end && end <= log_end,
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_is_charged_to_the_lane_in_which_it_was_sent() {
+    fn a_run_is_charged_to_the_priority_class_in_which_it_was_sent() {
         let (mut state, window) = subscribed_at(5);
         state.begin_catch_up(Lane::Throttled);
         state.on_run_sent(Offset(9), WINDOW_BYTES_MAX, Offset(20));

@@ -152,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_backlog_leaves_live_batches_their_credit_and_gives_its_own_back_when_acknowledged_or_ended()
+    fn catch_up_leaves_credit_for_live_batches_and_releases_its_own_when_acknowledged_or_ended()
      {
         let window = Rc::new(Window::default());
         window.grant(usize::MAX);
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn a_backlog_makes_way_for_clients_as_long_as_it_gains_on_its_log() {
+    fn catch_up_yields_to_clients_as_long_as_it_gains_on_its_log() {
         let window = Rc::new(Window::default());
         let after_period = |grown_count, had_clients| {
             window.on_backlog_sent(100, grown_count);

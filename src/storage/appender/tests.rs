@@ -174,7 +174,7 @@ fn segment_and_journal_hold_every_durable_byte_whatever_the_order_of_completions
 }
 
 #[test]
-fn a_received_chunk_is_written_where_it_lies_if_it_begins_a_page_and_else_copied() {
+fn a_received_chunk_is_copied_only_if_it_does_not_start_a_page() {
     for head_bytes in [PAGE_BYTES, 100] {
         let (mut appender, mut segment, pool) = (appender(), Vec::new(), ChunkPool::new(0));
         let mut chunk = pool.take(70_000);

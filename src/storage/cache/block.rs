@@ -50,12 +50,12 @@ enum Content {
 
 pub struct Block {
     key: CacheKey,
-    /// All of the block that was readable, or a part of that if memory is short.
+    /// The part of the block that was readable, or less if memory is short.
     range: Range<FilePosition>,
     retention: Retention,
     content: RefCell<Content>,
     done: Event,
-    /// These bytes belong to batches whose CRCs were checked with them. It lies within `range`.
+    /// The bytes that belong to batches whose CRCs were verified using this block. Always within `range`.
     verified: RefCell<Range<FilePosition>>,
 }
 
@@ -130,7 +130,7 @@ impl Block {
         matches!(*self.content.borrow(), Content::Loading)
     }
 
-    /// `None`: the read failed.
+    /// Completes the load. `bytes` is `None` if the read failed.
     pub fn end_loading(&self, bytes: Option<Bytes>) {
         assert!(self.is_loading(), "a block is loaded once");
         assert!(
@@ -165,7 +165,7 @@ impl Block {
         !overlap(&self.range, batches).is_empty()
     }
 
-    /// Notes that `batches` have the right CRCs. Of two separate ranges, the block remembers the newer one.
+    /// Records that `batches` have valid CRCs. If the new and the old verified range do not touch, the block keeps only the new range.
     pub(super) fn note_verified(&self, batches: &Range<FilePosition>) {
         let (part, mut verified) = (overlap(&self.range, batches), self.verified.borrow_mut());
         *verified = if part.start <= verified.end && verified.start <= part.end {

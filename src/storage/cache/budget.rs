@@ -5,13 +5,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use corelog_io::answer::{Answer, AnswerSender, answer};
 
-/// Up to this size a shard's cache grows even if the shard has to fault the memory in. It is room for prefetching many partitions.
+/// Up to this size, a shard's cache grows even if that causes page faults. This leaves room to prefetch for many partitions.
 const UNCONDITIONAL_BYTES_PER_SHARD: usize = 256 * 1024 * 1024;
 
-/// The shards that have borrowed are woken when the total exceeds the limit by this fraction. They evict less than that at their next tick.
+/// Shards above their fair share are woken when the total exceeds the limit by `1 / SLACK_PART`. They evict a smaller excess at their next tick.
 const SLACK_PART: usize = 64;
 
-/// A clone is the same budget.
+/// Clones share the same budget.
 #[derive(Clone, Debug)]
 pub struct CacheBudget(Arc<Shared>);
 
@@ -23,11 +23,11 @@ struct Shared {
     limit_bytes: AtomicUsize,
     held_bytes: AtomicUsize,
     has_resident_memory: fn() -> bool,
-    /// At most one for each shard.
+    /// The shards that wait to be woken for eviction, with at most one entry per shard.
     sleepers: Mutex<Vec<AnswerSender<()>>>,
 }
 
-/// One shard's part.
+/// One shard's share of the budget.
 #[derive(Debug)]
 pub struct CacheShare {
     budget: CacheBudget,
@@ -101,7 +101,7 @@ impl CacheShare {
         self.budget.limit_bytes() / self.budget.0.shard_count
     }
 
-    /// What this shard has, or can have at once.
+    /// The memory that this shard holds, or can take immediately if that is more.
     pub fn capacity_bytes(&self) -> usize {
         let assured_bytes = self.fair_bytes().min(UNCONDITIONAL_BYTES_PER_SHARD);
         self.own_bytes.max(assured_bytes)

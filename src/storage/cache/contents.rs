@@ -1,4 +1,4 @@
-//! What a shard's cache holds, and the order of eviction.
+//! The contents of a shard's cache, and their eviction order.
 //!
 //! A chunk is as old as its write, and a block is as old as its last use. The oldest entry is evicted first, unless one kind of block
 //! exceeds its share of the shard's cache:
@@ -28,7 +28,7 @@ use corelog_io::chunk::ChunkPool;
 use corelog_io::page_allocator::block_bytes;
 use corelog_io::reached::Reached;
 
-/// Entries that one call evicts. A larger excess is left to the next call.
+/// The most entries that one call evicts. The next call evicts any remaining excess.
 const EVICTIONS_PER_STEP_MAX: usize = 256;
 
 /// While consumers keep up, a large cache grows by only this part of what is written. New memory can cost as much CPU as all other work
@@ -41,7 +41,7 @@ const CONSUMED_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// About the largest entry.
 const HEADROOM_BYTES_MAX: usize = 4 * 1024 * 1024;
 
-/// The heap memory that describes a block.
+/// The heap memory for a block's bookkeeping.
 const BLOCK_OVERHEAD_BYTES: usize = 1024;
 
 /// Orders the entries of one cache by age.
@@ -55,7 +55,7 @@ enum Kind {
     Ahead,
 }
 
-/// A clone is the same cache.
+/// Clones share the same cache.
 #[derive(Clone)]
 pub struct Cache(Rc<RefCell<Contents>>);
 
@@ -98,7 +98,7 @@ impl Stamp {
 }
 
 impl Kind {
-    /// In the order in which an excess is evicted.
+    /// In eviction order.
     const ALL: [Self; 3] = [Self::Passed, Self::Reused, Self::Ahead];
 
     fn share_of(self, bytes: usize) -> usize {
@@ -130,7 +130,7 @@ impl Cache {
         self.0.borrow().share.own_bytes()
     }
 
-    /// Takes charge of the chunks that the log has written since the last call.
+    /// Admits the chunks that the log has written since the last call.
     pub fn admit_chunks(&self, tail: &TailCache) {
         let contents = &mut *self.0.borrow_mut();
         let had_chunks = tail.oldest_stamp().is_some();
@@ -191,7 +191,7 @@ impl Cache {
         first.map(|(_, entry)| entry.block.clone())
     }
 
-    /// Notes that a reader took `batches`, which overlap the block and have the right CRCs.
+    /// Records that a reader has read `batches`, which overlap the block and have valid CRCs.
     pub fn on_read(&self, block: &Rc<Block>, batches: &Range<FilePosition>) {
         let is_reused = block.is_verified(batches);
         Reached::CachedBlockReused.count_if(is_reused);
@@ -209,7 +209,7 @@ impl Cache {
         contents.enqueue(block.clone(), kind);
     }
 
-    /// The memory that blocks can take until their readers have passed them.
+    /// The memory available for blocks that are prefetched or still being read.
     pub fn room_ahead_bytes(&self) -> usize {
         let contents = self.0.borrow();
         let capacity = contents.share.capacity_bytes();
@@ -222,7 +222,7 @@ impl Cache {
             .max(capacity.saturating_sub(kept_bytes))
     }
 
-    /// Drops this block, but not one that has replaced it.
+    /// Drops this block. A newer block with the same key is kept.
     pub fn forget_block(&self, block: &Rc<Block>) {
         let contents = &mut *self.0.borrow_mut();
         if contents.entry_of(block).is_some() {
@@ -265,7 +265,7 @@ impl Cache {
         }
     }
 
-    /// Evicts some of what the shard holds beyond the budget. Returns whether more is left to evict.
+    /// Evicts part of the shard's excess over the budget. Returns whether more is left to evict.
     pub fn evict_excess(&self) -> bool {
         let contents = &mut *self.0.borrow_mut();
         contents.evict_down_to(usize::MAX);
@@ -381,7 +381,7 @@ impl Contents {
             .insert(block.cache_key(), Entry { block, kind, stamp });
     }
 
-    /// Returns the block's cost, which the share still counts.
+    /// Removes the block and returns its cost. The caller must subtract that cost from the shard's share.
     fn dequeue(&mut self, key: CacheKey) -> usize {
         let Some(entry) = self.blocks.remove(&key) else {
             return 0;

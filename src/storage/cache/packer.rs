@@ -1,7 +1,7 @@
 //! Copies the bytes of partly filled chunks into shared, full ones, so that the cache holds records instead of unused capacity.
 //!
-//! Small batches fill little more than half of their chunks, and a trickle fills a few percent. Chunks that are mostly full are cached as
-//! they are.
+//! Small batches fill little more than half of their chunks, and a low write rate fills only a few percent. Chunks that are mostly full
+//! are cached without a copy.
 
 use std::rc::{Rc, Weak};
 
@@ -9,7 +9,7 @@ use crate::appender::SegmentBytes;
 use corelog_base::model::limits::{CHUNK_BYTES_MAX, PAGE_BYTES};
 use corelog_io::chunk::{ChunkPool, OpenChunk};
 
-/// A shared chunk takes at most this part of a shard's cache.
+/// A shared chunk takes at most `1 / PACK_PART` of a shard's cache.
 const PACK_PART: usize = 16;
 
 /// The memory of one chunk. It stays counted for as long as the cache holds any piece of that chunk.

@@ -17,23 +17,23 @@ use crate::reading::byte_run::ByteRun;
 use crate::search::partition_point_from_end;
 use corelog_base::model::{FilePosition, Offset};
 
-/// The heap memory that describes a piece.
+/// The heap memory for a piece's bookkeeping.
 const PIECE_OVERHEAD_BYTES: usize = 192;
 
-/// A clone has the same contents. The log adds to them, and the shard's [`Cache`](super::Cache) removes them.
+/// Clones share the same chunks. The log adds chunks, and the shard's [`Cache`](super::Cache) removes them.
 #[derive(Clone, Default)]
 pub struct TailCache(Rc<RefCell<Pieces>>);
 
 #[derive(Default)]
 struct Pieces {
-    /// They do not overlap.
+    /// The pieces do not overlap.
     pieces: VecDeque<SegmentBytes>,
-    /// For the first pieces: those that the cache has admitted.
+    /// One entry for each piece that the cache has admitted. Those are the first pieces.
     admitted: VecDeque<(Stamp, Rc<Charge>)>,
 }
 
 impl TailCache {
-    /// Adds the bytes that the chunk did not carry over from the one before.
+    /// Adds the chunk's bytes, except those that it carried over from the previous chunk.
     pub fn push(&self, frozen: FrozenChunk) {
         let (pieces, mut piece) = (&mut self.0.borrow_mut().pieces, frozen.share());
         if let Some(last) = pieces.back().filter(|last| last.segment == piece.segment) {
@@ -46,7 +46,7 @@ impl TailCache {
         pieces.push_back(piece);
     }
 
-    /// Passes the pieces to `read`, oldest first, from the one that holds `position` of `segment`.
+    /// Passes the pieces to `read`, oldest first, starting with the piece that holds `position` of `segment`.
     pub fn with_chunks_from<T>(
         &self,
         segment: Offset,
@@ -60,7 +60,7 @@ impl TailCache {
         read(&mut pieces.range(first..).cloned())
     }
 
-    /// Packs and stamps what was pushed since the last call, and returns the memory that this adds.
+    /// Packs and stamps the pieces pushed since the last call, and returns the memory that they add.
     pub(super) fn admit_new(
         &self,
         packer: &mut Packer,
@@ -83,7 +83,7 @@ impl TailCache {
         self.0.borrow().admitted.front().map(|(stamp, _)| *stamp)
     }
 
-    /// Of the oldest admitted piece.
+    /// The segment of the oldest admitted piece.
     pub(super) fn oldest_segment(&self) -> Option<Offset> {
         self.oldest_stamp()
             .map(|_| self.0.borrow().pieces[0].segment)
@@ -94,7 +94,7 @@ impl TailCache {
         let Pieces { pieces, admitted } = &mut *self.0.borrow_mut();
         let (stamp, charge) = admitted.pop_front().expect("a piece was admitted");
         pieces.pop_front();
-        // A log that once filled the cache does not keep the room for all those entries.
+        // Shrink the queues, so that a log that once filled the cache does not keep their capacity.
         if pieces.len() < pieces.capacity() / 4 {
             pieces.shrink_to(2 * pieces.len());
             admitted.shrink_to(2 * admitted.len());
@@ -104,7 +104,7 @@ impl TailCache {
     }
 }
 
-/// The bytes `wanted` of `segment`, as far as `chunks` hold them from the first byte on, without a copy. Once the run has `pieces_max`
+/// Collects the range `wanted` of `segment` from `chunks` without copying, up to the first missing byte. Once the run has `pieces_max`
 /// pieces, it grows only until it reaches `must_reach`.
 pub fn gather(
     chunks: impl Iterator<Item = SegmentBytes>,

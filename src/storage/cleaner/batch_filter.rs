@@ -15,16 +15,16 @@ use corelog_base::record::{InflateBounds, RecordBatchHeader};
 use corelog_io::executor;
 use corelog_io::planted::Planted;
 
-/// How much compaction compresses at a time: half a millisecond with the slowest codec.
+/// How much compaction compresses between yields: half a millisecond of work with the slowest codec.
 const COMPRESS_STEP_BYTES: usize = 32 * 1024;
 
-/// By what it is decided.
+/// The inputs that decide which records compaction keeps.
 pub struct BatchFilter<'a> {
     pub map: &'a OffsetMap,
     pub transactions: &'a TransactionFilter,
-    /// The last offset that each idempotent producer wrote: the batch that ends there has its last sequence.
+    /// The last offset that each idempotent producer wrote. The batch that ends there holds the producer's last sequence number.
     pub last_of_producers: &'a FxHashMap<ProducerId, Offset>,
-    /// The time by which ages are judged, at the cleaning's start.
+    /// The time against which ages are measured, taken when the cleaning starts.
     pub judging: TimestampMs,
     /// The time from which a tombstone's `delete.retention.ms` counts.
     pub stamping: TimestampMs,
@@ -35,18 +35,18 @@ pub struct BatchFilter<'a> {
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum Kept {
-    /// All of it, byte for byte.
+    /// The batch is kept unchanged, byte for byte.
     AsItIs,
     Rewritten(Vec<u8>),
     Nothing,
 }
 
-/// What became of a batch, and how many records that took out.
+/// The result of filtering a batch, and the number of records removed.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Filtered {
     pub kept: Kept,
     pub removed_count: u64,
-    /// The records could not be read, so they all stayed.
+    /// Set if the records could not be decoded, in which case all of them are kept.
     pub unreadable: Option<RecordsError>,
 }
 
@@ -61,7 +61,7 @@ impl Filtered {
 }
 
 impl BatchFilter<'_> {
-    /// Decides on a whole batch, whose CRC fits. `is_last` says that it is the last one of its segment, and so may not go.
+    /// Filters a complete batch with a valid CRC. `is_last` is true for the last batch of a segment, which must not be dropped.
     pub async fn apply(
         &self,
         header: &RecordBatchHeader,
@@ -159,7 +159,7 @@ impl BatchFilter<'_> {
         })
     }
 
-    /// Whether the batch stays though no record does.
+    /// Whether the batch must be kept as an empty batch when all its records are removed.
     fn stays_empty(&self, header: &RecordBatchHeader, is_last: bool) -> bool {
         let last_of_producer = self.last_of_producers.get(&header.producer_id);
         is_last || last_of_producer == Some(&header.last_offset())
@@ -221,7 +221,7 @@ impl BatchFilter<'_> {
         if self.transactions.is_aborted(header) {
             return false;
         }
-        // From a time when the topic was not compacted: nothing could ever replace it.
+        // A record without a key was written before the topic was compacted. Remove it, because no later record could replace it.
         let Some(key) = record.key else {
             return false;
         };
@@ -234,7 +234,7 @@ impl BatchFilter<'_> {
     }
 }
 
-/// What a look at all records of a batch says.
+/// The result of scanning all records of a batch.
 #[derive(Default)]
 struct Survey {
     kept_count: u32,
@@ -272,7 +272,7 @@ mod tests {
     }
 
     impl Case {
-        /// The map of the keys' latest offsets, everything below `end` judged.
+        /// A fixture whose offset map holds the offsets in `latest` and covers everything below `end`.
         fn new(latest: &[(&str, i64)], end: i64) -> Self {
             let mut map = OffsetMap::new(100, 1 << 20, Offset::ZERO);
             for (key, offset) in latest {
@@ -337,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_of_which_all_stays_is_not_touched() {
+    fn a_batch_that_keeps_all_its_records_is_unchanged() {
         let case = Case::new(&[("a", 0)], 2);
         let records = [("a", Some("1")), ("unknown", Some("2"))];
         assert_eq!(
@@ -353,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_that_takes_too_much_to_inflate_is_not_touched() {
+    fn a_batch_that_exceeds_the_decompression_limits_is_unchanged() {
         let mut case = Case::new(&[("a", 1)], 2);
         let value = "v".repeat(5_000);
         let records = [("a", Some(&value[..])), ("a", Some("2"))];
@@ -397,7 +397,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_without_a_key_goes() {
+    fn a_record_without_a_key_is_removed() {
         let case = Case::new(&[("a", 1)], 2);
         let filtered = case.apply(
             &batch(0, Codec::None, &[("", Some("old")), ("a", Some("1"))]),
@@ -429,7 +429,7 @@ mod tests {
     }
 
     #[test]
-    fn a_marker_and_what_does_not_read_stay_as_they_are() {
+    fn a_marker_and_an_undecodable_batch_are_unchanged() {
         let case = Case::new(&[("a", 9)], 10);
         let control = BatchBuilder::new()
             .attributes(

@@ -17,13 +17,13 @@ const FRAME: ChecksumFrame = ChecksumFrame {
 
 const FILE_BYTES_MAX: u64 = 4096;
 
-/// The first dirty offset: below it each key has only its latest record, as far as that lies below too. In its file:
+/// Stores the first dirty offset. The part of the log below it has at most one record per key. The file's format:
 ///
 /// ```text
 /// | checksum frame "CLCC", 16 bytes | first dirty offset i64, big-endian |
 /// ```
 ///
-/// The offset is raised only after the segments below it were replaced. Lost or damaged, it costs another cleaning from the log's start.
+/// The offset is raised only after the segments below it were replaced. If the file is lost or damaged, the whole log is cleaned again.
 pub fn write(dir: &Path, first_dirty: Offset) -> Result<(), FileError> {
     atomic_file::replace(
         &dir.join(CLEANER_CHECKPOINT_FILE),
@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn the_offset_comes_back_and_damage_is_seen() {
+    fn the_offset_round_trips_and_damage_is_detected() {
         let dir = tempfile::tempdir().unwrap();
         assert!(read(dir.path()).unwrap().is_none());
         write(dir.path(), Offset(77)).unwrap();

@@ -14,25 +14,25 @@ use corelog_base::record::RecordBatchHeader;
 use corelog_io::chunk::{ChunkPool, OpenChunk};
 use corelog_io::disk::OpenMode;
 
-/// By how much the file of a cleaned segment grows at a time.
+/// The step by which the file of a cleaned segment is preallocated.
 const CLEANED_SPACE_STEP_BYTES: u64 = 4 * 1024 * 1024;
 
-/// A segment in the making. It is no part of the log before its swap.
+/// A cleaned segment that is being written. It becomes part of the log only when it is swapped in.
 pub struct CleanedFile {
     file: SegmentFile,
     pool: ChunkPool,
-    /// Filled to its end before it is written, so that every write but the last is whole pages.
+    /// The chunk being filled. It is written only when full, so every write except the last consists of whole pages.
     open: OpenChunk,
-    /// The bytes in front of `open`, all written.
+    /// The end of the written bytes, which is where `open` starts.
     written: FilePosition,
-    /// Where the file's space ends. It grows in steps, since whatever is left of it at the end goes back to the file system.
+    /// The end of the preallocated space. It grows in steps, because the unused rest is returned to the file system at the end.
     space: FilePosition,
     indexes: IndexBuilder,
     end: Offset,
     written_bytes: u64,
 }
 
-/// A cleaned segment whose batches are on disk, synced and of exact length. Its indexes are in memory yet.
+/// A cleaned segment whose file is synced and has its exact length. Its indexes are still only in memory.
 pub struct CleanedSegment {
     pub size: FilePosition,
     pub indexes: IndexBuilder,
@@ -61,7 +61,7 @@ impl CleanedFile {
         })
     }
 
-    /// Adds a batch behind the others.
+    /// Appends a batch.
     pub async fn push(
         &mut self,
         header: &RecordBatchHeader,
@@ -91,7 +91,7 @@ impl CleanedFile {
         Ok(())
     }
 
-    /// What was written to the disk since the last call.
+    /// The number of bytes written to disk since the last call.
     pub fn take_written_bytes(&mut self) -> u64 {
         std::mem::take(&mut self.written_bytes)
     }
@@ -100,7 +100,7 @@ impl CleanedFile {
         self.indexes.base_offset()
     }
 
-    /// The offset behind the last batch.
+    /// The offset after the last batch.
     pub fn end(&self) -> Offset {
         self.end
     }
@@ -109,7 +109,7 @@ impl CleanedFile {
         self.written.plus(self.open.len() as u64)
     }
 
-    /// Completes when the batches survive a power cut, as far as their file's name does.
+    /// Completes when the file's contents are synced. The file's name is durable only after a sync of the directory.
     pub async fn finish(mut self) -> Result<CleanedSegment, CleaningError> {
         let size = self.size();
         if !self.open.is_empty() {
@@ -139,7 +139,7 @@ impl CleanedFile {
 }
 
 impl CleanedSegment {
-    /// What goes into its index files.
+    /// The entries to write to the segment's index files.
     pub fn index_tail(&self) -> IndexTail {
         IndexTail::of(&self.indexes, IndexLengths::default())
     }

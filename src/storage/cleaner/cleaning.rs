@@ -26,7 +26,7 @@ use corelog_io::disk::{DiskError, DiskOperation};
 use corelog_io::file_error::{FileError, SYNC_DIRECTORY};
 use corelog_io::os_error::OsErrorKind;
 
-/// Why a cleaning ended early. The log is as it was, but for the groups that were replaced before.
+/// Why a cleaning ended early. The log is unchanged, except for the groups that were already replaced.
 #[derive(Debug, thiserror::Error)]
 pub enum CleaningError {
     #[error(transparent)]
@@ -45,13 +45,13 @@ pub enum CleaningError {
         base_offset: Offset,
         source: std::io::Error,
     },
-    /// Its host ended it: the topic is gone or no longer compacted, segments were deleted, or the broker stops.
+    /// The shard cancelled the cleaning: the topic is deleted or no longer compacted, segments were deleted, or the broker is stopping.
     #[error("compaction was cancelled")]
     Ended,
 }
 
 impl CleaningError {
-    /// Whether nobody knows any more what the disk holds of what was written.
+    /// Whether the error leaves it unknown which of the written bytes are on disk.
     pub fn is_device_failure(&self) -> bool {
         let error = match self {
             Self::Disk(error) => error,
@@ -63,7 +63,7 @@ impl CleaningError {
     }
 }
 
-/// What a cleaning has done since it last told.
+/// The work that a cleaning has done since its last report.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Work {
     pub read_bytes: u64,
@@ -71,8 +71,8 @@ pub struct Work {
     pub removed_records: u64,
 }
 
-/// What is cleaned, and with what. Both passes tell their work to a supervisor after each batch, wait as long as it lets them, and end
-/// when it gives an error.
+/// The log to clean, and the settings for cleaning it. After each batch, both passes report their work to a supervisor. The supervisor
+/// throttles a pass by making it wait, and ends it by returning an error.
 pub struct Cleaning<'a> {
     pub log: LogId,
     pub dir: &'a Path,
@@ -82,14 +82,14 @@ pub struct Cleaning<'a> {
     pub judging: TimestampMs,
     pub stamping: TimestampMs,
     pub delete_retention_ms: u64,
-    /// A batch that inflates to more stays as it is.
+    /// A batch that exceeds these limits when decompressed is kept unchanged.
     pub bounds: InflateBounds,
     pub transactions: TransactionFilter,
 }
 
 impl Cleaning<'_> {
-    /// Puts the keys of `segments` from `from` on into a map of at most `bytes_max`. The map's end says how far it came: at least a
-    /// batch. What of a batch finds no room in a whole map then stays as it is.
+    /// Builds a map of at most `bytes_max` from the keys in `segments`, starting at `from`. The map's end shows how far it got, which is at
+    /// least one batch. If even the first batch does not fit, its records that found no room in the map are kept.
     pub async fn map_keys(
         &self,
         segments: &[Rc<SealedSegment>],
@@ -231,7 +231,7 @@ impl Cleaning<'_> {
                 supervisor(work).await?;
             }
         }
-        // Recovery takes the end of its last batch for the end of a segment.
+        // Recovery treats the end of a segment's last batch as the end of the segment.
         if cleaned.end() != group.next_offset() {
             let last = &group.segments()[group.segments().len() - 1];
             return Err(CleaningError::Corrupt {
@@ -243,7 +243,7 @@ impl Cleaning<'_> {
         Ok(is_changed.then_some(segment))
     }
 
-    /// Puts the keys of a batch into the map; false if it has no room for one of them.
+    /// Puts the keys of a batch into the map. Returns false if the map has no room for one of the keys.
     async fn put_keys(
         &self,
         map: &mut OffsetMap,
@@ -251,7 +251,7 @@ impl Cleaning<'_> {
         header: &RecordBatchHeader,
         batch: &[u8],
     ) -> bool {
-        // Where records do not read, those in front still count; the batch itself stays as it is.
+        // If a record cannot be decoded, the keys before it still count. The batch itself is kept unchanged.
         let put = read_keys(batch, self.bounds, |offset, key| {
             offset < from || map.put(key, offset)
         })

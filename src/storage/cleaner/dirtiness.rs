@@ -5,31 +5,31 @@ use std::rc::Rc;
 use crate::segment::sealed_segment::SealedSegment;
 use corelog_base::model::{Offset, TimestampMs};
 
-/// What of a log may be cleaned now.
+/// The limits on the part of a log that may be cleaned now.
 #[derive(Clone, Copy, Debug)]
 pub struct CleaningBounds {
-    /// Below it the log was cleaned before.
+    /// The log below this offset is already cleaned.
     pub first_dirty: Offset,
-    /// Records from here on stay out of it, whatever their age.
+    /// Records at or above this offset are not cleaned, whatever their age.
     pub below: Offset,
     /// `min.compaction.lag.ms`
     pub min_lag_ms: u64,
-    /// The time by which ages are judged.
+    /// The time against which ages are measured.
     pub now: TimestampMs,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Dirtiness {
     pub first_dirty: Offset,
-    /// Where cleaning has to stop: the active segment, or the first one that is too young.
+    /// The offset at which cleaning must stop: the active segment, or the first segment that is too young or ends above `below`.
     pub first_uncleanable: Offset,
     pub clean_bytes: u64,
-    /// Sealed, old enough and not cleaned.
+    /// The size of the sealed segments that are old enough to clean and not cleaned yet.
     pub dirty_bytes: u64,
 }
 
 impl Dirtiness {
-    /// Of a log whose sealed segments are `sealed`, oldest first.
+    /// Measures a log, given its sealed segments, oldest first.
     pub fn of<'a>(
         sealed: impl Iterator<Item = &'a Rc<SealedSegment>>,
         bounds: CleaningBounds,
@@ -63,7 +63,7 @@ impl Dirtiness {
         dirtiness
     }
 
-    /// The share of the log that is dirty, of what could be clean.
+    /// The dirty ratio: dirty bytes divided by the sum of clean and dirty bytes.
     pub fn ratio(&self) -> f64 {
         let bytes = self.clean_bytes + self.dirty_bytes;
         if bytes == 0 {
@@ -84,7 +84,7 @@ mod tests {
     use super::*;
     use corelog_base::model::FilePosition;
 
-    /// Segments of 10 offsets and 100 bytes, the newest record of each a second younger than the one before.
+    /// Measures `count` segments of 10 offsets and 100 bytes. Each segment's newest record is one second newer than the previous segment's.
     fn of(count: i64, first_dirty: i64, below: i64, min_lag_ms: u64) -> Dirtiness {
         let segments: Vec<_> = (0..count)
             .map(|n| {
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_cleaned_before_is_not_dirty() {
+    fn cleaned_segments_are_not_dirty() {
         let dirtiness = of(4, 10, 100, 0);
         assert_eq!((dirtiness.clean_bytes, dirtiness.dirty_bytes), (100, 300));
         assert_eq!(dirtiness.first_uncleanable, Offset(40));
@@ -122,20 +122,20 @@ mod tests {
     }
 
     #[test]
-    fn a_segment_whose_middle_was_reached_is_dirty_still() {
+    fn a_partly_cleaned_segment_is_still_dirty() {
         assert_eq!(of(4, 15, 100, 0).dirty_bytes, 300);
     }
 
     #[test]
-    fn cleaning_stops_at_the_first_young_segment_and_at_what_is_not_confirmed() {
+    fn cleaning_stops_at_the_first_young_or_uncommitted_segment() {
         let young = of(4, 0, 100, 3_500);
         assert_eq!(
             (young.dirty_bytes, young.first_uncleanable),
             (200, Offset(20))
         );
-        let unconfirmed = of(4, 0, 25, 0);
+        let uncommitted = of(4, 0, 25, 0);
         assert_eq!(
-            (unconfirmed.dirty_bytes, unconfirmed.first_uncleanable),
+            (uncommitted.dirty_bytes, uncommitted.first_uncleanable),
             (200, Offset(20))
         );
     }

@@ -7,33 +7,33 @@ use siphasher::sip128::{Hash128, Hasher128, SipHasher13};
 use corelog_base::model::Offset;
 use corelog_io::random;
 
-/// Of a hundred slots at most this many are used, so that a search stays short (Kafka's `log.cleaner.io.buffer.load.factor`).
+/// The largest percentage of slots in use, which keeps searches short (Kafka's `log.cleaner.io.buffer.load.factor`).
 const LOAD_PERCENT_MAX: usize = 90;
 
-/// A key is known by 128 bits of a keyed hash: two keys that have one would be taken for the same, and the older record lost. With
-/// a secret drawn for each map nobody can choose such keys, and by chance they do not occur.
+/// A key is identified by 128 bits of a keyed hash. Two keys with the same hash would be treated as one key, and the older record would be
+/// lost. Each map draws its own secret, so a client cannot choose such keys, and a chance collision is negligible.
 ///
-/// The hash, and the offset above 0: a slot of zeros is free, and memory of zeros costs nothing before it is used.
+/// A slot holds the hash and the offset plus 1. So an all-zero slot is free, and zeroed memory costs nothing until it is used.
 type Slot = [u64; 3];
 
 const FREE: Slot = [0; 3];
 
-/// What one key takes.
+/// The memory that one key takes.
 pub const SLOT_BYTES: usize = size_of::<Slot>();
 
-/// Filled in the order of offsets, then asked. When it is full the cleaning ends at the last whole batch that went in, and what lies
-/// behind waits for another pass.
+/// The first pass fills the map in offset order, and the second pass queries it. If the map fills up, the cleaning ends after the last
+/// batch that fitted completely, and later batches wait for the next cleaning.
 pub struct OffsetMap {
     slots: Vec<Slot>,
     used: usize,
     used_max: usize,
     secret: (u64, u64),
-    /// Records below it are judged by the map; the others stay.
+    /// The map decides on the records below this offset. All later records are kept.
     end: Offset,
 }
 
 impl OffsetMap {
-    /// For `key_count` keys at most, and in no more than `bytes_max` of memory, but at least for one key.
+    /// Creates a map for at most `key_count` keys in at most `bytes_max` of memory. The map always has room for one key.
     pub fn new(key_count: u64, bytes_max: usize, start: Offset) -> Self {
         let slots_max = (bytes_max / SLOT_BYTES).max(2);
         let slots = (Self::bytes_for(key_count) / SLOT_BYTES).min(slots_max);
@@ -52,7 +52,7 @@ impl OffsetMap {
         usize::try_from(slots).map_or(usize::MAX, |slots| slots.saturating_mul(SLOT_BYTES))
     }
 
-    /// Notes that `key` is at `offset`, which is above every one before; false if there is no room for another key.
+    /// Records that `key` is at `offset`, which must be above all earlier offsets. Returns false if there is no room for another key.
     #[must_use]
     pub fn put(&mut self, key: &[u8], offset: Offset) -> bool {
         let hash = self.hash(key);
@@ -76,13 +76,13 @@ impl OffsetMap {
             .map(|offset| Offset(offset as i64))
     }
 
-    /// Everything below `end` was put, as far as it has a key.
+    /// Records that the keys of all records below `end` are in the map.
     pub fn advance(&mut self, end: Offset) {
         debug_assert!(end >= self.end, "a log is read forward");
         self.end = end;
     }
 
-    /// Where the cleaning ends.
+    /// The offset at which the cleaning ends.
     pub fn end(&self) -> Offset {
         self.end
     }
@@ -98,9 +98,9 @@ impl OffsetMap {
         self.slots.len() * SLOT_BYTES
     }
 
-    /// The slot of `hash`, or the free one where it would go.
+    /// The slot that holds `hash`, or the free slot in which it belongs.
     fn find(&self, hash: [u64; 2]) -> usize {
-        // The first word spreads over the slots: multiplied, its high bits choose (and no division is needed).
+        // Multiply the hash's first word by the slot count and take the high bits. This picks a slot without a division.
         let mut at = ((u128::from(hash[0]) * self.slots.len() as u128) >> 64) as usize;
         loop {
             let slot = &self.slots[at];
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn memory_follows_what_may_come_and_never_its_bound() {
+    fn the_map_is_sized_by_the_key_count_within_its_memory_limit() {
         assert!(OffsetMap::new(10, 1 << 30, Offset::ZERO).bytes() < 20 * SLOT_BYTES);
         let mut smallest = OffsetMap::new(10, 0, Offset::ZERO);
         assert!(smallest.put(b"a", Offset(0)));

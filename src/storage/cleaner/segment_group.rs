@@ -6,15 +6,15 @@ use crate::log::{LogId, SegmentKey};
 use crate::segment::sealed_segment::SealedSegment;
 use corelog_base::model::{Offset, TimestampMs};
 
-/// A run of sealed segments that one cleaned segment replaces. It fits even if nothing is removed.
+/// Consecutive sealed segments that one cleaned segment replaces. They fit into one segment even if no record is removed.
 #[derive(Clone)]
 pub struct SegmentGroup {
     segments: Vec<Rc<SealedSegment>>,
 }
 
 impl SegmentGroup {
-    /// Divides a log's segments, in order, into as few groups as fit: none is larger than `bytes_max` (`segment.bytes`), or spans more
-    /// offsets than an index can name. Segments that are nearly empty after a cleaning so become one.
+    /// Divides a log's segments, in order, into as few groups as possible. No group is larger than `bytes_max` (`segment.bytes`), or spans
+    /// more offsets than an index can address. This merges segments that an earlier cleaning has left nearly empty.
     pub fn divide(segments: &[Rc<SealedSegment>], bytes_max: u64) -> Vec<Self> {
         let bytes_max = bytes_max.min(i32::MAX as u64);
         let mut groups: Vec<Self> = Vec::new();
@@ -57,13 +57,13 @@ impl SegmentGroup {
         self.segments.iter().map(|segment| segment.size().0).sum()
     }
 
-    /// What its newest segment's age counts from.
+    /// The timestamp from which the age of the group's newest segment is measured.
     pub fn newest(&self) -> TimestampMs {
         let newest = self.segments.iter().map(|segment| segment.newest());
         newest.max().expect("a group is not empty")
     }
 
-    /// The key of the segment that will replace them.
+    /// The key of the cleaned segment that will replace the group.
     pub fn cleaned_key(&self, log: LogId) -> SegmentKey {
         let first = self.segments[0].key(log);
         SegmentKey {
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn small_neighbours_become_one_up_to_the_segments_size() {
+    fn small_adjacent_segments_are_grouped_up_to_the_segment_size() {
         let sizes = [(10, 40), (20, 40), (30, 40), (40, 200), (50, 10), (60, 10)];
         assert_eq!(
             divide(&sizes, 100),
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn no_group_spans_more_offsets_than_an_index_can_name() {
+    fn no_group_spans_more_offsets_than_an_index_can_address() {
         let far = i64::from(i32::MAX);
         assert_eq!(
             divide(&[(10, 1), (far, 1), (far + 1, 1)], 100),

@@ -15,14 +15,14 @@ pub struct SegmentSource {
     file: SegmentFile,
     path: PathBuf,
     size: FilePosition,
-    /// The next batch begins here or above: compaction leaves gaps.
+    /// The lowest possible base offset of the next batch. The actual one may be higher, because compaction leaves gaps.
     next_offset: Offset,
-    /// Behind the segment's last batch.
+    /// The offset after the segment's last batch.
     end_offset: Offset,
-    /// Where the bytes in `buffer` lie.
+    /// The file position of the first byte in `buffer`.
     position: FilePosition,
     buffer: Vec<u8>,
-    /// What of the buffer was handed out.
+    /// How many bytes of `buffer` have been returned to the caller.
     taken_bytes: usize,
     read_bytes: u64,
 }
@@ -50,8 +50,8 @@ impl SegmentSource {
         })
     }
 
-    /// The next batch, whole and with a CRC that fits; `None` at the segment's end. No CRC covers its base offset, which must lie
-    /// behind the batch in front and in the segment.
+    /// Returns the next complete batch with a valid CRC, or `None` at the end of the segment. No CRC covers the base offset, so this checks
+    /// that it lies after the previous batch and within the segment.
     pub async fn next_batch(
         &mut self,
     ) -> Result<Option<(RecordBatchHeader, &[u8])>, CleaningError> {
@@ -81,12 +81,12 @@ impl SegmentSource {
         Ok(Some((header, batch)))
     }
 
-    /// Whether the batch that was handed out was the last one.
+    /// Whether the batch returned last was the segment's last batch.
     pub fn is_at_end(&self) -> bool {
         self.position.plus(self.taken_bytes as u64) >= self.size
     }
 
-    /// What was read from the disk since the last call.
+    /// The number of bytes read from disk since the last call.
     pub fn take_read_bytes(&mut self) -> u64 {
         std::mem::take(&mut self.read_bytes)
     }

@@ -33,18 +33,18 @@ const KINDS: [SegmentFileKind; 3] = [
     SegmentFileKind::TimeIndex,
 ];
 
-/// One change of a directory. All but the decision may be taken again after a crash, and then change nothing more.
+/// One change to the partition's directory. Every step except `Decide` is idempotent, so recovery may repeat it after a crash.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// What was done before survives a power cut.
+    /// Syncs the directory, so that the earlier steps survive a power loss.
     SyncDir(PathBuf),
-    /// The rename that decides: the file must be there.
+    /// The rename that commits the swap. The source file must exist.
     Decide { from: PathBuf, to: PathBuf },
-    /// If the file is there; it takes the place of one of that name.
+    /// Renames the file if it exists, replacing any file with the target name.
     Rename { from: PathBuf, to: PathBuf },
-    /// If the file is there. Where the disk has no room for its name neither of the two stays: missing indexes are made anew.
+    /// Renames an index file if it exists. If the disk has no room for the name, removes both files: missing indexes are rebuilt.
     PlaceIndex { from: PathBuf, to: PathBuf },
-    /// If the file is there.
+    /// Removes the file if it exists.
     Remove(PathBuf),
 }
 
@@ -62,7 +62,7 @@ impl Step {
             Self::PlaceIndex { from, to } => {
                 match if_there(fault_point::growth(|| fs::rename(from, to)), from) {
                     Err(error) if error.is_disk_full() => {
-                        // The old one first: a start that finds the new one takes this step again.
+                        // Remove the old index first. After a crash in between, recovery finds the new index and repeats this step.
                         atomic_file::remove(to)?;
                         atomic_file::remove(from)
                     }
@@ -87,12 +87,12 @@ fn if_there(renamed: io::Result<()>, from: &Path) -> Result<(), FileError> {
 pub struct Swap {
     dir: PathBuf,
     base_offset: Offset,
-    /// The segments behind the first one, which has the cleaned one's name.
+    /// The replaced segments after the first. The first replaced segment has the same name as the cleaned segment.
     others: Vec<Offset>,
 }
 
 impl Swap {
-    /// `replaced` are the base offsets of a run of segments, in order; the cleaned one has the first one's.
+    /// `replaced` holds the base offsets of consecutive segments, in order. The cleaned segment has the first of these base offsets.
     pub fn new(dir: &Path, replaced: &[Offset]) -> Self {
         let (&base_offset, others) = replaced
             .split_first()
@@ -104,15 +104,15 @@ impl Swap {
         }
     }
 
-    /// So many steps decide; they leave the files alone that are replaced.
+    /// The number of steps that commit the swap. These steps do not touch the files that are replaced.
     pub const DECIDING_STEPS: usize = 3;
 
-    /// Whether a step that failed for want of space after `taken` steps has changed nothing: then what was cleaned can be given up.
+    /// Whether the log is unchanged if a step fails on a full disk after `taken` steps. If so, the cleaned files can be discarded.
     pub fn is_undecided(taken: usize) -> bool {
         taken < Self::DECIDING_STEPS - 1
     }
 
-    /// Everything to be done, in order.
+    /// All steps of the swap, in order.
     pub fn steps(&self) -> Vec<Step> {
         let decision = Step::Decide {
             from: self.path(SegmentFileKind::Log, CLEANED_SUFFIX),
@@ -120,11 +120,11 @@ impl Swap {
         };
         let sync = Step::SyncDir(self.dir.clone());
         let mut steps = vec![sync.clone(), decision, sync];
-        steps.extend(self.steps_behind_decision());
+        steps.extend(self.steps_after_commit());
         steps
     }
 
-    fn steps_behind_decision(&self) -> Vec<Step> {
+    fn steps_after_commit(&self) -> Vec<Step> {
         let mut steps = Vec::new();
         for &other in &self.others {
             let files = KINDS.map(|kind| SegmentFileName::new(other, kind).to_string());
@@ -136,7 +136,7 @@ impl Swap {
                 to: self.path(kind, ""),
             });
         }
-        // The log last, and apart: as long as it has the other name, all of this is done again.
+        // Rename the log file last, after its own sync: while the `.swap` file exists, recovery repeats all of these steps.
         steps.push(Step::SyncDir(self.dir.clone()));
         steps.push(Step::Rename {
             from: self.path(SegmentFileKind::Log, SWAP_SUFFIX),
@@ -146,13 +146,13 @@ impl Swap {
         steps
     }
 
-    /// Takes every step. Blocks. After an error nobody knows how far it came: a start finds out.
+    /// Runs all steps. Blocks. After an error it is unknown how far the swap got, until recovery finds out.
     pub fn run(&self) -> Result<(), FileError> {
         self.run_on(&mut 0, self.steps().len())
     }
 
-    /// Takes the steps that come after the first `taken` ones, `until` as many are taken, and counts them there. Blocks. A step that failed
-    /// for want of a descriptor has not begun, and may be taken again.
+    /// Runs the steps from index `taken` up to `until`, and increments `taken` after each. Blocks. A step that failed for lack of a file
+    /// descriptor has changed nothing, and may be retried.
     pub fn run_on(&self, taken: &mut usize, until: usize) -> Result<(), FileError> {
         for step in self.steps()[..until].iter().skip(*taken) {
             step.take()?;
@@ -166,7 +166,7 @@ impl Swap {
     }
 }
 
-/// Removes what was cleaned and is not to take anything's place. Blocks.
+/// Removes the files of a cleaned segment that will not be swapped in. Blocks.
 pub fn remove_cleaned(dir: &Path, base_offset: Offset) -> Result<(), FileError> {
     KINDS.iter().try_for_each(|&kind| {
         atomic_file::remove(&cleaned_path(dir, base_offset, kind, CLEANED_SUFFIX))
@@ -183,7 +183,7 @@ fn cleaned_path(dir: &Path, base_offset: Offset, kind: SegmentFileKind, suffix: 
     dir.join(format!("{name}{suffix}"))
 }
 
-/// Finishes, at a start, the swap that a crash interrupted behind its decision.
+/// Completes, during recovery, any swap that a crash interrupted after its commit point.
 pub fn finish_interrupted(dir: &Path) -> Result<(), FileError> {
     for entry in fs::read_dir(dir).map_err(FileError::of("list", dir))? {
         let entry = entry.map_err(FileError::of("list", dir))?;
@@ -201,7 +201,7 @@ pub fn finish_interrupted(dir: &Path) -> Result<(), FileError> {
 }
 
 fn finish(dir: &Path, base_offset: Offset, path: &Path) -> Result<(), FileError> {
-    // A segment keeps its last batch, so its own end tells which ones it replaces.
+    // Compaction keeps each segment's last batch, so the cleaned segment's end offset shows which segments it replaces.
     let start = ScanStart::of_segment(base_offset, LeaderEpoch::UNKNOWN);
     let end = scan_cleaned_file(path, start, None, |_, _| {})?;
     if end.stop != ScanStop::EndOfFile {
@@ -217,5 +217,5 @@ fn finish(dir: &Path, base_offset: Offset, path: &Path) -> Result<(), FileError>
     );
     info!(path = %path.display(), replaced = replaced.len(), "moving a compacted segment into place");
     let swap = Swap::new(dir, &replaced);
-    swap.steps_behind_decision().iter().try_for_each(Step::take)
+    swap.steps_after_commit().iter().try_for_each(Step::take)
 }

@@ -13,14 +13,14 @@ use crate::transactions::transaction_state::TransactionState;
 use corelog_base::model::{Offset, ProducerId};
 use corelog_base::record::RecordBatchHeader;
 
-/// The second half of a pass must show it every batch, in order, from the start of the log.
+/// The rewrite phase of a pass must give the filter every batch, in order, from the start of the log.
 #[derive(Debug, Default)]
 pub struct TransactionFilter {
-    /// In the order of their markers.
+    /// Each producer's aborted transactions, in the order of their markers.
     aborted: FxHashMap<ProducerId, Vec<AbortedTransaction>>,
     /// The last marker of each producer that has not expired. It holds the epoch that fences older instances.
     last_markers: FxHashSet<Offset>,
-    /// Producers of which a batch has been kept since their last marker.
+    /// The producers that have had a batch kept since their last marker.
     has_batches: RefCell<FxHashSet<ProducerId>>,
     /// Producers of which a batch has been removed since their last marker.
     had_batches: RefCell<FxHashSet<ProducerId>>,
@@ -29,9 +29,9 @@ pub struct TransactionFilter {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MarkerUse {
-    /// A batch of its transaction remains.
+    /// A batch of the marker's transaction remains.
     EndsBatches,
-    /// Its delete horizon may be set, but it stays.
+    /// The marker may get a delete horizon, but must be kept.
     Referenced,
     Unused,
 }
@@ -61,7 +61,7 @@ impl TransactionFilter {
             })
     }
 
-    /// A batch stays, with or without records.
+    /// Records that a batch is kept, with or without records.
     pub fn on_kept(&self, header: &RecordBatchHeader) {
         if header.attributes.is_transactional() {
             self.has_batches.borrow_mut().insert(header.producer_id);

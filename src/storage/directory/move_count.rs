@@ -15,7 +15,7 @@ const FRAME: ChecksumFrame = ChecksumFrame {
     version: 1,
 };
 
-/// More than the file ever has.
+/// An upper bound on the file's size.
 const FILE_BYTES_MAX: u64 = 256;
 
 /// A damaged file counts as 0. Blocks.

@@ -9,7 +9,7 @@ const FILE_NAME_BYTES_MAX: usize = 255;
 /// A UUID as hex digits.
 const UNIQUE_DIGITS: usize = 32;
 
-/// The directory of one partition, `<topic>-<partition>` as in Kafka. The last `-` divides, so every topic name is safe.
+/// The name of a partition's directory, `<topic>-<partition>` as in Kafka. Parsing splits at the last `-`, so a topic name may contain `-`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct PartitionDirName {
     pub topic: TopicName,
@@ -17,7 +17,7 @@ pub struct PartitionDirName {
 }
 
 impl PartitionDirName {
-    /// Reads a name; `None` for every other directory. A name that would be written otherwise is not one of ours.
+    /// Parses a partition directory's name. Returns `None` for any other name, including one that is not spelled as the broker writes it.
     pub fn parse(name: &str) -> Option<Self> {
         let (topic, partition) = name.rsplit_once('-')?;
         Some(Self {
@@ -33,12 +33,12 @@ impl fmt::Display for PartitionDirName {
     }
 }
 
-/// Why a directory is no partition's any more.
+/// Why a directory no longer belongs to a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Removal {
     /// Its topic was deleted, or a reassignment removed the replica.
     Deleted,
-    /// A start or a new topic found it, and no topic has it.
+    /// The broker found the directory at startup or while creating a topic, and no topic owns it.
     Stray,
 }
 
@@ -53,11 +53,11 @@ impl Removal {
     }
 }
 
-/// A directory that is no partition's any more, until its files are gone: `<topic>-<partition>.<32 hex digits>-delete` or `-stray`, as
-/// in Kafka.
+/// The name of a directory that awaits deletion and no longer belongs to a partition: `<topic>-<partition>.<32 hex digits>-delete` or
+/// `-stray`, as in Kafka.
 ///
-/// It never reads as a live partition, since that ends in a number. The digits, of the topic's id or random ones, keep apart what had
-/// one name. The topic's name is for people only, and cut where the whole would be too long for a file name.
+/// It never parses as a live partition's name, which ends in a number. The hex digits are the topic id or random, and distinguish
+/// directories that had the same name. The topic name is only for human readers, and is shortened if the file name would be too long.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct RemovedDirName {
     pub removal: Removal,
@@ -71,12 +71,12 @@ impl RemovedDirName {
         Self::new(Removal::Deleted, topic, partition, topic_id.0)
     }
 
-    /// Another name at each call, because a broker can lose the same partition again before the first directory is gone.
+    /// Returns a new name on each call, because a broker can lose the same partition again before the first directory is deleted.
     pub fn reassigned(topic: &TopicName, partition: PartitionIndex) -> Self {
         Self::new(Removal::Deleted, topic, partition, random::uuid())
     }
 
-    /// Another name at each call.
+    /// Returns a new name on each call.
     pub fn stray(topic: &TopicName, partition: PartitionIndex) -> Self {
         Self::new(Removal::Stray, topic, partition, random::uuid())
     }
@@ -101,7 +101,7 @@ impl RemovedDirName {
         self.partition
     }
 
-    /// Reads a name; `None` for every other directory.
+    /// Parses the name of a removed directory. Returns `None` for any other name.
     pub fn parse(name: &str) -> Option<Self> {
         let with_suffix = |removal: Removal| Some((removal, name.strip_suffix(removal.suffix())?));
         let (removal, rest) = Removal::ALL.into_iter().find_map(with_suffix)?;
@@ -162,7 +162,7 @@ impl FutureDirName {
         })
     }
 
-    /// Another name at each call.
+    /// Returns a new name on each call.
     pub fn for_deletion(&self) -> RemovedDirName {
         RemovedDirName {
             removal: Removal::Deleted,
@@ -180,7 +180,7 @@ impl fmt::Display for FutureDirName {
     }
 }
 
-/// Digits without sign or leading zeros, so that one partition has one name.
+/// Accepts only digits without a sign or leading zeros, so that each partition has exactly one name.
 fn parse_partition(digits: &str) -> Option<PartitionIndex> {
     let index: i32 = digits.parse().ok()?;
     (index >= 0 && index.to_string() == digits).then_some(PartitionIndex(index))
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn the_longest_names_fit_a_file_name_and_stay_apart() {
+    fn the_longest_names_fit_a_file_name_and_stay_distinct() {
         let long = topic(&"x".repeat(TOPIC_NAME_BYTES_MAX));
         let partition = PartitionIndex(PARTITIONS_PER_TOPIC_MAX - 1);
         let live = PartitionDirName {

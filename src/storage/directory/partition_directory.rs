@@ -26,25 +26,25 @@ use corelog_io::atomic_file;
 use corelog_io::fault_point;
 use corelog_io::file_error::FileError;
 
-/// What the files in a directory with a partition's name say of whose it is.
+/// Which topic owns a directory that has a partition's name, according to the files in it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Identity {
     /// There is no such directory.
     Absent,
-    /// Nothing is in it, but perhaps the unfinished `partition.metadata` of one that was being made.
+    /// The directory is empty, except perhaps for an unfinished `partition.metadata` from an interrupted creation.
     Empty,
     /// `partition.metadata` names the topic.
     Topic(TopicId),
-    /// It was made before directories had ids. The checkpoint names the topic, if there is one.
+    /// The directory has no usable topic id, for example because it predates `partition.metadata`. Holds the checkpoint's topic id, if any.
     WithoutId(Option<TopicId>),
-    /// Its files name different partitions.
+    /// The directory's checkpoint belongs to another partition.
     Contradictory,
-    /// Nothing in it is a partition's.
+    /// The directory holds no file of a partition.
     Foreign,
 }
 
 impl Identity {
-    /// `partition` is what the directory's name says.
+    /// Inspects `directory`. `partition` is the partition index in the directory's name.
     pub fn of(directory: &Path, partition: PartitionIndex) -> Result<Self, FileError> {
         let entries = match fs::read_dir(directory) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Self::Absent),
@@ -58,7 +58,7 @@ impl Identity {
                 return Ok(Self::Contradictory);
             }
             (Ok(metadata), Ok(checkpoint)) if checkpoint.topic != metadata.topic_id => {
-                // Only the checkpoint has a checksum, and no crash leaves two ids: the other one is damaged.
+                // Only the checkpoint has a checksum, and no crash leaves two different ids. So `partition.metadata` is damaged.
                 return Ok(Self::WithoutId(Some(checkpoint.topic)));
             }
             (Ok(metadata), _) => return Ok(Self::Topic(metadata.topic_id)),
@@ -88,14 +88,14 @@ fn is_of_a_partition(file_name: &str) -> bool {
         || [CHECKPOINT_FILE, PARTITION_METADATA_FILE, LEADER_EPOCHS_FILE].contains(&file_name)
 }
 
-/// What there is of a partition, as far as is known before anybody has looked.
+/// What the caller expects to find of a partition on disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Expected {
-    /// It is new: a directory without an id is not its own.
+    /// The partition is new, so an existing directory without a topic id does not belong to it.
     Nothing,
-    /// A directory without an id was made before directories had ids.
+    /// The partition may have a directory. A directory without a topic id predates `partition.metadata`, and is adopted.
     Anything,
-    /// The same; and if there is none, none is made.
+    /// Like `Anything`, but a missing directory is an error and is not created.
     Directory,
 }
 
@@ -109,7 +109,7 @@ pub enum ClaimError {
     Gone(PathBuf),
 }
 
-/// Where one partition's files are.
+/// The directory that holds one partition's files.
 #[derive(Clone, Debug)]
 pub struct PartitionDirectory {
     path: PathBuf,
@@ -158,8 +158,8 @@ impl PartitionDirectory {
         &self.path
     }
 
-    /// Makes the directory the partition's: makes it, or finds that it is. Another topic's is renamed to a stray one, whose path is
-    /// put into `displaced`. Blocks. A new directory survives a power cut once the caller has synced its id, itself and the log directory.
+    /// Creates the partition's directory, or verifies that the existing one belongs to it. Another topic's directory is renamed as a stray, and
+    /// its new path is added to `displaced`. Blocks. A new directory is durable once the caller has synced its id file, it, and the log directory.
     pub fn claim(
         &self,
         expected: Expected,
@@ -179,7 +179,7 @@ impl PartitionDirectory {
                 if expected != Expected::Nothing && topic.is_none_or(|topic| topic == own) =>
             {
                 match self.write_id() {
-                    // Its records are served all the same; the next start tries again.
+                    // The partition is served without the id file. The next startup tries to write the file again.
                     Err(error) if error.is_disk_full() => {}
                     written => written?,
                 }
@@ -202,14 +202,14 @@ impl PartitionDirectory {
         Ok(())
     }
 
-    /// Moves the directory out of the way for its removal, if it is there and this partition's. Blocks; the log directory is then to be
-    /// synced. `None`: there is nothing to remove.
+    /// Renames the directory for deletion, if it exists and belongs to this partition. Blocks. The caller must then sync the log directory.
+    /// Returns the new path, or `None` if nothing is left to delete.
     pub fn set_aside(&self) -> Result<Option<PathBuf>, FileError> {
         let TopicPartition { topic, partition } = self.partition;
         self.set_aside_as(&RemovedDirName::deleted(&self.topic, topic, partition))
     }
 
-    /// The same for a replica that a reassignment has removed.
+    /// Like `set_aside`, for a replica that a reassignment has removed.
     pub fn set_aside_reassigned(&self) -> Result<Option<PathBuf>, FileError> {
         self.set_aside_as(&RemovedDirName::reassigned(
             &self.topic,
@@ -230,8 +230,8 @@ impl PartitionDirectory {
         let to = self.path.with_file_name(name.to_string());
         let renamed = fault_point::growth(|| fs::rename(&self.path, &to));
         match renamed.map_err(FileError::of("rename", &self.path)) {
-            // A longer name may need a block of the log directory's, and on a full disk there is none: so without the detour. The id
-            // goes last, so that a crash leaves no directory of which nobody knows whose it is.
+            // A longer name may need a new block in the log directory, which a full disk lacks. So delete the files without the rename. The id
+            // file is deleted last, so that a crash never leaves files whose topic is unknown.
             Err(error) if error.is_disk_full() => self.remove_in_place().map(|()| None),
             renamed => renamed.map(|()| Some(to)),
         }
@@ -326,7 +326,7 @@ mod tests {
         .unwrap();
     }
 
-    /// What may lie under the name `t-3`, of topic 1 if of any.
+    /// The possible leftovers under the name `t-3`. Those that have a topic belong to topic 1.
     const LEFT: [&str; 9] = [
         "nothing",
         "empty",
@@ -362,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn records_of_another_topic_are_never_adopted_and_ones_own_always_are() {
+    fn a_partition_adopts_its_own_records_and_never_another_topics() {
         for what in LEFT {
             for (topic, expected) in [
                 (1, Expected::Anything),
@@ -387,7 +387,7 @@ mod tests {
         }
     }
 
-    /// What a start makes of whatever a fault has left of a claim by topic 2, which is new.
+    /// Asserts that startup completes a claim by the new topic 2, whatever state a fault has left the claim in.
     fn expect_whole_at_start(claimed: &PartitionDirectory, context: &str) {
         claimed.claim(Expected::Anything, &mut Vec::new()).unwrap();
         let identity = Identity::of(claimed.path(), PartitionIndex(3)).unwrap();
@@ -396,7 +396,7 @@ mod tests {
     }
 
     #[test]
-    fn whatever_a_fault_leaves_of_a_claim_the_next_one_makes_whole() {
+    fn the_next_claim_completes_a_claim_that_a_fault_interrupted() {
         let faults = [
             Fault::Dies,
             Fault::DiskFull,
@@ -421,7 +421,7 @@ mod tests {
                     expect_whole_at_start(&claimed, &context);
                     return has_met;
                 }
-                // While the process lives it tries again as for a new partition, and so does a start that knows whose the records are.
+                // A live process retries the claim as for a new partition. So does a restart, if the files show which topic the records belong to.
                 let names_topic_1 = what.starts_with("id") || what.starts_with("checkpoint");
                 if fault != Fault::Dies {
                     claimed.claim(Expected::Nothing, &mut displaced).unwrap();
@@ -436,7 +436,7 @@ mod tests {
     }
 
     #[test]
-    fn whatever_a_fault_leaves_of_a_deletion_no_topic_is_given_its_records() {
+    fn an_interrupted_deletion_never_gives_its_records_to_another_topic() {
         for fault in [
             Fault::Dies,
             Fault::DiskFull,
@@ -486,7 +486,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_partitions_is_left_alone() {
+    fn a_directory_that_is_not_a_partition_is_left_alone() {
         let log_dir = tempfile::tempdir().unwrap();
         let claimed = directory(log_dir.path(), 1);
         fs::create_dir(claimed.path()).unwrap();
@@ -500,7 +500,7 @@ mod tests {
     }
 
     #[test]
-    fn only_ones_own_directory_is_set_aside() {
+    fn a_partition_sets_aside_only_its_own_directory() {
         let log_dir = tempfile::tempdir().unwrap();
         let own = directory(log_dir.path(), 1);
         assert_eq!(own.set_aside().unwrap(), None);
@@ -513,11 +513,11 @@ mod tests {
     }
 
     #[test]
-    fn a_removal_in_place_that_is_cut_off_leaves_a_directory_that_says_whose_it_was() {
+    fn an_interrupted_removal_in_place_keeps_the_topic_id() {
         let log_dir = tempfile::tempdir().unwrap();
         let own = directory(log_dir.path(), 1);
         leave("id, checkpoint, records", own.path());
-        // A directory in it is what the removal does not expect, and stops at.
+        // The removal does not expect a subdirectory, and fails there.
         fs::create_dir(own.path().join("in the way")).unwrap();
         own.remove_in_place().unwrap_err();
         let identity = Identity::of(own.path(), PartitionIndex(3)).unwrap();

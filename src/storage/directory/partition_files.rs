@@ -15,14 +15,14 @@ use corelog_io::file_error::{FileError, SYNC_LOG};
 
 const REWRITE_STEP_BYTES: usize = 1024 * 1024;
 
-/// The files of a partition's directory that are named after an offset. Others are not ours to judge.
+/// The files in a partition's directory that are named after an offset. Unknown files are ignored.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PartitionFiles {
     /// The segments by base offset, with the size of their `.log` in bytes.
     pub segments: BTreeMap<Offset, u64>,
     /// Everything else that belongs to an offset: indexes and producer snapshots.
     pub others: Vec<SegmentFileName>,
-    /// What a crash left half-made or half-removed.
+    /// The files that a crash left partly created or partly removed.
     pub leftovers: Vec<String>,
     pub(crate) has_local_start: bool,
     pub(crate) has_caching_mark: bool,
@@ -59,7 +59,7 @@ impl PartitionFiles {
         Ok(files)
     }
 
-    /// Removes what a crash left half-made or half-removed. It holds nothing of the log, but may hold space that a recovery needs.
+    /// Removes the files that a crash left partly created or partly removed. They hold no part of the log, but recovery may need their space.
     pub fn remove_leftovers(&mut self, dir: &Path) -> Result<(), FileError> {
         for name in std::mem::take(&mut self.leftovers) {
             atomic_file::remove(&dir.join(name))?;
@@ -67,7 +67,7 @@ impl PartitionFiles {
         Ok(())
     }
 
-    /// Removes what belongs to no segment: indexes without a `.log`, producer snapshots of other offsets than the recovery point's.
+    /// Removes orphaned files: indexes without a `.log`, and producer snapshots at any offset other than the recovery point.
     pub fn remove_strays(&self, dir: &Path, recovery_point: Offset) -> Result<(), FileError> {
         let is_stray = |name: &&SegmentFileName| match name.kind {
             SegmentFileKind::Producers => name.base_offset != recovery_point,
@@ -82,7 +82,7 @@ impl PartitionFiles {
     }
 }
 
-/// What of a segment has a name of its own. The log first: who finds indexes without it knows that they are strays.
+/// The files of a segment. The `.log` file is renamed or removed first, so that recovery can recognize leftover indexes as strays.
 const SEGMENT_KINDS: [SegmentFileKind; 3] = [
     SegmentFileKind::Log,
     SegmentFileKind::OffsetIndex,
@@ -103,12 +103,12 @@ pub fn written_at(
     modified.map_err(FileError::of("look up", &path))
 }
 
-/// Renames a segment with its indexes, so that it is no part of the log any more (Kafka's convention). Whoever reads it goes on.
+/// Renames a segment and its indexes to `.deleted`, as Kafka does, which takes them out of the log. Reads of the open file continue.
 pub fn rename_deleted(dir: &Path, base_offset: Offset) -> Result<(), FileError> {
     for kind in SEGMENT_KINDS {
         let from = dir.join(SegmentFileName::new(base_offset, kind).to_string());
         match fault_point::growth(|| fs::rename(&from, with_deleted_suffix(&from))) {
-            // A segment may have no index, and what a crash left half done is gone already.
+            // A segment may have no index, or an attempt before a crash may have renamed the file already.
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
                 return Err(FileError::of("rename", &from)(error));
             }
@@ -118,8 +118,8 @@ pub fn rename_deleted(dir: &Path, base_offset: Offset) -> Result<(), FileError> 
     Ok(())
 }
 
-/// Gives a segment's log the name of a deleted one too, so that its bytes do not go with the name that they have. False if there is a
-/// deleted one of that name already.
+/// Hard-links a segment's `.log` file under its `.deleted` name, so that removing the original name does not free its bytes. Returns
+/// false if the `.deleted` name already exists.
 pub fn link_deleted(dir: &Path, base_offset: Offset) -> Result<bool, FileError> {
     let path = dir.join(SegmentFileName::new(base_offset, SegmentFileKind::Log).to_string());
     match fault_point::growth(|| fs::hard_link(&path, with_deleted_suffix(&path))) {
@@ -138,13 +138,13 @@ pub fn create_if_missing(dir: &Path, base_offset: Offset) -> Result<(), FileErro
     Ok(())
 }
 
-/// Where the log of a deleted segment is.
+/// The path of a deleted segment's `.log` file.
 pub fn deleted_log_path(dir: &Path, base_offset: Offset) -> PathBuf {
     let name = SegmentFileName::new(base_offset, SegmentFileKind::Log).to_string();
     with_deleted_suffix(&dir.join(name))
 }
 
-/// Removes what [`rename_deleted`] has renamed.
+/// Removes the files that [`rename_deleted`] has renamed.
 pub fn remove_deleted(dir: &Path, base_offset: Offset) -> Result<(), FileError> {
     for kind in SEGMENT_KINDS {
         let renamed = dir.join(SegmentFileName::new(base_offset, kind).to_string());
@@ -153,7 +153,7 @@ pub fn remove_deleted(dir: &Path, base_offset: Offset) -> Result<(), FileError> 
     Ok(())
 }
 
-/// Removes a segment's indexes, which can be made anew from its log.
+/// Removes a segment's indexes, which can be rebuilt from its `.log` file.
 pub fn remove_indexes(dir: &Path, base_offset: Offset) -> Result<(), FileError> {
     for kind in [SegmentFileKind::OffsetIndex, SegmentFileKind::TimeIndex] {
         atomic_file::remove(&dir.join(SegmentFileName::new(base_offset, kind).to_string()))?;
@@ -167,7 +167,7 @@ fn with_deleted_suffix(path: &Path) -> PathBuf {
     renamed.into()
 }
 
-/// Makes what a segment's file holds survive a power cut. The bytes before `unsynced_from` are known to be synced.
+/// Syncs a segment's file. The bytes before `unsynced_from` are known to be synced.
 pub fn sync_segment(
     dir: &Path,
     base_offset: Offset,
@@ -195,7 +195,7 @@ fn rewrite(path: &Path, from: FilePosition) -> io::Result<()> {
     Ok(())
 }
 
-/// Removes a segment with its indexes. A reader of the directory that comes in between sees indexes without a segment.
+/// Removes a segment and then its indexes. A concurrent listing of the directory may see indexes without a segment.
 pub fn remove_segment(dir: &Path, base_offset: Offset) -> Result<(), FileError> {
     for kind in SEGMENT_KINDS {
         atomic_file::remove(&dir.join(SegmentFileName::new(base_offset, kind).to_string()))?;
@@ -218,7 +218,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_belongs_to_no_segment_is_removed() {
+    fn only_files_that_belong_to_no_segment_are_removed() {
         let dir = tempfile::tempdir().unwrap();
         let kept = [
             "00000000000000000100.log",
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_segment_without_timestamps_goes_by_its_files_time() {
+    fn only_a_segment_without_timestamps_uses_its_files_modification_time() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("00000000000000000007.log");
         let file = fs::File::create(&path).unwrap();
@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn a_segment_goes_with_its_indexes() {
+    fn a_segment_is_removed_with_its_indexes() {
         let dir = tempfile::tempdir().unwrap();
         for kind in [SegmentFileKind::Log, SegmentFileKind::TimeIndex] {
             fs::write(

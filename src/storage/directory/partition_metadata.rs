@@ -13,7 +13,7 @@ use corelog_io::{atomic_file, fault_point};
 /// The file's name in the partition's directory.
 pub const PARTITION_METADATA_FILE: &str = "partition.metadata";
 
-/// More than the file ever has.
+/// An upper bound on the file's size.
 const FILE_BYTES_MAX: u64 = 256;
 
 /// Which topic a partition's directory belongs to, in `partition.metadata`, as Apache Kafka writes it (KIP-516):
@@ -26,14 +26,14 @@ const FILE_BYTES_MAX: u64 = 256;
 ///
 /// Only a replica that a reassignment has added has the third line.
 ///
-/// It is there, on disk, before the partition is hosted. A name can be given again, to another topic; an id cannot.
+/// The file is on disk before the partition is hosted. Another topic can reuse a topic name, but never a topic id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PartitionMetadata {
     pub topic_id: TopicId,
     pub assignment: AssignmentEpoch,
 }
 
-/// Why the file does not say it.
+/// Why the topic id cannot be read from the file.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PartitionMetadataDamage {
     #[error("the file is missing")]
@@ -79,7 +79,7 @@ impl PartitionMetadata {
         })
     }
 
-    /// Replaces the file; it survives a power cut when this returns, if the directory does.
+    /// Replaces the file atomically. The new file survives a power loss once this returns, provided that the directory itself does.
     pub fn write(&self, dir: &Path) -> Result<(), FileError> {
         atomic_file::replace(&dir.join(PARTITION_METADATA_FILE), self.encode().as_bytes())
     }
@@ -91,13 +91,13 @@ impl PartitionMetadata {
             .and_then(|file| fault_point::write_all_at(&file, self.encode().as_bytes(), 0))
             .map_err(FileError::of("write", &path));
         if written.is_err() {
-            // The next attempt would take the directory for an older topic's, and rename it.
+            // Remove the partial file. Otherwise the next attempt would mistake the directory for an older topic's, and rename it.
             let _stays = atomic_file::remove(&path);
         }
         written
     }
 
-    /// Makes the file's content survive a power cut, if there is a file. Its name needs a sync of the directory.
+    /// Syncs the file's contents, if the file exists. Its name is durable only after a sync of the directory.
     pub fn sync(dir: &Path) -> Result<(), FileError> {
         let path = dir.join(PARTITION_METADATA_FILE);
         let file = match File::open(&path) {
@@ -158,8 +158,8 @@ mod tests {
     }
 
     #[test]
-    fn the_text_is_kafkas() {
-        // The id as Kafka's `Uuid.toString` has it.
+    fn the_text_has_kafkas_format() {
+        // The id as Kafka's `Uuid.toString` prints it.
         let text = "version: 0\ntopic_id: ABEiM0RVZneImaq7zN3u_w";
         assert_eq!(metadata().encode(), text);
         for text in [text.to_owned(), format!("{text}\n")] {
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn it_comes_back_from_a_directory() {
+    fn the_metadata_round_trips_through_a_directory() {
         let dir = tempfile::tempdir().unwrap();
         let missing = PartitionMetadata::read(dir.path()).unwrap();
         assert_eq!(missing, Err(PartitionMetadataDamage::Missing));
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn anything_else_is_damage() {
+    fn a_malformed_file_is_reported_as_damage() {
         let damaged: [(&[u8], usize); 8] = [
             (b"", 1),
             (b"\xff\xfe", 1),

@@ -3,8 +3,8 @@ use corelog_base::model::{FilePosition, Offset, TimestampMs};
 use super::offset_index::{OffsetIndex, OffsetIndexEntry};
 use super::time_index::{TimeIndex, TimeIndexEntry};
 
-/// Fills both indexes of one segment from its batches, in order: the same code for a live append, for recovery and for a
-/// rebuild, so that an index does not depend on how it came about.
+/// Builds both indexes of one segment from its batches, in order. Appends, recovery and rebuilds all use this code, so they produce
+/// identical indexes.
 ///
 /// An entry is due when more than `index.interval.bytes` lie between the last entry's batch and the next one, as in Kafka.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,7 +35,7 @@ impl IndexBuilder {
         )
     }
 
-    /// Goes on behind the batches that the indexes cover. `latest` is the largest timestamp of those, where it is later than the time
+    /// Continues after the batches that the indexes cover. `latest` is the largest timestamp of those batches, if it is later than the time
     /// index's last entry.
     pub fn resume(
         offsets: OffsetIndex,
@@ -63,7 +63,7 @@ impl IndexBuilder {
         }
     }
 
-    /// Takes the next batch of the segment, which starts at `position`.
+    /// Indexes the segment's next batch, which starts at `position`.
     pub fn on_batch(
         &mut self,
         last_offset: Offset,
@@ -93,7 +93,7 @@ impl IndexBuilder {
         }
     }
 
-    /// Ends the segment (or a clean stop's active one): the time index's last entry then tells its largest timestamp.
+    /// Completes the indexes of a sealed segment, so that the time index's last entry holds the segment's largest timestamp.
     pub fn seal(&mut self) {
         self.index_latest();
     }
@@ -229,7 +229,7 @@ mod tests {
             .iter()
             .map(|entry| entry.position.0)
             .collect();
-        // 4,096 bytes are not more than the interval; the third batch behind an entry is the first one that is due.
+        // 4,096 bytes do not exceed the interval, so the third batch after an entry gets the next entry.
         assert_eq!(positions, [6_144, 12_288]);
         assert_eq!(builder.offsets().last().unwrap().offset, Offset(1_069));
     }
@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn the_time_index_names_the_batch_that_brought_the_largest_timestamp() {
+    fn the_time_index_points_to_the_batch_with_the_largest_timestamp() {
         let mut builder = IndexBuilder::new(Offset(0), 4_096);
         build(&mut builder, 0..9, 2_048, |batch| {
             if batch == 2 { 900 } else { batch as i64 }

@@ -14,8 +14,8 @@ use crate::verify::{Fault, Problem};
 use corelog_io::atomic_file;
 use corelog_io::file_error::FileError;
 
-/// Compares the indexes of a segment with its batches, as they are read in order. It is no rebuild: any entry is right that names a batch
-/// truly, whatever interval the index was made with.
+/// Compares a segment's indexes with its batches, which are read in order. This does not rebuild the indexes: any entry that describes a
+/// batch correctly is valid, whatever interval the index was built with.
 #[derive(Debug)]
 pub(crate) struct IndexCheck {
     offsets: Checked<OffsetIndexEntry>,
@@ -37,7 +37,7 @@ struct Checked<Entry> {
 }
 
 impl IndexCheck {
-    /// `next_segment` is there if the segment is sealed. Of an active one's files only what a checkpoint vouches for is looked at.
+    /// `next_segment` is set if the segment is sealed. For the active segment, only the entries that the checkpoint covers are checked.
     pub fn load(
         dir: &Path,
         base_offset: Offset,
@@ -105,7 +105,7 @@ impl IndexCheck {
         })
     }
 
-    /// Takes the segment's next batch.
+    /// Checks the segment's next batch against the indexes.
     pub fn on_batch(&mut self, header: &RecordBatchHeader, position: FilePosition) {
         let last_offset = header.last_offset();
         self.latest = self.latest.max(header.newest_record());
@@ -142,7 +142,7 @@ impl IndexCheck {
         }
     }
 
-    /// After the last batch.
+    /// Returns all problems. Call this after the last batch.
     pub fn finish(mut self) -> Vec<Problem> {
         while let Some(&entry) = self.offsets.peek() {
             let problem = self.offsets.problem(entry.offset, Fault::EntryWithoutBatch);
@@ -196,7 +196,7 @@ impl<Entry> Checked<Entry> {
         self.entries.get(self.next)
     }
 
-    /// At the entry that is checked next.
+    /// A problem located at the next entry to be checked.
     fn problem(&self, offset: Offset, fault: Fault) -> Problem {
         Problem {
             path: self.path.clone(),

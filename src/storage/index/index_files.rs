@@ -16,8 +16,8 @@ use corelog_io::atomic_file;
 use corelog_io::fault_point;
 use corelog_io::file_error::FileError;
 
-/// The entries of a segment's indexes that their files do not have yet: taken on the partition's core in one turn, written on a
-/// blocking thread.
+/// The entries of a segment's indexes that are not in the index files yet. The partition's shard captures them in one event-loop
+/// iteration, and a blocking thread writes them.
 #[derive(Clone, Debug)]
 pub struct IndexTail {
     base_offset: Offset,
@@ -43,14 +43,14 @@ impl IndexTail {
         }
     }
 
-    /// Writes and syncs both files; they then end where the indexes did. A file that is new survives a power cut only once its
-    /// directory is synced, which the checkpoint does that follows.
+    /// Writes and syncs both files, which then end with the captured entries. A new file survives a power loss only once its directory is
+    /// synced, which the following checkpoint does.
     pub fn write(&self, dir: &Path) -> Result<(), FileError> {
         self.write_with_suffix(dir, "")
     }
 
-    /// Writes both files as [`write`](Self::write) does, or leaves neither of them where the disk is full: half an index would pass for one
-    /// that is whole, and missing ones are made anew from the log. True if they are there.
+    /// Writes both files as [`write`](Self::write) does. On a full disk it removes both, because a partial index would look complete, whereas
+    /// a missing index is rebuilt from the log. Returns whether the files were written.
     pub fn write_if_there_is_space(&self, dir: &Path) -> Result<bool, FileError> {
         match self.write(dir) {
             Err(error) if error.is_disk_full() => {
@@ -61,7 +61,7 @@ impl IndexTail {
         }
     }
 
-    /// The same into files whose names end with `suffix`.
+    /// Like [`write`](Self::write), but appends `suffix` to the file names.
     pub fn write_with_suffix(&self, dir: &Path, suffix: &str) -> Result<(), FileError> {
         let path = |kind| {
             let name = SegmentFileName::new(self.base_offset, kind);
@@ -78,7 +78,7 @@ impl IndexTail {
     }
 }
 
-/// The first entries of both files, as many as a checkpoint says are valid; what follows them is of no account.
+/// Loads the entries of both files that a checkpoint declares valid. Any later entries are ignored.
 pub fn load_saved(
     dir: &Path,
     base_offset: Offset,
@@ -117,8 +117,8 @@ pub fn load_saved(
         .and_then(|offsets| Ok((offsets, TimeIndex::decode(base_offset, &times, end)?))))
 }
 
-/// What a start needs of a sealed segment's indexes, without reading them whole: that both are there and end plausibly. Gives the
-/// segment's largest timestamp.
+/// The startup check of a sealed segment's indexes, which does not read them in full: both files must exist and end plausibly. Returns
+/// the segment's largest timestamp.
 pub fn check_ends(
     dir: &Path,
     base_offset: Offset,
@@ -135,14 +135,14 @@ pub fn check_ends(
         OffsetIndex::decode(base_offset, &offsets?, end)?;
         Ok(TimeIndex::decode(base_offset, &times?, end)?.last())
     })();
-    // Only a segment whose records have no timestamps has no entry. Taken for one of those, every look-up by time would pass over it.
+    // An empty time index is valid only if no record has a timestamp. If it were wrongly accepted, every lookup by time would skip the segment.
     if last == Ok(None) && first_batch_has_timestamp(dir, base_offset)? {
         return Ok(Err(IndexDamage::EndLost));
     }
     Ok(last)
 }
 
-/// False also where there is no batch to be read: what is wrong with the segment itself is found elsewhere.
+/// Also returns false if no batch can be read. Other checks find damage in the segment itself.
 fn first_batch_has_timestamp(dir: &Path, base_offset: Offset) -> Result<bool, FileError> {
     let path = path(dir, base_offset, SegmentFileKind::Log);
     let log = File::open(&path).map_err(FileError::of("open", &path))?;
@@ -155,8 +155,8 @@ fn first_batch_has_timestamp(dir: &Path, base_offset: Offset) -> Result<bool, Fi
     }
 }
 
-/// Both indexes of a sealed segment, whole. Beyond their own order it checks what a lost end would cost most: that the last entry
-/// names a batch, and that neither index lacks an entry that was due behind it. (One that was, since the interval is shorter now, is rebuilt too.)
+/// Loads both indexes of a sealed segment in full, and checks their order. Also detects a lost tail: the last entry must point to a batch,
+/// and neither index may lack a later entry that was due. An index built with a longer interval may fail too, and is then rebuilt.
 pub fn load_sealed(
     dir: &Path,
     base_offset: Offset,
@@ -193,13 +193,13 @@ pub fn load_sealed(
 /// Both indexes of a sealed segment, made from its batches.
 pub struct Rebuilt {
     pub indexes: IndexBuilder,
-    /// Where the scan stopped short of the segment's end, the segment is damaged there; the indexes then know nothing of what follows.
+    /// If the scan stopped before the segment's end, the segment is damaged there, and the indexes do not cover the rest.
     pub scanned: ScanEnd,
-    /// Whether their files have them too: on a full disk only memory does.
+    /// Whether the indexes were written to their files. On a full disk they are only in memory.
     pub is_stored: bool,
 }
 
-/// Makes both indexes of a sealed segment from its batches, and writes them if there is space.
+/// Rebuilds both indexes of a sealed segment from its batches, and writes them if the disk has space.
 pub fn rebuild_sealed(
     dir: &Path,
     base_offset: Offset,
@@ -277,7 +277,7 @@ fn check_last_entry(
     })
 }
 
-/// The last entry's bytes, or none of an empty file.
+/// The bytes of the file's last entry, or no bytes if the file is empty.
 fn last_entry<const ENTRY_BYTES: usize>(
     path: &Path,
 ) -> Result<Result<Vec<u8>, IndexDamage>, FileError> {

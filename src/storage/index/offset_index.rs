@@ -4,22 +4,22 @@ use corelog_base::model::{FilePosition, Offset};
 /// Bytes of one entry of an `.index` file.
 pub const OFFSET_INDEX_ENTRY_BYTES: usize = 8;
 
-/// Where a batch lies: it starts at `position`, and `offset` is its **last** offset (so Kafka writes its entries, and its
-/// dump tool checks them so).
+/// The location of a batch. The batch starts at `position`, and `offset` is its **last** offset. Kafka writes its entries this way, and
+/// its dump tool checks that.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OffsetIndexEntry {
     pub offset: Offset,
     pub position: FilePosition,
 }
 
-/// Where a segment ends: behind its last batch.
+/// The end of a segment, after its last batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SegmentEnd {
     pub position: FilePosition,
     pub offset: Offset,
 }
 
-/// Why an `.index` or `.timeindex` file cannot be one that we wrote, whole. The caller rebuilds it from the segment.
+/// Why an `.index` or `.timeindex` file is not a complete, valid index. The caller rebuilds it from the segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum IndexDamage {
     #[error("its size of {size_bytes} bytes is not a multiple of {entry_bytes}")]
@@ -44,7 +44,7 @@ pub enum IndexDamage {
     Missing,
 }
 
-/// The sparse index from offsets to positions of one segment; in a file, big-endian, entries end to end:
+/// A segment's sparse index from offsets to file positions. The file is a sequence of big-endian entries:
 ///
 /// ```text
 ///  0                              4                      8
@@ -52,7 +52,7 @@ pub enum IndexDamage {
 /// | relative to the segment's i32| batch in the file i32|
 /// ```
 ///
-/// Offsets and positions both strictly increase, and no entry stands for the first batch: it lies at 0, needs no look-up.
+/// Offsets and positions both strictly increase. The first batch has no entry, because it is always at position 0.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OffsetIndex {
     base_offset: Offset,
@@ -72,7 +72,7 @@ impl OffsetIndex {
         self.base_offset
     }
 
-    /// Whether the index can name `offset` at all; if not, the segment is full.
+    /// Whether `offset` fits in an entry as a relative offset. If not, the segment is full.
     pub fn can_hold(&self, offset: Offset) -> bool {
         (0..=i64::from(i32::MAX)).contains(&offset.since(self.base_offset))
     }
@@ -93,7 +93,7 @@ impl OffsetIndex {
         self.entries.iter().map(|&entry| self.expand(entry))
     }
 
-    /// Adds an entry above all others. Panics if it is not above, or cannot be held: the log's own order is broken then.
+    /// Appends an entry. Panics if the entry is out of range or not above the last entry, because the log itself is then out of order.
     pub fn append(&mut self, entry: OffsetIndexEntry) {
         assert!(
             self.can_hold(entry.offset),
@@ -114,10 +114,10 @@ impl OffsetIndex {
         self.entries.push((relative, position));
     }
 
-    /// The last entry at or below `offset`: the batch that ends there is the last known not to lie behind `offset`. Below the
-    /// first entry it is the segment's start. From its position one reads forward.
+    /// The last entry at or below `offset`, or the segment's start if there is no such entry. A reader scans forward from its position to
+    /// find `offset`.
     ///
-    /// The reader checks that the batch there really ends at the entry's offset: an index is not covered by a checksum.
+    /// No checksum covers an index, so the reader checks that the batch at that position ends at the entry's offset.
     pub fn lookup(&self, offset: Offset) -> OffsetIndexEntry {
         let below = partition_point_from_end(self.entries.len(), |at| {
             i64::from(self.entries[at].0) <= offset.since(self.base_offset)
@@ -147,7 +147,7 @@ impl OffsetIndex {
         self.entries.shrink_to_fit();
     }
 
-    /// The bytes of the file from one entry on.
+    /// Encodes the entries from index `first` on, in the file format.
     pub fn encode_from(&self, first: usize) -> Vec<u8> {
         let mut bytes = Vec::with_capacity((self.entries.len() - first) * OFFSET_INDEX_ENTRY_BYTES);
         for (relative, position) in &self.entries[first..] {
@@ -157,7 +157,7 @@ impl OffsetIndex {
         bytes
     }
 
-    /// Reads the bytes of a file that belongs to a segment with this end.
+    /// Decodes the index file of a segment that ends at `end`.
     pub fn decode(base_offset: Offset, file: &[u8], end: SegmentEnd) -> Result<Self, IndexDamage> {
         let (chunks, rest) = file.as_chunks::<OFFSET_INDEX_ENTRY_BYTES>();
         if !rest.is_empty() {
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_we_cannot_have_written_is_refused() {
+    fn a_malformed_index_file_is_rejected() {
         let file = index().encode_from(0);
         let decode = |file: &[u8], end| OffsetIndex::decode(Offset(100), file, end).unwrap_err();
         let fits = end(20_001, 140);

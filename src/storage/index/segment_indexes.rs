@@ -20,8 +20,8 @@ pub struct SegmentIndexes {
 }
 
 impl SegmentIndexes {
-    /// Reads them from their files; makes them anew from the segment where they are missing or damaged. Also whether the files have them
-    /// now. Blocks.
+    /// Loads the indexes from their files, or rebuilds them from the segment if the files are missing or damaged. Also returns whether the
+    /// files now hold the indexes. Blocks.
     pub fn load(
         directory: &Path,
         base_offset: Offset,
@@ -40,7 +40,7 @@ impl SegmentIndexes {
         }
     }
 
-    /// All of them, as their files are to hold them.
+    /// All entries, encoded for the index files.
     pub fn to_files(&self) -> IndexTail {
         IndexTail::of_both(&self.offsets, &self.times, IndexLengths::default())
     }
@@ -77,7 +77,7 @@ impl SegmentIndexes {
         Self { offsets, times }
     }
 
-    /// Where to read forward from to find `offset`.
+    /// The position from which to scan forward to find `offset`.
     pub fn floor(&self, offset: Offset) -> FilePosition {
         self.floor_entry(offset).position
     }
@@ -101,7 +101,7 @@ impl From<IndexBuilder> for SegmentIndexes {
 
 /// See [`SegmentIndexes::floor_by_time`].
 pub fn floor_by_time(times: &TimeIndex, timestamp: TimestampMs) -> Offset {
-    // An entry says that no record up to its offset is later than its timestamp; records equal to it may lie before.
+    // No record up to an entry's offset is later than the entry's timestamp, but earlier records may have that same timestamp.
     let before = TimestampMs(timestamp.0.saturating_sub(1));
     times
         .lookup(before)

@@ -5,15 +5,15 @@ use super::offset_index::{IndexDamage, SegmentEnd};
 /// Bytes of one entry of a `.timeindex` file.
 pub const TIME_INDEX_ENTRY_BYTES: usize = 12;
 
-/// The largest timestamp of the segment so far, and the **last** offset of the batch that brought it (so Kafka writes its
-/// entries). Every record that is later than `timestamp` lies behind `offset`.
+/// The segment's largest timestamp so far, and the **last** offset of the batch that has it, as in Kafka. Every record that is later
+/// than `timestamp` lies after `offset`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TimeIndexEntry {
     pub timestamp: TimestampMs,
     pub offset: Offset,
 }
 
-/// The sparse index from timestamps to offsets of one segment; in a file, big-endian, entries end to end:
+/// A segment's sparse index from timestamps to offsets. The file is a sequence of big-endian entries:
 ///
 /// ```text
 ///  0                      8                               12
@@ -21,8 +21,8 @@ pub struct TimeIndexEntry {
 /// | so far, ms       i64 | relative to the segment's  i32 |
 /// ```
 ///
-/// Timestamps and offsets both strictly increase. The last entry of a sealed segment holds the segment's largest timestamp, by
-/// which `retention.ms` judges it; a segment without timestamps has no entry.
+/// Timestamps and offsets both strictly increase. The last entry of a sealed segment holds the segment's largest timestamp, to which
+/// `retention.ms` applies. A segment without timestamps has no entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TimeIndex {
     base_offset: Offset,
@@ -60,8 +60,8 @@ impl TimeIndex {
         (0..self.len()).map(|at| self.entry(at))
     }
 
-    /// Adds an entry if its timestamp is above all others; a segment whose largest timestamp did not change gets none.
-    /// Panics if the offset is then not above too: the log's own order is broken.
+    /// Appends the entry if its timestamp is above the last entry's timestamp. Panics if its offset is then not higher too, because the log
+    /// itself is out of order.
     pub fn append_if_later(&mut self, entry: TimeIndexEntry) {
         let last = self.last();
         if entry.timestamp <= last.map_or(TimestampMs::NONE, |last| last.timestamp) {
@@ -80,8 +80,8 @@ impl TimeIndex {
         self.timestamps.push(entry.timestamp.0);
     }
 
-    /// The last entry at or below `timestamp`: the first record that is at or after `timestamp` lies in the batch that ends at
-    /// the entry's offset, or behind it. `None`: from the segment's start on.
+    /// The last entry at or below `timestamp`. The first record at or after `timestamp` is in the batch that ends at the entry's offset, or
+    /// in a later batch. `None` means that the search begins at the segment's start.
     pub fn lookup(&self, timestamp: TimestampMs) -> Option<TimeIndexEntry> {
         let below = self
             .timestamps
@@ -115,7 +115,7 @@ impl TimeIndex {
         self.relative_offsets.shrink_to_fit();
     }
 
-    /// The bytes of the file from one entry on.
+    /// Encodes the entries from index `first` on, in the file format.
     pub fn encode_from(&self, first: usize) -> Vec<u8> {
         let mut bytes = Vec::with_capacity((self.len() - first) * TIME_INDEX_ENTRY_BYTES);
         for (timestamp, relative) in self.timestamps[first..]
@@ -128,7 +128,7 @@ impl TimeIndex {
         bytes
     }
 
-    /// Reads the bytes of a file that belongs to a segment with this end.
+    /// Decodes the index file of a segment that ends at `end`.
     pub fn decode(base_offset: Offset, file: &[u8], end: SegmentEnd) -> Result<Self, IndexDamage> {
         let (chunks, rest) = file.as_chunks::<TIME_INDEX_ENTRY_BYTES>();
         if !rest.is_empty() {
@@ -149,7 +149,7 @@ impl TimeIndex {
             if relative > i32::MAX as u32 || decoded.offset >= end.offset {
                 return Err(IndexDamage::OutsideSegment { entry });
             }
-            // A first entry of zeros is taken for a file that was never written: far likelier than one record of 1970.
+            // Treat an all-zero first entry as a file that was never written. That is far more likely than a record with timestamp 0.
             let above = match last {
                 None => {
                     decoded.timestamp > TimestampMs::NONE && *bytes != [0; TIME_INDEX_ENTRY_BYTES]
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_we_cannot_have_written_is_refused() {
+    fn a_malformed_index_file_is_rejected() {
         let file = index().encode_from(0);
         let decode =
             |file: &[u8], offset| TimeIndex::decode(Offset(100), file, end(offset)).unwrap_err();

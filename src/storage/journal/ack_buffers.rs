@@ -8,7 +8,7 @@
 //! after a reboot      unsynced blocks may be missing        any page may be old, and nothing counts as damage
 //! ```
 //!
-//! So whichever header a power loss leaves, no valid block from its tail on holds a truncated record.
+//! So whichever version of the header survives a power loss, no valid block from that header's tail on holds a truncated record.
 
 use std::path::{Path, PathBuf};
 

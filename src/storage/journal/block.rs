@@ -32,7 +32,7 @@ const APPEND: u8 = 1;
 const REVOKE: u8 = 2;
 pub(super) const REVOKE_BYTES: usize = 21;
 
-/// What an append entry takes besides its bytes.
+/// The size of an append entry, excluding the appended bytes.
 pub const ENTRY_HEAD_BYTES: usize = 41;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,7 +88,7 @@ impl BlockBuilder {
         self.entries.is_empty()
     }
 
-    /// Without the padding.
+    /// The block's size without its padding.
     pub fn size_bytes(&self) -> usize {
         HEAD_BYTES + self.entry_bytes + CRC_BYTES
     }
@@ -196,7 +196,7 @@ pub struct InBlock {
 pub struct Block {
     pub head: BlockHead,
     pub entries: Vec<Entry<InBlock>>,
-    /// With the padding.
+    /// The block's size including its padding.
     pub size_bytes: usize,
 }
 

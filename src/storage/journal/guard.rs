@@ -24,7 +24,7 @@ const LINE: &[u8] = b"node.id=[locked: a newer Corelog release may have acknowle
 const SET: u8 = b' ';
 const CLEAR: u8 = b'#';
 
-/// More than `meta.properties` ever has.
+/// An upper bound on the size of `meta.properties`.
 pub const META_PROPERTIES_BYTES_MAX: u64 = 1 << 20;
 
 /// Splits the content of `meta.properties` into the guard's line, which is empty if there is none, and the rest.
@@ -39,7 +39,7 @@ pub(super) fn is_set(data: &Path) -> Result<bool, FileError> {
     Ok(split(&read(data)?).0.first() == Some(&SET))
 }
 
-/// Durable when it returns. Needs disk space only if the line does not exist yet.
+/// Sets the guard durably. Needs disk space only if the line does not exist yet.
 pub(super) fn set(data: &Path) -> Result<(), FileError> {
     match split(&read(data)?) {
         ([], rest) => {
@@ -49,7 +49,7 @@ pub(super) fn set(data: &Path) -> Result<(), FileError> {
     }
 }
 
-/// Durable when it returns. A clear guard is written again, because a killed process may have left it unsynced.
+/// Clears the guard durably. A guard that is already clear is written again, because a killed process may have left it unsynced.
 pub(super) fn clear(data: &Path) -> Result<(), FileError> {
     match split(&read(data)?) {
         ([], _) => Ok(()),

@@ -45,7 +45,7 @@ pub struct Manifest {
     version: u8,
     generation: u64,
     identity: u128,
-    /// Of the machine, while the rings were written.
+    /// The machine's boot id at the time when the rings were written.
     pub boot_id: u128,
     pub ring_count: u16,
     /// If set, only the entries of these partitions are still valid.

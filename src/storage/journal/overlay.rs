@@ -37,7 +37,7 @@ struct JournaledBytes {
 impl JournalView {
     pub fn read(data: &Path) -> Result<Self, JournalError> {
         let mut view = Self::read_once(data)?;
-        // A scan that races with a running broker can miss a block. Damage is in the same place the second time.
+        // A scan that races with a running broker can miss a block. So scan again: real damage shows up in the same place both times.
         if !view.losses.is_empty() {
             let first_losses = std::mem::take(&mut view).losses;
             view = Self::read_once(data)?;
@@ -237,7 +237,7 @@ impl SegmentOverlay {
 /// Reads a segment file from its start, with the journal's bytes in their places.
 #[derive(Debug)]
 pub struct OverlaidFile {
-    /// `None` after its end.
+    /// `None` once the reader has passed the end of the file.
     file: Option<File>,
     overlay: SegmentOverlay,
     size_bytes: u64,
@@ -300,7 +300,7 @@ fn open_if_present(path: &Path) -> Result<Option<File>, FileError> {
     }
 }
 
-/// How many of the first `bytes` the file has at `position`.
+/// How many leading bytes of `bytes` match the file's contents at `position`.
 fn common_prefix(file: Option<&File>, position: FilePosition, bytes: &[u8]) -> io::Result<usize> {
     let Some(file) = file else {
         return Ok(0);

@@ -140,7 +140,7 @@ impl Placement {
         hole_bytes_max: u64,
     ) -> bool {
         let end = position.plus(len_bytes as u64);
-        // A power loss can only take the name of the newest segment, because a roll syncs the earlier names.
+        // A power loss can only lose the newest segment's directory entry, because a roll syncs the earlier entries.
         let may_create = match self.segments.keys().next_back() {
             Some(last) => segment > *last,
             None => segment == self.from.0,
@@ -214,7 +214,7 @@ impl<'a> SegmentWriter<'a> {
                 0
             }
             (Trust::Unverified, _) => {
-                // A damaged entry must not invent a segment: its first batch has to confirm the base offset.
+                // A damaged entry must not create a bogus segment, so its first batch must start with the segment's base offset.
                 let is_first = position == FilePosition::ZERO
                     && read.bytes.starts_with(&segment.0.to_be_bytes());
                 let is_known = segment == self.placement.from.0

@@ -14,7 +14,7 @@
 //! | ring identity | file size | tail sequence | tail position | written below | synced below | buffered below |
 //! ```
 //!
-//! The last field exists only once the shard's ack buffer has blocks. It counts them, so that a start can tell a stale buffer.
+//! The last field exists only once the shard's ack buffer has blocks. It counts those blocks, so that recovery can detect a stale buffer.
 
 use std::ops::Range;
 
@@ -35,7 +35,7 @@ pub const RING_BYTES_MIN: u64 = 256 * 1024;
 /// A ring holds at least this many of its largest blocks.
 const BLOCKS_MIN: u64 = 8;
 
-/// Drawn at each start, and different for each shard.
+/// A ring's identity. It is chosen at random on each startup, and differs for each shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RingId(pub u128);
 
@@ -75,7 +75,7 @@ impl RingProgress {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RingPlace {
     pub sequence: BlockSequence,
-    /// Counted over all laps.
+    /// The bytes before this place, counted over all laps of the ring.
     pub(super) passed_bytes: u64,
 }
 
@@ -98,7 +98,7 @@ impl RingHeader {
         body
     }
 
-    /// From the first `HEADER_BYTES` of a ring.
+    /// Decodes the header from the first `HEADER_BYTES` of a ring.
     pub fn decode(pages: &[u8]) -> Result<Self, SlotsError> {
         let mut body = slots::decode(pages, PAGE_BYTES)?.body;
         let mut take = || {
@@ -152,7 +152,7 @@ impl RingHeader {
 /// - The head and the tail lie on page boundaries.
 #[derive(Clone, Debug)]
 pub struct Ring {
-    /// Its tail is the one that is synced.
+    /// The header's state. Its `tail` is the last tail that was synced.
     header: RingHeader,
     header_generation: u64,
     head: RingPlace,
@@ -263,7 +263,7 @@ impl Ring {
         place
     }
 
-    /// The oldest block in flight is written.
+    /// Records that the write of the oldest block in flight has completed.
     pub fn on_written(&mut self) {
         self.header.progress.written_below.0 += 1;
         self.assert_invariants();
@@ -291,7 +291,7 @@ impl Ring {
         (FilePosition(position), bytes)
     }
 
-    /// A header with `tail` is synced.
+    /// Records that a header with `tail` is synced, which frees the space before `tail`.
     pub fn on_freed(&mut self, tail: RingPlace) {
         assert!(self.header.tail.sequence <= tail.sequence);
         self.header.tail = tail;

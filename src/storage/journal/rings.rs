@@ -14,13 +14,13 @@ use corelog_io::file_error::FileError;
 use corelog_io::fs::{self, File};
 use corelog_io::{atomic_file, boot, dir, fault_point, random};
 
-/// It cannot collide with a partition directory, whose name ends in a number.
+/// This name cannot collide with a partition directory, whose name ends in a number.
 pub(super) const RINGS_DIRECTORY: &str = "__journal";
 
 /// A ring cannot grow while the broker runs, so the default has room for thousands of partitions that are created later.
 const DEFAULT_BYTES_MAX: u64 = 1024 * 1024 * 1024;
 
-/// By default, all rings together take at most this part of the free space.
+/// By default, all rings together take at most `1 / FREE_SPACE_DIVISOR` of the free space.
 const FREE_SPACE_DIVISOR: u64 = 50;
 
 /// One shard's ring, ready for its first block.
@@ -31,12 +31,12 @@ pub struct PreparedRing {
     pub in_use: JournalInUse,
 }
 
-/// Each shard holds one while its ring may have entries.
+/// Each shard holds one of these handles while its ring may have entries.
 #[derive(Debug)]
 pub struct JournalInUse(Arc<PathBuf>);
 
 impl JournalInUse {
-    /// This shard's ring is empty and stays so. The last shard removes the manifest. Blocks.
+    /// Declares that this shard's ring is empty and will stay empty. The last shard to call this removes the manifest. Blocks.
     pub fn end(self) -> Result<(), FileError> {
         Arc::into_inner(self.0).map_or(Ok(()), |data| Manifest::remove(&data))
     }
@@ -152,7 +152,7 @@ fn format(path: &Path, ring: &Ring) -> std::io::Result<()> {
     fault_point::change(|| file.sync_all())
 }
 
-/// Their paths and sizes.
+/// The paths and sizes of the journal's files that have `extension`.
 pub(super) fn existing_files(
     data: &Path,
     extension: &str,

@@ -1,5 +1,5 @@
 //! A small record that is updated in place, also on a full disk. Updates alternate between two slots, so a torn write leaves the previous
-//! version intact. Each slot holds a [`NumberedFrame`], and the valid frame with the higher number counts.
+//! version intact. Each slot holds a [`NumberedFrame`], and the valid frame with the higher number is the current version.
 
 use corelog_io::checksum_frame::NumberedFrame;
 
@@ -38,7 +38,7 @@ pub fn encode_first(version: u8, body: &[u8], slot_bytes: usize) -> Vec<u8> {
     bytes
 }
 
-/// The generation that `encode_first` leaves.
+/// The current generation of a record that `encode_first` has written.
 pub const FIRST_GENERATION: u64 = 1;
 
 /// The newest valid generation.

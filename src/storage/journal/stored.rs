@@ -1,4 +1,4 @@
-//! The journal as an earlier process left it: the entries that wait for replay, and the rings that have lost some.
+//! The journal as the previous process left it: the entries that await replay, and the rings that have lost entries.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -62,7 +62,7 @@ pub struct StoredJournal {
     losses: Vec<JournalLoss>,
     /// The partitions with entries in the rings, whether or not the manifest has voided them.
     journaled: BTreeSet<TopicPartition>,
-    /// The manifest's list at start.
+    /// The manifest's list of held partitions at startup.
     held_before: Option<BTreeSet<TopicPartition>>,
     /// Never locked during I/O.
     waiting: Mutex<Waiting>,
@@ -461,7 +461,7 @@ impl StoredJournal {
         Ok(())
     }
 
-    /// At start, once the opened partitions are synced: durably voids the entries of all partitions but `unopened`. Blocks.
+    /// Durably voids the entries of all partitions except `unopened`. Called at startup, once the opened partitions are synced. Blocks.
     pub fn hold_only(&self, unopened: &BTreeSet<TopicPartition>) -> Result<(), JournalError> {
         let held = self.waiting_where(|it| unopened.contains(it));
         if !held.is_empty() {
@@ -496,7 +496,7 @@ impl StoredJournal {
         self.hold(|partition| !done.contains(partition))
     }
 
-    /// Fails with a shortage while another shard updates the manifest.
+    /// Keeps only the entries of the partitions that `is_held` accepts. Fails with a retriable `EAGAIN` while another shard updates the manifest.
     fn hold(&self, is_held: impl Fn(&TopicPartition) -> bool) -> Result<(), FileError> {
         let Ok(mut manifest) = self.manifest.try_lock() else {
             let busy = io::Error::from_raw_os_error(libc::EAGAIN);
@@ -504,7 +504,7 @@ impl StoredJournal {
         };
         let held = self.waiting_where(&is_held);
         let is_void = held.is_empty();
-        // Also before a removal: once the guard is clear, an older release may change the logs, and no entry may be replayed after that.
+        // Update the manifest even if it is removed next. Once the guard is clear, an older release may change the logs, which rules out replay.
         if let Some(manifest) = &mut *manifest {
             manifest.hold_among(&self.data, held, &self.journaled)?;
         }

@@ -1,4 +1,4 @@
-//! A block's summary says whose batches the block holds. Later blocks and the ring's header repeat it, so that it outlives damage to the block.
+//! A block's summary lists its partitions and batches. Later blocks and the ring's header repeat the summary, so it survives damage to the block.
 //!
 //! ```text
 //!  0                        16       20         28               36           40        length
@@ -8,7 +8,7 @@
 //! append  | segment | position | log end offset - segment | size and CRC-32C of each batch, newest first | 0 | size of the lead | its CRC-32 |
 //! ```
 //!
-//! The *lead* is what an append has before its first listed batch, usually nothing. An empty lead has no CRC.
+//! The *lead* is the bytes of an append before its first listed batch. It is usually empty, and then has no CRC.
 //!
 //! A block holds summaries in a last append entry for [`NO_PARTITION`], and a header page holds them after its frame. Releases up to 0.2.0
 //! ignore both.

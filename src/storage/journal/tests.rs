@@ -97,7 +97,7 @@ impl Data {
         ring_path(self.path(), ShardId(0))
     }
 
-    /// The block reaches the file, but the ring has not seen its completion.
+    /// Writes the block to the file, without reporting the write's completion to the ring.
     fn submit(&mut self, block: BlockBuilder) -> FilePosition {
         let (head, position) = self.ring().place(block.size_bytes());
         let chunk = block.encode(head, &ChunkPool::new(0));

@@ -138,7 +138,7 @@ fn a_damaged_local_start_checkpoint_is_reported_and_replaced() {
 }
 
 #[test]
-fn a_reset_that_stops_anywhere_leaves_a_prefix_of_the_log_or_is_complete() {
+fn an_interrupted_reset_leaves_a_prefix_of_the_log_or_is_complete() {
     for fault in [Fault::Dies, Fault::DiskFull] {
         planned::for_each_change(|at| {
             let dir = log();

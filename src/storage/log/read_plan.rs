@@ -20,15 +20,15 @@ use corelog_io::planted::Planted;
 
 use super::{Log, SegmentKey};
 
-/// Where the bytes for a reader are.
+/// Where to find the bytes that a reader has asked for.
 pub enum ReadPlan {
-    /// In memory: whole batches, or none yet where the search for the first goes on at `rest`.
+    /// The bytes are in memory. `run` holds complete batches, or is empty if the search for the first batch continues at `rest`.
     Memory {
         run: ByteRun,
-        /// Where to look on, if the steps or the segment ended before a bound was reached.
+        /// Where to continue, if the step budget or the segment ended before the read reached one of its limits.
         rest: Option<ReadPlace>,
     },
-    /// On disk: `reader` fetches them.
+    /// The bytes are on disk, and `reader` reads them.
     Disk(SegmentRead),
     Nothing,
     Corrupt {
@@ -37,28 +37,28 @@ pub enum ReadPlan {
     },
 }
 
-/// A batch boundary from which a read goes on.
+/// A batch boundary at which a read continues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReadPlace {
     segment: SegmentKey,
     position: FilePosition,
-    /// What is wanted there.
+    /// The next offset to read.
     pub offset: Offset,
 }
 
-/// The batch that holds an offset, or the first after it.
+/// The file range of the batch that holds an offset, or of the first batch after that offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchPlace {
     pub start: FilePosition,
     pub end: FilePosition,
 }
 
-/// What lies ahead of a reader.
+/// How much data a reader has left to read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ahead {
-    /// So many bytes, at the most an index interval too many where the disk would have to be asked.
+    /// This many bytes. The count may be too high by up to one index interval if an exact count would need a disk read.
     Bytes(u64),
-    /// The rest of a segment that is not appended to any more, and what follows.
+    /// The reader is in a segment before the active segment, so the bytes are not counted.
     OlderSegment,
 }
 
@@ -71,11 +71,11 @@ pub struct SegmentRead {
     pub wanted: Wanted,
 }
 
-/// What may be read of a segment: its file up to the start of `unwritten`, and then those bytes.
+/// The readable bytes of a segment: its file up to the start of `unwritten`, followed by `unwritten`.
 #[derive(Clone)]
 pub struct Readable {
     pub unwritten: ByteRun,
-    /// All offsets of the segment are below this one.
+    /// All offsets in the segment are below this offset.
     pub segment_next: Offset,
 }
 
@@ -110,7 +110,7 @@ impl Floor {
         }
     }
 
-    /// Where it is, if that needs no file.
+    /// The floor's file position, if finding it needs no disk read.
     fn in_memory(&self, offset: Offset) -> Option<FilePosition> {
         match self {
             Self::At(position) | Self::AfterBatch { end: position, .. } => Some(*position),
@@ -120,7 +120,7 @@ impl Floor {
     }
 }
 
-/// A segment as a lookup by time sees it.
+/// The parts of a segment that a lookup by timestamp needs.
 pub struct SegmentView {
     pub key: SegmentKey,
     pub path: PathBuf,
@@ -129,8 +129,8 @@ pub struct SegmentView {
 }
 
 impl Log {
-    /// Where the batches from `wanted.offset` on are. The offset must lie in the log. `from` is where an earlier plan of the same read
-    /// left off; it is of no account where its segment has been replaced.
+    /// Locates the batches from `wanted.offset` on. The offset must be in the log. `from` is where an earlier plan of the same read stopped,
+    /// and is ignored if its segment has been replaced.
     pub fn plan_read(
         &self,
         wanted: Wanted,
@@ -203,8 +203,8 @@ impl Log {
         }
     }
 
-    /// For a follower: whole batches from `offset` on out of memory, durable or not, and where to go on. `from` is where the
-    /// call before left off. `None`: memory has none that begins there.
+    /// Returns complete batches for a follower from memory, durable or not, starting at `offset`, and the place at which to continue. `from`
+    /// is where the previous call stopped. Returns `None` if no batch in memory starts at `offset`.
     pub fn read_tail(
         &self,
         offset: Offset,
@@ -257,8 +257,8 @@ impl Log {
         })
     }
 
-    /// Where to read on after a read of `key` that found nothing: its last batches may be missing, and no reader may wait there for ever.
-    /// `None` where what is wanted may come, or was too large.
+    /// The offset at which to continue after a read of `key` found nothing. The segment's last batches may be missing, and a reader must not
+    /// wait there forever. Returns `None` if the wanted batch may still become visible, or may just have been too large.
     pub fn after_hole(&self, key: SegmentKey, wanted: Wanted) -> Option<Offset> {
         let segment = self.sealed.find(wanted.offset)?;
         let next = segment.next_offset();
@@ -266,7 +266,7 @@ impl Log {
         is_passed.then_some(next)
     }
 
-    /// What memory holds of a segment from the batch at `start` on, and which of it is wanted; `None` if it does not hold that.
+    /// Returns the segment's bytes in memory from the batch at `start` on, and the wanted batches among them. `None` if they are not in memory.
     fn select_in_memory(
         &self,
         key: SegmentKey,
@@ -320,7 +320,7 @@ impl Log {
         rest.is_empty() && next == Some(self.opened_at.offset)
     }
 
-    /// The batch that holds `offset`, or the first after it, if that is below `below` and in memory.
+    /// Locates the batch that holds `offset`, or the first batch after it. Returns `None` unless that batch is below `below` and in memory.
     pub fn batch_in_memory(&self, offset: Offset, below: Offset) -> Option<BatchPlace> {
         let wanted = Wanted {
             offset,
@@ -339,7 +339,7 @@ impl Log {
         }
     }
 
-    /// What there is from the batch of `offset` on, up to `end`, without a look at the batches.
+    /// An upper bound on the data from the batch that holds `offset` up to `end`. Does not inspect any batch.
     pub fn ahead_at_most(&self, offset: Offset, end: LogMark) -> Ahead {
         if offset >= end.offset {
             return Ahead::Bytes(0);
@@ -352,7 +352,7 @@ impl Log {
         }
     }
 
-    /// The same, to the byte where memory holds the batch of `offset`.
+    /// Like `ahead_at_most`, but exact if the batch that holds `offset` is in memory.
     pub fn ahead(&self, offset: Offset, end: LogMark) -> Ahead {
         match self.ahead_at_most(offset, end) {
             Ahead::Bytes(bytes) if bytes > 0 => {
@@ -364,7 +364,7 @@ impl Log {
     }
 
     /// The segments, oldest first, that may hold a record with a timestamp of `timestamp` or later. They are read up to `end`, which must
-    /// be a batch boundary: a reader takes a partial batch for damage.
+    /// be a batch boundary, because a reader treats a partial batch as damage.
     pub fn plan_time_lookup(&self, timestamp: TimestampMs, end: LogMark) -> Vec<SegmentView> {
         let sealed = self
             .sealed
@@ -391,8 +391,8 @@ impl Log {
         views
     }
 
-    /// What each segment says of the largest timestamp from the log's start up to the batch boundary `end`. A segment that holds one of the
-    /// `misleading` batches is looked at batch by batch, since its largest timestamp may be that one's.
+    /// Plans the search for the largest timestamp between the log start offset and the batch boundary `end`, with one entry per segment. A
+    /// segment that holds one of the `misleading` batches is scanned batch by batch, because its largest timestamp may come from that batch.
     pub fn plan_newest(&self, end: LogMark, misleading: &[Offset]) -> Vec<NewestOf> {
         let (start, below) = (self.start, end.offset);
         let mut segments = Vec::new();
@@ -447,7 +447,7 @@ impl Log {
         segments
     }
 
-    /// What memory holds of a segment as it was appended to; of a cleaned one it holds nothing.
+    /// The segment's bytes that are in memory, from `start` on. Returns `None` for a cleaned segment: memory holds only the bytes as appended.
     fn in_memory(
         &self,
         key: SegmentKey,

@@ -109,7 +109,7 @@ impl Log {
         Some(write)
     }
 
-    /// Segment write `id` has completed with its full length.
+    /// Records that segment write `id` has completed with its full length.
     pub fn on_written(&mut self, id: WriteId) {
         let tail = &self.tail;
         if let Some(end) = self.appender.on_written(id, |frozen| tail.push(frozen)) {

@@ -21,13 +21,13 @@ const FRAME: ChecksumFrame = ChecksumFrame {
     version: 1,
 };
 
-/// Only for a partition that has transactional state, so that earlier releases can read all other snapshots.
+/// Version 2 is used only if the partition has transactional state, so that earlier releases can read all other snapshots.
 const TRANSACTIONAL_FRAME: ChecksumFrame = ChecksumFrame {
     version: 2,
     ..FRAME
 };
 
-/// More than the largest state takes, checked before anything is read.
+/// An upper bound on the file's size, checked before the file is read.
 pub(crate) const FILE_BYTES_MAX: u64 = 1024
     + STORED_BYTES_MAX
     + PRODUCERS_PER_PARTITION_MAX as u64 * (64 + 48 * PRODUCER_BATCHES_REMEMBERED as u64);
@@ -40,7 +40,7 @@ pub(crate) const FILE_BYTES_MAX: u64 = 1024
 /// each batch: first and last sequence i32, base and last offset i64, timestamp i64
 /// ```
 ///
-/// All five batches, where Kafka's `.snapshot` keeps one: a repeat of any of them is recognised after `kill -9` too.
+/// Kafka's `.snapshot` keeps one batch per producer. This file keeps all five, so a retry of any of them is recognised even after `kill -9`.
 #[derive(rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 struct SnapshotBody {
     offset: i64,
@@ -71,7 +71,7 @@ struct BatchRow {
     timestamp: i64,
 }
 
-/// Why there is no usable snapshot. Recovery then takes the producers from the batches.
+/// Why there is no usable snapshot. Recovery then rebuilds the producer state from the batches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SnapshotDamage {
     #[error("the file is missing")]
@@ -84,7 +84,7 @@ pub enum SnapshotDamage {
     TransactionIndex(#[from] TransactionIndexDamage),
 }
 
-/// The bytes of the file for the state as it is, which must be the one after every batch below `offset`.
+/// Encodes the snapshot file. `state` must reflect exactly the batches below `offset`.
 pub fn encode(state: &ProducerState, offset: Offset) -> Vec<u8> {
     let producers = state
         .sorted()
@@ -159,7 +159,7 @@ fn decode_with_digest(
     Ok((state, digest))
 }
 
-/// Writes the bytes of `encode` into their file; it survives a power cut when this returns.
+/// Writes the result of `encode` to the snapshot file. The file survives a power loss once this returns.
 pub fn write(dir: &Path, offset: Offset, file: &[u8]) -> Result<(), FileError> {
     atomic_file::replace(
         &dir.join(SegmentFileName::new(offset, SegmentFileKind::Producers).to_string()),
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn every_remembered_batch_and_the_forgotten_ones_are_known_again() {
+    fn a_restored_snapshot_recognises_retries_of_remembered_and_forgotten_batches() {
         let before = state(3);
         let after = decode(&encode(&before, Offset(240)), Offset(240), 99).unwrap();
         for number in 0..9 {

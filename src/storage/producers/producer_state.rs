@@ -9,22 +9,22 @@ use corelog_base::model::{
 };
 use corelog_base::record::RecordBatchHeader;
 
-/// Idempotent producers that one partition remembers. At the limit the least recently written sixteenth is forgotten, as if
-/// `producer.id.expiration.ms` had passed: those may go on with any sequence, and a repeat of theirs is appended again.
+/// The most idempotent producers that one partition remembers. At the limit, the sixteenth that wrote least recently is forgotten, as if
+/// `producer.id.expiration.ms` had passed. Those producers may continue with any sequence, and their retries are appended again.
 pub const PRODUCERS_PER_PARTITION_MAX: usize = 10_000;
 
-/// Batches that are remembered per idempotent producer and partition (Kafka's number). An older repeat is refused with
-/// OUT_OF_ORDER_SEQUENCE_NUMBER, or DUPLICATE_SEQUENCE_NUMBER where it is surely old.
+/// How many batches are remembered per idempotent producer and partition, as in Kafka. A retry of an older batch is rejected with
+/// OUT_OF_ORDER_SEQUENCE_NUMBER, or with DUPLICATE_SEQUENCE_NUMBER if the batch is known to have been appended.
 pub const PRODUCER_BATCHES_REMEMBERED: usize = 5;
 
-/// A sequence's distance is told apart from its repeat after the wrap up to here: half of the 2^31 sequences.
+/// The largest distance at which an old sequence can be distinguished from a new sequence after a wraparound: half of the 2^31 sequences.
 const SEQUENCES_KNOWN_MAX: u32 = 1 << 30;
 
-/// How long after it was read from the log a producer that has expired by its timestamp is kept to recognise retries. Clients give up
-/// sooner by default (`delivery.timeout.ms`); Kafka keeps such a producer until its next check, every 10 minutes.
+/// A producer that has expired by its timestamp is kept for this long after it was read from the log, to recognise retries. Clients give up
+/// sooner by default (`delivery.timeout.ms`). Kafka keeps such a producer until its next check, which runs every 10 minutes.
 const RETRY_WINDOW_MS: u64 = 10 * 60 * 1000;
 
-/// The two clocks, and `producer.id.expiration.ms`.
+/// The wall clock, the monotonic clock, and `producer.id.expiration.ms`.
 #[derive(Clone, Copy, Debug)]
 pub struct Expiry {
     pub now: TimestampMs,
@@ -32,7 +32,7 @@ pub struct Expiry {
     pub after_ms: u64,
 }
 
-/// What a batch says of its idempotent producer (KIP-98).
+/// The idempotence fields of a batch (KIP-98).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProducerBatch {
     pub producer_id: ProducerId,
@@ -42,7 +42,7 @@ pub struct ProducerBatch {
 }
 
 impl ProducerBatch {
-    /// `None` if the batch's producer is not idempotent, or if it is a marker of the broker, which has no sequence.
+    /// Returns `None` if the producer is not idempotent, or if the batch is a transaction marker, which has no sequence.
     pub fn of(header: &RecordBatchHeader) -> Option<Self> {
         if !header.producer_id.is_some()
             || header.base_sequence.0 < 0
@@ -59,28 +59,28 @@ impl ProducerBatch {
     }
 }
 
-/// What is to be done with an idempotent producer's batch.
+/// The result of the sequence check on an idempotent producer's batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// It is the next one: append it, then `record` it.
+    /// The batch has the next sequence. The caller appends it and then calls `record`.
     Append,
-    /// It is in the log already: answer success with the first offset. The original may still be on its way to disk (or to the
-    /// followers), so the answer waits until `last_offset` is confirmed as the original's would.
+    /// The batch is already in the log, so the response is success with the original offset. The original may not be durable or replicated
+    /// yet, so the response waits until `last_offset` can be acknowledged.
     Duplicate {
         base_offset: Offset,
         last_offset: Offset,
         timestamp: TimestampMs,
     },
-    /// It is surely in the log already, but too long ago to know where: DUPLICATE_SEQUENCE_NUMBER, which clients take as
-    /// success. So this answer too waits, until everything below `before` is confirmed.
+    /// The batch is already in the log, but is too old for its offset to be known: DUPLICATE_SEQUENCE_NUMBER. Clients treat that as success,
+    /// so this response also waits, until everything below `before` can be acknowledged.
     DuplicateForgotten { before: Offset },
     /// Sequences are missing in between, or a new epoch does not start at 0: OUT_OF_ORDER_SEQUENCE_NUMBER.
     OutOfOrder { expected: Sequence },
-    /// A newer instance of the producer wrote already: INVALID_PRODUCER_EPOCH.
+    /// A newer instance of the producer has already written: INVALID_PRODUCER_EPOCH.
     Fenced { current: ProducerEpoch },
 }
 
-/// One batch that is remembered to recognise its repeat.
+/// A batch that is remembered so that a retry of it can be recognised.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RememberedBatch {
     pub first_sequence: Sequence,
@@ -97,22 +97,22 @@ pub struct ActiveProducer {
     pub epoch: ProducerEpoch,
     pub last_sequence: Sequence,
     pub last_timestamp: TimestampMs,
-    /// Of the producer's last marker.
+    /// The coordinator epoch of the producer's last marker.
     pub coordinator_epoch: CoordinatorEpoch,
-    /// The first offset of its open transaction.
+    /// The first offset of the producer's open transaction.
     pub transaction_start: Option<Offset>,
 }
 
 #[derive(Clone, Debug)]
 pub(crate) struct ProducerEntry {
     pub(crate) epoch: ProducerEpoch,
-    /// The newest last; never empty.
+    /// The remembered batches, oldest first. Never empty.
     pub(crate) batches: SmallVec<[RememberedBatch; PRODUCER_BATCHES_REMEMBERED]>,
-    /// How many sequences up to the last one were appended without a gap.
+    /// How many consecutive sequences, ending with the last sequence, are known to have been appended.
     pub(crate) sequences_known: u32,
     /// When this replica learned of the last batch, by the monotonic clock.
     seen_ns: u64,
-    /// The producer had just sent that batch then. Otherwise it came from recovery or catch-up, and only its timestamp tells its age.
+    /// Whether the last batch had just been produced at `seen_ns`. If it came from recovery or catch-up, only its timestamp gives its age.
     is_live: bool,
 }
 
@@ -127,11 +127,11 @@ pub enum LastWrite {
     Live(u64, Offset),
 }
 
-/// What one partition knows of its idempotent producers.
+/// The state of one partition's idempotent producers.
 ///
-/// Rules: a batch counts from its append on, written or not, so that a repeat in flight is recognised. A producer that is
-/// unknown (never seen, expired, or forgotten at the limit) may start at any sequence, as in Kafka, but on a log that was never
-/// written only at 0. A new epoch starts at 0. Sequences go from 2^31 - 1 to 0.
+/// Rules: a batch is recorded when it is appended, before it is written, so that a retry in flight is recognised. As in Kafka, an unknown
+/// producer (never seen, expired, or forgotten at the limit) may start at any sequence, except that it must start at 0 on a log that was
+/// never written. A new epoch starts at sequence 0. Sequences wrap from 2^31 - 1 to 0.
 ///
 /// A producer expires by the timestamp of its last batch, as in Kafka, so that all replicas agree: compaction may then remove that batch,
 /// and a replica that is rebuilt afterwards must not hold the producer to the sequence of an older one. Two exceptions protect producers
@@ -310,8 +310,8 @@ impl ProducerState {
         before - self.producers.len()
     }
 
-    /// The log was cut at `log_end_offset`; `first_lost` has each producer's first batch after that. A producer of which no remembered batch
-    /// is left must continue with that one: unknown, it could continue anywhere, and leave a gap.
+    /// Applies a truncation to `log_end_offset`. `first_lost` has each producer's first truncated batch. A producer with no remembered batch
+    /// left must continue with that batch. If the producer were forgotten instead, it could continue at any sequence and leave a gap.
     pub fn truncate_from_end(
         &mut self,
         log_end_offset: Offset,
@@ -329,13 +329,13 @@ impl ProducerState {
         self.producers.is_empty()
     }
 
-    /// What a checkpoint records as its producer count. 0 means that there is no snapshot.
+    /// The producer count to store in a checkpoint. 0 means that there is no snapshot.
     pub fn snapshot_count(&self) -> u32 {
         let count = self.len().max(usize::from(!self.transactions.is_empty()));
         u32::try_from(count).expect("producers are bounded")
     }
 
-    /// By id.
+    /// The producers, sorted by id.
     pub fn active_producers(&self) -> Vec<ActiveProducer> {
         let transactional = self.transactions.producers().map(|(id, _)| id);
         let mut ids: Vec<_> = transactional
@@ -372,7 +372,7 @@ impl ProducerState {
         })
     }
 
-    /// Where each producer's last batch ends.
+    /// The last offset of each producer's last batch.
     pub fn last_offsets(&self) -> FxHashMap<ProducerId, Offset> {
         let last = self.producers.iter();
         last.map(|(&id, entry)| (id, entry.last().last_offset))
@@ -393,7 +393,7 @@ impl ProducerState {
         self.producers.insert(producer_id, entry);
     }
 
-    /// A sixteenth at once, so that a flood of new producers costs each of them little.
+    /// Forgets a sixteenth of the producers at once, which amortizes the cost over a flood of new producers.
     fn forget_least_recent(&mut self) {
         self.forget_oldest(PRODUCERS_PER_PARTITION_MAX / 16 + 1);
     }
@@ -488,7 +488,7 @@ impl ProducerEntry {
     }
 
     fn push(&mut self, epoch: ProducerEpoch, batch: RememberedBatch, now_ns: u64) {
-        // Another epoch counts anew. So does a gap: the producer was unknown in between.
+        // Start counting again in a new epoch. Do the same after a sequence gap, which means that the producer was forgotten in between.
         if epoch != self.epoch
             || self.is_placeholder()
             || self.last().last_sequence.plus(1) != batch.first_sequence
@@ -506,7 +506,7 @@ impl ProducerEntry {
         self.batches.push(batch);
     }
 
-    /// False where nothing is left.
+    /// Returns false if the entry has no batch left.
     fn truncate_from_end(
         &mut self,
         log_end_offset: Offset,
@@ -534,18 +534,18 @@ impl ProducerEntry {
         !self.batches.is_empty()
     }
 
-    /// After a truncation: its one batch is not in the log, and only says which sequence comes next.
+    /// Whether the entry's only batch is a placeholder from a truncation. Such a batch is not in the log, and only gives the next sequence.
     fn is_placeholder(&self) -> bool {
         self.last().last_offset == Offset::UNKNOWN
     }
 
-    /// Whether the whole batch lies before the remembered ones, among sequences that were appended.
+    /// Whether the whole batch precedes the remembered batches, and lies within the sequences that are known to have been appended.
     fn has_forgotten(&self, batch: &ProducerBatch) -> bool {
-        let behind_last = |sequence| distance(sequence, self.last().last_sequence);
-        let oldest_remembered = behind_last(self.batches[0].first_sequence);
+        let distance_to_last = |sequence| distance(sequence, self.last().last_sequence);
+        let oldest_remembered = distance_to_last(self.batches[0].first_sequence);
         let (first, last) = (
-            behind_last(batch.first_sequence),
-            behind_last(batch.last_sequence),
+            distance_to_last(batch.first_sequence),
+            distance_to_last(batch.last_sequence),
         );
         first < self.sequences_known && last <= first && last > oldest_remembered
     }
@@ -557,7 +557,7 @@ impl RememberedBatch {
     }
 }
 
-/// How many sequences lie from `earlier` up to `later`, over the wrap.
+/// The number of sequences from `earlier` to `later`, allowing for wraparound.
 fn distance(earlier: Sequence, later: Sequence) -> u32 {
     (later.0 as u32).wrapping_sub(earlier.0 as u32) & i32::MAX as u32
 }

@@ -8,16 +8,16 @@ use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
 use corelog_base::model::{FilePosition, Offset};
 use corelog_base::record::header::RecordBatchHeader;
 
-/// What a reader asks for.
+/// The offset and limits of a read.
 #[derive(Clone, Copy, Debug)]
 pub struct Wanted {
-    /// The first batch returned is the one that holds this offset or, where there is none, the first behind it.
+    /// The first batch returned is the batch that holds this offset or, if there is none, the first batch after it.
     pub offset: Offset,
-    /// Batches are added while their sum stays within it.
+    /// Batches are added while their total size stays within this limit.
     pub max_bytes: usize,
-    /// The first batch is returned even if it is larger than `max_bytes`, so that a reader always gets on.
+    /// Whether the first batch is returned even if it is larger than `max_bytes`, so that a reader always makes progress.
     pub first_whole: bool,
-    /// Batches that start here or later are not shown (high watermark).
+    /// Batches that start at or above this offset are not returned (the high watermark).
     pub below: Offset,
 }
 
@@ -27,26 +27,26 @@ pub enum Selection {
     Batches {
         start: FilePosition,
         end: FilePosition,
-        /// The offset after the last of them.
+        /// The offset after the last selected batch.
         next: Offset,
-        /// Neither a bound nor the segment ended the selection, but the run or the steps: what follows may be selected as well.
+        /// Whether the selection can continue: the run or the step budget ended it, rather than a limit or the end of the segment.
         goes_on: bool,
     },
-    /// Nothing to return: the next batch is not yet shown, or larger than allowed.
+    /// There is nothing to return: the next batch is not visible yet, or is larger than allowed.
     Nothing,
-    /// The run must reach to `end` at least, and may start at `start`.
+    /// The selection needs a run that extends at least to `end`. That run may start at `start`.
     Needs {
         start: FilePosition,
         end: FilePosition,
     },
     /// The steps were used up before the first batch was found; the search continues at the batch at `position`.
     Paused { position: FilePosition },
-    /// What should be a batch is not one.
+    /// The bytes at `position` are not a valid batch.
     Corrupt { position: FilePosition },
 }
 
-/// Hops over the batch headers of `run`, which starts on a batch; `segment_end` is where readable bytes end. Looks at one header at least,
-/// whatever `steps` says.
+/// Selects batches by walking the headers in `run`, which must start at a batch boundary. `segment_end` is the end of the readable bytes.
+/// Reads at least one header, even if `steps` is used up.
 pub fn select(
     run: &ByteRun,
     wanted: Wanted,
@@ -328,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_cut_short_by_the_run_asks_for_more() {
+    fn a_partial_batch_at_the_end_of_the_run_asks_for_more_bytes() {
         let run = run_of(&[(0, 5), (5, 5)]);
         let ends = sizes(&run);
         let short = run.clone().cut(FilePosition(0), FilePosition(ends[1] + 70));

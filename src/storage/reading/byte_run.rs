@@ -23,7 +23,7 @@ impl ByteRun {
         }
     }
 
-    /// Adds the bytes that follow.
+    /// Appends `piece` to the end of the run.
     pub fn push(&mut self, piece: Bytes) {
         let buffer_bytes = piece.len();
         self.push_part(piece, buffer_bytes);
@@ -39,7 +39,7 @@ impl ByteRun {
         }
     }
 
-    /// An upper bound of the memory that the run keeps alive. A cut does not lower it.
+    /// An upper bound on the memory that the run keeps alive. Narrowing the run to a part does not lower the bound.
     #[doc(hidden)]
     #[inline]
     pub fn buffer_bytes(&self) -> usize {
@@ -73,7 +73,7 @@ impl ByteRun {
         self.len() == 0
     }
 
-    /// Reads the run from its start on.
+    /// Returns a cursor at the start of the run.
     pub fn cursor(&self) -> RunCursor<'_> {
         RunCursor {
             run: self,
@@ -86,7 +86,7 @@ impl ByteRun {
         self.pieces.len()
     }
 
-    /// Adds the bytes of another run, wherever in the log they lie.
+    /// Appends the bytes of another run, even if they are not adjacent in the log.
     pub fn append(&mut self, other: Self) {
         self.end = self.end.plus(other.len() as u64);
         self.buffer_bytes += other.buffer_bytes;
@@ -124,7 +124,7 @@ impl ByteRun {
         }
     }
 
-    /// Takes its first `size_bytes` away; it must have them.
+    /// Removes and returns the first `size_bytes`. The run must be at least that long.
     pub fn split_to(&mut self, size_bytes: usize) -> Self {
         let (start, at, end) = (self.start, self.start.plus(size_bytes as u64), self.end);
         if at == end {
@@ -138,7 +138,7 @@ impl ByteRun {
         self.pieces
     }
 
-    /// One contiguous copy, or the piece itself where there is only one.
+    /// Returns the bytes as one buffer. Copies them only if the run has more than one piece.
     pub fn to_contiguous(&self) -> Bytes {
         match self.pieces.as_slice() {
             [] => Bytes::new(),
@@ -153,7 +153,7 @@ impl ByteRun {
     }
 }
 
-/// A place in a run that only moves forward, so that all its reads together look at each piece once.
+/// A cursor that only moves forward through a run, so that a series of reads visits each piece once.
 pub struct RunCursor<'a> {
     run: &'a ByteRun,
     piece: usize,
@@ -161,7 +161,7 @@ pub struct RunCursor<'a> {
 }
 
 impl<'a> RunCursor<'a> {
-    /// Moves to the piece that holds `position`, which no call before may have passed.
+    /// Moves to the piece that holds `position`. The cursor must not have passed that piece.
     fn seek(&mut self, position: FilePosition) {
         assert!(
             self.piece_start <= position,
@@ -219,7 +219,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cutting_and_copying_cross_piece_borders() {
+    fn slicing_and_copying_cross_piece_boundaries() {
         let mut run = ByteRun::starting_at(FilePosition(100));
         for piece in ["abc", "", "defg", "h"] {
             run.push(Bytes::from_static(piece.as_bytes()));
@@ -240,12 +240,12 @@ mod tests {
             cursor.pieces(FilePosition(108), FilePosition(108)).count(),
             0
         );
-        let cut = run.cut(FilePosition(101), FilePosition(107));
+        let narrowed = run.cut(FilePosition(101), FilePosition(107));
         assert_eq!(
-            (cut.start(), cut.end()),
+            (narrowed.start(), narrowed.end()),
             (FilePosition(101), FilePosition(107))
         );
-        assert_eq!(cut.to_vec(), b"bcdefg");
+        assert_eq!(narrowed.to_vec(), b"bcdefg");
     }
 
     #[test]

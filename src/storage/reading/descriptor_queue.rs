@@ -7,17 +7,17 @@ use std::time::Duration;
 use corelog_io::executor;
 use corelog_io::oneshot::{OneshotSender, oneshot};
 
-/// How often a task that waits for a descriptor looks again.
+/// How often a task that waits for a descriptor retries.
 pub const OPEN_FILE_RETRY_MS: u64 = 50;
 
 #[derive(Default)]
 pub struct DescriptorQueue {
     queue: RefCell<VecDeque<OneshotSender<()>>>,
-    given_up: Cell<u64>,
+    timeout_count: Cell<u64>,
 }
 
 impl DescriptorQueue {
-    /// Returns when something may have become possible, at the latest after a while.
+    /// Waits until a descriptor may be free, or for at most `OPEN_FILE_RETRY_MS`.
     pub async fn wait(&self) {
         let (sender, receiver) = oneshot();
         self.queue.borrow_mut().push_back(sender);
@@ -25,8 +25,8 @@ impl DescriptorQueue {
         let _either = executor::timeout(step, receiver).await;
     }
 
-    /// Lets the first one continue that still waits.
-    pub fn help_one(&self) {
+    /// Wakes the first task that is still waiting.
+    pub fn wake_one(&self) {
         if self.is_empty() {
             return;
         }
@@ -35,12 +35,12 @@ impl DescriptorQueue {
         }
     }
 
-    /// Counts one who was told that descriptors are short.
-    pub fn note_given_up(&self) {
-        self.given_up.set(self.given_up.get() + 1);
+    /// Counts a task that has timed out waiting for a descriptor.
+    pub fn note_timeout(&self) {
+        self.timeout_count.set(self.timeout_count.get() + 1);
     }
 
-    /// Whether nobody waits; those who waited long enough leave the front of the queue.
+    /// Whether no task is waiting. Removes the waits that have timed out from the front of the queue.
     pub fn is_empty(&self) -> bool {
         let mut queue = self.queue.borrow_mut();
         while queue.front().is_some_and(OneshotSender::is_abandoned) {
@@ -49,8 +49,8 @@ impl DescriptorQueue {
         queue.is_empty()
     }
 
-    /// How often nobody could be helped in time, since this was last asked.
+    /// The number of tasks that have timed out since the last call.
     pub fn take_given_up(&self) -> u64 {
-        self.given_up.take()
+        self.timeout_count.take()
     }
 }

@@ -12,12 +12,12 @@ use corelog_base::record::header::RecordBatchHeader;
 use corelog_base::record::records::RecordReader;
 use corelog_io::executor;
 
-/// What one segment says of its largest timestamp.
+/// One segment's largest timestamp, or how to find it.
 pub enum NewestOf {
-    /// All that the segment has may be shown, and this is the largest.
+    /// The whole segment is visible, and this is its largest timestamp.
     Whole(TimestampMs),
-    /// Part of it may not be shown, and its largest timestamp may be there: what may be is looked at from `from` on, beside which `newest` is
-    /// known.
+    /// The segment's largest timestamp may be in a part that is not visible. So the visible part is scanned, starting at `from`. `newest` is
+    /// the largest timestamp that is known without the scan.
     Part {
         view: Box<SegmentView>,
         from: Offset,
@@ -26,7 +26,7 @@ pub enum NewestOf {
 }
 
 impl NewestOf {
-    /// The segment that is to be read, if any is.
+    /// The segment that must be read, if any.
     pub fn key(&self) -> Option<SegmentKey> {
         match self {
             Self::Whole(_) => None,
@@ -35,8 +35,8 @@ impl NewestOf {
     }
 }
 
-/// The largest timestamp of the records from `start` on and below `below`, as far as headers tell it; of the batches that begin at
-/// `misleading`, as far as their records do. `NONE`: there is no record, or none has a timestamp.
+/// The largest timestamp of the records in `start..below`. Relies on the batch headers, but reads the records of the batches whose base
+/// offsets are in `misleading`. Returns `NONE` if no record has a timestamp.
 pub async fn newest_timestamp(
     segments: Vec<NewestOf>,
     start: Offset,
@@ -54,13 +54,13 @@ pub async fn newest_timestamp(
                 from,
                 newest: known,
             } => {
-                let shown = Shown {
+                let visible = VisibleRange {
                     start,
                     below,
                     misleading,
                     bounds,
                 };
-                known.max(shown.newest_from(*view, from, ahead).await?)
+                known.max(visible.newest_from(*view, from, ahead).await?)
             }
         };
         newest = newest.max(of_segment);
@@ -68,16 +68,16 @@ pub async fn newest_timestamp(
     Ok(newest)
 }
 
-/// What may be shown.
+/// The range of offsets that the reader may see.
 #[derive(Clone, Copy)]
-struct Shown<'a> {
+struct VisibleRange<'a> {
     start: Offset,
     below: Offset,
     misleading: &'a [Offset],
     bounds: InflateBounds,
 }
 
-impl Shown<'_> {
+impl VisibleRange<'_> {
     async fn newest_from(
         self,
         view: SegmentView,
@@ -112,10 +112,10 @@ impl Shown<'_> {
             let bytes = run.to_contiguous();
             let mut rest = &bytes[..];
             while let Ok(header) = RecordBatchHeader::parse(rest) {
-                let (batch, behind) = rest.split_at(header.size_bytes());
+                let (batch, after) = rest.split_at(header.size_bytes());
                 newest = newest.max(self.newest_of(&header, batch).await);
                 next = header.next_offset();
-                rest = behind;
+                rest = after;
                 executor::yield_if_needed().await;
             }
             floor = Floor::AfterBatch {
@@ -125,7 +125,7 @@ impl Shown<'_> {
         }
     }
 
-    /// The header's word for it, unless the log starts inside the batch or the header is known to promise too much.
+    /// The header's max timestamp. Reads the records instead if the log starts inside the batch, or if the header's value is known to be too high.
     async fn newest_of(self, header: &RecordBatchHeader, batch: &[u8]) -> TimestampMs {
         if header.base_offset >= self.start && !self.misleading.contains(&header.base_offset) {
             return header.newest_record();

@@ -8,7 +8,7 @@ use std::ops::Range;
 use corelog_base::model::{FilePosition, Offset};
 use corelog_base::record::header::RecordBatchHeader;
 
-/// What one read knows from the headers that it has passed.
+/// The offsets that a read expects, based on the batch headers that it has passed.
 #[derive(Debug)]
 pub struct OffsetOrder {
     /// The offset after the last intact batch.
@@ -31,7 +31,7 @@ impl OffsetOrder {
         }
     }
 
-    /// Whether neither the previous batch nor the index confirms the offsets. [`Self::fits`] then needs the following base offset.
+    /// Whether neither the previous batch nor the index corroborates the offsets. [`Self::fits`] then needs the following base offset.
     pub fn may_be_too_high(&self, header: &RecordBatchHeader) -> bool {
         header.base_offset > self.base_min && header.last_offset() > self.expected
     }

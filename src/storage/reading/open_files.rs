@@ -25,12 +25,12 @@ use corelog_io::event::Event;
 use corelog_io::executor;
 use corelog_io::os_error::Shortage;
 
-/// How long whoever wants a segment file waits for a descriptor. After that it is told that they are short: a read is refused with
-/// KAFKA_STORAGE_ERROR, a batch that is in the log already waits on, and no further one is taken.
+/// How long a task waits for a descriptor before it gets an out-of-descriptors error. A read then fails with KAFKA_STORAGE_ERROR. A batch
+/// that is already in the log keeps waiting, and no further batch is accepted.
 const OPEN_FILE_WAIT_MS: u64 = 5_000;
 
-/// Deleted or replaced segment files that a shard remembers, so that a read that was planned before looks elsewhere: some 4 MB.
-/// Behaviour at the limit: the one that was retired longest ago is forgotten, and a read that still wants it fails.
+/// How many deleted or replaced segment files a shard remembers (about 4 MB), so that a read that was planned earlier can look elsewhere.
+/// At the limit, the file that was retired first is forgotten, and a read that still needs it fails.
 const RETIRED_FILES_MAX: usize = 65_536;
 
 #[derive(Clone)]
@@ -40,7 +40,7 @@ pub struct OpenFiles {
     clock: Clock,
 }
 
-/// An open file in use: it is not closed as long as this lives. A clone is the same open file.
+/// A handle to an open file. The file stays open while the handle exists. Clones share the same open file.
 pub struct SegmentFile {
     file: LogFile,
     waiting: Rc<DescriptorQueue>,
@@ -49,18 +49,18 @@ pub struct SegmentFile {
 struct Inner {
     limit: usize,
     files: FxHashMap<SegmentKey, Entry>,
-    /// The keys of `files`, so that those of one log are found without a look at the others.
+    /// The keys of `files`, sorted, so that one log's files can be found without scanning the others.
     by_log: BTreeSet<SegmentKey>,
     by_use: BTreeMap<u64, SegmentKey>,
     next_use: u64,
-    /// Places for files that are being opened, or closed to make one.
-    places: usize,
-    /// No longer kept here, but perhaps still used.
+    /// The descriptors reserved for files that are being opened, or that are being closed to make room.
+    reserved_count: usize,
+    /// Files that are not in the cache, but may still be in use.
     leaving: Vec<FileWatch>,
-    /// Being opened now, one entry for each caller.
+    /// The files that are being opened, with one entry per caller.
     opening: Vec<SegmentKey>,
     opened: Event,
-    /// None of these is opened again.
+    /// The files that must not be opened again.
     retired: RetiredFiles,
 }
 
@@ -69,13 +69,13 @@ struct Entry {
     used: u64,
 }
 
-/// The right to have one more descriptor; given back when it is dropped.
-struct Place {
+/// A reservation of one descriptor, released on drop.
+struct Reservation {
     files: OpenFiles,
 }
 
 impl OpenFiles {
-    /// Has at most `limit` descriptors at a time.
+    /// Creates a cache that uses at most `limit` descriptors at a time.
     pub fn new(limit: usize, clock: Clock) -> Self {
         assert!(limit > 0, "a shard needs at least one open file");
         let inner = Inner {
@@ -84,7 +84,7 @@ impl OpenFiles {
             by_log: BTreeSet::new(),
             by_use: BTreeMap::new(),
             next_use: 0,
-            places: 0,
+            reserved_count: 0,
             leaving: Vec::new(),
             opening: Vec::new(),
             opened: Event::new(),
@@ -97,7 +97,7 @@ impl OpenFiles {
         }
     }
 
-    /// The file of `key`, opened now if it is not open. An error with a shortage says that it may be asked for again later.
+    /// Returns the file of `key`, and opens it if necessary. If the error reports a resource shortage, the caller may retry later.
     pub async fn get(
         &self,
         key: SegmentKey,
@@ -108,7 +108,7 @@ impl OpenFiles {
             return Ok(file);
         }
         let deadline = self.clock.monotonic() + Duration::from_millis(OPEN_FILE_WAIT_MS);
-        let mut place = self.place(path, deadline).await?;
+        let mut reservation = self.reserve(path, deadline).await?;
         loop {
             if let Some(opened_meanwhile) = self.opened(key) {
                 return Ok(opened_meanwhile);
@@ -124,9 +124,9 @@ impl OpenFiles {
             let opened = LogFile::open(path, mode).await;
             drop(opening);
             match opened {
-                // Nobody would close it again: who retires a file has closed what was there.
+                // The file was retired while it was being opened. `retire` has already closed the cached files, so close this file here.
                 Ok(file) if self.inner.borrow().retired.contains(key) => {
-                    // Nothing was written through it.
+                    // Ignore a close error, because nothing was written through this handle.
                     let _ = file.close().await;
                 }
                 Ok(file) => {
@@ -134,27 +134,27 @@ impl OpenFiles {
                         return Ok(opened_meanwhile);
                     }
                     self.inner.borrow_mut().insert(key, file.clone());
-                    // The file has taken the place.
-                    drop(place);
+                    // The cached file now counts against the limit, so release the reservation.
+                    drop(reservation);
                     return Ok(self.in_use(file));
                 }
-                Err(error) => place = self.wait_out(error, place, deadline).await?,
+                Err(error) => reservation = self.wait_after_open_error(error, reservation, deadline).await?,
             }
         }
     }
 
-    /// A file that is not kept here; it counts as long as it is open.
+    /// Opens a file without caching it. The file counts against the limit while it is open.
     pub async fn open_apart(&self, path: &Path, mode: OpenMode) -> Result<SegmentFile, DiskError> {
         let deadline = self.clock.monotonic() + Duration::from_millis(OPEN_FILE_WAIT_MS);
-        let mut place = self.place(path, deadline).await?;
+        let mut reservation = self.reserve(path, deadline).await?;
         loop {
             match LogFile::open(path, mode).await {
                 Ok(file) => {
                     self.inner.borrow_mut().leaving.push(file.watch());
-                    drop(place);
+                    drop(reservation);
                     return Ok(self.in_use(file));
                 }
-                Err(error) => place = self.wait_out(error, place, deadline).await?,
+                Err(error) => reservation = self.wait_after_open_error(error, reservation, deadline).await?,
             }
         }
     }
@@ -167,11 +167,11 @@ impl OpenFiles {
 
     pub fn close(&self, key: SegmentKey) {
         self.inner.borrow_mut().remove(key);
-        self.waiting.help_one();
+        self.waiting.wake_one();
     }
 
-    /// Closes the files and opens none of them again. Completes when no opening is under way either: only then may they be renamed or
-    /// removed, since a file is looked up a second time while it is opened (see `io::disk`).
+    /// Closes the files and prevents them from being opened again. Completes once no open of them is in flight. Only then may the files be
+    /// renamed or removed, because an open looks up the path twice (see `io::disk`).
     pub async fn retire(&self, what: Retired) {
         self.inner.borrow_mut().retired.insert(what);
         match what {
@@ -190,7 +190,7 @@ impl OpenFiles {
         }
     }
 
-    /// Whether the file was retired, so that who planned to read it has to look for the records elsewhere.
+    /// Whether the file was retired. A read that was planned for it must then look for the records elsewhere.
     pub fn is_retired(&self, key: SegmentKey) -> bool {
         self.inner.borrow().retired.contains(key)
     }
@@ -224,7 +224,7 @@ impl OpenFiles {
         self.inner.borrow().limit
     }
 
-    /// How often somebody was told that descriptors are short, since this was last asked.
+    /// The number of tasks that have timed out waiting for a descriptor since the last call.
     pub fn take_given_up(&self) -> u64 {
         self.waiting.take_given_up()
     }
@@ -244,15 +244,15 @@ impl OpenFiles {
         }
     }
 
-    /// Waits until one more file may be open, and closes one for it where that helps.
-    async fn place(&self, path: &Path, deadline: Monotonic) -> Result<Place, DiskError> {
+    /// Waits until a descriptor can be reserved. At the limit, closes an idle file to make room.
+    async fn reserve(&self, path: &Path, deadline: Monotonic) -> Result<Reservation, DiskError> {
         let mut comes_first = self.waiting.is_empty();
         loop {
-            if comes_first && let Some(place) = self.try_place().await {
-                return Ok(place);
+            if comes_first && let Some(reservation) = self.try_reserve().await {
+                return Ok(reservation);
             }
             if self.clock.monotonic() >= deadline {
-                self.waiting.note_given_up();
+                self.waiting.note_timeout();
                 return Err(DiskError::no_descriptor(path));
             }
             self.waiting.wait().await;
@@ -260,7 +260,7 @@ impl OpenFiles {
         }
     }
 
-    async fn try_place(&self) -> Option<Place> {
+    async fn try_reserve(&self) -> Option<Reservation> {
         let idle = {
             let mut inner = self.inner.borrow_mut();
             if inner.has_room() {
@@ -269,23 +269,23 @@ impl OpenFiles {
                 Some(inner.take_oldest_idle()?)
             }
         };
-        self.inner.borrow_mut().places += 1;
-        let place = Place {
+        self.inner.borrow_mut().reserved_count += 1;
+        let reservation = Reservation {
             files: self.clone(),
         };
         if let Some(idle) = idle {
             close(idle).await;
         }
-        Some(place)
+        Some(reservation)
     }
 
-    /// After an opening that failed: waits, where that may help, and closes what is idle, since the process as a whole is short.
-    async fn wait_out(
+    /// Handles a failed open. If the process is short of a resource, closes an idle file or sleeps before the retry. Returns any other error.
+    async fn wait_after_open_error(
         &self,
         error: DiskError,
-        place: Place,
+        reservation: Reservation,
         deadline: Monotonic,
-    ) -> Result<Place, DiskError> {
+    ) -> Result<Reservation, DiskError> {
         let may_pass = matches!(
             error.shortage(),
             Some(Shortage::Descriptors | Shortage::Memory | Shortage::Busy)
@@ -294,7 +294,7 @@ impl OpenFiles {
             return Err(error);
         }
         if self.clock.monotonic() >= deadline {
-            self.waiting.note_given_up();
+            self.waiting.note_timeout();
             return Err(error);
         }
         let idle = self.inner.borrow_mut().take_oldest_idle();
@@ -302,11 +302,11 @@ impl OpenFiles {
             Some(idle) => close(idle).await,
             None => executor::sleep(Duration::from_millis(OPEN_FILE_RETRY_MS)).await,
         }
-        Ok(place)
+        Ok(reservation)
     }
 }
 
-/// Its descriptor is free once this is done. What a close reports is nobody's news: who wrote has synced.
+/// Closes the file, which frees its descriptor. A close error is only logged, because writers have already synced their data.
 async fn close(file: LogFile) {
     if let Err(error) = file.close().await {
         tracing::debug!(%error, "closing a segment file failed");
@@ -329,10 +329,10 @@ impl Drop for Opening {
     }
 }
 
-impl Drop for Place {
+impl Drop for Reservation {
     fn drop(&mut self) {
-        self.files.inner.borrow_mut().places -= 1;
-        self.files.waiting.help_one();
+        self.files.inner.borrow_mut().reserved_count -= 1;
+        self.files.waiting.wake_one();
     }
 }
 
@@ -354,15 +354,15 @@ impl Deref for SegmentFile {
 }
 
 impl Drop for SegmentFile {
-    /// Whoever waits looks in a turn of its own, when this handle is gone.
+    /// Wakes a waiting task. That task runs later, after this handle is gone.
     fn drop(&mut self) {
-        self.waiting.help_one();
+        self.waiting.wake_one();
     }
 }
 
 impl Inner {
     fn has_room(&mut self) -> bool {
-        let without_leaving = self.files.len() + self.places;
+        let without_leaving = self.files.len() + self.reserved_count;
         if without_leaving + self.leaving.len() >= self.limit {
             self.leaving.retain(FileWatch::is_open);
         }
@@ -391,7 +391,7 @@ impl Inner {
         self.next_use += 1;
     }
 
-    /// The least recently used file that nobody uses now.
+    /// Removes and returns the least recently used file that is not in use.
     fn take_oldest_idle(&mut self) -> Option<LogFile> {
         let is_idle = |key: &&SegmentKey| !self.files[*key].file.is_shared();
         let oldest = *self.by_use.values().find(is_idle)?;
@@ -446,11 +446,11 @@ mod tests {
             self.files.get(key(number), &path, OpenMode::Create).await
         }
 
-        /// How many of its files this process has open. A file that is being opened has a second descriptor, which is budgeted separately.
+        /// How many of the fixture's files this process has open. A file that is being opened has a second descriptor, which is budgeted separately.
         fn open_count(&self) -> usize {
             let open = std::fs::read_dir("/proc/self/fd").unwrap();
             let targets = open.filter_map(|entry| std::fs::read_link(entry.ok()?.path()).ok());
-            // Besides the nameless file by which a thread asks a device what it can do.
+            // Ignore the unnamed file with which a thread probes the device's capabilities.
             targets
                 .filter(|target| target.starts_with(self.directory.path()))
                 .filter(|target| !target.to_string_lossy().ends_with("(deleted)"))
@@ -460,7 +460,7 @@ mod tests {
     }
 
     #[test]
-    fn never_more_are_open_than_the_limit_says() {
+    fn open_files_never_exceed_the_limit() {
         block_on(async {
             let shard = Shard::new();
             for number in 0..4 * LIMIT {
@@ -472,7 +472,7 @@ mod tests {
     }
 
     #[test]
-    fn the_least_recently_used_file_goes_unless_it_is_in_use() {
+    fn the_least_recently_used_file_is_closed_unless_it_is_in_use() {
         block_on(async {
             let shard = Shard::new();
             let used = shard.get(0).await.unwrap();
@@ -487,7 +487,7 @@ mod tests {
     }
 
     #[test]
-    fn who_finds_all_files_in_use_waits_for_the_first_that_is_given_back() {
+    fn a_task_waits_for_the_first_released_file_if_all_are_in_use() {
         block_on(async {
             let shard = Rc::new(Shard::new());
             let mut used = Vec::new();
@@ -526,7 +526,7 @@ mod tests {
     }
 
     #[test]
-    fn many_who_want_more_than_there_is_are_all_served() {
+    fn all_tasks_get_their_files_when_demand_exceeds_the_limit() {
         block_on(async {
             let shard = Rc::new(Shard::new());
             let tasks: Vec<_> = (0..20 * LIMIT)
@@ -565,7 +565,7 @@ mod tests {
     }
 
     #[test]
-    fn who_waits_in_vain_is_told_of_a_shortage() {
+    fn a_wait_that_times_out_fails_with_a_descriptor_shortage() {
         block_on(async {
             let shard = Shard::new();
             let mut used = Vec::new();

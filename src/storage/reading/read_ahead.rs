@@ -31,10 +31,10 @@ use corelog_io::executor;
 use corelog_io::file_error::FileError;
 use corelog_io::page_allocator::block_bytes;
 
-/// Reads from the disk that tell how many segments are read at present. More segments than that share what is kept as if they were so many.
+/// How many recent disk reads are tracked to count the segments being read. If more segments are being read, they count as this many.
 const RECENT_READS_MAX: usize = 1024;
 
-/// Blocks fetched ahead of a sequential reader.
+/// How many blocks are prefetched for a sequential reader.
 const READ_AHEAD_BLOCKS: u64 = 3;
 
 /// A clone shares the cache and the reads in flight.
@@ -134,7 +134,7 @@ impl ReadAhead {
         Ok(indexes)
     }
 
-    /// For background work, which leaves no blocks in the cache behind it.
+    /// Returns a handle for background work, whose blocks do not stay in the cache after they are read.
     pub fn transient(&self) -> Self {
         Self {
             shared: self.shared.clone(),
@@ -142,7 +142,7 @@ impl ReadAhead {
         }
     }
 
-    /// The bytes `wanted`, all of which must be readable. `readable_end` bounds what is prefetched.
+    /// Reads the range `wanted`, all of which must be readable. Nothing beyond `readable_end` is prefetched.
     pub async fn read(
         &self,
         segment: SegmentKey,
@@ -218,7 +218,7 @@ impl ReadAhead {
                 run.push_part(bytes, block_bytes(block.len_bytes()));
                 continue;
             }
-            // The reader gets the error from a read of its own.
+            // The shared load has failed. Read the block again, so that this reader gets the error from its own read.
             *block = Rc::new(Block::loading(block.key(), part, self.retention));
             let bytes = self.read_from_disk(&file, block).await?;
             block.end_loading(Some(bytes.clone()));
@@ -227,7 +227,7 @@ impl ReadAhead {
         Ok((run, blocks))
     }
 
-    /// Notes that the reader took `batches`, which have the right CRCs. The file's readable bytes end at `file_end`.
+    /// Records that the reader has read `batches`, which have valid CRCs. The file's readable bytes end at `file_end`.
     pub fn on_intact(
         &self,
         blocks: &SourceBlocks,
@@ -242,7 +242,7 @@ impl ReadAhead {
         else {
             return;
         };
-        // The next read starts at an index entry, which may lie in any block of this one.
+        // The next read starts at an index entry, which may lie in any block of this read.
         let (segment, first) = (first.key().segment, first.key().number);
         let kept_from = if batches.end >= file_end {
             last.key().number + 1
@@ -314,8 +314,8 @@ impl ReadAhead {
     }
 }
 
-/// Which segments are read at present: those of the last reads from the disk. What is held does not say it, since where there are too
-/// many they drop each other's blocks.
+/// The segments that are being read, judged by the latest disk reads. The cache's contents cannot show this, because too many segments
+/// evict each other's blocks.
 #[derive(Default)]
 struct RecentReaders {
     reads: VecDeque<SegmentKey>,
@@ -337,7 +337,7 @@ impl RecentReaders {
         }
     }
 
-    /// How many segments they are, with `segment`.
+    /// The number of segments being read, including `segment`.
     fn count_with(&self, segment: SegmentKey) -> usize {
         self.of_segment.len() + usize::from(!self.of_segment.contains_key(&segment))
     }
@@ -351,7 +351,7 @@ fn blocks_ahead(share_bytes: usize) -> u64 {
         .min(READ_AHEAD_BLOCKS)
 }
 
-/// Which of a block's `readable` bytes to read for `wanted`: all, or the reader's share from there on.
+/// The part of a block's `readable` bytes to load for `wanted`: all of them, or only the reader's share, starting at `wanted`.
 fn part_to_load(
     wanted: &Range<FilePosition>,
     share_bytes: usize,

@@ -1,10 +1,10 @@
 //! Limits how much work a read may do before it yields the core to other tasks.
 
-/// Batch headers and pieces of memory that one read looks at before it lets others run: some 0.2 ms. The read goes on after them.
+/// How many batch headers and memory pieces a read processes before it yields to other tasks. That takes about 0.2 ms.
 pub const READ_STEPS_PER_SLICE: usize = 4096;
 
-/// What is left of a slice of work. A step is one batch header that is looked at, or one piece of memory that is taken hold of: some
-/// tens of nanoseconds.
+/// The steps left in a read's current time slice. A step is reading one batch header or referencing one piece of memory, and takes tens
+/// of nanoseconds.
 #[derive(Clone, Copy, Debug)]
 pub struct ReadSteps {
     left: usize,
@@ -12,7 +12,7 @@ pub struct ReadSteps {
 }
 
 impl ReadSteps {
-    /// A slice of a read that gives way to others between slices.
+    /// The budget for one slice of a read that yields to other tasks between slices.
     pub fn slice() -> Self {
         Self {
             left: READ_STEPS_PER_SLICE,
@@ -20,7 +20,7 @@ impl ReadSteps {
         }
     }
 
-    /// For work that is bounded otherwise.
+    /// An unlimited budget, for work that has another bound.
     pub fn unbounded() -> Self {
         Self {
             left: usize::MAX,
@@ -28,7 +28,7 @@ impl ReadSteps {
         }
     }
 
-    /// The next slice of the same read.
+    /// Resets the budget for the next slice of the same read.
     pub fn refill(&mut self) {
         self.left = READ_STEPS_PER_SLICE;
     }
@@ -38,7 +38,7 @@ impl ReadSteps {
         self.taken += steps as u64;
     }
 
-    /// How many pieces of memory to take hold of at once, so that steps are left for the headers in them.
+    /// How many pieces of memory to reference at once, so that steps are left for the headers in them.
     pub fn pieces_max(&self) -> usize {
         self.left.clamp(2, READ_STEPS_PER_SLICE) / 2
     }
@@ -47,7 +47,7 @@ impl ReadSteps {
         self.left == 0
     }
 
-    /// Over all slices.
+    /// The steps taken in all slices.
     #[cfg(test)]
     pub(crate) fn taken(&self) -> u64 {
         self.taken

@@ -17,7 +17,7 @@ use corelog_io::executor;
 use corelog_io::file_error::FileError;
 use corelog_io::os_error::Shortage;
 
-/// Bytes of a batch read from the disk whose checksum is computed before others may run.
+/// How many bytes from disk a read checksums before it yields to other tasks.
 const READ_CHECKED_BYTES_PER_SLICE: usize = 256 * 1024;
 
 #[derive(Debug, thiserror::Error)]
@@ -34,7 +34,7 @@ pub enum ReadError {
 }
 
 impl ReadError {
-    /// What the system was short of, if that is all: the same read may succeed later.
+    /// The resource that was exhausted, if that caused the error. The same read may then succeed later.
     pub fn shortage(&self) -> Option<Shortage> {
         match self {
             Self::Disk(error) => error.shortage(),
@@ -44,14 +44,14 @@ impl ReadError {
     }
 }
 
-/// A record found by its time.
+/// A record found by its timestamp.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TimestampedOffset {
     pub timestamp: TimestampMs,
     pub offset: Offset,
 }
 
-/// The batches that `read` asks for, checksums verified; an empty run if there are none to show.
+/// Reads the batches that `read` asks for, and verifies their checksums. Returns an empty run if no batch is visible.
 pub async fn read_batches(read: SegmentRead, ahead: &ReadAhead) -> Result<ByteRun, ReadError> {
     let SegmentRead {
         key,
@@ -119,8 +119,8 @@ pub async fn read_batches(read: SegmentRead, ahead: &ReadAhead) -> Result<ByteRu
     Ok(ByteRun::starting_at(start))
 }
 
-/// The end of those of the batches from `start` to `end` that fit their checksums, up to the first that does not: bytes from a disk are not
-/// trusted. A batch is checked once for as long as its blocks stay in the cache. Yields to other tasks meanwhile.
+/// Verifies the checksums of the batches from `start` to `end`, and returns the end of the valid batches before the first invalid one. Bytes
+/// from disk are not trusted. A batch is checked only once while its blocks stay in the cache. Yields to other tasks as it works.
 #[doc(hidden)]
 pub async fn intact_end(
     run: &ByteRun,
@@ -156,16 +156,16 @@ pub async fn intact_end(
     end
 }
 
-/// What a lookup by time came to.
+/// The result of a lookup by timestamp.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FoundByTime {
     pub record: Option<TimestampedOffset>,
-    /// The base offsets of the batches before it whose headers promise such a record, but that have none which reads.
+    /// The base offsets of earlier batches whose headers claim a matching timestamp, but in which no matching record can be read.
     pub misleading: Vec<Offset>,
 }
 
-/// The first record, in offset order from `from` on and below `below`, whose timestamp is `timestamp` or later. A batch whose records do not
-/// read, which no consumer could read either, or not within `bounds`, is passed over.
+/// Finds the first record in `from..below` whose timestamp is `timestamp` or later. Skips a batch whose records exceed `bounds` or cannot
+/// be decoded. No consumer could decode such records either.
 pub async fn find_by_time(
     views: Vec<SegmentView>,
     timestamp: TimestampMs,

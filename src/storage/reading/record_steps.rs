@@ -1,14 +1,14 @@
 use corelog_base::record::records::{RecordReader, RecordsError};
 use corelog_io::executor;
 
-/// How much a reader of stored records inflates of a large one before others may run.
-const INFLATE_STEP_BYTES: usize = 256 * 1024;
+/// How many bytes of a large record are decompressed before the task yields.
+const DECOMPRESS_STEP_BYTES: usize = 256 * 1024;
 
-/// Inflates the next record of a batch, between whose parts others may run. Then the record can be had at once.
+/// Decompresses the next record of a batch in steps, and yields between them. Reading the record then needs no more decompression.
 pub async fn inflate_next(records: &mut RecordReader<'_>) -> Result<(), RecordsError> {
     loop {
         executor::yield_if_needed().await;
-        if records.inflate_ahead(INFLATE_STEP_BYTES)? {
+        if records.inflate_ahead(DECOMPRESS_STEP_BYTES)? {
             return Ok(());
         }
     }
@@ -22,8 +22,8 @@ mod tests {
     use corelog_base::record::{Codec, InflateBounds};
 
     #[test]
-    fn a_large_record_is_inflated_in_steps_and_is_the_same() {
-        let value: Vec<u8> = (0..INFLATE_STEP_BYTES as u32)
+    fn a_large_record_decompressed_in_steps_is_unchanged() {
+        let value: Vec<u8> = (0..DECOMPRESS_STEP_BYTES as u32)
             .flat_map(|n| n.to_le_bytes())
             .collect();
         for codec in Codec::ALL {
@@ -34,7 +34,7 @@ mod tests {
             let batch = builder.build();
             let mut records = RecordReader::new(&batch, InflateBounds::WIDEST).unwrap();
             let mut step_count = 1;
-            while !records.inflate_ahead(INFLATE_STEP_BYTES).unwrap() {
+            while !records.inflate_ahead(DECOMPRESS_STEP_BYTES).unwrap() {
                 step_count += 1;
             }
             assert!(

@@ -6,7 +6,7 @@ use rustc_hash::FxHashSet;
 
 use crate::log::{LogId, SegmentKey};
 
-/// What will not be opened again.
+/// A segment file, or all files of a log, that must not be opened again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Retired {
     Log(LogId),
@@ -22,9 +22,8 @@ impl Retired {
     }
 }
 
-/// The latest of what was retired. Only a read that was planned before can still ask for such a file, so those that were retired
-/// longest ago are forgotten at the limit: a read that is older than all of these gets an error from the disk, and its client tries
-/// again.
+/// The most recently retired files. Only a read that was planned before a file was retired can still ask for it, so the oldest entries
+/// are forgotten at the limit. A read that is older than all entries gets a disk error, and its client retries.
 pub struct RetiredFiles {
     latest: VecDeque<Retired>,
     members: FxHashSet<Retired>,
@@ -67,7 +66,7 @@ mod tests {
     use corelog_base::model::Offset;
 
     #[test]
-    fn what_was_retired_longest_ago_is_forgotten_at_the_limit() {
+    fn the_oldest_retired_file_is_forgotten_at_the_limit() {
         let key = |segment| SegmentKey::appended(LogId(1), Offset(segment));
         let mut retired = RetiredFiles::new(3);
         for segment in 0..3 {

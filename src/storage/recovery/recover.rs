@@ -43,9 +43,9 @@ pub use damage::recover_with_lost_entries;
 pub struct RecoveryRules {
     /// `index.interval.bytes`
     pub index_interval_bytes: u64,
-    /// The monotonic clock: every producer that is found counts as replayed now.
+    /// The monotonic clock. Every producer that recovery finds counts as replayed at this time.
     pub now_ns: u64,
-    /// Otherwise a log that ends below its recovery point is left as it is, so that the next recovery finds the same.
+    /// Whether a log may end below its recovery point. If not, recovery fails and leaves such a log as it is, so a retry gets the same result.
     pub may_lack_synced: bool,
 }
 
@@ -59,18 +59,18 @@ pub enum RecoveryError {
         found: TopicPartition,
         expected: TopicPartition,
     },
-    /// No power loss explains that.
+    /// The log lacks synced records, which a power loss cannot explain.
     #[error("{} ends at {end}, before its synced end", path.display())]
     LacksSynced { path: PathBuf, end: Offset },
 }
 
-/// Brings one partition's directory into the state that `Recovered` describes. Nothing else may have it open.
+/// Recovers one partition's directory into the state that `Recovered` describes. Nothing else may have the directory open.
 ///
-/// Below the recovery point the segments are taken as they are; if the files do not bear that out, the whole log is read instead. From
-/// there on every batch is checked. The log ends in front of the first bad one: that file is cut, and later segments are set aside, so
-/// that what lay behind never comes back. After a clean stop nothing lies behind the recovery point, and nothing is read.
+/// Segments below the recovery point are trusted, unless the files contradict the checkpoint: then the whole log is scanned. Every batch
+/// after the recovery point is checked. The log ends before the first bad batch: that file is truncated and later segments are set aside,
+/// so that the later records never reappear. After a clean shutdown nothing follows the recovery point, and nothing is scanned.
 ///
-/// A second crash during recovery is harmless: until the new checkpoint is written, the old one leads to the same result.
+/// A second crash during recovery is harmless: until the new checkpoint is written, the old checkpoint leads to the same result.
 pub fn recover(
     dir: &Path,
     partition: TopicPartition,
@@ -136,7 +136,7 @@ fn recover_with(
         indexes_rebuilt: Cell::new(0),
     };
     let checkpoint = recovery.finish_eviction(checkpoint)?;
-    // Before anything is judged by where the next segment starts.
+    // Do this first, because the later steps assume that a segment ends where the next segment starts.
     recovery.remove_abandoned(checkpoint.as_ref().ok())?;
     recovery.run(checkpoint)
 }
@@ -152,9 +152,9 @@ struct Recovery<'a> {
     indexes_rebuilt: Cell<usize>,
 }
 
-/// What the segments in front of the recovery point are.
+/// The result of checking the segments below the recovery point.
 #[derive(Default)]
-struct Below {
+struct CheckedSegments {
     sealed: Vec<SealedSegmentInfo>,
     damaged: Vec<DamagedSegment>,
     bytes_read: u64,
@@ -206,7 +206,7 @@ impl Recovery<'_> {
             || ends_at_damage(&self.path_of(replay.last_segment), last_bytes, &replay.end)?;
         let has_data_after = is_cut_short || self.has_distant_data(&replay)?;
         self.set_tail_aside(&replay, has_data_after)?;
-        self.cut_behind(&replay, has_data_after)?;
+        self.truncate_to_log_end(&replay, has_data_after)?;
         sealed.append(&mut replay.sealed);
         let log_start_offset =
             self.settle_log_start(checkpoint.as_ref().ok(), &mut sealed, &mut replay)?;
@@ -240,7 +240,7 @@ impl Recovery<'_> {
         let is_unsynced;
         let recovery_point = match point {
             Some(point) => {
-                // A process that was killed leaves bytes and names that no power cut has spared yet, and nobody but this start knows of them.
+                // A killed process may leave unsynced bytes and directory entries, and only this recovery knows about them.
                 is_unsynced =
                     replay.end.next_offset > point.offset || replay.last_segment > point.segment;
                 point
@@ -288,7 +288,7 @@ impl Recovery<'_> {
         })
     }
 
-    /// Removes the segment files that a roll left which came to nothing.
+    /// Removes the empty segment files that failed rolls have left.
     fn remove_abandoned(
         &mut self,
         checkpoint: Option<&PartitionCheckpoint>,
@@ -303,7 +303,7 @@ impl Recovery<'_> {
                 within,
             } = abandoned;
             info!(path = %self.path_of(base_offset).display(), "removing an empty segment left by an incomplete roll");
-            // A start that took it for a segment has made the indexes of the one before without what follows there.
+            // An earlier recovery may have treated the file as a segment, and built the previous segment's indexes only up to this offset.
             if point.is_some_and(|point| within < point.segment) {
                 partition_files::remove_indexes(self.dir, within)?;
             }
@@ -312,7 +312,7 @@ impl Recovery<'_> {
         Ok(())
     }
 
-    /// Finishes what a crash may have interrupted: the removal of segments that lie wholly below the log's start.
+    /// Removes the segments that lie entirely below the log start offset. A crash may have interrupted their deletion.
     fn remove_below(&mut self, log_start_offset: Offset) -> Result<(), FileError> {
         let bases: Vec<Offset> = self.files.segments.keys().copied().collect();
         for pair in bases
@@ -324,7 +324,7 @@ impl Recovery<'_> {
         Ok(())
     }
 
-    /// Reads from the recovery point if that can be trusted, else everything. The point comes back if it still holds.
+    /// Scans the log from the recovery point if that can be trusted, and otherwise from the start. Returns the point if it is still valid.
     fn read_log(
         &mut self,
         checkpoint: &Result<PartitionCheckpoint, CheckpointDamage>,
@@ -359,7 +359,7 @@ impl Recovery<'_> {
                 }
             }
         };
-        // With no segment left the log goes on behind what it had, so that no offset is given twice.
+        // If no segment is left, the log continues after its last known offset, so that no offset is assigned twice.
         let lost_end = checkpoint.as_ref().map_or(self.evicted_end(), |lost| {
             lost.log_start_offset.max(lost.recovery_point.offset)
         });
@@ -404,9 +404,9 @@ impl Recovery<'_> {
         Ok(Some(replay?).filter(|replay| replay.last_segment == point.segment))
     }
 
-    /// Makes the files end where the log does. What is cut is gone for good before anything is appended in its place: else a power
-    /// cut could bring back an old batch that happens to continue a new one.
-    fn cut_behind(&mut self, replay: &Replay, has_data_after: bool) -> Result<(), FileError> {
+    /// Truncates the files to the log end. The truncation is durable before anything new is appended. Otherwise a power loss could bring
+    /// back an old batch that happens to continue a new batch.
+    fn truncate_to_log_end(&mut self, replay: &Replay, has_data_after: bool) -> Result<(), FileError> {
         let ScanEnd {
             position,
             next_offset: log_end_offset,
@@ -430,10 +430,10 @@ impl Recovery<'_> {
             dropped_bytes: size_bytes - position.0,
             reason: bad_batch.into(),
         }));
-        // From the end, so that a crash in between leaves no segment that would continue the log.
+        // Remove the last segment first, so that a crash in between leaves no segment that would continue the log.
         for &base_offset in replay.unreachable.iter().rev() {
             let size_bytes = self.files.segments[&base_offset];
-            // With nothing in it nothing is cut: the roll to it was done, and what was to come before it never got to the disk.
+            // An empty segment loses no records: the roll to it completed, but the batches before it never reached the disk.
             if !holds_nothing(self.dir, base_offset, size_bytes)? {
                 self.cuts.push(Cut {
                     path: self.path_of(base_offset),
@@ -451,14 +451,14 @@ impl Recovery<'_> {
         let drops_data = has_data_after || bad_batch.is_some();
         self.truncate(replay.last_segment, position.0, drops_data)?;
         for sealed in &replay.sealed {
-            // Whoever reads this segment later takes its length for its end.
+            // Later reads treat the file's length as the end of the segment.
             self.truncate(sealed.base_offset, sealed.size_bytes, true)?;
         }
         Ok(())
     }
 
-    /// The log's start never goes back, unless the checkpoint is lost: then it is the first segment's. Where the log is shorter than
-    /// that, it goes on empty from its start.
+    /// Determines the log start offset. It never decreases, unless the checkpoint is lost: then it is the first segment's base offset. A log
+    /// that ends below its start offset is emptied, and continues at the start offset.
     fn settle_log_start(
         &mut self,
         checkpoint: Option<&PartitionCheckpoint>,
@@ -500,7 +500,7 @@ impl Recovery<'_> {
         Ok(log_start_offset)
     }
 
-    /// An epoch that starts at the log's end has no batch yet. It stays, unless its batches were cut.
+    /// Fits the leader epochs to the log and stores them. An epoch that starts at the log end is kept, unless its batches were truncated.
     fn settle_epochs(
         &self,
         before: Option<Result<LeaderEpochs, LeaderEpochsDamage>>,
@@ -524,7 +524,7 @@ impl Recovery<'_> {
             return Ok(());
         }
         match replay.epochs.write(self.dir) {
-            // The next checkpoint writes them. Until then a start finds the batches of the newer epochs, as this one did.
+            // The next checkpoint writes the epochs. Until then, any recovery rebuilds the newer epochs from their batches.
             Err(error) if error.is_disk_full() => Ok(()),
             written => written,
         }

@@ -14,35 +14,36 @@ use crate::segment::segment_times::SegmentTimes;
 use corelog_io::dir;
 use corelog_io::file_error::FileError;
 
-/// A partition's log as it may be appended to and read again.
+/// A recovered log, ready for appends and reads.
 #[derive(Debug)]
 pub struct Recovered {
     pub log_start_offset: Offset,
     pub log_end_offset: Offset,
-    /// The checkpoint's, within the log; without a checkpoint the log's start.
+    /// The checkpoint's high watermark, clamped to the log. Without a checkpoint, the start of the first segment.
     pub high_watermark: LogMark,
-    /// In order; each ends where the next one (at last the active one) starts.
+    /// The sealed segments, in order. Each ends where the next segment starts.
     pub sealed: Vec<SealedSegmentInfo>,
     pub active: ActiveSegmentInfo,
     pub producers: ProducerState,
     pub leader_epochs: LeaderEpochs,
-    /// What a crash right now would start from. `log_end_offset` lies at or above it.
+    /// Where recovery would start after another crash. It is at or below `log_end_offset`.
     pub recovery_point: RecoveryPoint,
     pub bytes_scanned: u64,
+    /// The truncations that recovery made.
     pub cuts: Vec<Cut>,
-    /// Segments whose indexes were damaged or missing.
+    /// The number of segments whose indexes were rebuilt because they were damaged or missing.
     pub indexes_rebuilt: usize,
     pub damaged: Vec<DamagedSegment>,
     /// Why the whole log was read, if it was.
     pub distrust: Option<Distrust>,
-    /// Something was read that may not survive a power cut yet: it is to be synced before anybody is shown it.
+    /// Whether the log has bytes that may not be synced. They must be synced before any reader sees them.
     pub is_unsynced: bool,
-    /// The log ends earlier than a kill explains.
+    /// Whether the log lacks more at its end than a killed process can explain.
     pub is_cut_short: bool,
 }
 
 impl Recovered {
-    /// Whether something that was written whole may be gone.
+    /// Whether records that were completely written may have been lost.
     pub fn may_have_lost(&self) -> bool {
         self.is_cut_short
             || !self.damaged.is_empty()
@@ -52,7 +53,7 @@ impl Recovered {
                 .any(|it| !matches!(it.reason, CutReason::BadBatch(_)))
     }
 
-    /// The first offset of what is missing or damaged before the log's end.
+    /// The first offset below the log end that is missing or damaged.
     pub fn damaged_from(&self) -> Option<Offset> {
         let missing = self.cuts.iter().filter_map(|it| match it.reason {
             CutReason::Missing { expected } => Some(expected),
@@ -61,7 +62,7 @@ impl Recovered {
         missing.chain(self.damaged.iter().map(|it| it.offset)).min()
     }
 
-    /// Makes what lies after the recovery point survive a power cut, with its names. Blocks.
+    /// Syncs the segments after the recovery point, and the directory. Blocks.
     pub fn sync(&self, dir: &Path) -> Result<(), FileError> {
         let active = (self.active.size_bytes > 0).then_some(self.active.base_offset);
         let segments = self.sealed.iter().map(|it| it.base_offset).chain(active);
@@ -83,25 +84,25 @@ pub struct SealedSegmentInfo {
     pub size_bytes: u64,
     /// The next segment's base offset.
     pub end_offset: Offset,
-    /// The largest timestamp, by which `retention.ms` judges the segment; `None` if it has none.
+    /// The segment's largest timestamp, to which `retention.ms` applies. `None` if no record has a timestamp.
     pub latest: Option<TimeIndexEntry>,
     /// When its file was last written.
     pub written_at: TimestampMs,
-    /// Indexes that were made anew and that a full disk has no room for.
+    /// Indexes that were rebuilt, but could not be written because the disk is full.
     pub unstored_indexes: Option<IndexBuilder>,
 }
 
 #[derive(Debug)]
 pub struct ActiveSegmentInfo {
     pub base_offset: Offset,
-    /// Where the next batch goes. The file has exactly this length; of an empty segment there may be no file yet.
+    /// The position of the next batch. The file has exactly this length. An empty segment may have no file yet.
     pub size_bytes: u64,
     pub indexes: IndexBuilder,
     /// How many entries the index files have.
     pub saved: IndexLengths,
 }
 
-/// What recovery found that a log is made of.
+/// The results of recovery from which a `Log` is opened.
 pub struct FoundLog {
     pub start: Offset,
     pub end: Offset,
@@ -113,22 +114,22 @@ pub struct FoundLog {
     pub tail_page: Box<[u8]>,
 }
 
-/// A place where recovery gave something up.
+/// A place at which recovery truncated the log or found records missing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cut {
     pub path: PathBuf,
     pub position: FilePosition,
-    /// The first offset that is gone (or, at the log's start, the first that is left).
+    /// The first lost offset. If the records are missing at the start of the log, the first remaining offset.
     pub offset: Offset,
-    /// What lay behind in this file. Space that was reserved and never written counts too.
+    /// The number of bytes removed from this file, including preallocated space that was never written.
     pub dropped_bytes: u64,
     pub reason: CutReason,
 }
 
 impl Cut {
-    /// A line in the broker's log for each cut of one recovery. `may_be_torn`: a crash can explain a bad batch at the log's end.
+    /// Logs each truncation of one recovery. `may_be_torn` says that a crash can explain a bad batch at the end of the log.
     pub(super) fn report_all(cuts: &[Self], may_be_torn: bool) {
-        let is_bad_batch = |cut: &Self| matches!(cut.reason, CutReason::BadBatch(_));
+        let is_bad_batch = |truncation: &Self| matches!(truncation.reason, CutReason::BadBatch(_));
         let is_unfinished = may_be_torn && cuts.iter().all(is_bad_batch);
         for Self {
             path,
@@ -160,8 +161,8 @@ pub enum CutReason {
     Missing { expected: Offset },
 }
 
-/// A segment below the recovery point whose batches are not what was written. It is left as it is: a good copy, where there is one,
-/// must replace it.
+/// A segment below the recovery point whose batches are damaged. Recovery leaves it unchanged. It must be repaired from an intact
+/// replica, if one exists.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DamagedSegment {
     pub path: PathBuf,

@@ -15,7 +15,7 @@ use crate::producers::producer_state::ProducerState;
 use corelog_io::checksum_frame::FrameDamage;
 use corelog_io::file_error::FileError;
 
-/// From where recovery reads forward, and the state up to there.
+/// The position at which recovery starts to scan, and the log's state at that position.
 #[derive(Debug)]
 pub(crate) struct RecoveryStart {
     pub scan: ScanStart,
@@ -24,15 +24,15 @@ pub(crate) struct RecoveryStart {
     /// In a full scan, the content of `leader-epoch-checkpoint`. It is used only where the batches agree with it.
     pub stored_epochs: LeaderEpochs,
     pub producers: ProducerState,
-    /// How many entries of `indexes` their files have.
+    /// How many entries of `indexes` are in the index files.
     pub saved: IndexLengths,
-    /// Below this offset the producers are known already.
+    /// `producers` already covers the batches below this offset.
     pub producers_known_to: Offset,
-    /// Why the segment's indexes are made anew, so that it is read from its own start; nothing else is distrusted.
+    /// Why the segment's indexes must be rebuilt, which makes the scan begin at the segment's start. All other state is still trusted.
     pub index_damage: Option<IndexDamage>,
 }
 
-/// Why the checkpoint, or what it says of the other files, is of no use, so that the whole log is read.
+/// Why the checkpoint, or a file that it refers to, cannot be trusted. Recovery then scans the whole log.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Distrust {
     #[error("partition.checkpoint: {0}")]
@@ -64,6 +64,7 @@ pub enum Distrust {
     LeaderEpochUnknown(LeaderEpoch),
     #[error("producer snapshot at the recovery point: {0}")]
     Producers(#[from] SnapshotDamage),
+    /// The log is truncated or damaged below its recovery point.
     #[error(
         "the log is valid only up to offset {log_end_offset}, below the recovery point \
          {recovery_point}"
@@ -75,7 +76,7 @@ pub enum Distrust {
 }
 
 impl RecoveryStart {
-    /// The state at the recovery point, if every file that it names is as it says.
+    /// Loads the state at the recovery point, provided that every file that the checkpoint refers to matches it.
     pub fn at_point(
         dir: &Path,
         point: &RecoveryPoint,
@@ -182,7 +183,7 @@ fn check_segments(point: &RecoveryPoint, files: &PartitionFiles) -> Result<(), D
         ..
     } = *point;
     match files.segments.get(&segment) {
-        // Nothing was appended to it yet, so its file may not be there yet.
+        // The segment is empty, so its file may not exist yet.
         None if position == FilePosition::ZERO => {}
         None => return Err(Distrust::SegmentMissing { segment, position }),
         Some(&segment_bytes) if segment_bytes < position.0 => {

@@ -18,21 +18,21 @@ use crate::leader_epochs::LeaderEpochs;
 use crate::producers::producer_state::ProducerState;
 use corelog_io::file_error::FileError;
 
-/// The log as reading it forward from a start shows it. Nothing is cut or removed yet: the whole indexes of segments that
-/// are complete are all that is written.
+/// The result of scanning a log forward from a `RecoveryStart`. The scan truncates and removes nothing. It writes only the indexes of
+/// complete segments.
 #[derive(Debug)]
 pub(crate) struct Replay {
-    /// The segments that were read to their end and continue in the next one.
+    /// The segments that were scanned to their end, and that the next segment continues.
     pub sealed: Vec<SealedSegmentInfo>,
-    /// The segment in which the log ends, and where.
+    /// The segment in which the log ends. `end` has the position.
     pub last_segment: Offset,
     pub end: ScanEnd,
     pub indexes: IndexBuilder,
-    /// How many entries of `indexes` its files have.
+    /// How many entries of `indexes` are in the index files.
     pub saved: IndexLengths,
     pub epochs: LeaderEpochs,
     pub producers: ProducerState,
-    /// The segments behind, which do not continue the log.
+    /// The segments after `last_segment`, which do not continue the log.
     pub unreachable: Vec<Offset>,
     pub bytes_read: u64,
 }
@@ -122,7 +122,7 @@ impl Replay {
         }
     }
 
-    /// The recovery point at the end of what was read.
+    /// The recovery point at the end of the scan.
     pub fn point_at_end(&self) -> RecoveryPoint {
         RecoveryPoint {
             offset: self.end.next_offset,
@@ -142,7 +142,7 @@ impl Replay {
             .map_or(self.last_segment, |sealed| sealed.base_offset)
     }
 
-    /// Nothing of the log is left; it goes on, empty, at `base_offset`.
+    /// Makes the log empty, starting at `base_offset`.
     pub fn start_over(&mut self, base_offset: Offset, rules: &RecoveryRules) {
         // The markers of the open transactions may lie in the offsets that are skipped.
         *self.producers.transactions_mut() = TransactionState::default();
@@ -157,7 +157,7 @@ impl Replay {
     }
 }
 
-/// Does not even open a segment of which there is nothing to read: after a clean stop that is the case everywhere.
+/// Scans one segment. Does not open the file if there is nothing to read, which is always the case after a clean shutdown.
 fn scan_segment(
     dir: &Path,
     start: ScanStart,

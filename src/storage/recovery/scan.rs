@@ -10,7 +10,7 @@ use corelog_io::planted::Planted;
 
 use corelog_io::file_error::FileError;
 
-/// Where a scan of a segment starts, and what it knows of the log in front of it.
+/// Where a scan of a segment starts, and what the first batch must look like.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ScanStart {
     /// The segment's base offset.
@@ -18,12 +18,12 @@ pub struct ScanStart {
     pub position: FilePosition,
     /// The base offset that the first batch must have.
     pub next_offset: Offset,
-    /// The epoch of the batch in front; the first one must not be older.
+    /// The leader epoch of the previous batch. The first scanned batch must not have a lower epoch.
     pub leader_epoch: LeaderEpoch,
 }
 
 impl ScanStart {
-    /// The whole segment.
+    /// Starts at the beginning of the segment.
     pub fn of_segment(base_offset: Offset, leader_epoch: LeaderEpoch) -> Self {
         Self {
             segment: base_offset,
@@ -34,14 +34,14 @@ impl ScanStart {
     }
 }
 
-/// Where a scan ended: everything in front of it is whole and in order.
+/// Where a scan ended. All batches before this point are complete and in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ScanEnd {
     pub position: FilePosition,
     pub next_offset: Offset,
     pub leader_epoch: LeaderEpoch,
     pub stop: ScanStop,
-    /// What was read, the bytes of a bad batch included.
+    /// The number of bytes read, including those of a bad batch.
     pub bytes_read: u64,
 }
 
@@ -51,7 +51,7 @@ pub enum ScanStop {
     EndOfFile,
     /// The next batch belongs to the next segment.
     SegmentEnd,
-    /// Space that was reserved ahead and never written.
+    /// The rest is preallocated space that was never written.
     ZeroTail,
     BadBatch(BadBatch),
 }
@@ -92,14 +92,14 @@ pub enum BadBatch {
     Crc { declared: u32, computed: u32 },
 }
 
-/// Reads the batches of a segment file in order and checks each: header, base offset, counts, leader epoch, whole length, CRC. It
-/// stops at the first that is not the log's next batch; what lies behind is never looked at. `on_batch` gets each good one.
+/// Reads the batches of a segment file in order and checks each: header, base offset, counts, leader epoch, length and CRC. Stops at the
+/// first batch that does not continue the log, and reads nothing after it. Calls `on_batch` with each valid batch.
 ///
-/// `source` stands at `start.position`; `segment_end` is the next segment's base offset, if there is one. The memory it takes is
+/// `source` must be at `start.position`. `segment_end` is the next segment's base offset, if any. The scan uses no memory besides
 /// `source`'s buffer, whatever length a batch declares.
 ///
-/// A recycled file holds old batches behind the end of the log, whole and with valid CRCs. They are told by their base offset, which
-/// is why a file is only ever recycled within its partition: there, old offsets are lower ones.
+/// A recycled file holds old, complete batches with valid CRCs after the end of the log. Only their base offsets reveal them. So a file
+/// may be recycled only within its partition, where old offsets are always lower.
 #[cfg(test)]
 pub(crate) fn scan(
     source: &mut impl BufRead,
@@ -113,9 +113,9 @@ pub(crate) fn scan(
 /// How the batches of a segment must follow each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Continuity {
-    /// As they were appended: offset by offset.
+    /// Offsets are consecutive, as they were appended.
     Unbroken,
-    /// As compaction left them: upwards.
+    /// Offsets increase, but compaction may have left gaps.
     WithGaps,
 }
 
@@ -202,7 +202,7 @@ pub fn scan_file(
     scan_batches_of_file(path, start, segment_end, Continuity::Unbroken, on_batch)
 }
 
-/// Scans the file of a segment that compaction has made: offsets may be missing between its batches, and records in them.
+/// Scans the file of a compacted segment. Offsets may be missing between batches, and records may be missing within batches.
 pub fn scan_cleaned_file(
     path: &Path,
     start: ScanStart,
@@ -247,14 +247,14 @@ fn check_header(
         last_offset_delta,
         ..
     } = header;
-    // Also in an active segment records may be missing: a follower copies what its leader has compacted.
+    // Batches in an active segment may lack records too, because a follower replicates batches that its leader has compacted.
     if !header.counts_fit() {
         return Err(BadBatch::Counts {
             record_count,
             last_offset_delta,
         });
     }
-    // What the indexes can hold: both are below 2^31 in Kafka's format.
+    // The indexes limit both the relative offset and the position to below 2^31, as in Kafka's format.
     let ScanStart {
         segment,
         position,
@@ -286,7 +286,7 @@ fn check_header(
     Ok(header)
 }
 
-/// The CRC of a batch whose header is read, over `rest_bytes` more; and how many of them there were.
+/// Computes the CRC of a batch from its `header` and the next `rest_bytes` of `source`. Also returns how many of those bytes existed.
 fn crc_of_rest(
     source: &mut impl BufRead,
     header: &[u8; RECORD_BATCH_HEADER_BYTES],
@@ -310,7 +310,7 @@ fn crc_of_rest(
     Ok((crc, read))
 }
 
-/// Fills `out` as far as the source goes.
+/// Reads until `out` is full or the source ends. Returns the number of bytes read.
 fn read_up_to(source: &mut impl BufRead, out: &mut [u8]) -> io::Result<usize> {
     let mut filled = 0;
     while filled < out.len() {
@@ -387,7 +387,7 @@ mod tests {
     }
 
     #[test]
-    fn every_cut_of_the_last_batch_is_refused() {
+    fn a_last_batch_truncated_at_any_byte_is_rejected() {
         let (first, second) = (batch(0, 0, 3), batch(3, 0, 3));
         // Up to 7 bytes of the second batch are the zeros of its base offset's high bytes.
         for kept in 8..second.len() {
@@ -419,7 +419,7 @@ mod tests {
                 0,
                 None,
             );
-            // The leader epoch is not covered by the CRC: a newer one cannot be told.
+            // The CRC does not cover the leader epoch, so a flip that raises the epoch cannot be detected.
             let newer_epoch = (12 * 8..16 * 8).contains(&bit)
                 && i32::from_be_bytes(*flipped[12..].first_chunk().unwrap()) > 1;
             if !newer_epoch {
@@ -475,7 +475,7 @@ mod tests {
     }
 
     #[test]
-    fn lying_counts_are_refused_even_with_a_valid_crc() {
+    fn inconsistent_counts_are_rejected_even_with_a_valid_crc() {
         let mut header = RecordBatchHeader::parse(&batch(0, 0, 3)).unwrap();
         for (record_count, last_offset_delta) in
             [(3, 1), (3, -1), (0, -1), (-1, 2), (i32::MIN, i32::MAX)]
@@ -524,7 +524,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lying_length_costs_no_memory() {
+    fn a_false_batch_length_allocates_no_memory() {
         let mut lying = batch(0, 0, 3);
         lying[8..12].copy_from_slice(&i32::MAX.to_be_bytes());
         let (seen, end) = scan_from(&lying, 0, None);

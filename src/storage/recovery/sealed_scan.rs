@@ -9,9 +9,9 @@ use corelog_base::record::RecordBatchHeader;
 use super::scan::{BadBatch, ScanEnd, ScanStart, ScanStop, scan_cleaned_file, scan_file};
 use corelog_io::file_error::FileError;
 
-/// Scans a segment that another one follows, at `segment_end`. Gaps are taken for compaction's if everything behind the first one is whole
-/// and leads to the segment's end, which compaction never takes away. Otherwise the first one is where the segment is damaged: a base
-/// offset lies outside the CRC, and one that was flipped would pass for a gap.
+/// Scans a sealed segment whose successor starts at `segment_end`. Offset gaps are attributed to compaction if all batches after the first
+/// gap are intact and reach the segment's end offset, which compaction preserves. Otherwise the segment is damaged at the first gap: the
+/// CRC does not cover the base offset, so a flipped bit there can look like a gap.
 pub fn scan_sealed(
     path: &Path,
     start: ScanStart,
@@ -39,7 +39,7 @@ pub fn scan_sealed(
     })
 }
 
-/// Whether the sealed segment holding `offsets` has gaps, and `scan_sealed` would take them for compaction's. Reads the whole file.
+/// Whether the sealed segment holding `offsets` has gaps that `scan_sealed` would attribute to compaction. Reads the whole file.
 pub fn has_compaction_gaps(path: &Path, offsets: Range<Offset>) -> Result<bool, FileError> {
     let start = ScanStart::of_segment(offsets.start, LeaderEpoch::UNKNOWN);
     let (mut expected, mut has_gap) = (offsets.start, false);
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn gaps_that_lead_to_the_segments_end_are_compactions() {
+    fn gaps_are_attributed_to_compaction_if_the_batches_reach_the_segment_end() {
         let bytes = [batch(3, 2), thinned(&batch(9, 4)), batch(20, 1)].concat();
         let (seen, end) = scan(&bytes, 21);
         assert_eq!(seen, [3, 9, 20]);
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gap_with_a_damaged_batch_or_a_lost_end_behind_it_is_a_loss() {
+    fn a_gap_followed_by_a_damaged_batch_or_a_lost_end_is_a_loss() {
         let bytes = [batch(0, 2), batch(5, 2), batch(9, 1)].concat();
         assert_eq!(scan(&bytes, 10).0, [0, 5, 9]);
         let (seen, end) = scan(&bytes, 12);

@@ -13,13 +13,13 @@ use crate::transactions::transaction_state::TransactionState;
 use corelog_base::model::{LeaderEpoch, Offset};
 
 pub(super) struct Rewound {
-    /// The log is to end here: at the offset that was asked for, or at the start of a segment.
+    /// The new log end offset: the requested offset, or the start of a segment.
     pub end: Offset,
     pub state: TransactionState,
 }
 
-/// The state of the batches in `kept`, which begins at the log start offset. Reads all of them, and blocks. Fails at a damaged batch,
-/// because a misread producer id would give a transaction the outcome of another one.
+/// Rebuilds the transaction state from all batches in `kept`, which begins at the log start offset. Blocks. Fails at a damaged batch,
+/// because a misread producer id would give a transaction the outcome of another transaction.
 ///
 /// In a compacted log the leader may have dropped the marker of a transaction that the truncation reopens. So that log ends at the last
 /// segment boundary at which no transaction is open, and the replica fetches the rest again.

@@ -37,8 +37,8 @@ use corelog_io::fs::{self, File};
 use corelog_io::planted::Planted;
 use corelog_io::{atomic_file, dir, fault_point};
 
-/// An empty file that is there during a truncation: what a start finds may not survive a power loss yet.
-const UNDER_WAY_FILE: &str = "truncating";
+/// An empty file that exists during a truncation. If recovery finds it, the truncation's changes may not be synced yet.
+const IN_PROGRESS_FILE: &str = "truncating";
 
 const SET_ASIDE_REASON: &str = "the leader lacks these records, which may have been acknowledged";
 
@@ -65,7 +65,7 @@ pub enum TruncationError {
     },
     #[error("cannot read the transactions in {}: the log is damaged at offset {from}", path.display())]
     Damaged { path: PathBuf, from: Offset },
-    /// Nobody knows where to cut.
+    /// The checkpoint is damaged, so the truncation cannot be planned.
     #[error("{}: {damage}", path.display())]
     Checkpoint {
         path: PathBuf,
@@ -73,7 +73,7 @@ pub enum TruncationError {
     },
 }
 
-/// What a truncation must know of the topic's configs and of the leader's log.
+/// The topic configs and the facts about the leader's log that a truncation needs.
 #[derive(Clone, Copy, Debug)]
 pub struct TruncationRules {
     /// `index.interval.bytes`
@@ -87,18 +87,18 @@ pub struct TruncationRules {
 /// The new end of the log.
 struct End {
     mark: LogMark,
-    /// Of the segment up to here.
+    /// The segment's indexes up to the new end.
     indexes: IndexBuilder,
     /// The segment's index files begin with these entries.
     are_indexes_saved: bool,
 }
 
-/// Makes the log in `dir` end at `to`, or before the batch that holds it; returns that offset. The log is synced, and `producers` are those
-/// of its present end. What was cut off is gone for good when this returns. Blocks; of the log it reads the batch headers after the last
-/// index entry that stays, and a whole segment if the cut lies below the high watermark.
+/// Truncates the log in `dir` to `to`, or to the start of the batch that holds `to`, and returns the new log end offset. The log must be
+/// synced, and `producers` must be the state at its current end. The truncation is durable when this returns. Blocks. Reads the batch
+/// headers after the last remaining index entry, and a whole segment if `to` is below the high watermark.
 ///
-/// A segment that compaction may have cleaned goes as a whole, since an active segment has no gaps. Only a cut below the high watermark
-/// reaches one, and the leader has its records.
+/// A segment that compaction may have cleaned is removed entirely, because an active segment must have no gaps. Only a truncation below
+/// the high watermark reaches such a segment, and the leader has its records.
 pub fn truncate_to(
     dir: &Path,
     to: Offset,
@@ -126,7 +126,7 @@ pub fn truncate(
 ) -> Result<Offset, TruncationError> {
     let checkpoint = match PartitionCheckpoint::read(dir)? {
         Ok(checkpoint) => Some(checkpoint),
-        // Nothing was ever vouched for: a start reads everything there is.
+        // There is no recovery point to lower: recovery will scan the whole log.
         Err(CheckpointDamage::Missing) => None,
         Err(damage) => {
             let path = dir.to_owned();
@@ -203,9 +203,9 @@ pub fn truncate(
         SetAside::of_partition(dir).copy_tail(&path, end.mark.position, SET_ASIDE_REASON)?;
         set_segments_aside(dir, segment.plus(1))?;
     }
-    create_empty(&dir.join(UNDER_WAY_FILE))?;
+    create_empty(&dir.join(IN_PROGRESS_FILE))?;
     let mut epochs = LeaderEpochs::read(dir)?.and_then(Result::ok);
-    let are_epochs_cut = epochs
+    let are_epochs_truncated = epochs
         .as_mut()
         .is_some_and(|it| it.truncate_from_end(end_offset));
     if let Some(checkpoint) = checkpoint
@@ -219,7 +219,7 @@ pub fn truncate(
         let epoch = latest.map_or(LeaderEpoch::UNKNOWN, |it| it.epoch);
         lower_point(dir, checkpoint, &end, epoch, &producers)?;
     }
-    if let Some(epochs) = epochs.filter(|_| are_epochs_cut) {
+    if let Some(epochs) = epochs.filter(|_| are_epochs_truncated) {
         or_remove(epochs.write(dir), dir, LEADER_EPOCHS_FILE)?;
     }
 
@@ -235,9 +235,9 @@ pub fn truncate(
         partition_files::remove_segment(dir, base_offset)?;
         dir::sync_dir(dir)?;
     }
-    cut(&log_path(dir, segment), end.mark.position)?;
-    atomic_file::remove(&dir.join(UNDER_WAY_FILE))?;
-    // A log whose start lay in what is gone continues empty from that start.
+    truncate_file(&log_path(dir, segment), end.mark.position)?;
+    atomic_file::remove(&dir.join(IN_PROGRESS_FILE))?;
+    // If the truncation went below the log start offset, the log is empty and continues at its start offset.
     Ok(end_offset.max(log_start_offset))
 }
 
@@ -250,7 +250,7 @@ pub fn set_segments_aside(dir: &Path, from: Offset) -> Result<(), TruncationErro
     Ok(())
 }
 
-/// Empties the log in `dir`, which then begins at `at`. Blocks. Whatever stops it, the log is a prefix of what it was.
+/// Empties the log in `dir`, which then starts at `at`. Blocks. If this is interrupted, a prefix of the old log remains.
 pub fn start_over(
     dir: &Path,
     partition: TopicPartition,
@@ -268,7 +268,7 @@ pub fn start_over(
         high_watermark: recovery_point.mark(),
     }
     .write(dir)?;
-    atomic_file::remove(&dir.join(UNDER_WAY_FILE))?;
+    atomic_file::remove(&dir.join(IN_PROGRESS_FILE))?;
     Ok(at)
 }
 
@@ -278,7 +278,7 @@ pub fn start_over(
 pub fn reset(dir: &Path, start: &LocalStart) -> Result<Offset, TruncationError> {
     remove_log(dir)?;
     start.write(dir)?;
-    atomic_file::remove(&dir.join(UNDER_WAY_FILE))?;
+    atomic_file::remove(&dir.join(IN_PROGRESS_FILE))?;
     Ok(start.offset)
 }
 
@@ -302,7 +302,7 @@ fn remove_log(dir: &Path) -> Result<PartitionFiles, FileError> {
     for name in [CHECKPOINT_FILE, LEADER_EPOCHS_FILE, CLEANER_CHECKPOINT_FILE] {
         atomic_file::remove(&dir.join(name))?;
     }
-    create_empty(&dir.join(UNDER_WAY_FILE))?;
+    create_empty(&dir.join(IN_PROGRESS_FILE))?;
     dir::sync_dir(dir)?;
     let files = PartitionFiles::list(dir)?;
     for &base_offset in files.segments.keys().rev() {
@@ -313,9 +313,9 @@ fn remove_log(dir: &Path) -> Result<PartitionFiles, FileError> {
     Ok(files)
 }
 
-/// Makes what an interrupted truncation has cut stay cut. Otherwise a power loss could bring old batches back among new ones.
+/// Syncs the changes of an interrupted truncation. Otherwise a power loss could bring old batches back among new batches.
 pub(super) fn settle_interrupted(dir: &Path) -> Result<(), FileError> {
-    let path = dir.join(UNDER_WAY_FILE);
+    let path = dir.join(IN_PROGRESS_FILE);
     if fs::try_exists(&path).map_err(FileError::of("look up", &path))? {
         dir::sync_file_system(dir)?;
         atomic_file::remove(&path)?;
@@ -328,7 +328,7 @@ fn create_empty(path: &Path) -> Result<(), FileError> {
     created.map(drop).map_err(FileError::of("create", path))
 }
 
-/// The indexes of `segment` as they were after their last entry below `to`; empty where no checkpoint vouches for their files.
+/// The indexes of `segment` up to their last entry below `to`. They are empty if no checkpoint covers the index files.
 fn saved_indexes_below(
     dir: &Path,
     files: &PartitionFiles,
@@ -379,7 +379,7 @@ fn find_end(
     while mark.offset < to && mark.position.0 < size_bytes {
         let position = mark.position;
 
-        // No checksum covers an index or a base offset, and a wrong end would cost confirmed records.
+        // No checksum covers an index or a base offset, and a wrong end would lose acknowledged records.
         let fits = |header: &RecordBatchHeader| {
             header.base_offset >= mark.offset
                 && header.last_offset_delta >= 0
@@ -404,7 +404,7 @@ fn find_end(
     })
 }
 
-/// The first batch of each of `producers` from `end` on.
+/// The first batch at or after `end` of each producer in `producers`.
 fn first_lost(
     dir: &Path,
     files: &PartitionFiles,
@@ -430,7 +430,7 @@ fn first_lost(
     Ok(first_lost)
 }
 
-/// `None` at the file's end, in prepared space, and where the bytes are damaged.
+/// Reads the batch header at `position`. Returns `None` at the end of the file, in preallocated space, or if the bytes are damaged.
 fn header_at(
     file: &File,
     path: &Path,
@@ -444,7 +444,7 @@ fn header_at(
     }
 }
 
-/// Where a full disk has no room for a file's new content, the file goes: what it says is found again by reading the whole log.
+/// Removes the file if writing it failed on a full disk. Recovery can rebuild its contents by scanning the whole log.
 fn or_remove(written: Result<(), FileError>, dir: &Path, name: &str) -> Result<(), FileError> {
     match written {
         Err(error) if error.is_disk_full() => {
@@ -455,7 +455,7 @@ fn or_remove(written: Result<(), FileError>, dir: &Path, name: &str) -> Result<(
     }
 }
 
-/// A recovery point that stayed above the new end would be believed again once as much is appended.
+/// Lowers the recovery point to the new end. Recovery would wrongly trust the old point once the log had grown past it again.
 fn lower_point(
     dir: &Path,
     checkpoint: PartitionCheckpoint,
@@ -469,7 +469,7 @@ fn lower_point(
         offset,
     } = end.mark;
     if !end.are_indexes_saved {
-        // Written anew they would be too short under the old point, and pass for whole; missing ones are rebuilt under either point.
+        // Rewritten indexes would be too short for the old recovery point, yet look complete. Missing indexes are rebuilt under either point.
         partition_files::remove_indexes(dir, segment)?;
         dir::sync_dir(dir)?;
     }
@@ -504,7 +504,7 @@ fn lower_point(
     Ok(())
 }
 
-fn cut(path: &Path, end: FilePosition) -> Result<(), FileError> {
+fn truncate_file(path: &Path, end: FilePosition) -> Result<(), FileError> {
     let file = File::options().write(true).open(path);
     let file = file.map_err(FileError::of("open", path))?;
     fault_point::change(|| file.set_len(end.0)).map_err(FileError::of("truncate", path))?;

@@ -10,11 +10,11 @@ use corelog_base::record::header::HeaderError;
 use corelog_io::file_error::FileError;
 use corelog_io::fs::File;
 
-/// How much is looked at of what should be unwritten.
+/// How many bytes of supposedly unwritten space are checked for zeros.
 const ZEROS_CHECKED_BYTES: u64 = 16 * PAGE_BYTES as u64;
 
-/// Whether the scan of a file of `size_bytes` may have ended at damage. Writes are of whole pages into prepared space: so it has not
-/// where there are only zeros from the last page of the next batch on. Zeros before that may be a record's own.
+/// Whether the scan of a file of `size_bytes` may have stopped at damage. The broker writes whole pages into preallocated space. So the
+/// batch is merely unfinished if the file has only zeros from the batch's last page on. Earlier zeros may be part of a record.
 pub(super) fn ends_at_damage(
     path: &Path,
     size_bytes: u64,
@@ -85,7 +85,7 @@ mod tests {
     use corelog_base::model::{LeaderEpoch, Offset, TimestampMs};
     use corelog_base::record::encode::BatchBuilder;
 
-    /// Of two batches of three pages each in prepared space.
+    /// Applies `change` to two batches of three pages each in preallocated space, and returns whether the result counts as damage.
     fn is_damage(filling: u8, change: impl FnOnce(&mut [u8])) -> bool {
         let batch = |offset| {
             BatchBuilder::new()
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn zeros_excuse_nothing_where_more_was_written() {
+    fn zeros_followed_by_written_bytes_are_damage() {
         assert!(is_damage(7, |it| it[5 * PAGE_BYTES] ^= 1));
         assert!(is_damage(0, |it| it[100] ^= 1));
         assert!(is_damage(7, |it| it[..PAGE_BYTES].fill(0)));

@@ -30,22 +30,22 @@ pub(crate) struct AbandonedSegment {
 }
 
 impl AbandonedSegment {
-    /// Reads little where there are none: of a segment with index entries only their file's length is looked up.
+    /// Finds the abandoned segments. This is cheap if there are none: a segment with index entries costs only a lookup of the index's length.
     pub fn find(
         dir: &Path,
         files: &PartitionFiles,
         point: Option<&RecoveryPoint>,
     ) -> Result<Vec<Self>, FileError> {
         let mut found = Vec::new();
-        let mut before: Option<Before> = None;
+        let mut before: Option<PreviousSegment> = None;
         for (&base_offset, &size_bytes) in &files.segments {
-            // A recovery point is only ever taken in a segment that the log has reached.
+            // A segment that holds the recovery point is not abandoned, because the log has reached it.
             let is_reached = point.is_some_and(|point| point.segment == base_offset);
             if let Some(before) = &mut before
                 && !is_reached
                 && !has_index(dir, base_offset)?
                 && holds_nothing(dir, base_offset, size_bytes)?
-                && before.log_passes(dir, base_offset, point)?
+                && before.extends_beyond(dir, base_offset, point)?
             {
                 let within = before.segment;
                 found.push(Self {
@@ -54,7 +54,7 @@ impl AbandonedSegment {
                 });
                 continue;
             }
-            before = Some(Before {
+            before = Some(PreviousSegment {
                 segment: base_offset,
                 size_bytes,
                 end: None,
@@ -64,17 +64,17 @@ impl AbandonedSegment {
     }
 }
 
-/// The segment that lies before those looked at.
-struct Before {
+/// The last real segment before the candidate that is being checked.
+struct PreviousSegment {
     segment: Offset,
     size_bytes: u64,
-    /// Where its batches end, once that was needed.
+    /// The offset after the segment's last batch. `None` until it is first needed.
     end: Option<Offset>,
 }
 
-impl Before {
-    /// Whether its batches reach beyond `offset`.
-    fn log_passes(
+impl PreviousSegment {
+    /// Whether the segment's batches extend beyond `offset`.
+    fn extends_beyond(
         &mut self,
         dir: &Path,
         offset: Offset,
@@ -124,7 +124,7 @@ pub(crate) fn holds_nothing(
     Ok(start.iter().all(|&byte| byte == 0))
 }
 
-/// A segment that was sealed with records in it has an entry at least, unless none of them has a timestamp.
+/// Whether the segment's time index has an entry. A sealed segment with records has one, unless no record has a timestamp.
 fn has_index(dir: &Path, base_offset: Offset) -> Result<bool, FileError> {
     let path = path(dir, base_offset, SegmentFileKind::TimeIndex);
     match fs::metadata(&path) {

@@ -11,7 +11,7 @@ use corelog_base::model::{FilePosition, Offset, TimestampMs};
 use corelog_base::record::header::RecordBatchHeader;
 use corelog_io::random;
 
-/// When a segment must end, from the topic's settings.
+/// The topic configs that decide when the log rolls to a new segment.
 #[derive(Clone, Copy, Debug)]
 pub struct RollRules {
     pub segment_bytes: u64,
@@ -34,10 +34,10 @@ pub struct ActiveSegment {
     path: PathBuf,
     size: FilePosition,
     indexes: IndexBuilder,
-    /// How much of the indexes their files hold.
+    /// How many index entries are in the index files.
     saved: IndexLengths,
     times: SegmentTimes,
-    /// Drawn once, and reduced to the range that the topic's present config allows.
+    /// The random number for this segment's jitter. It is drawn once, and reduced to the range that the topic's current config allows.
     jitter_draw: OnceCell<u64>,
     pub space: PreparedSpace,
 }
@@ -65,7 +65,7 @@ impl ActiveSegment {
         }
     }
 
-    /// The same segment, of which batches were found that had these times.
+    /// Sets the times of the batches that recovery found in the segment.
     pub fn with_times(self, times: SegmentTimes) -> Self {
         Self { times, ..self }
     }
@@ -98,7 +98,7 @@ impl ActiveSegment {
         u64::try_from(self.times.age_ms(now)).is_ok_and(|age| age > self.roll_ms(rules))
     }
 
-    /// `segment_ms` less this segment's jitter.
+    /// `segment_ms` minus this segment's jitter.
     fn roll_ms(&self, rules: RollRules) -> u64 {
         match rules.jitter_bound_ms() {
             0 => rules.segment_ms,
@@ -145,7 +145,7 @@ impl ActiveSegment {
             || self.indexes.lengths().offset_entries as usize >= rules.index_entries_max
     }
 
-    /// Takes note of a batch that the appender has copied to this segment's end.
+    /// Records a batch that is appended to this segment.
     pub fn on_append(&mut self, header: &RecordBatchHeader, now: TimestampMs) {
         let size_bytes = header.size_bytes() as u64;
         self.indexes

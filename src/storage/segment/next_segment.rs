@@ -19,7 +19,7 @@ use corelog_io::fault_point;
 use corelog_io::file_error::FileError;
 use corelog_io::fs;
 
-/// The two names of a segment that is about to be.
+/// The temporary path and the final path of a log's next segment.
 #[derive(Clone, Debug)]
 pub struct NextSegment {
     spare: PathBuf,
@@ -27,7 +27,7 @@ pub struct NextSegment {
 }
 
 impl NextSegment {
-    /// The one that starts at `log_end`, where no segment may start yet.
+    /// The segment that will start at `log_end`. No existing segment may have that base offset.
     pub fn new(dir: &Path, log_end: Offset) -> Self {
         let name = SegmentFileName::new(log_end, SegmentFileKind::Log);
         Self {
@@ -36,7 +36,7 @@ impl NextSegment {
         }
     }
 
-    /// Where its space is prepared.
+    /// The path of the temporary file in which the space is preallocated.
     pub fn spare_path(&self) -> &Path {
         &self.spare
     }
@@ -45,8 +45,8 @@ impl NextSegment {
         &self.segment
     }
 
-    /// Gives the file its segment's name. After an error it has neither name, as far as the disk allows: nobody knows which one a failed
-    /// rename has left.
+    /// Renames the temporary file to the segment's name. After an error, tries to remove both names, because it is unknown which name a
+    /// failed rename has left.
     pub fn put_in_place(&self) -> Result<(), FileError> {
         let renamed = fault_point::growth(|| fs::rename(&self.spare, &self.segment));
         renamed.map_err(|error| {
@@ -55,7 +55,7 @@ impl NextSegment {
         })
     }
 
-    /// Removes what was made so far. An empty segment that stays all the same is told by the next start.
+    /// Removes the file under both names. If an empty segment remains anyway, the next recovery detects it.
     pub fn give_up(&self) {
         for path in [&self.spare, &self.segment] {
             if let Err(error) = atomic_file::remove(path) {
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn a_roll_that_dies_leaves_a_file_that_is_no_segment() {
+    fn a_crash_during_a_roll_leaves_a_file_that_is_not_a_segment() {
         let dir = tempfile::tempdir().unwrap();
         let next = NextSegment::new(dir.path(), Offset(7));
         fs::write(next.spare_path(), [0; 100]).unwrap();

@@ -22,17 +22,17 @@ pub struct SealedSegment {
     index_interval_bytes: u64,
     generation: u32,
     indexes: RefCell<Option<Rc<SegmentIndexes>>>,
-    /// Whether their files have the indexes: a full disk may have refused them, and a segment that was just rolled is yet to be sealed.
+    /// Whether the indexes are in their files. False if the disk was full, or if the segment was just rolled and is not sealed yet.
     are_indexes_stored: Cell<bool>,
-    /// Reads of the index files that are under way.
+    /// The number of index file reads in flight.
     loading_count: Cell<u32>,
     loaded: Event,
-    /// The files of its name are, or are about to be, another segment's.
+    /// Whether another segment has taken over, or is about to take over, this segment's file names.
     is_replaced: Cell<bool>,
 }
 
 impl SealedSegment {
-    /// Indexes that are given count as not stored until [`note_indexes_stored`](Self::note_indexes_stored).
+    /// If `indexes` are given, they count as not stored until [`note_indexes_stored`](Self::note_indexes_stored) is called.
     pub fn new(
         directory: &Path,
         base_offset: Offset,
@@ -60,7 +60,7 @@ impl SealedSegment {
         }
     }
 
-    /// The same as a later generation of the files of this name.
+    /// Sets the generation, which counts how many times compaction has replaced the files with this name.
     pub fn of_generation(self, generation: u32) -> Self {
         Self { generation, ..self }
     }
@@ -73,7 +73,7 @@ impl SealedSegment {
         }
     }
 
-    /// The same segment, written at this time of the wall clock.
+    /// Sets the wall-clock time of the segment's last write.
     pub fn written_at(self, written_at: TimestampMs) -> Self {
         Self { written_at, ..self }
     }
@@ -82,7 +82,7 @@ impl SealedSegment {
         self.base_offset
     }
 
-    /// The offset behind its last record.
+    /// The offset after the segment's last record.
     pub fn next_offset(&self) -> Offset {
         self.next_offset
     }
@@ -95,7 +95,7 @@ impl SealedSegment {
         self.max_timestamp
     }
 
-    /// What its age counts from: the largest timestamp, or when it was written where no record has one (Kafka's rule).
+    /// The timestamp from which the segment's age is measured: its largest timestamp, or its write time if no record has one (Kafka's rule).
     pub fn newest(&self) -> TimestampMs {
         match self.max_timestamp {
             TimestampMs::NONE => self.written_at,
@@ -111,12 +111,12 @@ impl SealedSegment {
         &self.path
     }
 
-    /// Its indexes, if they are in memory.
+    /// The segment's indexes, if they are in memory.
     pub fn indexes_in_memory(&self) -> Option<Rc<SegmentIndexes>> {
         self.indexes.borrow().clone()
     }
 
-    /// Its indexes, from memory or read from their files now.
+    /// The segment's indexes. Loads them from their files if they are not in memory.
     pub async fn indexes(&self) -> Result<Rc<SegmentIndexes>, FileError> {
         if let Some(indexes) = &*self.indexes.borrow() {
             return Ok(indexes.clone());
@@ -150,8 +150,8 @@ impl SealedSegment {
         Ok(indexes)
     }
 
-    /// From here on its index files are not read (or made anew) any more. Completes when nobody does: then they may be replaced. Who
-    /// reads the segment without having its indexes gets an error, and looks for the one that took its place.
+    /// Stops further loads and rebuilds of the index files. Completes when no load is in flight, after which the files may be replaced. A
+    /// reader that still needs to load the indexes gets an error, and looks for the segment that has replaced this segment.
     pub async fn retire(&self) {
         self.is_replaced.set(true);
         while self.loading_count.get() > 0 {
@@ -159,7 +159,7 @@ impl SealedSegment {
         }
     }
 
-    /// Lets go of indexes that are on disk too. A log that nobody reads holds no others.
+    /// Frees the indexes if they are also on disk. So a log without readers keeps only unstored indexes in memory.
     pub fn release_indexes(&self) {
         if self.are_indexes_stored.get() {
             *self.indexes.borrow_mut() = None;
@@ -175,13 +175,13 @@ impl SealedSegment {
         }
     }
 
-    /// Indexes that only memory has.
+    /// The indexes, if they exist only in memory.
     pub fn unstored_indexes(&self) -> Option<Rc<SegmentIndexes>> {
         let is_stored = self.are_indexes_stored.get();
         self.indexes_in_memory().filter(|_| !is_stored)
     }
 
-    /// Their files have the indexes from now on.
+    /// Records that the indexes are in their files.
     pub fn note_indexes_stored(&self) {
         self.are_indexes_stored.set(true);
     }

@@ -18,12 +18,12 @@ use crate::retention::{AgeBasis, Due, RetentionRules, SegmentAge};
 use crate::segment::sealed_segment::SealedSegment;
 use corelog_base::model::{FilePosition, Offset, TimestampMs};
 
-/// A segment whose last write has completed: to be cut to its length, its indexes to be stored.
+/// A segment whose last write has completed. Sealing truncates its file to the exact length and stores its indexes.
 pub struct ToSeal {
     pub key: SegmentKey,
     pub path: PathBuf,
     pub size: FilePosition,
-    /// What of its indexes is not yet in their files.
+    /// The index entries that are not in the index files yet.
     pub index_tail: IndexTail,
     /// The producers at its end, in a tiered log.
     #[doc(hidden)]
@@ -38,15 +38,15 @@ const CHECKED_SEGMENTS_MAX: usize = 8;
 /// - A segment stays until it is sealed.
 /// - `size_bytes` is the sum of the segments' sizes.
 pub struct SealedSegments {
-    /// All of them, oldest first.
+    /// All segments, oldest first.
     segments: VecDeque<Rc<SealedSegment>>,
-    /// Of all of them, so that asking every partition for its size is no walk over every segment.
+    /// The total size of `segments`, cached so that a size query does not walk every segment.
     size_bytes: u64,
-    /// Rolled away from, with writes not yet complete; oldest first.
+    /// The rolled segments whose writes have not all completed, oldest first.
     rolled: VecDeque<ToSeal>,
-    /// Handed out to be sealed and not yet done.
+    /// How many segments `take_to_seal` has returned that are not sealed yet.
     being_sealed_count: usize,
-    /// Files of some are just being replaced, so that none may leave.
+    /// Whether compaction is replacing the files of some segments. No segment may be removed meanwhile.
     is_swapping: bool,
 }
 
@@ -109,7 +109,7 @@ impl SealedSegments {
         timestamps.max().unwrap_or(TimestampMs::NONE)
     }
 
-    /// The segment that holds `offset` or, where a gap is, the next one.
+    /// The segment that holds `offset`, or the next segment if `offset` is in a gap.
     pub fn find(&self, offset: Offset) -> Option<&Rc<SealedSegment>> {
         let at = self
             .segments
@@ -117,7 +117,7 @@ impl SealedSegments {
         self.segments.get(at)
     }
 
-    /// Takes the segment that was the active one.
+    /// Adds the former active segment after a roll.
     pub fn push_rolled(&mut self, segment: SealedSegment, to_seal: ToSeal) {
         self.size_bytes += segment.size().0;
         self.segments.push_back(Rc::new(segment));
@@ -129,7 +129,7 @@ impl SealedSegments {
         rolled.producers = Some(snapshot);
     }
 
-    /// Hands out the rolled segments below `written`, the segment up to which every write has completed.
+    /// Returns the rolled segments that are ready to be sealed: those below `written`, the segment up to which all writes have completed.
     pub fn take_to_seal(&mut self, written: Offset) -> Vec<ToSeal> {
         let done = self
             .rolled
@@ -140,8 +140,7 @@ impl SealedSegments {
         self.rolled.drain(..done).collect()
     }
 
-    /// A segment from `take_to_seal` has its exact length, and its indexes are in their files or, where `are_indexes_stored` is false, in
-    /// memory.
+    /// Records that a segment from `take_to_seal` has its exact length. If `are_indexes_stored` is false, its indexes are only in memory.
     pub fn on_sealed(&mut self, base_offset: Offset, are_indexes_stored: bool) {
         self.being_sealed_count -= 1;
         if are_indexes_stored && let Some(segment) = self.find(base_offset) {
@@ -149,19 +148,19 @@ impl SealedSegments {
         }
     }
 
-    /// The segments whose indexes only memory has.
+    /// The segments whose indexes exist only in memory.
     pub fn with_unstored_indexes(&self) -> Vec<Rc<SealedSegment>> {
         let segments = self.segments.iter().take(self.sealed_count());
         let unstored = segments.filter(|segment| segment.unstored_indexes().is_some());
         unstored.cloned().collect()
     }
 
-    /// Whether every one has its exact length and its indexes on disk.
+    /// Whether all segments are sealed, so that none is still waiting for its writes or its seal.
     pub fn is_sealed_up(&self) -> bool {
         self.rolled.is_empty() && self.being_sealed_count == 0
     }
 
-    /// Whether the segment is here and on its way to be sealed.
+    /// Whether the segment has been rolled but is not sealed yet.
     pub fn awaits_seal(&self, base_offset: Offset) -> bool {
         let awaiting = self.segments.iter().skip(self.sealed_count());
         awaiting
@@ -169,7 +168,7 @@ impl SealedSegments {
             .any(|it| it.base_offset() == base_offset)
     }
 
-    /// Lets go of the indexes in memory; whoever looks something up reads them again.
+    /// Frees the indexes in memory. The next lookup loads them again.
     pub fn release_indexes(&self) {
         if self.is_sealed_up() {
             self.segments
@@ -178,8 +177,8 @@ impl SealedSegments {
         }
     }
 
-    /// Why each of the oldest is due, as far as they are, in a log of `log_bytes` in all that starts at `start`. None is due that reaches
-    /// above `below`, or that is still on its way to be sealed; none at all while some are being replaced.
+    /// Returns why each of the oldest segments is due for deletion, up to the first that is kept. The log has `log_bytes` and starts at `start`.
+    /// A segment is not due if it ends above `below` or is not sealed yet. No segment is due during a swap.
     pub fn due(
         &self,
         rules: RetentionRules,
@@ -218,7 +217,7 @@ impl SealedSegments {
         due.collect()
     }
 
-    /// Takes out those that lie wholly below `start`, but for those on their way to be sealed.
+    /// Removes and returns the segments that lie entirely below `start`, except those that are not sealed yet.
     pub fn drop_below(&mut self, start: Offset) -> Vec<Rc<SealedSegment>> {
         let sealed = self.segments.iter().take(self.sealed_count());
         let below = sealed.take_while(|segment| segment.next_offset() <= start);
@@ -228,14 +227,14 @@ impl SealedSegments {
         dropped
     }
 
-    /// If all of `group` are still here, they stay until [`Self::end_swap`], and true.
+    /// Returns whether all segments of `group` are still in the log. If so, they stay in the log until [`Self::end_swap`].
     pub fn begin_swap(&mut self, group: &SegmentGroup) -> bool {
         assert!(!self.is_swapping, "one group is replaced at a time");
         self.is_swapping = self.place_of(group).is_some();
         self.is_swapping
     }
 
-    /// Puts the cleaned segment, if there is one, in the place of those that it was made from.
+    /// Ends the swap. If `cleaned` is given, it replaces the segments of `group`.
     pub fn end_swap(&mut self, group: &SegmentGroup, cleaned: Option<SealedSegment>) {
         assert!(self.is_swapping, "a swap has begun");
         self.is_swapping = false;
@@ -260,7 +259,7 @@ impl SealedSegments {
         (is_whole && both.all(|(here, there)| Rc::ptr_eq(here, there))).then_some(at)
     }
 
-    /// How many have their exact length and their indexes on disk; none as long as some are being replaced.
+    /// The number of segments that are completely sealed. Returns 0 during a swap, so that no segment is removed.
     fn sealed_count(&self) -> usize {
         match self.is_swapping {
             true => 0,
@@ -301,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn the_size_is_that_of_the_segments_that_are_here() {
+    fn the_size_is_the_sum_of_the_current_segments() {
         let mut segments = three();
         assert_eq!(segments.size_bytes(), 300);
         assert_eq!(segments.drop_below(Offset(25)).len(), 2);
@@ -310,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_go_up_to_the_first_that_may_stay() {
+    fn the_oldest_segments_are_due_up_to_the_first_retained_segment() {
         assert_eq!(due(None, Some(1_500), 0, 100), [Due::Age; 2]);
         assert_eq!(due(None, Some(5_000), 0, 100), []);
         assert_eq!(due(Some(150), None, 0, 100), [Due::Size; 2]);
@@ -321,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn none_goes_above_the_high_watermark_nor_before_it_is_sealed() {
+    fn no_segment_is_due_above_the_high_watermark_or_before_it_is_sealed() {
         assert_eq!(due(None, Some(0), 0, 15), [Due::Age]);
         let mut segments = three();
         segments.being_sealed_count = 1;

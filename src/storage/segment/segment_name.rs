@@ -5,19 +5,19 @@ use corelog_base::model::Offset;
 /// Kafka's names are 20 digits wide, so that they sort as their offsets do.
 const DIGITS: usize = 20;
 
-/// The end of a file's name that was renamed for its deletion (Kafka's convention); it is no part of the log any more.
+/// The suffix of a file that was renamed for deletion, as in Kafka. The file is no longer part of the log.
 pub const DELETED_SUFFIX: &str = ".deleted";
 
-/// The end of a file's name that was being written when the process died; it never was part of the log.
+/// The suffix of a file that is still being written. If a crash leaves such a file, it was never part of the log.
 pub use corelog_io::atomic_file::UNFINISHED_SUFFIX;
 
-/// The end of a file's name that compaction writes; it becomes part of the log only by a swap.
+/// The suffix of a file that compaction writes. The file becomes part of the log only through a swap.
 pub const CLEANED_SUFFIX: &str = ".cleaned";
 
-/// The end of a cleaned segment's name while it takes the place of others: a start finishes that.
+/// The suffix of a cleaned segment while it replaces other segments. Recovery completes an interrupted swap.
 pub const SWAP_SUFFIX: &str = ".swap";
 
-/// What a file of a segment holds.
+/// The kinds of file that belong to a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum SegmentFileKind {
     /// The record batches, end to end.
@@ -28,8 +28,8 @@ pub enum SegmentFileKind {
     TimeIndex,
     /// The aborted transactions whose markers are in the segment. Checkpoints create and remove these files.
     TransactionIndex,
-    /// The producers' state at exactly this offset. Not Kafka's `.snapshot`: that one keeps a single batch per producer, and
-    /// its tool would misread ours.
+    /// The producer state at exactly this offset. The format differs from Kafka's `.snapshot`, which keeps a single batch per producer. The
+    /// suffix differs too, because Kafka's tool would misread the file.
     Producers,
 }
 
@@ -53,7 +53,7 @@ impl SegmentFileKind {
     }
 }
 
-/// No log gets there, and whatever follows in a segment can still be counted. A file with a higher number is not one of ours.
+/// No log reaches this offset, and offsets in a segment that starts here cannot overflow. A name with a higher number is not a segment's.
 const BASE_OFFSET_MAX: i64 = 1 << 62;
 
 /// The name of a file in a partition's directory that belongs to an offset: `<20 digits>.<kind>`.
@@ -69,7 +69,7 @@ impl SegmentFileName {
         Self { base_offset, kind }
     }
 
-    /// Reads a name; `None` for every other file. A name that would be written otherwise is not one of ours.
+    /// Parses a segment file's name. Returns `None` for any other name, including one that is not spelled as the broker writes it.
     pub fn parse(name: &str) -> Option<Self> {
         let (digits, suffix) = name.split_at_checked(DIGITS)?;
         let kind = SegmentFileKind::ALL
@@ -95,12 +95,12 @@ impl fmt::Display for SegmentFileName {
     }
 }
 
-/// The file that the next segment will be made of; a crash leaves it behind.
+/// The name of the preallocated file that becomes the next segment. A crash may leave this file behind.
 pub fn spare_file() -> String {
     format!("next-segment{UNFINISHED_SUFFIX}")
 }
 
-/// Whether a file is the leftover of something that a crash interrupted, to be removed at the next start.
+/// Whether a file is left over from an operation that a crash interrupted. Recovery removes such files.
 pub fn is_leftover(name: &str) -> bool {
     [DELETED_SUFFIX, UNFINISHED_SUFFIX, CLEANED_SUFFIX]
         .iter()
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn other_files_are_not_taken_for_segments() {
+    fn other_files_are_not_mistaken_for_segments() {
         for other in [
             "",
             "0.log",
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn leftovers_are_known_by_their_end() {
+    fn leftovers_are_recognised_by_their_suffix() {
         assert!(is_leftover("00000000000000000000.log.deleted"));
         assert!(is_leftover("partition.checkpoint.tmp"));
         assert!(is_leftover("00000000000000000000.index.cleaned"));

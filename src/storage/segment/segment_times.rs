@@ -7,9 +7,9 @@ use corelog_io::fs::File;
 
 use corelog_io::file_error::FileError;
 
-/// What an active segment's age goes by. Kafka's rule for `segment.ms`: the records' own time says how much a segment spans, from its
-/// first batch to the one that comes; the wall clock counts only where the first batch has no timestamp. So records of long ago do not
-/// share a segment with those of today, which would keep them from being deleted. Nothing is rolled because time passes alone.
+/// The times that give an active segment's age for `segment.ms`. As in Kafka, the age is the difference between the timestamps of the first
+/// batch and the incoming batch. The wall clock is used only if the first batch has no timestamp. So old records do not share a segment
+/// with current records, which would delay their deletion. By this rule, only an append rolls a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SegmentTimes {
     /// The largest timestamp of the first batch.
@@ -20,14 +20,14 @@ pub struct SegmentTimes {
 }
 
 impl SegmentTimes {
-    /// Of a segment without a batch.
+    /// The times of an empty segment.
     pub const EMPTY: Self = Self {
         first_batch: TimestampMs::NONE,
         first_append: TimestampMs::NONE,
         last_append: TimestampMs::NONE,
     };
 
-    /// Of a segment file that holds `size_bytes` of whole batches.
+    /// Reads the times from a segment file that holds `size_bytes` of complete batches.
     pub fn read(path: &Path, size_bytes: u64) -> Result<Self, FileError> {
         if size_bytes == 0 {
             return Ok(Self::EMPTY);
@@ -51,7 +51,7 @@ impl SegmentTimes {
         }
     }
 
-    /// Takes note of a batch with this largest timestamp.
+    /// Records an appended batch whose largest timestamp is `max_timestamp`.
     pub fn on_append(&mut self, max_timestamp: TimestampMs, now: TimestampMs) {
         if self.first_append == TimestampMs::NONE {
             self.first_batch = max_timestamp;
@@ -64,7 +64,7 @@ impl SegmentTimes {
         self.last_append
     }
 
-    /// How long ago its first batch was appended; zero where there is none.
+    /// How long ago the first batch was appended, or 0 if the segment is empty.
     pub fn age_ms(&self, now: TimestampMs) -> i64 {
         match self.first_append {
             TimestampMs::NONE => 0,
@@ -72,7 +72,7 @@ impl SegmentTimes {
         }
     }
 
-    /// What the segment would span with one more batch; negative where that is older than the first.
+    /// The time that the segment would span with one more batch. Negative if that batch is older than the first batch.
     pub fn span_ms(&self, max_timestamp: TimestampMs, now: TimestampMs) -> i64 {
         if self.first_batch > TimestampMs::NONE {
             max_timestamp.0.saturating_sub(self.first_batch.0)
@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_span_is_counted_in_the_records_own_time() {
+    fn a_span_is_measured_by_record_timestamps() {
         let mut times = SegmentTimes::EMPTY;
         assert_eq!(times.span_ms(TimestampMs(77), TimestampMs(9_000)), 0);
         times.on_append(TimestampMs(1_000), TimestampMs(9_000));

@@ -10,8 +10,8 @@ use crate::journal::overlay::{OverlaidFile, SegmentOverlay};
 use crate::recovery::scan::BadBatch;
 use corelog_io::file_error::FileError;
 
-/// Reads a segment file for whoever looks into it: batch by batch, also past those that a scan would stop at, as long as their
-/// lengths still tell where the next one starts.
+/// Reads a segment file batch by batch, for the inspection tools. Unlike a recovery scan, it continues past a bad batch, as long as the
+/// batch's length shows where the next batch starts.
 #[derive(Debug)]
 pub struct SegmentWalk {
     path: PathBuf,
@@ -21,17 +21,17 @@ pub struct SegmentWalk {
     batch: Vec<u8>,
 }
 
-/// What lies at a position.
+/// What the walk found at a position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Found {
-    /// A batch of whole length; `crc` is `None` if it fits, else what it should be.
+    /// A batch with its full length. `crc` is `None` if the stored CRC is correct, and otherwise holds the computed CRC.
     Batch {
         header: RecordBatchHeader,
         crc: Option<u32>,
     },
     /// Zeros up to the end of the file.
     ReservedSpace,
-    /// No batch; nothing behind can be told apart.
+    /// The bytes are not a batch, so no later batch can be located.
     NoBatch(BadBatch),
 }
 
@@ -64,7 +64,7 @@ impl SegmentWalk {
         file.needs_journal(end - self.batch.len() as u64..end)
     }
 
-    /// What lies behind what was found last, and where; `None` at the end of the file or behind what is no batch.
+    /// Returns the next item and its position. Returns `None` at the end of the file, or after bytes that are not a batch.
     pub fn read_next(&mut self) -> Result<Option<(FilePosition, Found)>, FileError> {
         let position = self.position;
         let left_bytes = self.size_bytes - position.0;
@@ -104,7 +104,7 @@ impl SegmentWalk {
         })
     }
 
-    /// Adds `len_bytes` of the file, which has them, to the batch.
+    /// Appends the next `len_bytes` of the file to `batch`. The file must have that many bytes left.
     fn read(&mut self, len_bytes: u64) -> Result<(), FileError> {
         (&mut self.source)
             .take(len_bytes)

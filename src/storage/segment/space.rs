@@ -22,7 +22,7 @@ impl PreparedSpace {
         }
     }
 
-    /// Of a segment that follows a full one: it will take as large steps as its first space was.
+    /// The space of a segment that follows a full segment. Its step size starts at `prepared`, the size of its first preallocation.
     pub fn following(segment_bytes: u64, prepared: FilePosition) -> Self {
         Self {
             step_bytes: prepared
@@ -40,8 +40,8 @@ impl PreparedSpace {
         end <= self.prepared
     }
 
-    /// The size to which the file should be extended now, if it should: `end` is where the log will end once what waits is appended. That
-    /// size lies at most `ahead_bytes_max` after `end`, rounded up to the smallest step.
+    /// The size to which the file should be extended now, if any. `end` is the log end once the waiting batches are appended. The size is at
+    /// most `ahead_bytes_max` beyond `end`, rounded up to the smallest step.
     pub fn next_step(&self, end: FilePosition, ahead_bytes_max: u64) -> Option<FilePosition> {
         let low_bytes = self.step_bytes.min(ahead_bytes_max) / 2;
         if self.holds(end.plus(low_bytes)) {
@@ -54,14 +54,14 @@ impl PreparedSpace {
         (to > self.prepared.0).then(|| FilePosition(to.next_multiple_of(PREPARE_STEP_BYTES_MIN)))
     }
 
-    /// The file has been extended to `to`.
+    /// Records that the file has been extended to `to`.
     pub fn on_step(&mut self, to: FilePosition) {
         assert!(to >= self.prepared, "preallocation never shrinks the file");
         self.prepared = to;
         self.step_bytes = (self.step_bytes * 2).min(PREPARE_STEP_BYTES_MAX);
     }
 
-    /// Whether the unused space behind `end` should be cut off now. From here on nothing is admitted into it.
+    /// Gives up the unused space after `end`, so that no batch is admitted into it. Returns whether the caller should truncate the file.
     pub fn give_back(&mut self, end: FilePosition) -> bool {
         let is_unused = self.prepared > end;
         if is_unused {
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn a_step_stays_within_its_limit_and_still_holds_what_waits() {
+    fn a_step_stays_within_its_limit_and_still_fits_the_waiting_batches() {
         for ahead_bytes_max in [0, 1_000, 300_000, 5 << 20] {
             let mut space = PreparedSpace::new(1 << 30, FilePosition::ZERO);
             for end in (1..64 << 20).step_by(70_001).map(FilePosition) {

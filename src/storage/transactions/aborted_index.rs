@@ -16,7 +16,7 @@ pub struct AbortedTransaction {
     pub stable_offset: Offset,
 }
 
-/// What a producer snapshot says about the index. Kafka's file format has no checksum, and a lost entry would expose aborted records.
+/// The digest of the index that a producer snapshot stores. Kafka's file format has no checksum, and a lost entry would expose aborted records.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct IndexDigest {
     /// Entries with an earlier marker have been dropped, but their files may still exist.
@@ -54,7 +54,7 @@ pub struct AbortedIndex {
 }
 
 impl AbortedIndex {
-    /// The index below `end`, from the content of its files. `None` if that does not match `digest`.
+    /// Restores the index below `end` from the contents of its files. Returns `None` if the result does not match `digest`.
     pub(crate) fn restored(
         files: Vec<(Offset, Vec<AbortedTransaction>)>,
         digest: IndexDigest,
@@ -132,7 +132,7 @@ impl AbortedIndex {
         found
     }
 
-    /// Drops the entries whose markers have left the start of the log.
+    /// Drops the entries whose markers are below `start`.
     pub fn forget_below(&mut self, start: Offset) {
         if self.count_below(start) > 0 {
             self.digest.floor = start;
@@ -140,7 +140,7 @@ impl AbortedIndex {
         }
     }
 
-    /// Drops the entries of transactions that compaction has removed all batches of. `markers` is sorted.
+    /// Drops the entries for `markers`, whose transactions have no batch left after compaction. `markers` must be sorted.
     pub fn forget_markers(&mut self, markers: &[Offset]) {
         if !markers.is_empty() {
             self.remove_where(|entry| markers.binary_search(&entry.marker_offset).is_ok());
@@ -177,7 +177,7 @@ impl AbortedIndex {
             .or_insert(FileSummary::OUTDATED);
     }
 
-    /// What gives each of the `segments` a file with the entries of its markers. `segments` are base offsets, in order.
+    /// Plans the file changes that give each segment a file with the entries for its markers. `segments` are base offsets, in order.
     pub fn plan_save(&self, segments: impl Iterator<Item = Offset>) -> IndexChanges {
         let mut changes = IndexChanges::default();
         if self.entries.is_empty() && self.saved.is_empty() {
@@ -208,7 +208,7 @@ impl AbortedIndex {
         changes
     }
 
-    /// The changes of [`Self::plan_save`] are on disk.
+    /// Records that the changes from [`Self::plan_save`] are on disk.
     pub fn on_saved(&mut self, files: SavedFiles) {
         self.saved = files;
     }

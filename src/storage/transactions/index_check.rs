@@ -67,7 +67,7 @@ impl TransactionCheck {
         Ok(())
     }
 
-    /// The entries whose markers should have been in `offsets`, of which all batches have been seen.
+    /// The entries whose markers should have been in `offsets` but were not found. All batches in `offsets` must have been checked.
     pub fn unmatched(&self, offsets: Range<Offset>) -> Vec<(Offset, TransactionFault)> {
         let entries = self.expected.range(offsets.start..);
         entries

@@ -30,7 +30,7 @@ pub enum TransactionIndexDamage {
     Mismatch,
 }
 
-/// What a checkpoint changes in the index files.
+/// The changes that a checkpoint makes to the index files.
 #[derive(Debug, Default)]
 pub struct IndexChanges {
     pub(super) written: Vec<(Offset, Vec<u8>)>,
@@ -48,13 +48,13 @@ impl IndexChanges {
         self.result.clone()
     }
 
-    /// Comes before the producer snapshot that counts the entries. Blocks until the files are synced.
+    /// Writes the changed files. Call this before writing the producer snapshot that counts their entries. Blocks until the files are synced.
     pub fn write(&self, dir: &Path) -> Result<(), FileError> {
         let mut written = self.written.iter();
         written.try_for_each(|(base, bytes)| atomic_file::replace(&path_of(dir, *base), bytes))
     }
 
-    /// Comes after the checkpoint, because the previous checkpoint may count their entries. Blocks.
+    /// Removes the obsolete files. Call this after writing the checkpoint, because the previous checkpoint may count their entries. Blocks.
     pub fn remove_unwanted(&self, dir: &Path) -> Result<(), FileError> {
         let mut removed = self.removed.iter();
         removed.try_for_each(|base_offset| atomic_file::remove(&path_of(dir, *base_offset)))
@@ -143,8 +143,8 @@ mod tests {
             file in prop::collection::vec(0..2_u8, 0..=3 * ENTRY_BYTES),
             is_whole: bool,
         ) {
-            let cut_bytes = if is_whole { file.len() % ENTRY_BYTES } else { 0 };
-            let file = &file[cut_bytes..];
+            let skipped_bytes = if is_whole { file.len() % ENTRY_BYTES } else { 0 };
+            let file = &file[skipped_bytes..];
             if let Ok(entries) = decode(file) {
                 prop_assert_eq!(entries.iter().flat_map(encode).collect::<Vec<_>>(), file);
             }

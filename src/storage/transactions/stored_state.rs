@@ -9,7 +9,7 @@ use corelog_base::model::{
     CoordinatorEpoch, FilePosition, LogMark, Offset, ProducerEpoch, ProducerId, TimestampMs,
 };
 
-/// More than the largest state takes.
+/// An upper bound on the size of the stored state.
 pub const STORED_BYTES_MAX: u64 =
     256 * (PRODUCERS_PER_PARTITION_MAX + UNCOMMITTED_CHANGES_MAX) as u64;
 

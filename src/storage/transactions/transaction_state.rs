@@ -15,13 +15,13 @@ use corelog_base::record::RecordBatchHeader;
 /// At this many open transactions, a leader refuses the first batch of another one.
 pub const OPEN_TRANSACTIONS_PER_PARTITION_MAX: usize = PRODUCERS_PER_PARTITION_MAX / 2;
 
-/// Changes above the high watermark that can be undone. At the limit the oldest change counts as committed. That is safe for readers,
+/// How many changes above the high watermark can be undone. At the limit the oldest change counts as committed. That is safe for readers,
 /// because a coordinator decides the outcome before it sends a marker.
 pub(super) const UNCOMMITTED_CHANGES_MAX: usize = 16 * 1024;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OpenTransaction {
-    /// Where its first batch starts.
+    /// The start of the transaction's first batch.
     pub start: LogMark,
     /// When this replica first saw the transaction. Record timestamps would not do: clients choose them. `NONE` after a replay.
     pub seen_at: TimestampMs,
@@ -29,7 +29,7 @@ pub struct OpenTransaction {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TransactionalProducer {
-    /// The highest epoch of its batches and markers.
+    /// The highest epoch in the producer's batches and markers.
     pub epoch: ProducerEpoch,
     pub coordinator_epoch: CoordinatorEpoch,
     /// `UNKNOWN` before the first marker.
@@ -57,7 +57,7 @@ impl TransactionalProducer {
     }
 }
 
-/// The batch at `offset` has changed a producer, which was `before` until then.
+/// An undo entry: the batch at `offset` changed a producer's state, and `before` is the previous state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Change {
     pub offset: Offset,
@@ -76,11 +76,11 @@ pub(super) struct Change {
 #[derive(Clone, Debug, Default)]
 pub struct TransactionState {
     pub(super) producers: FxHashMap<ProducerId, TransactionalProducer>,
-    /// By first offset.
+    /// The producer of each open transaction, by first offset.
     open: BTreeMap<Offset, ProducerId>,
     /// The start of each unstable transaction, by first offset.
     unstable: BTreeMap<Offset, LogMark>,
-    /// Oldest first. It has every change from `undoable_from` on.
+    /// The undo log, oldest first. It has every change from `undoable_from` on.
     pub(super) changes: VecDeque<Change>,
     pub(super) undoable_from: Offset,
     aborted: AbortedIndex,
@@ -141,7 +141,7 @@ impl TransactionState {
             .is_some_and(|producer| producer.open.is_some())
     }
 
-    /// The outcome of the producer's transaction that spans `offset`, or `None` while it is open. The caller knows that there is one.
+    /// The outcome of the producer's transaction that spans `offset`, or `None` while it is open. Such a transaction must exist.
     pub fn outcome_at(&self, id: ProducerId, offset: Offset) -> Option<TransactionOutcome> {
         let aborted = self.aborted.overlapping(offset..offset.plus(1));
         if aborted.iter().any(|entry| entry.producer_id == id) {
@@ -162,7 +162,7 @@ impl TransactionState {
         self.unstable.first_key_value().map(|(_, start)| *start)
     }
 
-    /// Since when the oldest open transaction has been known here. One that was replayed counts from the first call.
+    /// When this replica first saw the oldest open transaction. For a replayed transaction, this is the time of the first call.
     pub fn oldest_open_since(&mut self, now: TimestampMs) -> Option<TimestampMs> {
         let (_, id) = self.open.first_key_value()?;
         let open = self.producers.get_mut(id)?.open.as_mut()?;
@@ -232,7 +232,7 @@ impl TransactionState {
         self.change(id, after, offset, ended);
     }
 
-    /// The producer's last marker belongs to the classic flow.
+    /// Records that the producer's last marker belongs to the classic flow.
     pub fn note_classic_marker(&mut self, id: ProducerId) {
         if let Some(producer) = self.producers.get_mut(&id) {
             producer.classic_marker_offset = producer.marker_offset;
@@ -272,7 +272,7 @@ impl TransactionState {
         }
     }
 
-    /// The high watermark has reached `high_watermark`.
+    /// Drops the undo entries below `high_watermark`. The transactions that ended below it become stable.
     pub fn on_committed(&mut self, high_watermark: Offset) {
         while let Some(change) = self.changes.front()
             && change.offset < high_watermark
@@ -304,7 +304,7 @@ impl TransactionState {
         end >= self.undoable_from
     }
 
-    /// The log was truncated to `end`.
+    /// Undoes the changes at or above `end`, to which the log was truncated.
     pub fn undo_from(&mut self, end: Offset) {
         assert!(self.can_undo_from(end), "committed changes are forgotten");
         while let Some(change) = self.changes.back().copied()

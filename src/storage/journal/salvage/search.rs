@@ -86,7 +86,7 @@ impl<'a> Search<'a> {
             BlockEnd::At(_) | BlockEnd::Within => all_bytes,
         };
         let (mut at, mut orphans) = (from + 1, None);
-        while at < limit && orphans.is_none() && !self.is_confirmed_head(at) {
+        while at < limit && orphans.is_none() && !self.is_corroborated_head(at) {
             let found = self.search_batches_at(at..all_bytes);
             at = found.as_ref().map_or(at + 1, |found| found.bytes.end);
             orphans = found.filter(|found| self.is_entry_end(found.bytes.end));
@@ -155,7 +155,7 @@ impl<'a> Search<'a> {
         let mut found = Vec::from_iter(self.batches_at(declared.start..end));
         let mut at = found.last().map_or(declared.start, |first| first.bytes.end);
         while at < end {
-            if !is_delimited && self.is_confirmed_head(at) {
+            if !is_delimited && self.is_corroborated_head(at) {
                 return (found, at);
             }
             let batches = self.search_batches_at(at..end);
@@ -214,8 +214,8 @@ impl<'a> Search<'a> {
         })
     }
 
-    /// Whether more than its own bytes shows that an entry head is at `at`.
-    fn is_confirmed_head(&self, at: usize) -> bool {
+    /// Whether an entry head is at `at`, and the bytes after the head corroborate it.
+    fn is_corroborated_head(&self, at: usize) -> bool {
         self.append_at(at).is_some_and(|(append, bytes)| {
             let present = bytes.start..bytes.end.min(self.bytes.len());
             append.partition != NO_PARTITION
@@ -274,7 +274,7 @@ impl<'a> Search<'a> {
     }
 }
 
-/// Whether the record count, which ends the header, confirms the last offset.
+/// Whether the record count, which is the header's last field, agrees with the last offset delta.
 pub(super) fn has_all_records(header: &RecordBatchHeader) -> bool {
     header.record_count.checked_sub(1) == Some(header.last_offset_delta)
 }

@@ -25,7 +25,7 @@ fn start(data: &Data, unopened: &[TopicPartition]) -> Result<(), JournalError> {
     Ok(())
 }
 
-/// No state of a healthy disk looks like a loss, or lets an older release in while an entry is valid.
+/// Asserts that the journal reports no loss, and that the guard keeps older releases out while any entry is valid.
 fn assert_safe(data: &Data, what: &str) {
     let journal = data.read();
     assert_eq!(journal.losses(), [], "{what}");

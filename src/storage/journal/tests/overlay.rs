@@ -1,4 +1,4 @@
-//! What the log tools read.
+//! Tests the view of the segments that the log tools read.
 
 use std::io::{BufReader, Read};
 
@@ -11,7 +11,7 @@ fn open(data: &Data, view: &JournalView, base_offset: i64) -> OverlaidFile {
     OverlaidFile::open(&data.segment(A, base_offset), overlay).unwrap()
 }
 
-/// In reads of three bytes, which split the entries.
+/// Reads the file three bytes at a time, so that reads end inside entries.
 fn text_of(file: OverlaidFile) -> String {
     let bytes = BufReader::with_capacity(3, file).bytes();
     bytes.map(|byte| char::from(byte.unwrap())).collect()

@@ -1,4 +1,4 @@
-//! The ring's space, against a list of the blocks that are not free.
+//! Checks the ring's space allocation against a model: a list of the blocks in use.
 
 use std::collections::VecDeque;
 use std::ops::Range;

@@ -58,7 +58,7 @@ fn the_first_sequence_on_a_never_written_log_is_0() {
 }
 
 #[test]
-fn a_repeat_of_the_last_five_batches_answers_with_its_offsets() {
+fn a_retry_of_one_of_the_last_five_batches_gets_the_original_offsets() {
     let mut state = ProducerState::default();
     for number in 0..6 {
         assert_eq!(
@@ -94,7 +94,7 @@ fn a_gap_is_out_of_order() {
 }
 
 #[test]
-fn sequences_that_were_cut_into_other_batches_are_no_repeat() {
+fn the_same_sequences_in_different_batches_are_not_a_duplicate() {
     let mut state = ProducerState::default();
     append(&mut state, batch(0, 10), 0);
     for other in [batch(0, 5), batch(5, 5), batch(5, 10), batch(0, 11)] {
@@ -109,7 +109,7 @@ fn sequences_that_were_cut_into_other_batches_are_no_repeat() {
 }
 
 #[test]
-fn what_was_before_a_producer_became_known_is_not_surely_a_repeat() {
+fn sequences_before_a_producers_first_known_batch_do_not_count_as_duplicates() {
     let mut state = ProducerState::default();
     for number in 0..7 {
         append(
@@ -201,7 +201,7 @@ fn sequences_wrap() {
 }
 
 #[test]
-fn producers_do_not_know_each_other() {
+fn producers_have_independent_sequences() {
     let mut state = ProducerState::default();
     append(&mut state, batch_of(1, 0, 0, 10), 0);
     append(&mut state, batch_of(2, 5, 0, 1), 10);
@@ -338,7 +338,7 @@ fn at_the_limit_the_least_recently_written_are_forgotten() {
     );
 }
 
-fn cut(state: &mut ProducerState, end: i64, first_lost: ProducerBatch) {
+fn truncate(state: &mut ProducerState, end: i64, first_lost: ProducerBatch) {
     state.truncate_from_end(
         Offset(end),
         &FxHashMap::from_iter([(first_lost.producer_id, first_lost)]),
@@ -346,15 +346,15 @@ fn cut(state: &mut ProducerState, end: i64, first_lost: ProducerBatch) {
 }
 
 #[test]
-fn after_a_cut_however_deep_only_the_first_lost_batch_follows() {
+fn after_any_truncation_only_the_first_lost_batch_is_accepted() {
     let mut state = ProducerState::default();
     for at in 0..12 {
         append(&mut state, batch(at, 1), at.into());
     }
-    cut(&mut state, 11, batch(11, 1));
+    truncate(&mut state, 11, batch(11, 1));
     assert_eq!(state.check(&batch(10, 1), WRITTEN), duplicate(10, 10));
     for end in [7, 3, 0] {
-        cut(&mut state, end.into(), batch(end, 1));
+        truncate(&mut state, end.into(), batch(end, 1));
         for sequence in 0..12 {
             let verdict = if sequence == end {
                 Verdict::Append
@@ -369,11 +369,11 @@ fn after_a_cut_however_deep_only_the_first_lost_batch_follows() {
 }
 
 #[test]
-fn a_producer_whose_new_epoch_was_cut_off_begins_it_again_at_0() {
+fn a_producer_whose_new_epoch_was_truncated_starts_it_again_at_0() {
     let mut state = ProducerState::default();
     append(&mut state, batch(0, 1), 0);
     append(&mut state, batch_of(7, 1, 0, 1), 1);
-    cut(&mut state, 1, batch_of(7, 1, 0, 1));
+    truncate(&mut state, 1, batch_of(7, 1, 0, 1));
     assert_ne!(append(&mut state, batch_of(7, 1, 1, 1), 1), Verdict::Append);
     assert_eq!(append(&mut state, batch_of(7, 1, 0, 1), 1), Verdict::Append);
     assert_eq!(append(&mut state, batch_of(7, 1, 0, 1), 2), duplicate(1, 1));

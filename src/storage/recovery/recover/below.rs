@@ -2,7 +2,7 @@
 
 use tracing::{debug, error};
 
-use super::{Below, DamagedSegment, Recovery, Repair, SealedSegmentInfo};
+use super::{CheckedSegments, DamagedSegment, Recovery, Repair, SealedSegmentInfo};
 use crate::directory::partition_files::written_at;
 use crate::index::index_files;
 use crate::index::offset_index::SegmentEnd;
@@ -10,9 +10,9 @@ use corelog_base::model::{FilePosition, Offset};
 use corelog_io::file_error::FileError;
 
 impl Recovery<'_> {
-    /// What the segments in front of the first one that was read are; their index files are looked at only at their ends.
-    pub(super) fn check_below(&self, first_read: Offset) -> Result<Below, FileError> {
-        let mut below = Below::default();
+    /// Checks the segments before `first_read`, the first scanned segment. Reads only the ends of their index files.
+    pub(super) fn check_below(&self, first_read: Offset) -> Result<CheckedSegments, FileError> {
+        let mut below = CheckedSegments::default();
         let ends = self
             .files
             .segments

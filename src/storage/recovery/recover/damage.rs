@@ -4,7 +4,7 @@ use std::path::Path;
 
 use tracing::warn;
 
-use super::{Below, Recovered, Recovery, RecoveryError, RecoveryRules, recover_with};
+use super::{CheckedSegments, Recovered, Recovery, RecoveryError, RecoveryRules, recover_with};
 use crate::checkpoint::PartitionCheckpoint;
 use crate::directory::partition_files::{self, PartitionFiles};
 use crate::recovery::replay::Replay;
@@ -16,7 +16,7 @@ use crate::set_aside::SetAside;
 use corelog_base::model::{Offset, TopicPartition};
 use corelog_io::file_error::FileError;
 
-/// Who can restore what damage has taken from a log.
+/// How the damaged records of a log can be restored.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Repair {
     /// The log is truncated at its first bad batch, and catches up with its leader.
@@ -49,7 +49,7 @@ impl Recovery<'_> {
         &self,
         checkpoint: Option<&PartitionCheckpoint>,
         replay: &Replay,
-        below: &Below,
+        below: &CheckedSegments,
     ) -> Result<Option<Repair>, FileError> {
         let Repair::Salvage {
             lost_entries,
@@ -130,7 +130,7 @@ impl Recovery<'_> {
         }
     }
 
-    /// Keeps what `cut_behind` is about to remove, unless it is only an interrupted write. A full disk does not keep the log closed for
+    /// Keeps what `truncate_to_log_end` is about to remove, unless it is only an interrupted write. A full disk does not keep the log closed for
     /// this: the bytes were not known to be synced, or a leader restores them.
     pub(super) fn set_tail_aside(
         &self,

@@ -1,4 +1,4 @@
-//! Writes a checkpoint at the end of a log whose previous checkpoint no longer holds.
+//! Writes a checkpoint at the end of a log whose previous checkpoint is no longer valid.
 
 use tracing::warn;
 
@@ -14,7 +14,7 @@ use corelog_io::file_error::FileError;
 use super::Recovery;
 
 impl Recovery<'_> {
-    /// Makes the log's end the recovery point, or leaves what stands where the disk is full and that will do.
+    /// Moves the recovery point to the log end. On a full disk, keeps the previous checkpoint if its recovery point is within the log.
     pub(super) fn settle_point(
         &self,
         checkpoint: &Result<PartitionCheckpoint, CheckpointDamage>,
@@ -30,7 +30,7 @@ impl Recovery<'_> {
             Err(error) if error.is_disk_full() => error,
             written => return written.map(|()| at_end.recovery_point),
         };
-        // Half an index would pass for one that is whole.
+        // Remove the indexes, because a partly written index would look complete.
         partition_files::remove_indexes(self.dir, replay.last_segment)?;
         replay.saved = IndexLengths::default();
         let shown = self.dir.display();
@@ -39,7 +39,7 @@ impl Recovery<'_> {
                 warn!(path = %shown, %error, "no disk space for a checkpoint; keeping the previous checkpoint");
                 Ok(before.recovery_point)
             }
-            // It points at what is no more, and would be believed once as much is appended again.
+            // The old recovery point is beyond the log end. Recovery would wrongly trust it once the log had grown past it again.
             Ok(_) => {
                 at_end.overwrite(self.dir)?;
                 Ok(at_end.recovery_point)
@@ -51,7 +51,7 @@ impl Recovery<'_> {
         }
     }
 
-    /// Everything that the checkpoint vouches for, and the checkpoint last.
+    /// Writes the files that the checkpoint refers to, and then the checkpoint.
     fn write_point(
         &self,
         checkpoint: &PartitionCheckpoint,

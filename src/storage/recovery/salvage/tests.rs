@@ -259,7 +259,7 @@ fn damage_together_with_any_missing_state_files_costs_only_the_damaged_batches()
                 Offset(14),
                 "{number}, {missing:b}"
             );
-            // Recovery does not read sealed segments that its checkpoint and their indexes vouch for.
+            // Recovery does not read sealed segments that its checkpoint and their indexes cover.
             log.remove(".producers");
             assert_eq!(log.recover(), (14, lost.to_vec()), "{number}, {missing:b}");
             assert_eq!(log.committed(), [12]);

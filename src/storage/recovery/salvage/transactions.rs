@@ -1,5 +1,5 @@
 //! Settles the transactions that are open where a hole starts. If the hole held such a transaction's marker, the transaction would stay
-//! open for ever, or get the outcome of its producer's next one. So new markers take some of the hole's offsets:
+//! open forever, or get the outcome of its producer's next transaction. So new markers take some of the hole's offsets:
 //!
 //! | What is known of the transaction | In the hole |
 //! |---|---|

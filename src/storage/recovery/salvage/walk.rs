@@ -198,12 +198,12 @@ impl<'a> Walk<'a> {
                 && following.is_none_or(|next| {
                     !(expected..header.next_offset()).contains(&next.base_offset)
                 });
-            let is_confirmed = match following {
+            let is_corroborated = match following {
                 Some(next) => next.base_offset == restored.next_offset(),
                 None if is_gap && self.fits_segment(header.next_offset()) => false,
                 None => ((header.base_offset.0 ^ expected.0) as u64).is_power_of_two(),
             };
-            if is_confirmed {
+            if is_corroborated {
                 header = restored;
             } else if !is_gap {
                 return Ok(None);
@@ -502,7 +502,7 @@ impl<'a> Walk<'a> {
             .checkpoint
             .map(|stored| stored.recovery_point.offset);
         let synced_end = point.filter(|offset| *offset > self.place.next_offset);
-        // In an uncompacted batch, the record count confirms the last offset.
+        // In an uncompacted batch, the record count corroborates the last offset.
         let declared = declared
             .filter(|header| header.record_count.checked_sub(1) == Some(header.last_offset_delta));
         Ok(
